@@ -55,3 +55,14 @@ def kernel_level(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch
     monkeypatch.setenv(backends.FEATURES_VARIABLE, name)
     yield name
     finish_loading()
+
+
+def _stream_backends() -> list[backends.Backend]:
+    available = backends.available_backends() if len(LEVELS) > 1 else ()
+    return [backend for backend in available if backend.streams]
+
+
+@pytest.fixture(params=_stream_backends(), ids=lambda backend: backend.name)
+def stream_backend(request: pytest.FixtureRequest) -> backends.Backend:
+    """Each assembly loop that this processor can run: none, and the test is skipped, elsewhere."""
+    return request.param

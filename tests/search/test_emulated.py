@@ -109,7 +109,7 @@ class Memory:
         field, job = trial.field, Job(limit=LIMIT, halt=MEMORY)
         state, message = field.chunk_state(trial.chunk, after_prefix(field.puzzle.prefix))
         job.offset = offset_of(field.puzzle)
-        job.state[:] = [*state]
+        job.state[: len(state)] = [*state]
         job.message[: len(message)] = [*message]
         job.row_word = field.row_word
         job.row_base[:] = [*(*message, 0)[field.row_word : field.row_word + ROW_WORDS]]
@@ -140,7 +140,7 @@ class Machine:
             Trial(Field(puzzle, width), backend, start)
             for puzzle, width, start in CASES
             for backend in BACKENDS[self.architecture]
-            if backend.group in self.groups
+            if backend.groups.issubset(self.groups)
         ]
         objects = []
         for number, trial in enumerate(trials):

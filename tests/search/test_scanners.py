@@ -1,5 +1,6 @@
 """A kernel's candidates are hashlib's candidates, on every level that this machine can run."""
 
+import dataclasses
 import functools
 
 import pytest
@@ -9,7 +10,6 @@ from hypothesis import strategies as st
 from nonsuch.errors import KernelUnavailable
 from nonsuch.search.backends import (
     NO_FEATURES,
-    Kernel,
     available_backends,
     compiled,
     host_processor,
@@ -27,6 +27,7 @@ from nonsuch.search.scanners import (
 from nonsuch.work import presets
 from nonsuch.work.nonce import Decimal, Hex, Raw
 from nonsuch.work.puzzle import Puzzle
+from tests.search.test_streams import scanner_of
 
 slow = settings(
     max_examples=8,
@@ -99,6 +100,25 @@ def test_candidates_are_hashlibs(
         assert scanner.position == stop
 
 
+@slow
+@given(puzzles(), st.sampled_from([0, 3**161]), st.data())
+def test_candidates_of_the_assembly_loop_are_hashlibs(stream_backend, drawn, origin, data):
+    puzzle, width = dataclasses.replace(drawn[0], origin=origin), drawn[1]
+    nonces = nonces_of(puzzle, width)
+    start = data.draw(st.integers(nonces.start, nonces.stop - 1))
+    stop = min(nonces.stop, start + 2_500)
+    got = found(scanner_of(Field(puzzle, width), stream_backend), puzzle, start, stop, 2**26)
+    assert got == expected(puzzle, start, stop, 2**26)
+
+
+def test_the_assembly_loop_has_hex_digits_and_eight_blocks(stream_backend):
+    puzzle, start = Puzzle(bytes(21), Hex(8), bytes(range(230)) * 2), 0x9FFF800
+    field = Field(puzzle, 8)
+    assert field.layout.blocks == 8
+    got = found(scanner_of(field, stream_backend), puzzle, start, start + 5_000, 2**27)
+    assert got == expected(puzzle, start, start + 5_000, 2**27)
+
+
 def test_every_back_end_on_every_tail(kernel_level: str) -> None:
     """One and two blocks, digits across a block's end, single and double, both word orders."""
     cases = [
@@ -114,9 +134,7 @@ def test_every_back_end_on_every_tail(kernel_level: str) -> None:
         stop = min(start + 2_500, nonces_of(puzzle, width).stop)
         wanted = expected(puzzle, start, stop, 2**25)
         for backend in available_backends():
-            kernel = Kernel(backend, compiled(field.layout, backend, host_processor()))
-            scanner = KernelScanner(field, Halt(), kernel)
-            got = found(scanner, puzzle, start, stop, 2**25)
+            got = found(scanner_of(field, backend), puzzle, start, stop, 2**25)
             assert got == wanted, (backend, field.layout)
 
 

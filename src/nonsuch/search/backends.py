@@ -6,8 +6,9 @@ of hash, some hundredths of a second each, with the very functions that a search
 is kept in the cache. Noise only ever slows a run down, so the best of several short runs counts.
 
 `NONSUCH_CPU_FEATURES` restricts what may be used, as a comma-separated list of the groups below:
-`sha` is the SHA instructions without AVX, `avx2` AVX2 lanes only, `sse2` what every 64-bit x86 has,
-`none` the hashlib fallback. Nothing is assumed that the processor does not report.
+`sha` is the SHA instructions without AVX, `avx2` AVX2 lanes only, `sha,avx2` both together, `sse2`
+what every 64-bit x86 has, `none` the hashlib fallback. Nothing is assumed that the processor does
+not report.
 """
 
 from __future__ import annotations
@@ -18,18 +19,20 @@ import os
 import threading
 import time
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import NamedTuple
 
 import msgspec
 
 from nonsuch.errors import KernelUnavailable, LocalError
 from nonsuch.search import native
+from nonsuch.search.assembly import LANES
 from nonsuch.search.cache import read_cache, write_cache
 from nonsuch.search.frame import Job
 from nonsuch.search.lanes import lanes_module
 from nonsuch.search.layout import Layout, aligned_words
 from nonsuch.search.shaext import shaext_module
+from nonsuch.search.streams import streams_module
 
 FEATURES_VARIABLE = "NONSUCH_CPU_FEATURES"
 NO_FEATURES = "none"
@@ -60,20 +63,32 @@ _WITHOUT: dict[str, dict[str, str]] = {
 
 @dataclass(frozen=True, slots=True)
 class Backend:
-    """One way to generate a scan: `ways` vectors of `lanes` nonces each, or SHA streams."""
+    """One way to generate a scan: `ways` vectors of `lanes` nonces each, or SHA streams.
+
+    With `streams`, the vectors have only the message words, and SHA instructions do the rounds.
+    """
 
     name: str
     group: str
     lanes: int
     ways: int
+    streams: int = 0
 
     @property
     def batch(self) -> int:
         """Nonces a pass of the inner loop covers."""
         return self.lanes * self.ways
 
+    @property
+    def groups(self) -> frozenset[str]:
+        """All groups of features that its code needs."""
+        return frozenset({self.group, "sha"} if self.streams else {self.group})
+
     def module(self, layout: Layout, architecture: str) -> str:
         """LLVM IR for this layout."""
+        if self.streams:
+            return streams_module(layout, self.streams, is_avx512=self.group == "avx512")
+        assert layout.versions == 1, "only streams share message words"
         if self.group == "sha":
             return shaext_module(layout, self.ways, architecture)
         return lanes_module(layout, self.lanes, self.ways, ternary=self.group == "avx512")
@@ -83,10 +98,16 @@ def _lanes(group: str, lanes: int, ways: int = 1) -> Backend:
     return Backend(f"{group}-{lanes * ways}", group, lanes, ways)
 
 
+def _streams(group: str, streams: int) -> Backend:
+    return Backend(f"sha+{group}", group, LANES, 1, streams)
+
+
 _SHA = tuple(_lanes("sha", 1, streams) for streams in (2, 3, 4))
 
 BACKENDS: dict[str, tuple[Backend, ...]] = {
     "x86_64": (
+        _streams("avx512", 6),
+        _streams("avx2", 4),  # More streams would leave too few registers for the vectors.
         _lanes("avx512", 16),
         _lanes("avx512", 16, 2),
         *_SHA,
@@ -99,7 +120,7 @@ BACKENDS: dict[str, tuple[Backend, ...]] = {
         _lanes("neon", 4, 2),
     ),
 }
-"""All back ends of an architecture; the name's number is its batch."""
+"""All back ends of an architecture; the number after a hyphen is the batch."""
 
 _LAST_RESORT = ("sse2",)
 """Groups not worth measuring where any other is present."""
@@ -173,7 +194,7 @@ def _unwanted(groups: tuple[str, ...]) -> list[str]:
 def available_backends() -> tuple[Backend, ...]:
     """What can run here, in no particular order. Raises as `feature_groups` does."""
     groups = feature_groups()
-    return tuple(b for b in BACKENDS[native.architecture()] if b.group in groups)
+    return tuple(b for b in BACKENDS[native.architecture()] if b.groups.issubset(groups))
 
 
 COMPILED_MAX = 256
@@ -205,11 +226,24 @@ class Kernel(NamedTuple):
 
 
 def best_kernel(layout: Layout) -> Kernel:
-    """The fastest code for this layout here. Raises as `feature_groups` does."""
+    """The fastest code for this layout here. Unless it has `streams`, it is for one version.
+
+    Raises as `feature_groups` does.
+    """
     # Asked for once: code for features that are forbidden meanwhile would make LLVM abort.
     processor = host_processor()
     backend = _fastest(layout, processor, available_backends())
+    if not backend.streams:
+        layout = replace(layout, versions=1)
     return Kernel(backend, compiled(layout, backend, processor))
+
+
+def shares_words() -> bool:
+    """Whether this processor has code that hashes several versions of a header with less work."""
+    try:
+        return any(backend.streams for backend in available_backends())
+    except KernelUnavailable:
+        return False
 
 
 def _fastest(layout: Layout, processor: native.Processor, backends: tuple[Backend, ...]) -> Backend:

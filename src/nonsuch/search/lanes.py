@@ -17,11 +17,12 @@ logical operations into AVX-512's `vpternlog`. It does not recognise a majority 
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import dataclass
 
 from nonsuch.search.frame import frame, job_address
 from nonsuch.search.layout import Layout
-from nonsuch.search.sha256 import ROTATIONS, Kind, Node, Operand, Reference, trace_block
+from nonsuch.search.sha256 import ROTATIONS, Graph, Kind, Node, Operand, Reference, trace_block
 
 _MAJORITY_TABLE = 0xE8
 _TERNARY_LOGIC = "llvm.x86.avx512.pternlog.d.512"
@@ -45,6 +46,16 @@ def lanes_module(layout: Layout, lanes: int, ways: int, ternary: bool) -> str:
         attributes=vector_attributes(lanes),
         declarations=vector_declarations(lanes, ternary=ternary),
     )
+
+
+def uniform_vectors(
+    layout: Layout, graph: Graph, words: Sequence[Operand], lanes: int
+) -> tuple[list[str], dict[Operand, str]]:
+    """LLVM IR that computes these constant or uniform words in all lanes, and the name of each."""
+    emitter = _ScanEmitter(lanes, layout, ways=1)
+    for index in graph.live(*(word for word in words if isinstance(word, Reference))):
+        emitter.emit(index, graph.nodes[index])
+    return emitter.uniform, {word: emitter.name(word) for word in words}
 
 
 def block_function(name: str, lanes: int) -> list[str]:
@@ -130,16 +141,17 @@ class _Emitter:
 
     def _rotated(self, word: str, count: int) -> str:
         vector = self._vector
-        arguments = f"{vector} {word}, {vector} {word}, {vector} {self._name(count)}"
+        arguments = f"{vector} {word}, {vector} {word}, {vector} {self.name(count)}"
         return self._new(f"call {vector} @llvm.fshr.v{self.lanes}i32({arguments})")
 
     def _shifted(self, word: str, count: int) -> str:
-        return self._binary("lshr", word, self._name(count))
+        return self._binary("lshr", word, self.name(count))
 
     def _binary(self, operation: str, left: str, right: str, result: str | None = None) -> str:
         return self._set(result or self._temporary(), f"{operation} {self._vector} {left}, {right}")
 
-    def _name(self, operand: Operand, way: int = 0) -> str:
+    def name(self, operand: Operand, way: int = 0) -> str:
+        """What the instructions call an operand."""
         if isinstance(operand, int):
             return f"splat (i32 {operand})"
         if operand.kind is Kind.UNIFORM:
@@ -178,11 +190,11 @@ class _ScanEmitter(_Emitter):
         """Write one node. Its operands must have been written before."""
         self.lines = self.uniform if node.kind is Kind.UNIFORM else self.varying
         for way in range(1) if node.kind is Kind.UNIFORM else self._ways:
-            result = self._name(Reference(node.kind, index), way)
+            result = self.name(Reference(node.kind, index), way)
             if not node.operands:
                 self._input(result, node.operation, way)
             else:
-                operands = [self._name(operand, way) for operand in node.operands]
+                operands = [self.name(operand, way) for operand in node.operands]
                 self._operation(result, node.operation, operands)
 
     def compare(self, output: Reference) -> str:
@@ -190,7 +202,7 @@ class _ScanEmitter(_Emitter):
         self.lines = self.uniform
         limit = self._splat("%limit")
         self.lines = self.varying
-        found = [self._is_low(self._name(output, way), limit) for way in self._ways]
+        found = [self._is_low(self.name(output, way), limit) for way in self._ways]
         total = found[0]
         for other in found[1:]:
             total = self._new(f"or i{self.lanes} {total}, {other}")
@@ -217,9 +229,9 @@ class _BlockEmitter(_Emitter):
 
     def emit(self, index: int, node: Node) -> None:
         """Write one node. Its operands must have been written before."""
-        result = self._name(Reference(node.kind, index))
+        result = self.name(Reference(node.kind, index))
         if node.operands:
-            self._operation(result, node.operation, [self._name(each) for each in node.operands])
+            self._operation(result, node.operation, [self.name(each) for each in node.operands])
             return
         source, place = node.operation.split()
         at = self._new(f"getelementptr {self._vector}, ptr %{source}, i64 {place}")
@@ -229,5 +241,5 @@ class _BlockEmitter(_Emitter):
         """Make this the new word of the state at its place."""
         at = self._new(f"getelementptr {self._vector}, ptr %state, i64 {place}")
         self.lines.append(
-            f"store {self._vector} {self._name(output)}, ptr {at}, align {4 * self.lanes}"
+            f"store {self._vector} {self.name(output)}, ptr {at}, align {4 * self.lanes}"
         )

@@ -115,6 +115,7 @@ def _binding() -> ModuleType:
     try:
         binding.initialize_native_target()
         binding.initialize_native_asmprinter()
+        binding.initialize_native_asmparser()
     except RuntimeError as error:
         raise KernelUnavailable(f"LLVM has no code generator for this machine: {error}") from error
     return binding  # type: ignore[no-any-return]

@@ -6,7 +6,7 @@ the preimage they stand; `Puzzle` does.
 
 `Decimal`, `Hex` and `Raw` are *positional*: adding to a nonce adds to some digits of its encoding.
 That is what lets the generated kernel walk them from tables. `SquareDifference` is not, and is
-searched with `hashlib`.
+searched with `hashlib`. `Versions` is searched as four puzzles with a `Raw` nonce each.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass
 from operator import index
-from typing import Literal
+from typing import ClassVar, Literal
 
 from nonsuch.errors import LocalError, shown
 
@@ -26,6 +26,11 @@ RAW_SIZE_MAX = 8
 
 HEX_WIDTH_MAX = 64
 """Digits of the widest hex nonce: a field of 32 bytes."""
+
+VERSION_COUNT = 4
+"""Versions of a header that are searched together. More would save almost nothing more."""
+
+_HEADER_MIDDLE_SIZE = 72
 
 
 @dataclass(frozen=True, slots=True)
@@ -136,8 +141,57 @@ class SquareDifference:
         return [b"%d" % (nonce * nonce - square) for nonce in nonces]
 
 
+@dataclass(frozen=True, slots=True)
+class Versions:
+    """A whole Bitcoin header, whose nonce also chooses one of four versions (version rolling).
+
+    Nonce `4 * n + i` is the header with `versions[i]` and the 32-bit nonce n. `middle` is what all
+    headers have between their version and their nonce. Such headers share a part of their hashing.
+    """
+
+    versions: tuple[int, ...]
+    middle: bytes
+
+    FIELD: ClassVar = Raw(4, "little")
+    """How a header writes its version, and its nonce."""
+
+    def __post_init__(self) -> None:
+        if len(self.versions) != VERSION_COUNT or len(self.middle) != _HEADER_MIDDLE_SIZE:
+            raise LocalError(
+                f"version rolling needs {VERSION_COUNT} versions and {_HEADER_MIDDLE_SIZE} bytes"
+                f" behind them, not {len(self.versions)} and {len(self.middle)}"
+            )
+
+    @property
+    def count(self) -> int:
+        """How many nonces there are: 4 * 2**32."""
+        return VERSION_COUNT * self.FIELD.count
+
+    @property
+    def prefixes(self) -> list[bytes]:
+        """For each version, its header without the nonce."""
+        return [self.FIELD.encode(version) + self.middle for version in self.versions]
+
+    def split(self, nonce: int) -> tuple[int, int]:
+        """The version, and the header's own nonce."""
+        own, place = divmod(nonce, VERSION_COUNT)
+        return self.versions[place], own
+
+    def encode(self, nonce: int) -> bytes:
+        """The 80 bytes. Raises `LocalError` unless 0 <= nonce < 4 * 2**32."""
+        _check_nonce(nonce, self.count)
+        version, own = self.split(nonce)
+        return self.FIELD.encode(version) + self.middle + self.FIELD.encode(own)
+
+    def encode_all(self, nonces: Sequence[int]) -> list[bytes]:
+        """`encode` of each, which must ascend, in a third of the time."""
+        _check_nonces(nonces, self.count)
+        prefixes, count = self.prefixes, VERSION_COUNT
+        return [prefixes[n % count] + (n // count).to_bytes(4, "little") for n in nonces]
+
+
 Positional = Decimal | Hex | Raw
-NonceEncoding = Decimal | Hex | Raw | SquareDifference
+NonceEncoding = Decimal | Hex | Raw | SquareDifference | Versions
 
 
 def _check_nonces(nonces: Sequence[int], count: int) -> None:

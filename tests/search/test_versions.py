@@ -1,0 +1,107 @@
+"""Four versions of a header in one puzzle: the same answers as four plain searches."""
+
+import hashlib
+import pickle
+import struct
+
+import pytest
+
+from nonsuch import First, Halt, LocalError, Lowest, Puzzle, Shares, Target, presets, search
+from nonsuch.networks.pool.messages import PuzzleForm
+from nonsuch.search.backends import Kernel, compiled, host_processor
+from nonsuch.search.layout import Field, Layout
+from nonsuch.search.scanners import NO_LIMIT, HashlibScanner, KernelScanner, in_turn
+from nonsuch.search.searcher import Searcher
+from nonsuch.work.nonce import Versions
+
+VERSIONS = (0x20000000, 0x20002000, 0x20004000, 0x20006000)
+MIDDLE = bytes(range(72))
+ROLLED = Puzzle(nonce=Versions(VERSIONS, MIDDLE), hash="sha256d", order="little")
+LIMIT = Target(2**250)
+
+
+def rank(nonce):
+    header = struct.pack("<I72sI", VERSIONS[nonce % 4], MIDDLE, nonce // 4)
+    return int.from_bytes(hashlib.sha256(hashlib.sha256(header).digest()).digest(), "little")
+
+
+def test_a_nonce_is_a_version_and_the_nonce_of_its_header():
+    assert ROLLED.nonce.split(4 * 7 + 2) == (VERSIONS[2], 7)
+    assert ROLLED.versions[2] == presets.bitcoin(struct.pack("<I72s", VERSIONS[2], MIDDLE))
+    assert ROLLED.preimage(2**34 - 1) == ROLLED.versions[3].preimage(2**32 - 1)
+    assert [ROLLED.prove(nonce).rank for nonce in range(9)] == [*map(rank, range(9))]
+    assert pickle.loads(pickle.dumps(ROLLED)) == ROLLED, "engines send it to their workers"
+    with pytest.raises(LocalError, match="outside"):
+        ROLLED.prove(2**34)
+    with pytest.raises(LocalError, match="4 versions and 72 bytes behind them, not 2 and 72"):
+        Versions(VERSIONS[:2], MIDDLE)
+
+
+def test_a_pool_for_jobs_is_not_sent_another_puzzle_in_its_place():
+    with pytest.raises(LocalError, match="written by Versions"):
+        PuzzleForm.of(ROLLED)
+
+
+EDGES = [0, 4 * 2**24 - 4_999, 2**34 - 9_001]
+"""The first nonces, the end of a chunk, and the last nonces. Each range has the end of a row."""
+
+
+@pytest.mark.parametrize("start", EDGES)
+def test_every_way_to_search_finds_the_same(level, start):
+    assert_searches_are_exact(start)
+
+
+@pytest.mark.parametrize("start", EDGES)
+def test_the_fastest_code_of_this_processor_finds_the_same(start):
+    assert_searches_are_exact(start)
+
+
+def assert_searches_are_exact(start):
+    nonces = range(start, start + 9_001)
+    shares = [nonce for nonce in nonces if LIMIT.admits(rank(nonce))]
+    for worth in (1, 2**64):  # With a kernel, and with the general code.
+        searchers = [
+            Searcher(ROLLED, nonces, goal, threads=2, kernel_worth_nonces=worth)
+            for goal in (Shares(LIMIT), First(LIMIT), Lowest())
+        ]
+        searchers[0].load_code()
+        every, first, lowest = (each.run() for each in searchers)
+        assert [*every.shares] == shares
+        assert every.hashes == len(nonces)
+        assert first.proof.nonce == shares[0]
+        assert lowest.proof.nonce == min(nonces, key=rank)
+
+
+def test_the_assembly_loop_begins_and_ends_at_any_version(stream_backend):
+    field = Field(ROLLED.versions[0], 4)
+    scan = compiled(Layout(1, (3,), True, True, versions=4), stream_backend, host_processor())
+    scanner = KernelScanner(field, Halt(), Kernel(stream_backend, scan), ROLLED)
+    words = {nonce: rank(nonce) >> 224 for nonce in range(8_000, 8_400)}
+    for start in range(8_092, 8_200):  # A row ends at 4 * 2,048.
+        for count, limit in ((1, NO_LIMIT), (33, NO_LIMIT), (150, 2**26)):
+            nonces = range(start, start + count)
+            hints = scanner.candidates(start, start + count, lambda: limit)  # noqa: B023
+            assert [n for n in hints if words[n] <= limit] == [
+                n for n in nonces if words[n] <= limit
+            ]
+            assert scanner.position == nonces.stop
+
+
+def test_a_halted_step_over_the_versions_does_not_count():
+    halt = Halt()
+
+    class Halting(HashlibScanner):
+        def candidates(self, *arguments):
+            yield from super().candidates(*arguments)
+            halt.set()
+
+    scanner = in_turn(ROLLED, halt, lambda one: Halting(one, halt))
+    assert list(scanner.candidates(5, 1_000, lambda: 2**28)) == []
+    assert scanner.position == 5
+
+
+def test_a_search_is_right_while_its_code_is_loaded():
+    outcome = search(ROLLED, range(3, 200_000), Shares(Target(2**244)), threads=2)
+    digests = ROLLED.digests(range(3, 200_000))
+    wanted = [n for n, digest in enumerate(digests, 3) if ROLLED.rank(digest) <= 2**244]
+    assert [*outcome.shares] == wanted
