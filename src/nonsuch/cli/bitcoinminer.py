@@ -12,7 +12,7 @@ from nonsuch.addresses import Place
 from nonsuch.cli import options
 from nonsuch.cli.access import client_tls, parse_address
 from nonsuch.cli.logs import fact_logger
-from nonsuch.cli.options import argument, option
+from nonsuch.cli.options import argument, flag, option
 from nonsuch.cli.serving import Service, new_rng, opened_engine, show, tell_capacity
 from nonsuch.cli.terminal import format_count, format_rate, live_line
 from nonsuch.errors import check_text
@@ -22,6 +22,8 @@ from nonsuch.networks.bitcoin.miner_link import Login
 from nonsuch.networks.bitcoin.miner_tally import MinerStatistics
 from nonsuch.networks.bitcoin.payout import check_user
 from nonsuch.networks.bitcoin.stratum import MinerWire
+from nonsuch.search.backends import shares_words
+from nonsuch.search.engines.opening import GPU
 
 _SCHEMES = {"stratum+tcp": False, "stratum+tcps": True, "stratum+ssl": True, "stratum+tls": True}
 """How pools write their addresses, and which of these mean TLS."""
@@ -34,6 +36,9 @@ def miner(
     difficulty: Annotated[
         float | None, option("NUMBER", "Share difficulty to ask for", usual="the pool's choice")
     ] = None,
+    no_version_rolling: Annotated[
+        bool, flag("Headers with the version of the job only", "--no-version-rolling")
+    ] = False,
     threads: options.SlotThreads = None,
     engine: options.Engine = None,
     device: options.Device = None,
@@ -54,7 +59,9 @@ def miner(
     check_text(user, "--user")
     check_user(user)
     check_text(password, "--password")
-    core = Miner(Login(user, password, difficulty, f"nonsuch/{__version__}"), new_rng())
+    # GPUs and other processors gain nothing by it.
+    rolls = not no_version_rolling and engine != GPU and device is None and shares_words()
+    core = Miner(Login(user, password, difficulty, f"nonsuch/{__version__}", rolls), new_rng())
     secure = client_tls(tls=tls or is_secure, authority=tls_ca)
     ports = _Ports(Address(*place, partial(MinerWire, place.host), secure, needed=True))
     log = fact_logger(json=json, verbose=verbose or json)

@@ -135,7 +135,8 @@ class _Play(Scenario[Story]):
         world = self.world
         world.add(POOL, self._pool, listens=True, local=self._tell_node, **some_clock(world.rng))
         for (name, user), rate in zip(self._users.items(), HASH_RATES, strict=True):
-            login = Login(user, difficulty=self.rng.choice([None, None, 2 * DIFFICULTY]))
+            difficulty = self.rng.choice([None, None, 2 * DIFFICULTY])
+            login = Login(user, difficulty=difficulty, rolls_versions=difficulty is not None)
             world.add(
                 name,
                 partial(self._miner, login),

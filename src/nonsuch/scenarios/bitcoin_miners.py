@@ -77,14 +77,15 @@ class LoggedMiner(Edited):
         match effect:
             case Search(task=task, puzzle=puzzle, nonces=nonces):
                 self._puzzles[task] = puzzle
-                self._parent = puzzle.prefix[4:36]
-                self._log.search(self, puzzle.prefix, nonces.start)
+                header = puzzle.versions[0].prefix  # The job's own version is the first.
+                self._parent = header[4:36]
+                self._log.search(self, header, nonces.start)
             case Cancel(task=task):
                 self._puzzles.pop(task, None)
             case Send(message=Submit(id=request, user=user)):
                 self._log.sent[user] += 1
                 proof = next(proofs)
-                bits = int.from_bytes(proof.puzzle.prefix[72:76], "little")
+                bits = int.from_bytes(proof.puzzle.preimage(proof.nonce)[72:76], "little")
                 if Target.from_bits(bits).admits(proof.rank):
                     self._blocks[request] = proof.hexdigest
                     self._log.found(proof.hexdigest, user)

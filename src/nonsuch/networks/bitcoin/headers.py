@@ -5,23 +5,26 @@ through its part of the coinbase, extranonce2, and then it raises the timestamp.
 headers are the same.
 
 Even with the smallest extranonce2, one byte, the timestamp rises by one second only after 2**40
-hashes. So it stays behind the real time up to a terahash a second, and the miner need not change
-bits of the version (BIP 310). Not all pools read these bits in the same way.
+hashes. So it stays behind the real time up to a terahash a second.
+
+If the pool allows it, each header is searched in four versions at once, since that is faster
+(`miner_rolling`). They differ in the two lowest bits of the pool's mask.
 """
 
 from __future__ import annotations
 
+import dataclasses
 import struct
 
 import msgspec
 
+from nonsuch.networks.bitcoin.block import VERSION_MASK
 from nonsuch.networks.bitcoin.merkle import merkle_root
 from nonsuch.networks.bitcoin.messages import Notify
+from nonsuch.work.nonce import Versions
 from nonsuch.work.presets import bitcoin
 from nonsuch.work.puzzle import Puzzle, sha256d
 from nonsuch.work.target import Target
-
-NONCE_COUNT = 2**32
 
 _HEADER = struct.Struct("<I32s32sII")
 """A header without its nonce; see `block`."""
@@ -38,7 +41,8 @@ class Work(msgspec.Struct, frozen=True, eq=False):
     """A job as this miner searches it: for hashes that `limit` admits, since the time `since`.
 
     `first` is the number of its first header. Numbers go on from job to job. So a job that a pool
-    sends again, for example after a lost connection, is not searched from its beginning.
+    sends again, for example after a lost connection, is not searched from its beginning. `mask` has
+    the bits of the version that the miner may change.
     """
 
     job: Notify
@@ -46,6 +50,16 @@ class Work(msgspec.Struct, frozen=True, eq=False):
     limit: Target
     first: int
     since: float
+    mask: int = 0
+
+    @property
+    def versions(self) -> tuple[int, ...]:
+        """The versions that are searched together; empty if the mask has fewer than two bits."""
+        # Other bits than those of BIP 320 could make a block invalid, whatever the pool allows.
+        bits = [1 << place for place in range(32) if self.mask & VERSION_MASK & 1 << place]
+        if len(bits) < 2:
+            return ()
+        return tuple(self.job.version ^ flip for flip in (0, bits[0], bits[1], bits[0] | bits[1]))
 
     def header(self, number: int) -> Header:
         """The header with this number; `first` or above."""
@@ -57,7 +71,11 @@ class Work(msgspec.Struct, frozen=True, eq=False):
         coinbase = job.coinbase1 + part.extranonce1 + extranonce2 + job.coinbase2
         root = merkle_root(sha256d(coinbase), job.branches)
         head = _HEADER.pack(job.version, job.parent, root, timestamp, job.bits)
-        return Header(self, bitcoin(head), extranonce2, timestamp)
+        puzzle = bitcoin(head)
+        if versions := self.versions:
+            rolled = Versions(versions, head[Versions.FIELD.size :])
+            puzzle = dataclasses.replace(puzzle, prefix=b"", nonce=rolled)
+        return Header(self, puzzle, extranonce2, timestamp)
 
 
 class Header(msgspec.Struct, eq=False):
@@ -68,3 +86,15 @@ class Header(msgspec.Struct, eq=False):
     extranonce2: bytes
     timestamp: int
     next: int = 0
+
+    @property
+    def stop(self) -> int:
+        """The end of its nonces."""
+        return self.puzzle.nonce.count
+
+    def split(self, nonce: int) -> tuple[int, int]:
+        """The version and the header's own nonce, for a nonce of the puzzle."""
+        encoding = self.puzzle.nonce
+        if isinstance(encoding, Versions):
+            return encoding.split(nonce)
+        return self.work.job.version, nonce

@@ -14,6 +14,9 @@ slot there are two searches for each, so that no slot of a cluster is idle.
 changes to it at once. A cluster would lose the work of all its slots, so there a search goes on for
 a while, unless the difficulty has changed.
 
+**Version rolling.** A new mask counts at once. If the pool does not understand such shares, the
+miner connects again without asking for a mask (`miner_rolling`).
+
 **Back pressure.** If too many shares wait for an answer, the miner starts no new search.
 """
 
@@ -30,8 +33,9 @@ from nonsuch.errors import LocalError
 from nonsuch.networks.bitcoin import messages
 from nonsuch.networks.bitcoin import miner_facts as facts
 from nonsuch.networks.bitcoin.difficulty import REGTEST_BITS, bdiff_target
-from nonsuch.networks.bitcoin.headers import NONCE_COUNT, Header, Part, Work
+from nonsuch.networks.bitcoin.headers import Header, Part, Work
 from nonsuch.networks.bitcoin.miner_link import Link, Login
+from nonsuch.networks.bitcoin.miner_rolling import Rolling
 from nonsuch.networks.bitcoin.miner_tally import Meter, MinerStatistics, Tally
 from nonsuch.node import (
     Advanced,
@@ -93,6 +97,7 @@ class Miner(Caller):
         self.link = Link(self, login, rng)
         self._tally = Tally(self)
         self._meter = Meter(self)
+        self._rolling = Rolling()
         self._slots = 1
         self._part: Part | None = None
         self._early: messages.Notify | None = None
@@ -120,6 +125,7 @@ class Miner(Caller):
     def forget(self) -> None:
         """Without a pool, searches and their shares are useless."""
         self._tally.forget()
+        self._rolling = Rolling()
         self._forget_work()
 
     def settle(self) -> None:
@@ -155,6 +161,8 @@ class Miner(Caller):
                     self._on_job(self._early)
             case messages.SetExtranonce():
                 self._part = Part(message.extranonce1, message.extranonce2_size)
+            case messages.Configured() | messages.SetVersionMask():
+                self._on_mask(message)
             case _:
                 self._on_request(message)
 
@@ -179,10 +187,24 @@ class Miner(Caller):
                 pass
 
     def _on_answer(self, answer: messages.Accepted | messages.Refused) -> None:
-        if self._tally.count(answer):
-            self._search_more()
-        else:
+        if not self._tally.count(answer):
             self.link.answered(answer)
+            return
+        self._rolling.answered(answer, self._work)
+        if self._rolling.has_failed:
+            self.link.stop_rolling()
+        else:
+            self._search_more()
+
+    def _on_mask(self, message: messages.Configured | messages.SetVersionMask) -> None:
+        if isinstance(message, messages.Configured) and not self.link.configured(message):
+            return
+        self._rolling.take(message)
+        work, mask = self._work, self._rolling.mask
+        if work is not None and work.mask != mask:
+            self._work = msgspec.structs.replace(work, mask=mask)
+            self._cancel(list(self._searches))
+            self._search_more()
 
     # Jobs.
 
@@ -201,7 +223,9 @@ class Miner(Caller):
         self._told_impossible = False
         self.link.settled()
         limit = bdiff_target(self._difficulty)
-        work = self._work = Work(job, self._part, limit, self._headers, self.now)
+        work = self._work = Work(
+            job, self._part, limit, self._headers, self.now, self._rolling.mask
+        )
         self._cancel([each for each, task in self._searches.items() if self._is_old(task, work)])
         self._search_more()
         self.emit(facts.JobTaken(job.job, job.is_clean))
@@ -228,7 +252,7 @@ class Miner(Caller):
             and len(self._searches) < searches_max
             and self._tally.unanswered < UNANSWERED_MAX
         ):
-            if begun is None or begun.work is not work or begun.next >= NONCE_COUNT:
+            if begun is None or begun.work is not work or begun.next >= begun.stop:
                 begun = work.header(self._headers)
                 self._headers += 1
             self._search(begun)
@@ -241,7 +265,7 @@ class Miner(Caller):
         limit = header.work.limit
         seconds = max(BATCH_SECONDS, self._slots / SEARCHES_A_SECOND_MAX)
         nonces = int(self._nonces_per_second * seconds)
-        stop, until = NONCE_COUNT, limit
+        stop, until = header.stop, limit
         if nonces > limit.work:
             stop = min(stop, header.next + min(nonces, BATCH_SHARES * limit.work))
             until = min(limit, Target.from_bits(header.work.job.bits))
@@ -290,7 +314,10 @@ class Miner(Caller):
         check_work(proof.rank, work.limit)
         request, job = self.link.new_id(), work.job.job
         self._tally.sent(request, job, proof.rank)
-        share = header.extranonce2, header.timestamp, nonce
+        version, nonce = header.split(nonce)
+        self._rolling.sent(request, work, version)
+        bits = version & work.mask if work.versions else None
+        share = header.extranonce2, header.timestamp, nonce, bits
         self.link.send(messages.Submit(request, self._login.user, job, *share))
         self._expect_answers()
         if Target.from_bits(work.job.bits).admits(proof.rank):

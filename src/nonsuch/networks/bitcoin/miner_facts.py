@@ -45,6 +45,12 @@ class RequestLeftOut(reporting.Fact, frozen=True):
     method: str
 
 
+class VersionRollingStopped(reporting.Fact, frozen=True):
+    """The pool has refused the first shares with changed version bits. The miner sends no more."""
+
+    then: str = "mining without it"
+
+
 class DifficultySet(reporting.Fact, frozen=True):
     """The pool has set another share difficulty, for the jobs that follow."""
 

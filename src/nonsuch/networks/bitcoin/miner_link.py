@@ -1,14 +1,15 @@
 """A miner's connection to a Stratum pool: the first messages, and new connections.
 
-    Subscribe                                   at once
+    Configure · Subscribe                       at once; the first only for version rolling
     Authorize                                   after the pool's answer to Subscribe
     SubscribeExtranonce · SuggestDifficulty     after its answer to Authorize
 
 After a lost connection, Subscribe names the session of the last one. A pool that still knows it
 gives the miner the same part of the work again.
 
-The last two requests are optional, and some pools hang up instead of answering them. The next
-connections then go without the first of them that had no answer.
+Configure and the last two requests are optional, and some pools hang up instead of answering them.
+The next connections then go without the first of them that had no answer. A pool that is full or
+starting hangs up at the first message too, so Configure returns if the pool hangs up without it.
 """
 
 from __future__ import annotations
@@ -23,7 +24,9 @@ from nonsuch import core
 from nonsuch.errors import LocalError
 from nonsuch.networks.bitcoin import messages
 from nonsuch.networks.bitcoin import miner_facts as facts
+from nonsuch.networks.bitcoin.block import VERSION_MASK
 from nonsuch.networks.bitcoin.difficulty import bdiff_target
+from nonsuch.networks.bitcoin.miner_rolling import EXTENSION
 from nonsuch.networks.bitcoin.stratum import TEXT_MAX
 from nonsuch.node import Backoff, Connected, Disconnected
 
@@ -56,13 +59,15 @@ P = ParamSpec("P")
 class Login(msgspec.Struct, frozen=True):
     """The user and the password of a miner at its pool, and the share difficulty that it asks for.
 
-    `agent` is the name and the version of the program. Raises `LocalError` for impossible values.
+    `agent` is the name and the version of the program. With `rolls_versions` the miner asks for
+    version rolling. Raises `LocalError` for impossible values.
     """
 
     user: str
     password: str = "x"  # What miners send if a pool needs none.
     difficulty: float | None = None
     agent: str = "nonsuch"
+    rolls_versions: bool = False
 
     def __post_init__(self) -> None:
         for name, text in (("user", self.user), ("password", self.password)):
@@ -93,6 +98,8 @@ class Link(core.Link):
         self._was_answered = False
         self._was_known = False
         self._left_out: set[type] = set()
+        self._wants_rolling = login.rolls_versions
+        self._tries_without_configure = False
         self.failure: str | None = None
 
     def hear(self) -> None:
@@ -103,6 +110,8 @@ class Link(core.Link):
         """The connection is made: ask for work."""
         super().connected(event)
         self.expect(ANSWER_SECONDS, NO_ANSWER)
+        if self._wants_rolling and not self._tries_without_configure:
+            self._ask(messages.Configure, (EXTENSION,), VERSION_MASK)
         self._subscribe()
 
     def disconnected(self, event: Disconnected) -> None:
@@ -122,11 +131,21 @@ class Link(core.Link):
 
     def _leave_out(self) -> None:
         """If an optional request has no answer, it may be why the pool has hung up."""
-        for each in self._requests.values():
-            if method := _OPTIONAL.get(type(each)):
-                self._left_out.add(type(each))
+        kinds = [type(each) for each in self._requests.values()]
+        self._tries_without_configure = messages.Configure in kinds
+        if self._tries_without_configure:
+            return
+        for kind in kinds:
+            if method := _OPTIONAL.get(kind):
+                self._left_out.add(kind)
                 self._core.emit(facts.RequestLeftOut(method))
                 return
+
+    def stop_rolling(self) -> None:
+        """Connect again without version rolling: a pool that agreed to it may insist on it."""
+        self._wants_rolling = False
+        self._core.emit(facts.VersionRollingStopped())
+        self.close("the pool refuses shares with changed version bits")
 
     def move(self, asked: messages.Reconnect) -> None:
         """Connect again, as the pool asked: it may name another port of the same host."""
@@ -166,7 +185,17 @@ class Link(core.Link):
             self._session = answer.session
             self._was_answered = True
             self.welcomed()
+            if self._tries_without_configure:
+                self._wants_rolling = self._tries_without_configure = False
+                self._core.emit(facts.RequestLeftOut("mining.configure"))
             self._ask(messages.Authorize, self._login.user, self._login.password)
+
+    def configured(self, answer: messages.Configured) -> bool:
+        """The pool has named its extensions. Returns whether the miner has asked for that."""
+        is_asked = isinstance(self._requests.get(answer.id), messages.Configure)
+        if is_asked:
+            del self._requests[answer.id]
+        return is_asked
 
     def answered(self, answer: messages.Accepted | messages.Refused) -> None:
         """The answer to one of the first messages."""
