@@ -29,7 +29,7 @@ from nonsuch import (
     solve,
 )
 from nonsuch.search.backends import NO_FEATURES
-from nonsuch.search.searcher import Searcher
+from nonsuch.search.searcher import SHORT_NONCES, Searcher
 from nonsuch.work.goals import Goal
 from tests.search.conftest import VECTORS
 from tests.threads import finish_loading
@@ -364,11 +364,12 @@ def test_a_layout_without_a_kernel_is_searched_all_the_same(
     caplog: pytest.LogCaptureFixture,
 ) -> None:
     puzzle = Puzzle(b"a", Decimal(), b"z" * 551)
+    target = Target.from_zero_digits(4)  # A search that ends at once would not ask for a kernel.
     with caplog.at_level(logging.WARNING, "nonsuch"):
-        outcome = search(puzzle, range(10**5, 10**5 + 160_000), First(Target.from_zero_digits(3)))
-        search(puzzle, range(10**5, 10**5 + 160_000), First(Target.from_zero_digits(3)))
+        outcome = search(puzzle, range(10**5, 10**6), First(target))
+        search(puzzle, range(10**5, 10**6), First(target))
     assert outcome.proof is not None
-    assert outcome.proof.verify(Target.from_zero_digits(3))
+    assert outcome.proof.verify(target)
     notices = [r.getMessage() for r in caplog.records if "551 bytes after" in r.getMessage()]
     assert len(notices) == 1, "one line, once"
 
@@ -396,3 +397,29 @@ def test_the_clock_of_an_outcome_is_the_wall() -> None:
     began = time.perf_counter()
     outcome = search(presets.plain(b"x"), range(50_000), Lowest())
     assert 0 < outcome.seconds <= time.perf_counter() - began
+
+
+def test_an_early_proof_is_found_without_another_thread(level: str) -> None:
+    """The thread that asks searches the beginning. Behind it, the others find the same as it."""
+    puzzle, names = presets.plain(b"Your transaction data"), []
+    Searcher(puzzle, range(10**5, 10**6), Lowest()).load_code()
+    threading.setprofile(lambda *_: names.append(threading.current_thread().name))
+    try:
+        for work in (1, 90, 3_000, 60_000):
+            target = Target(2**256 // work - 1)
+            outcome = search(puzzle, range(2**64), First(target), threads=4)
+            admitted = (n for n in range(10**6) if target.admits(puzzle.prove(n).rank))
+            assert outcome.proof.nonce == next(admitted) < SHORT_NONCES
+    finally:
+        threading.setprofile(None)
+    assert not [name for name in names if name.startswith("nonsuch-search")]
+
+
+@pytest.mark.parametrize("tries", [0, 99, 100, 4_095, 4_096, SHORT_NONCES - 1, SHORT_NONCES])
+def test_no_nonce_is_lost_where_the_code_or_the_thread_changes(tries: int) -> None:
+    puzzle, nonce = presets.plain(b"Your transaction data"), 496_599
+    Searcher(puzzle, range(10**5, 10**6), Lowest()).load_code()
+    exact, target = puzzle.equals(puzzle.prove(nonce).hexdigest)
+    outcome = search(exact, range(nonce - tries, 10**6), First(target), threads=2)
+    assert outcome.proof.nonce == nonce
+    assert outcome.covered.covers(nonce - tries, nonce + 1)

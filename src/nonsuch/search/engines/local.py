@@ -42,7 +42,8 @@ from nonsuch.search.machine import (
     tell_of_fewer,
 )
 from nonsuch.search.ready import load_kernel
-from nonsuch.search.searcher import Outcome, Progress, notify_once, search, threads_or_default
+from nonsuch.search.searcher import Outcome, Progress, search, threads_or_default
+from nonsuch.search.segments import notify_once
 from nonsuch.search.workers import end_worker, start_worker
 from nonsuch.work.goals import Goal
 from nonsuch.work.puzzle import Puzzle

@@ -1,0 +1,116 @@
+"""The range of a search, cut where the width of the nonce changes: each width has its own kernel.
+
+Decimal nonces have twenty widths, and most searches for a first proof end in the first few. So a
+segment is only made when a search comes near it.
+"""
+
+from __future__ import annotations
+
+import functools
+import itertools
+import logging
+from collections.abc import Iterator
+from dataclasses import dataclass, replace
+
+from nonsuch.errors import KernelUnavailable
+from nonsuch.search.general import GeneralCode
+from nonsuch.search.layout import Field, Layout, width_at
+from nonsuch.search.ready import CODE_WORTH_NONCES
+from nonsuch.work.puzzle import Puzzle
+
+_log = logging.getLogger(__name__)
+
+
+@dataclass(frozen=True, slots=True, eq=False)
+class Segment:
+    """A part of the range, and the field that kernels are generated for, if they can be.
+
+    If the puzzle has several versions, it is the field of the first.
+    """
+
+    start: int
+    stop: int
+    field: Field | None
+    versions: int = 1
+
+    @property
+    def alignment(self) -> int:
+        """The nonces of one row of its kernel."""
+        return 1 if self.field is None else self.versions * self.field.radix.row
+
+    def shared(self, layout: Layout) -> Layout:
+        """The field's layout for a processor, which may hash all versions at once. No GPU does."""
+        return layout if self.versions == 1 else replace(layout, versions=self.versions)
+
+
+class Segments:
+    """The segments from `start` to `stop`, for one thread at a time.
+
+    The nonces before `kernel_start` get no kernel, and neither do fewer than `worth_nonces` nonces
+    of one width. Neighbours without a kernel are joined.
+    """
+
+    def __init__(
+        self, puzzle: Puzzle, start: int, kernel_start: int, stop: int, worth_nonces: int
+    ) -> None:
+        self._coming = _joined(_widths(puzzle, kernel_start, stop, worth_nonces))
+        self._made = [Segment(start, kernel_start, None)]
+        if start == kernel_start:
+            self._made += itertools.islice(self._coming, 1)
+
+    def __iter__(self) -> Iterator[Segment]:
+        self._made += self._coming
+        return iter(self._made)
+
+    def at(self, nonce: int) -> Segment:
+        """The segment of a nonce of the range."""
+        while nonce >= self._made[-1].stop:
+            self._made.append(next(self._coming))
+        return next(segment for segment in self._made if nonce < segment.stop)
+
+    def with_next(self, segment: Segment) -> list[Segment]:
+        """This segment, and the one behind it unless it is the last."""
+        if segment is self._made[-1]:
+            self._made += itertools.islice(self._coming, 1)
+        place = self._made.index(segment)
+        return self._made[place : place + 2]
+
+
+def _widths(puzzle: Puzzle, start: int, stop: int, worth_nonces: int) -> Iterator[Segment]:
+    first, *others = puzzle.versions
+    versions = 1 + len(others)
+    while start < stop:
+        width, end = width_at(first, start // versions)
+        end = min(versions * end, stop)
+        field = _field(first, width, end - start) if end - start >= worth_nonces else None
+        yield Segment(start, end, field, versions)
+        start = end
+
+
+def _joined(segments: Iterator[Segment]) -> Iterator[Segment]:
+    for has_field, group in itertools.groupby(segments, lambda each: each.field is not None):
+        if has_field:
+            yield from group
+        else:
+            first, *others = group
+            yield replace(first, stop=others[-1].stop) if others else first
+
+
+def _field(puzzle: Puzzle, width: int, count: int) -> Field | None:
+    """The field for nonces of this width, or None if it cannot have a kernel.
+
+    If that costs time, because there are many nonces, the log says why.
+    """
+    try:
+        return Field(puzzle, width)
+    except KernelUnavailable as reason:
+        if count >= CODE_WORTH_NONCES:
+            is_general = GeneralCode.serves(puzzle)
+            notify_once(str(reason), "code for all puzzles" if is_general else "hashlib")
+        return None
+
+
+@functools.cache
+def notify_once(reason: str, way: str = "hashlib") -> None:
+    """Say why the slow way is taken, however often that happens."""
+    _log.warning("searching with %s, which is slower: %s", way, reason)
