@@ -6,15 +6,18 @@ import io
 import json
 import math
 import random
+import re
 from typing import TYPE_CHECKING
 
 import pytest
 from rich.console import Console
+from rich.text import Text
 
 import nonsuch
 from nonsuch.cli import submit, terminal
 from nonsuch.cli.access import Access, Place
 from nonsuch.cli.commands import _complain
+from nonsuch.cli.facts import Listening
 from nonsuch.cli.logs import fact_logger
 from nonsuch.client import request_of
 from nonsuch.networks.pool.client import Client
@@ -45,6 +48,26 @@ def test_a_log_for_people_shows_a_miner_s_name_and_obeys_none(
     shown = capsys.readouterr().err
     assert HARMLESS in shown
     assert shown.rstrip("\n").isprintable()
+
+
+def test_a_log_for_people_quotes_a_text_whose_end_would_be_unclear(
+    capsys: pytest.CaptureFixture[str],
+) -> None:
+    fact_logger(json=False)(MinerJoined("Anna's laptop", "127.0.0.1:1", "a=b", 1))
+    clock, line = capsys.readouterr().err.split(" ", 1)
+    assert re.fullmatch(r"\d\d:\d\d:\d\d", clock)
+    assert line == (
+        "miner joined miner=\"Anna's laptop\" address=127.0.0.1:1 wire='a=b' miners=1\n"
+    )
+
+
+def test_a_log_in_a_terminal_has_the_same_words_in_colours(monkeypatch: pytest.MonkeyPatch) -> None:
+    drawn = io.StringIO()
+    console = Console(file=drawn, force_terminal=True, width=200, color_system="standard")
+    monkeypatch.setattr(terminal.errors, "console", console)
+    fact_logger(json=False)(Listening("[red]"))
+    assert "\x1b[1mlistening" in drawn.getvalue()
+    assert Text.from_ansi(drawn.getvalue()).plain.strip().endswith(" listening address=[red]")
 
 
 def test_the_live_line_shows_any_job_s_name(monkeypatch: pytest.MonkeyPatch) -> None:

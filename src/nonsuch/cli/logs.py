@@ -7,7 +7,8 @@ both can be found in the code. Frequent facts, such as a searched shard, are onl
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, MutableMapping
+import time
+from collections.abc import Callable, Collection
 from datetime import UTC, datetime
 from json import JSONEncoder
 
@@ -22,6 +23,9 @@ _encode = JSONEncoder(default=repr).encode
 MILLISECONDS = 3
 """Digits after the decimal point in log lines for people."""
 
+_QUOTED = frozenset(" =\"'")
+"""A text with one of these characters is in quotes, so that a reader finds its end."""
+
 
 def add_nonce_text(values: dict[str, object]) -> None:
     """Add the nonce as text, in `nonce_text`.
@@ -34,7 +38,7 @@ def add_nonce_text(values: dict[str, object]) -> None:
 
 def fact_logger(*, json: bool, verbose: bool = False, rare: Collection[type[Fact]] = ()) -> Logger:
     """A function that logs facts; frequent ones only if `verbose`, or if they are `rare` here."""
-    log = _for_programs if json else _for_people()
+    log = _for_programs if json else _for_people
 
     def tell(fact: object) -> None:
         if verbose or type(fact) in rare or not (isinstance(fact, Fact) and fact.is_frequent):
@@ -52,35 +56,22 @@ def _for_programs(fact: object) -> None:
     print(_encode(values), flush=True)
 
 
-def _for_people() -> Logger:
-    import structlog  # Its import takes a twentieth of a second.
+def _for_people(fact: object) -> None:
+    """Write a fact as a line. In a terminal it has colours, and is above the line that changes."""
+    parts = [(time.strftime("%H:%M:%S "), "dim"), (event_name(type(fact)), "bold")]
+    for name, value in values_of(fact, MILLISECONDS).items():
+        parts += [(f" {name}", "cyan"), ("=", ""), (_shown(value), "magenta")]
+    if errors.is_terminal:
+        from rich.text import Text  # Nodes without a terminal start sooner without it.
 
-    short = structlog.processors.TimeStamper(fmt="%H:%M:%S", utc=False)
-    renderer = structlog.dev.ConsoleRenderer(
-        colors=errors.is_terminal, sort_keys=False, pad_event_to=0
-    )
-    log = structlog.wrap_logger(_Lines(), processors=[short, _told_plainly, renderer])
-    return lambda fact: log.info(event_name(type(fact)), **values_of(fact, MILLISECONDS))
-
-
-def _told_plainly(
-    _log: object, _method: str, values: MutableMapping[str, object]
-) -> MutableMapping[str, object]:
-    """Replace control characters, which a peer's text can have. JSON escapes them by itself."""
-    return {
-        name: printable(value) if isinstance(value, str) else value
-        for name, value in values.items()
-    }
+        errors.console.print(Text.assemble(*parts))
+    else:
+        errors.print("".join(text for text, _style in parts))
 
 
-class _Lines:
-    """Writes log lines above the line that changes, if standard error has one."""
-
-    def info(self, text: str) -> None:
-        """Write one line."""
-        if errors.is_terminal:
-            from rich.text import Text  # Nodes that write JSON start sooner without it.
-
-            errors.console.print(Text.from_ansi(text))
-        else:
-            errors.print(text)
+def _shown(value: object) -> str:
+    """A value of a log line. Control characters, which a peer's text can have, are replaced."""
+    if not isinstance(value, str):
+        return repr(value)
+    text = printable(value)
+    return text if _QUOTED.isdisjoint(text) else repr(text)

@@ -63,7 +63,7 @@ class Stream:
 
     def print(self, text: str, *, dim: bool = False) -> None:
         """Print a text and a line ending. No part of the text is markup."""
-        if dim or ("console" in vars(self) and self.console.is_terminal):
+        if (dim or "console" in vars(self)) and self.is_terminal:
             # A console keeps its changing line below the text.
             self.console.print(text, style="dim" if dim else None, markup=False, emoji=False)
             return
