@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import gc
 import subprocess
 import sys
@@ -21,18 +22,25 @@ SLOW = {
         "pydantic",
         "rich",
         "ssl",
-        "structlog",
     ),
     *("uvicorn", "nonsuch.fleets", "nonsuch.live", "nonsuch.networks", "nonsuch.scenarios"),
     *("nonsuch.search.searcher", "nonsuch.sim", "nonsuch.web"),
 }
+
+FOR_DRAWING = {"fastapi", "pydantic", "rich"}
+"""What only a terminal or a dashboard needs."""
 
 
 def imported(*arguments: str) -> set[str]:
     """The modules of `SLOW` that Python has imported at the end of this command."""
     command = [sys.executable, "-X", "importtime", *arguments]
     done = subprocess.run(command, capture_output=True, encoding="utf-8", timeout=100, check=True)
-    return SLOW & {line.rpartition("|")[2].strip() for line in done.stderr.splitlines()}
+    return slow(done.stderr.splitlines())
+
+
+def slow(lines: list[str]) -> set[str]:
+    """The modules of `SLOW` in what `-X importtime` has written."""
+    return SLOW & {line.rpartition("|")[2].strip() for line in lines}
 
 
 def test_the_package_is_imported_without_the_search():
@@ -49,8 +57,44 @@ def test_a_small_search_needs_no_network_and_no_progress_bar():
     assert imported("-m", "nonsuch", "solve", "x", "--upto", "1000") <= needed
 
 
-def test_a_node_that_draws_no_table_does_not_load_them():
-    assert "rich" not in imported("-m", "nonsuch", "coordinator", "--help")
+NODE_COMMANDS = (
+    *("pool", "miner", "gossip", "peer", "race", "racenode", "coordinator", "contest"),
+    *("bitcoin", "bitcoinpool", "bitcoinminer", "up"),
+)
+
+
+def test_nodes_log_into_a_pipe_without_rich_and_without_a_dashboard():
+    story = f"""
+import {", ".join(f"nonsuch.cli.{each}" for each in NODE_COMMANDS)}
+import nonsuch.fleets.processes
+from nonsuch.cli import facts, logs, terminal
+
+logs.fact_logger(json=False)(facts.Listening("127.0.0.1:1"))
+terminal.errors.print("a notice", dim=True)
+"""
+    assert not imported("-c", story) & FOR_DRAWING
+
+
+def test_a_pool_and_its_miner_run_without_rich(tmp_path):
+    command = [sys.executable, "-X", "importtime", "-m", "nonsuch"]
+    written = []
+
+    def start(*arguments, until):
+        process = stack.enter_context(
+            subprocess.Popen([*command, *arguments], stderr=subprocess.PIPE, encoding="utf-8")
+        )
+        stack.callback(process.kill)
+        for line in process.stderr:
+            written.append(line)
+            if until in line:
+                return line
+        raise AssertionError(written[-20:])
+
+    with contextlib.ExitStack() as stack:
+        journal = ("--journal", str(tmp_path / "journal"))
+        listening = start("pool", "--port", "0", *journal, until=" listening address=")
+        start("miner", listening.partition("=")[2].strip(), until=" pool reached ")
+    assert not slow(written) & FOR_DRAWING
 
 
 def test_garbage_is_collected_again_after_an_import():

@@ -14,6 +14,7 @@ from nonsuch.fleets import processes
 from nonsuch.fleets.localhost import LocalHost
 from nonsuch.fleets.processes import ProcessFleet
 from nonsuch.networks.race.messages import ACCEPTED
+from nonsuch.scenarios.plans import Network
 from tests.ports import free_port
 
 
@@ -75,4 +76,24 @@ async def test_a_transaction_waits_for_nodes_that_have_just_started(tmp_path: Pa
     given = asyncio.ensure_future(fleet.transact("a text"))
     async with await fleet.listen("Node1"), await fleet.listen("Node2"):
         assert await given == "Node1, Node2 took the transaction."
+    await fleet.close()
+
+
+@pytest.mark.parametrize(
+    ("network", "early"), [("pool", ["pool"]), ("peer", ["peer-1"]), ("gossip", []), ("race", [])]
+)
+async def test_other_work_is_done_while_the_first_node_starts(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, network: Network, early: list[str]
+) -> None:
+    monkeypatch.setattr(processes, "LISTENING_SECONDS", 0.0)
+    host = LocalHost(tmp_path, free_port(), threads=1, control=False, rng=random.Random(1))
+    fleet = Served(network, 2, host, recordings=tmp_path, traffic=False)
+    begun = []
+
+    async def meanwhile() -> None:
+        begun.append([member.name for member in fleet.members])
+
+    await fleet.start(meanwhile)
+    assert begun == [early]
+    assert len(fleet.members) == len(fleet.plan.first) + 2
     await fleet.close()

@@ -21,6 +21,7 @@ from nonsuch.errors import LocalError
 from nonsuch.tokens import key_of
 from nonsuch.web import feed as feed_module
 from nonsuch.web import guard as guard_module
+from nonsuch.web import listener as listener_module
 from nonsuch.web import server as server_module
 from nonsuch.web.api import Dashboard
 from nonsuch.web.fleet import Asked, Fleet, LossSet, ProcessStarted
@@ -848,7 +849,7 @@ async def test_the_next_port_is_taken_where_one_is_not_free(tmp_path: Path) -> N
 async def test_a_port_is_refused_if_none_of_the_next_ones_is_free(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(server_module, "PORTS_TRIED_MAX", 0)
+    monkeypatch.setattr(listener_module, "PORTS_TRIED_MAX", 0)
     async with served(tmp_path) as stage:
         port = stage.serving.port
         with pytest.raises(LocalError, match=rf"ports {port} to {port} of 127\.0\.0\.1 are taken"):

@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import secrets
-from collections.abc import Callable
+import socket
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from functools import partial
 from typing import TYPE_CHECKING, Annotated
 
@@ -19,6 +21,7 @@ from nonsuch.cli.parameters import running
 from nonsuch.cli.terminal import errors, output, printable
 from nonsuch.live.interfaces import own_addresses, own_name_advice
 from nonsuch.web.guard import DASHBOARD_PORT, Access
+from nonsuch.web.listener import listen
 
 if TYPE_CHECKING:
     from nonsuch.web.feed import Feed
@@ -122,6 +125,16 @@ class Dashboards:
         self._first = first
         self._makes_token = makes_token
         self._opens_alone = makes_token or access.is_open
+        self._listener: socket.socket | None = None
+
+    @contextmanager
+    def port_taken(self) -> Iterator[None]:
+        """Take the port now, for one `open` in this block.
+
+        Raises `LocalError` if the port cannot be used.
+        """
+        with listen(self._access.host, self._wanted) as self._listener:
+            yield
 
     async def serve(self, feed: Feed, fleet: Fleet) -> Serving:
         """Serve it and print its address. Raises `LocalError` if the port cannot be used."""
@@ -135,10 +148,10 @@ class Dashboards:
         Raises `LocalError` if the port cannot be used.
         """
         from nonsuch.web.api import Dashboard  # These import a web server.
-        from nonsuch.web.server import serve
+        from nonsuch.web.server import serve_on
 
         app = Dashboard(feed, fleet, self._access, mining=mining, first=self._first)
-        served = await serve(app, self._access.host, self._wanted)
+        served = await serve_on(app, self._listener or listen(self._access.host, self._wanted))
         app.links.known = partial(self._invitation, served)
         return served
 

@@ -16,8 +16,7 @@ import typer
 from nonsuch import LocalError
 from nonsuch.addresses import ANY_ADDRESS, Place, host_of, is_loopback
 from nonsuch.cli import options
-from nonsuch.cli.access import check_reach, parse_address
-from nonsuch.cli.blocktree import draw_tree
+from nonsuch.cli.access import GOSSIP_PORT, check_reach, parse_address
 from nonsuch.cli.facts import CallersRefused
 from nonsuch.cli.inputs import chosen_target
 from nonsuch.cli.lines import read_lines
@@ -39,9 +38,6 @@ from nonsuch.node import LOCAL, Received
 from nonsuch.web.pictures.sentences import plural
 from nonsuch.web.reports import NodeSeen, NodesSeen
 from nonsuch.work.presets import GOSSIP_TARGET
-
-GOSSIP_PORT = 5000
-"""The default port of a gossip miner, which the homework sets."""
 
 PAYLOADS_AHEAD = 1000
 """Payloads that may wait in the miner before the next line is read."""
@@ -129,6 +125,8 @@ def gossip(
     datagrams = Datagrams(place.host, place.port, tuple(others), lambda: wire)
     chain = show(lambda _now: _line(core), live_line)
     if print_tree and not json:
+        from nonsuch.cli.blocktree import draw_tree  # It imports `rich`.
+
         chain = show(lambda _now: draw_tree(core.tree, core.is_own, DRAWN_ROWS), live_picture)
     title = f"Gossip miner {settings.name}"
     chain_view = ChainView()

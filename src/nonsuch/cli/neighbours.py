@@ -14,12 +14,9 @@ from typing import NamedTuple
 
 from nonsuch import LocalError
 from nonsuch.addresses import Place
-from nonsuch.cli.access import parse_address
+from nonsuch.cli.access import PEER_PORT, parse_address
 from nonsuch.networks.peer.settings import NEIGHBOURS_MAX
 from nonsuch.texts import read_text
-
-PEER_PORT = 6000
-"""The port of the first peer; the others use the next ones."""
 
 CONFIG_BYTES_MAX = 2**16
 NUMBER_DIGITS_MAX = 18

@@ -14,11 +14,11 @@ import msgspec
 from nonsuch import LocalError
 from nonsuch.addresses import Place
 from nonsuch.cli import EXIT_NO, EXIT_SIGNAL, options
-from nonsuch.cli.access import check_strangers, parse_address
+from nonsuch.cli.access import PEER_PORT, check_strangers, parse_address
 from nonsuch.cli.inputs import chosen_target
 from nonsuch.cli.lines import read_lines
 from nonsuch.cli.logs import add_nonce_text, fact_logger
-from nonsuch.cli.neighbours import PEER_PORT, read_neighbours
+from nonsuch.cli.neighbours import read_neighbours
 from nonsuch.cli.options import argument, option
 from nonsuch.cli.requests import (
     DIALECT_WORDS,

@@ -10,7 +10,7 @@ import msgspec
 
 from nonsuch.addresses import PORT_MAX
 from nonsuch.cli import EXIT_BAD_INPUT, options
-from nonsuch.cli.access import check_strangers
+from nonsuch.cli.access import RACE_PORT, check_strangers
 from nonsuch.cli.joining import invite
 from nonsuch.cli.options import option
 from nonsuch.cli.racenode import SETTINGS, Finish, Insecure, LedgerName
@@ -19,9 +19,6 @@ from nonsuch.live.children import Child, Children
 from nonsuch.live.run import run_until_signal
 from nonsuch.networks.race.settings import RaceSettings
 from nonsuch.web.observations import LINE, observed_line
-
-RACE_PORT = 5000
-"""The port of the first node, which the exercise sets; the others use the next ones."""
 
 NODES_MAX = 16
 """Each node is a process."""

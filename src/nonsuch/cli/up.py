@@ -9,6 +9,7 @@ import random
 import secrets
 import shlex
 from collections.abc import Callable, Iterator
+from importlib import import_module
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, NamedTuple
 
@@ -16,9 +17,15 @@ import msgspec
 import typer
 
 from nonsuch import LocalError, services
-from nonsuch.cli import options
-from nonsuch.cli.access import POOL_PORT, TOKEN_VARIABLE, read_token
-from nonsuch.cli.coordinator import COORDINATOR_PORT
+from nonsuch.cli import importing, options
+from nonsuch.cli.access import (
+    GOSSIP_PORT,
+    PEER_PORT,
+    POOL_PORT,
+    RACE_PORT,
+    TOKEN_VARIABLE,
+    read_token,
+)
 from nonsuch.cli.dashboards import (
     HEADLESS_USELESS,
     Aliases,
@@ -30,10 +37,7 @@ from nonsuch.cli.dashboards import (
     new_token,
     observed,
 )
-from nonsuch.cli.gossip import GOSSIP_PORT
-from nonsuch.cli.neighbours import PEER_PORT
 from nonsuch.cli.options import flag, option
-from nonsuch.cli.race import RACE_PORT
 from nonsuch.cli.terminal import format_rate
 from nonsuch.live.run import run_until_signal
 from nonsuch.program import program
@@ -46,6 +50,7 @@ if TYPE_CHECKING:
     from nonsuch.scenarios.plans import Network
     from nonsuch.web.mining import Mining
     from nonsuch.web.observations import Observation
+    from nonsuch.web.server import Serving
 
     Hear = Callable[[Observation], None] | None
 
@@ -62,7 +67,7 @@ NETWORKS: dict[Network, _Start] = {
     "gossip": _Start(GOSSIP_PORT, nodes=4),
     "peer": _Start(PEER_PORT, nodes=4),
     "race": _Start(RACE_PORT, nodes=3),
-    "coordinator": _Start(COORDINATOR_PORT),
+    "coordinator": _Start(services.COORDINATOR.port),
     "bitcoin": _Start(services.STRATUM.port),
 }
 
@@ -177,7 +182,11 @@ def up(
         )
         return ProcessFleet(kind, count, local, recordings=recordings, traffic=traffic, hear=hear)
 
-    with contextlib.nullcontext(recordings) if sim else _folder(data, say) as folder:
+    with (
+        contextlib.nullcontext(recordings) if sim else _folder(data, say) as folder,
+        # Before any node starts, because the port can be in use.
+        contextlib.nullcontext() if dashboards is None else dashboards.port_taken(),
+    ):
         make = simulation if sim else processes
         run_until_signal(lambda: _watch(make, record, dashboards, say, token))
     return 0
@@ -263,15 +272,22 @@ async def _watch(
     token: str,
 ) -> None:
     """Run a fleet and its dashboard until this is cancelled; then stop both."""
-    fleet = make()
-    served = None
+    with importing():
+        fleet = make()
+    served: Serving | None = None
+
+    async def open_dashboard() -> None:
+        nonlocal served
+        if dashboards is not None:
+            with importing():  # This takes about as long as the first node needs to start.
+                import_module("nonsuch.web.server")
+            served = await dashboards.open(fleet.feed, fleet, _mining(fleet, token))
+
     try:
         if record is not None:
             fleet.record_to(record)
-        if dashboards is not None:  # First, because the port can be in use.
-            served = await dashboards.open(fleet.feed, fleet, _mining(fleet, token))
         say(fleet.about().title)
-        await fleet.start()  # This can take seconds.
+        await fleet.start(open_dashboard)  # This can take seconds.
         _tell_nodes(fleet, say)
         if dashboards is not None and served is not None:
             dashboards.tell(served, *([] if fleet.about().control else [READ_ONLY]))

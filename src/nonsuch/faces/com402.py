@@ -30,9 +30,8 @@ from nonsuch.addresses import Place, checked_host
 from nonsuch.chain.orphans import OrphanLimits
 from nonsuch.chain.tree import BlockTree, Entry, Invalid, Orphaned, branch
 from nonsuch.chain.validation import InvalidBlock, check_genesis, check_work
-from nonsuch.cli.access import parse_address
+from nonsuch.cli.access import GOSSIP_PORT, parse_address
 from nonsuch.cli.blocktree import draw_tree
-from nonsuch.cli.gossip import GOSSIP_PORT
 from nonsuch.errors import LocalError
 from nonsuch.live.driver import Node
 from nonsuch.live.run import run

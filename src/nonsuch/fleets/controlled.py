@@ -13,7 +13,7 @@ from __future__ import annotations
 import asyncio
 import time
 from abc import ABC, abstractmethod
-from collections.abc import Callable, Iterator
+from collections.abc import Awaitable, Callable, Iterator
 from pathlib import Path
 from typing import Literal
 
@@ -46,6 +46,13 @@ REPLACED_BLOCKS = 3
 WON = event_name(RaceWon)
 
 Life = Literal["up", "frozen", "dead"]
+
+Meanwhile = Callable[[], Awaitable[None]]
+"""Work of the caller that is done while a fleet starts."""
+
+
+async def _nothing() -> None:
+    pass
 
 
 class Controlled(Fleet, ABC):
@@ -125,8 +132,8 @@ class Controlled(Fleet, ABC):
     # Each kind of fleet implements these.
 
     @abstractmethod
-    async def _start(self) -> None:
-        """Start all members. Raises `LocalError` if that fails."""
+    async def _start(self, meanwhile: Meanwhile) -> None:
+        """Start all members, and await `meanwhile` once. Raises `LocalError` if that fails."""
 
     def _title(self, nodes: int) -> str:
         """A title for people, with the number of nodes that `add` can change."""
@@ -176,13 +183,14 @@ class Controlled(Fleet, ABC):
     async def _do_reorganise(self, blocks: int) -> int:
         """Replace the last blocks of the Bitcoin chain by a longer branch. Returns how many."""
 
-    async def start(self) -> None:
+    async def start(self, meanwhile: Meanwhile = _nothing) -> None:
         """Start all members. Raises `LocalError` if that fails.
 
-        Actions that are requested meanwhile run afterwards.
+        The fleet awaits `meanwhile` once, if possible while it would wait for its first process.
+        Actions that are requested during the start run afterwards.
         """
         async with self._acting:
-            await self._start()
+            await self._start(meanwhile)
 
     # Actions.
 

@@ -19,7 +19,7 @@ from typing import Literal
 from nonsuch.errors import LocalError
 from nonsuch.fleets import clients
 from nonsuch.fleets.commands import CALLERS, COOKIE, Commands, NodeProcess, liar_of, plan_of
-from nonsuch.fleets.controlled import RACE_SECONDS_MAX, Controlled
+from nonsuch.fleets.controlled import RACE_SECONDS_MAX, Controlled, Meanwhile
 from nonsuch.fleets.localhost import HOST, LocalHost, hash_rate
 from nonsuch.fleets.payments import Payment, payment
 from nonsuch.live.children import Children
@@ -110,7 +110,7 @@ class ProcessFleet(Controlled):
     def _title(self, nodes: int) -> str:
         return f"{super()._title(nodes)} on this machine"
 
-    async def _start(self) -> None:
+    async def _start(self, meanwhile: Meanwhile) -> None:
         """Raises `LocalError` also if the hub, which all others need, cannot start."""
         # The first measurement on a machine takes a while. In a thread, it does not delay signals.
         await asyncio.to_thread(hash_rate, double=self.plan.doubles)
@@ -121,6 +121,13 @@ class ProcessFleet(Controlled):
             self._host.port(name)
         members = [*self.plan.first, *(self._coming.next() for _ in range(self._nodes))]
         members = [await self._prepare(member) for member in members]
+        # If no member waits for the first one, its early start would only delay `meanwhile`.
+        early = 1 if members[-1].calls and not self.plan.datagrams else 0
+        await self._begin_all(members[:early])
+        await meanwhile()
+        await self._begin_all(members[early:])
+
+    async def _begin_all(self, members: Iterable[Member]) -> None:
         for member in members:
             if not self.plan.datagrams:
                 await self._wait_for(member.calls)

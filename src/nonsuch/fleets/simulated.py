@@ -16,7 +16,7 @@ from pathlib import Path
 
 from nonsuch.errors import LocalError
 from nonsuch.fleets.clients import job_for
-from nonsuch.fleets.controlled import RACE_SECONDS_MAX, Controlled
+from nonsuch.fleets.controlled import RACE_SECONDS_MAX, Controlled, Meanwhile
 from nonsuch.fleets.machines import Machines, less_often
 from nonsuch.fleets.passed import Passed
 from nonsuch.fleets.payments import Payment, payment
@@ -210,7 +210,8 @@ class SimulatedFleet(Controlled):
         source = self.plan.source
         return source in self.running and not self._cut & {source, self.plan.hub}
 
-    async def _start(self) -> None:
+    async def _start(self, meanwhile: Meanwhile) -> None:
+        await meanwhile()
         for member in self.machines.first(self._coming):
             await self.begin(member)
         if self._about.traffic_seconds:

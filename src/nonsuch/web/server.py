@@ -1,6 +1,6 @@
 """The dashboard's HTTP server, with limits for its connections.
 
-Import it only to start a dashboard, since FastAPI and uvicorn take a second to load.
+Import it only to start a dashboard, since FastAPI and uvicorn are slow to load.
 
 If there are too many connections, the server closes the one that has taken longest to send its
 request. Browsers send theirs at once, so silent connections cannot keep them out.
@@ -10,7 +10,6 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import errno
 import socket
 from collections.abc import Generator
 
@@ -19,17 +18,12 @@ import uvicorn
 from uvicorn.protocols.http.h11_impl import H11Protocol
 from uvicorn.server import ServerState
 
-from nonsuch.addresses import PORT_MAX, Place
-from nonsuch.errors import LocalError
-from nonsuch.live.listening import for_both
-from nonsuch.live.ports import REUSE, bound
+from nonsuch.addresses import Place
 from nonsuch.live.run import open_files_max
 from nonsuch.web.api import Dashboard
 from nonsuch.web.guard import DASHBOARD_PORT
+from nonsuch.web.listener import BACKLOG, listen
 from nonsuch.web.stream import Connection
-
-PORTS_TRIED_MAX = 50
-"""Ports to try after one that is taken."""
 
 CONNECTIONS_MAX = 1_100
 """A little more than twice the clients of a feed, since browsers also load files."""
@@ -45,9 +39,6 @@ HEAD_BYTES_MAX = 32 * 1024
 
 STOP_SECONDS = 0.4
 """Time for streams to end before their connections are closed."""
-
-BACKLOG = 4096
-"""Connections that the system holds until they are accepted."""
 
 ACCEPTED_MAX = 100
 """Connections to accept at once. This must be far below the limit of connections, or one could be
@@ -189,7 +180,11 @@ async def serve(app: Dashboard, host: str = "127.0.0.1", port: int = DASHBOARD_P
 
     Raises `LocalError` if no port is free, or if the host is not an address of this machine.
     """
-    listener = _listener(host, port)
+    return await serve_on(app, listen(host, port))
+
+
+async def serve_on(app: Dashboard, listener: socket.socket) -> Serving:
+    """Serve a dashboard in the running loop, on a socket that listens."""
     config = uvicorn.Config(
         app,
         http=_Protocol,
@@ -207,27 +202,3 @@ async def serve(app: Dashboard, host: str = "127.0.0.1", port: int = DASHBOARD_P
     serving = Serving(app, _Server(config), listener)
     await serving.ready()
     return serving
-
-
-def _listener(host: str, port: int) -> socket.socket:
-    last = min(PORT_MAX, port + PORTS_TRIED_MAX) if port else 0
-    for each in range(port, last + 1):
-        try:
-            return _bound(host, each)
-        except OSError as error:
-            if error.errno != errno.EADDRINUSE:
-                raise LocalError(f"cannot listen on {host}:{each}: {error.strerror}") from None
-    raise LocalError(f"ports {port} to {last} of {host} are taken: choose another port")
-
-
-def _bound(host: str, port: int) -> socket.socket:
-    family, kind, _, _, address = socket.getaddrinfo(
-        host or None, port, type=socket.SOCK_STREAM, flags=socket.AI_PASSIVE
-    )[0]
-    listener = for_both(port) if host == "::" else bound(family, kind, address, REUSE)
-    try:
-        listener.listen(BACKLOG)  # Without this, another process could take the port as well.
-    except OSError:
-        listener.close()
-        raise
-    return listener
