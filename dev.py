@@ -20,7 +20,8 @@
                                    ruff and deno correct what they can
     python3 dev.py bench ARGS...   measure the search kernel on this machine
     python3 dev.py bench pool      measure the pool; likewise bitcoin, chain, coordinator, engines,
-                                   flood, gossip, gpu, peer, scale, study, tabs and web
+                                   flood, gossip, gpu, journal, peer, scale, start, study, tabs and
+                                   web
     python3 dev.py files [FOLDER]  list the source files, and what each is for
     python3 dev.py docs            build the documentation in docs/_build; warnings are errors
     python3 dev.py wheel [FOLDER]  build a wheel in this folder (otherwise in dist)
@@ -93,6 +94,7 @@ BENCHMARKS = (
     "peer",
     "pool",
     "scale",
+    "start",
     "study",
     "tabs",
     "web",
@@ -652,6 +654,7 @@ def show(command: list[str]) -> int:
 def bench(arguments: list[str]) -> int:
     """Run a benchmark: the kernel's, or the one that the first argument names."""
     ensure(DEVELOPER)
+    subprocess.call([str(DEVELOPER.python), str(ROOT / "bench" / "machine.py")])
     name = arguments.pop(0) if arguments[:1] and arguments[0] in BENCHMARKS else "kernel"
     return become([str(DEVELOPER.python), str(ROOT / "bench" / f"{name}.py"), *arguments])
 
