@@ -1,6 +1,6 @@
 """Measure the engines of `nonsuch study` on this machine: processor time, and memory.
 
-    python3 dev.py bench study              all of it, about half a minute
+    python3 dev.py bench study              all of it, about a minute
     python3 dev.py bench study attacker     one part: network, large, attacker, world
 
 Each part runs in a process of its own, and both numbers are those of the whole process, with the
