@@ -16,7 +16,6 @@ import ctypes
 import datetime
 import hashlib
 import os
-import platform
 import re
 import shutil
 import signal
@@ -31,6 +30,8 @@ from dataclasses import dataclass
 from pathlib import Path
 
 import msgspec
+from loops import ROLLED, first_table, loop_table
+from machine import hardware, python_build
 
 import nonsuch
 from nonsuch.errors import KernelUnavailable
@@ -110,6 +111,8 @@ def main() -> None:
     parser.add_argument("--miner", help="an external miner to compare with; default: on PATH")
     parser.add_argument("--ranges", action="store_true", help="only the table of ranges from 0")
     parser.add_argument("--formats", action="store_true", help="only the table of other formats")
+    parser.add_argument("--loops", action="store_true", help="only the table of generated loops")
+    parser.add_argument("--first", action="store_true", help="only the table of first proofs")
     parser.add_argument("--write", action="store_true", help=f"write {RESULTS.name}")
     parser.add_argument("--level", help=argparse.SUPPRESS)
     arguments = parser.parse_args()
@@ -118,7 +121,7 @@ def main() -> None:
         sys.stdout.write(msgspec.json.encode(measure_level(options)).decode())
         return
     lines = []
-    table = range_table if arguments.ranges else format_table if arguments.formats else report
+    table = next((table for name, table in PARTS.items() if getattr(arguments, name)), report)
     for line in table(options):
         print(line, flush=True)
         lines.append(line)
@@ -137,8 +140,8 @@ def report(options: Options) -> Iterator[str]:
         yield f"No kernel here: {reason}."
         return
     yield from preset_table(options)
-    yield from format_table(options)
-    yield from range_table(options)
+    for table in PARTS.values():
+        yield from table(options)
     yield from level_table(groups, options)
     yield from browser_section(options)
     yield from compile_table()
@@ -150,24 +153,14 @@ def report(options: Options) -> Iterator[str]:
 def machine() -> Iterator[str]:
     """What was measured, where and when."""
     yield f"- date: {datetime.datetime.now(tz=datetime.UTC).date()}"
-    yield f"- processor: {processor_name()}, {os.cpu_count()} processors"
-    yield f"- Python {platform.python_version()}, {ssl.OPENSSL_VERSION} (hashlib)"
+    yield f"- hardware: {hardware()}"
+    yield f"- Python: {python_build()}; {ssl.OPENSSL_VERSION} (hashlib)"
     try:
-        yield f"- {native.compiler_version()}, model {native.host_model()}"
+        yield f"- {native.compiler_version()}"
     except KernelUnavailable:
         yield "- no llvmlite"
     yield f"- command: `{' '.join(['python3 dev.py bench', *sys.argv[1:]])}`"
     yield ""
-
-
-def processor_name() -> str:
-    """The model as the system calls it."""
-    try:
-        text = Path("/proc/cpuinfo").read_text()
-    except OSError:
-        return platform.processor() or platform.machine()
-    found = re.search(r"model name\s*:\s*(.*)", text)
-    return found[1] if found else platform.machine()
 
 
 def preset_table(options: Options) -> Iterator[str]:
@@ -207,9 +200,8 @@ def format_table(options: Options) -> Iterator[str]:
     """Origins, hex nonces and text after the nonce."""
     yield "## Other formats, one thread"
     yield ""
-    yield f"Medians in MH/s of runs in turn, on {processor_name()} ({native.host_model()}) with"
-    yield f"Python {platform.python_version()}: `python3 dev.py bench --formats`. The *general*"
-    yield "code serves all puzzles; the *hashlib* loop builds each message and hashes it."
+    yield "Medians in MH/s of runs in turn. The *general* code serves all puzzles; the *hashlib*"
+    yield "loop builds each message and hashes it."
     yield ""
     yield "| puzzle | search | general | hashlib | search / hashlib |"
     yield "|---|--:|--:|--:|--:|"
@@ -312,6 +304,15 @@ def long_message_milliseconds() -> float:
     return 1000 * (times[1] - times[0])
 
 
+PARTS: dict[str, Callable[[Options], Iterator[str]]] = {
+    "loops": lambda options: loop_table(options.rounds, clock_rate()),
+    "formats": format_table,
+    "ranges": range_table,
+    "first": lambda options: first_table(options.rounds),
+}
+"""The tables that an option of the same name prints alone."""
+
+
 def mega(rate: float, digits: int = 1) -> str:
     """A rate in millions a second."""
     return f"{rate / 1e6:.{digits}f}"
@@ -328,7 +329,8 @@ def level_table(groups: Sequence[str], options: Options) -> Iterator[str]:
     yield ""
     yield "| level | preset | back end | MH/s | slowest–fastest | × hashlib | cycles/hash | bound |"
     yield "|---|---|---|--:|--:|--:|--:|--:|"
-    for group in groups:
+    mixed = [",".join(sorted(each.groups)) for each in available_backends() if each.streams]
+    for group in [*mixed, *groups]:
         results = [run_level(group, options) for _ in range(options.processes)]
         for name in LEVEL_CASES:
             rates = sorted(result.rate[name] for result in results)
@@ -379,7 +381,7 @@ def used(name: str) -> tuple[Backend, Layout]:
 
 def bound_cycles(backend: Backend, layout: Layout) -> float:
     """The fewest cycles a hash can take, by the number of its instructions."""
-    if backend.group == "sha":
+    if "sha" in backend.groups:
         loop = shaext_module(layout, 1, "x86_64").partition("next_batch:")[2]
         return rnds2_cycles() * loop.count("@llvm.x86.sha256rnds2(")
     ternary = backend.group == "avx512"
@@ -485,7 +487,7 @@ def compile_cell(layout: Layout, backend: Backend, present: bool) -> str:
     """The median of three compilations without a cache, and of loading."""
     architecture = native.architecture()
     if not present:
-        target = native.Processor("skylake-avx512", "")
+        target = native.Processor("skylake-avx512", "+sha")
         module = backend.module(layout, architecture)
         return f"{cpu_seconds(lambda: native.emit_object(module, target)):.2f}"
 
@@ -585,14 +587,18 @@ def external_miner(options: Options) -> Iterator[str]:
     if path is None:
         yield f"None of {', '.join(MINERS)} is on PATH, and none was named with `--miner`."
         return
+    cases = {"Nonsuch": CASES["bitcoin"], "Nonsuch with version rolling": ROLLED}
     runs = [
-        (search_rate(CASES["bitcoin"], options.seconds), miner_rate(path))
+        (miner_rate(path), *(search_rate(case, MINER_SECONDS / 4) for case in cases.values()))
         for _ in range(options.rounds)
     ]
-    ours, theirs = (statistics.median(column) for column in zip(*runs, strict=True))
-    ratio = statistics.median(run[0] / run[1] for run in runs)
-    name = Path(path).name
-    yield f"`{name}`, sha256d, one thread: {mega(theirs)} MH/s; ours {mega(ours)}: {ratio:.2f}×."
+    theirs, *ours = zip(*runs, strict=True)
+    yield "| sha256d, one thread | MH/s | ratio |"
+    yield "|---|--:|--:|"
+    yield f"| `{Path(path).name}` | {mega(statistics.median(theirs))} | |"
+    for name, rates in zip(cases, ours, strict=True):
+        ratio = statistics.median(our / their for our, their in zip(rates, theirs, strict=True))
+        yield f"| {name} | {mega(statistics.median(rates))} | {ratio:.2f} |"
 
 
 def miner_rate(path: str) -> float:

@@ -363,8 +363,8 @@ def test_an_interpreter_waits_for_the_compiler_before_it_exits() -> None:
 def test_a_layout_without_a_kernel_is_searched_all_the_same(
     caplog: pytest.LogCaptureFixture,
 ) -> None:
-    puzzle = Puzzle(b"a", Decimal(), b"z" * 551)
-    target = Target.from_zero_digits(4)  # A search that ends at once would not ask for a kernel.
+    puzzle = Puzzle(b"b", Decimal(), b"z" * 551)
+    target = Target.from_zero_digits(4)  # A search that ends at once asks for no kernel.
     with caplog.at_level(logging.WARNING, "nonsuch"):
         outcome = search(puzzle, range(10**5, 10**6), First(target))
         search(puzzle, range(10**5, 10**6), First(target))

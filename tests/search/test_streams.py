@@ -5,12 +5,12 @@ import itertools
 import pytest
 
 from nonsuch import Puzzle, Raw, presets
-from nonsuch.search import streams
+from nonsuch.search import native, streams
 from nonsuch.search.backends import Kernel, compiled, host_processor
 from nonsuch.search.halt import Halt
 from nonsuch.search.layout import Field, Layout, word_of
-from nonsuch.search.native import compile_module
 from nonsuch.search.scanners import NO_LIMIT, KernelScanner
+from tests.search.crossing import cross_compile
 
 LIMIT = 2**29
 HEADER = presets.bitcoin(bytes(range(76)))
@@ -80,7 +80,7 @@ def test_the_compared_word_is_exact_in_every_lane(stream_backend, puzzle, width,
 def test_three_registers_are_enough_for_the_vectors(stream_backend):
     """Nearly every value then waits in memory, and its slot is used again at once."""
     field = Field(HEADER, 4)
-    scan = compile_module(
+    scan = native.compile_module(
         streams.streams_module(field.layout, 6, is_avx512=False), host_processor()
     )
     assert_exact(KernelScanner(field, Halt(), Kernel(stream_backend, scan)), HEADER, range(300))
@@ -93,3 +93,19 @@ def test_the_loop_spends_one_sha_instruction_on_two_varying_rounds(is_avx512):
         assert module.count("sha256rnds2") == 8 * count
         assert "sha256msg" not in module
         assert ("vprord" in module) == is_avx512
+
+
+@pytest.mark.skipif(native.architecture() != "x86_64", reason="the assembler is the host's")
+@pytest.mark.parametrize(
+    ("triple", "model", "is_avx512"),
+    [
+        ("x86_64-unknown-linux-gnu", "znver1", False),
+        ("x86_64-apple-darwin", "icelake-client", True),
+    ],
+)
+def test_the_loop_needs_no_more_than_the_oldest_such_processors_have(triple, model, is_avx512):
+    """Assembled, not run. LLVM would end the process at an instruction that the model lacks."""
+    pytest.importorskip("llvmlite")
+    module = streams.streams_module(Field(HEADER, 4).layout, 4, is_avx512=is_avx512)
+    native.compiler_version()  # This prepares the assembler.
+    assert len(cross_compile(module, triple, native.Processor(model, ""))) > 10_000
