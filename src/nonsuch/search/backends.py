@@ -3,7 +3,8 @@
 Whether vector lanes or SHA instructions are faster, and how many streams to interleave, depends on
 the model in ways that no table of features tells. So the candidates are measured once for each kind
 of hash, some hundredths of a second each, with the very functions that a search calls; the result
-is kept in the cache. Noise only ever slows a run down, so the best of several short runs counts.
+is kept in the cache. The candidates take turns, and the median of many short runs counts: on a
+shared core, the best run would be that of the luckiest candidate.
 
 `NONSUCH_CPU_FEATURES` restricts what may be used, as a comma-separated list of the groups below:
 `sha` is the SHA instructions without AVX, `avx2` AVX2 lanes only, `sha,avx2` both together, `sse2`
@@ -37,11 +38,14 @@ from nonsuch.search.streams import streams_module
 FEATURES_VARIABLE = "NONSUCH_CPU_FEATURES"
 NO_FEATURES = "none"
 
-CALIBRATION_ROUNDS = 5
-CALIBRATION_SECONDS = 0.004
+CALIBRATION_ROUNDS = 25
+CALIBRATION_SECONDS = 0.001
 _CALIBRATION_LANES = 2_000
 _CALIBRATION_ROWS = 8
 """The first, unmeasured run: enough to fault in pages and to guess how many rows to time."""
+
+_VERSIONS_GAIN = 1.15
+"""How much faster streams are with four versions than calibrated: 1.1 to 1.25 times with AVX2."""
 
 _NEEDED: dict[str, dict[str, frozenset[str]]] = {
     "x86_64": {
@@ -249,9 +253,11 @@ def shares_words() -> bool:
 def _fastest(layout: Layout, processor: native.Processor, backends: tuple[Backend, ...]) -> Backend:
     if len(backends) == 1:
         return backends[0]
+    candidates = _worth_measuring(backends)
     with _calibrating:
-        best = _calibration(layout.double, processor, _worth_measuring(backends)).best
-    return next(backend for backend in backends if backend.name == best)
+        rates = _calibration(layout.double, processor, candidates).rates
+    gain = _VERSIONS_GAIN if layout.versions > 1 else 1
+    return max(candidates, key=lambda each: rates.get(each.name, 0) * (gain if each.streams else 1))
 
 
 def calibration(double: bool) -> Calibration:
@@ -290,11 +296,11 @@ def _measure(
 ) -> Calibration:
     scans = {backend.name: compiled(layout, backend, processor) for backend in backends}
     rows = {name: _rows_to_time(scan) for name, scan in scans.items()}
-    best = dict.fromkeys(scans, 0.0)
+    rates: dict[str, list[float]] = {name: [] for name in scans}
     for _ in range(CALIBRATION_ROUNDS):
         for name, scan in scans.items():
-            best[name] = max(best[name], _CALIBRATION_LANES * rows[name] / _time(scan, rows[name]))
-    return Calibration(best)
+            rates[name].append(_CALIBRATION_LANES * rows[name] / _time(scan, rows[name]))
+    return Calibration({name: sorted(each)[len(each) // 2] for name, each in rates.items()})
 
 
 def _rows_to_time(scan: native.Scan) -> int:
