@@ -37,7 +37,7 @@ def miner(
         float | None, option("NUMBER", "Share difficulty to ask for", usual="the pool's choice")
     ] = None,
     no_version_rolling: Annotated[
-        bool, flag("Headers with the version of the job only", "--no-version-rolling")
+        bool, flag("Shares without changed version bits (BIP 310)", "--no-version-rolling")
     ] = False,
     threads: options.SlotThreads = None,
     engine: options.Engine = None,

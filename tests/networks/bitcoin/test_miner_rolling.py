@@ -18,7 +18,7 @@ from nonsuch.networks.bitcoin.messages import (
     Subscribe,
     Subscribed,
 )
-from nonsuch.networks.bitcoin.miner_link import Login
+from nonsuch.networks.bitcoin.miner_link import ANSWER_SECONDS, Login
 from nonsuch.node import Cancel, Close, Disconnected
 from nonsuch.work.puzzle import sha256d
 from tests.networks.bitcoin.test_miner import FIRST, JOB, SIZE, Bench, later, said, searches, told
@@ -178,12 +178,18 @@ def hang_up(bench):
     return type(first[0]), told(bench.happens(Disconnected(bench.peer, "closed by the other side")))
 
 
-def test_a_pool_that_hangs_up_at_mining_configure_is_not_asked_again():
+@pytest.mark.parametrize("habit", ["hangs up", "refuses and hangs up", "loses the next line"])
+def test_a_pool_that_fails_at_mining_configure_is_not_asked_again(habit):
     bench = Bench(subscribed=False, login=Login("me.pc", rolls_versions=True))
-    assert hang_up(bench)[0] is Configure
+    configure, _ = said(bench.connect())
+    if habit != "hangs up":
+        bench.hears(Refused(configure.id, 20, "unknown method"))
+    if habit == "loses the next line":
+        assert any(isinstance(each, Close) for each in bench.passes(ANSWER_SECONDS + 1))
+    bench.happens(Disconnected(bench.peer, "closed"))
     (subscribe,) = said(bench.connect())
-    effects = bench.hears(Subscribed(subscribe.id, "s1", FIRST, SIZE))
-    assert facts.RequestLeftOut("mining.configure") in told(effects)
+    bench.hears(Subscribed(subscribe.id, "s1", FIRST, SIZE))
+    assert facts.RequestLeftOut("mining.configure") in told(bench.answer(Authorize, Accepted))
     bench.happens(Disconnected(bench.peer, "closed"))
     assert [hang_up(bench)[0] for _ in range(2)] == [Subscribe] * 2
 

@@ -7,9 +7,12 @@
 After a lost connection, Subscribe names the session of the last one. A pool that still knows it
 gives the miner the same part of the work again.
 
-Configure and the last two requests are optional, and some pools hang up instead of answering them.
-The next connections then go without the first of them that had no answer. A pool that is full or
-starting hangs up at the first message too, so Configure returns if the pool hangs up without it.
+The last two requests are optional, and some pools hang up instead of answering them. The next
+connections then go without the first of them that had no answer.
+
+Configure is optional too. If a connection that began with it ends before the login, the next one
+goes without it. Only if that login succeeds is Configure left out for good: a pool that is full or
+starting ends every connection.
 """
 
 from __future__ import annotations
@@ -99,8 +102,17 @@ class Link(core.Link):
         self._was_known = False
         self._left_out: set[type] = set()
         self._wants_rolling = login.rolls_versions
-        self._tries_without_configure = False
+        self._doubts_configure = False
         self.failure: str | None = None
+
+    @property
+    def _sends_configure(self) -> bool:
+        return self._wants_rolling and not self._doubts_configure
+
+    @property
+    def _awaits_login(self) -> bool:
+        kinds = messages.Subscribe | messages.Authorize
+        return any(isinstance(each, kinds) for each in self._requests.values())
 
     def hear(self) -> None:
         """The pool has sent something that shows that it works."""
@@ -110,7 +122,7 @@ class Link(core.Link):
         """The connection is made: ask for work."""
         super().connected(event)
         self.expect(ANSWER_SECONDS, NO_ANSWER)
-        if self._wants_rolling and not self._tries_without_configure:
+        if self._sends_configure:
             self._ask(messages.Configure, (EXTENSION,), VERSION_MASK)
         self._subscribe()
 
@@ -120,6 +132,8 @@ class Link(core.Link):
             self.name = ""  # The port that the pool named does not answer.
         elif not self._was_answered:
             event = msgspec.structs.replace(event, why=f"{event.why}; {_ADVICE}")
+        if event.peer:
+            self._doubts_configure = self._awaits_login and self._sends_configure
         has_hung_up = self.peer != 0 and not self.has_lasted
         super().disconnected(event)
         if has_hung_up:
@@ -131,13 +145,9 @@ class Link(core.Link):
 
     def _leave_out(self) -> None:
         """If an optional request has no answer, it may be why the pool has hung up."""
-        kinds = [type(each) for each in self._requests.values()]
-        self._tries_without_configure = messages.Configure in kinds
-        if self._tries_without_configure:
-            return
-        for kind in kinds:
-            if method := _OPTIONAL.get(kind):
-                self._left_out.add(kind)
+        for each in self._requests.values():
+            if method := _OPTIONAL.get(type(each)):
+                self._left_out.add(type(each))
                 self._core.emit(facts.RequestLeftOut(method))
                 return
 
@@ -185,9 +195,6 @@ class Link(core.Link):
             self._session = answer.session
             self._was_answered = True
             self.welcomed()
-            if self._tries_without_configure:
-                self._wants_rolling = self._tries_without_configure = False
-                self._core.emit(facts.RequestLeftOut("mining.configure"))
             self._ask(messages.Authorize, self._login.user, self._login.password)
 
     def configured(self, answer: messages.Configured) -> bool:
@@ -208,6 +215,9 @@ class Link(core.Link):
                     self._subscribe()
             case messages.Authorize(), messages.Accepted():
                 self._was_known = True
+                if self._doubts_configure:
+                    self._wants_rolling = self._doubts_configure = False
+                    self._core.emit(facts.RequestLeftOut("mining.configure"))
                 if messages.SubscribeExtranonce not in self._left_out:
                     self._ask(messages.SubscribeExtranonce)
                 difficulty = self._login.difficulty
