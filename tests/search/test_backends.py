@@ -16,6 +16,7 @@ from nonsuch.search import native
 from nonsuch.search.backends import (
     BACKENDS,
     FEATURES_VARIABLE,
+    Calibration,
     available_backends,
     best_kernel,
     calibration,
@@ -95,13 +96,18 @@ def test_the_fastest_measured_back_end_is_used_and_remembered() -> None:
     assert set(measured.rates) <= {backend.name for backend in available_backends()}
     assert min(measured.rates.values()) > 0
     if len(available_backends()) > 1:
-        assert best_kernel(HEADER).backend.name == max(
-            measured.rates, key=lambda k: measured.rates[k]
-        )
+        assert best_kernel(HEADER).backend.name == measured.best
     assert calibration(double=True) == measured
     folder = cache_folder()
     assert folder is not None
     assert list(folder.glob("rates-*"))
+
+
+@pytest.mark.parametrize(
+    ("assembly", "best"), [(1.2, "sha+avx2"), (0.95, "sha+avx2"), (0.85, "sha-4")]
+)
+def test_the_fastest_wins_and_the_assembly_loop_a_close_result(assembly: float, best: str) -> None:
+    assert Calibration({"sha-3": 0.99, "sha-4": 1.0, "sha+avx2": assembly}).best == best
 
 
 @needs_compiler

@@ -76,7 +76,7 @@ def info(json: options.Json = False) -> int:
     output.print(f"compiler   {facts.compiler}")
     output.print(f"features   {', '.join(facts.features)}")
     for kind, name in facts.kernels.items():
-        output.print(f"kernel     {kind}: {name}, the fastest of")
+        output.print(f"kernel     {kind}: {name}, chosen from")
         for backend, rate in sorted(facts.rates[kind].items(), key=lambda item: -item[1]):
             output.print(f"             {backend:10} {format_rate(rate)} a thread")
     output.print(f"cache      {facts.cache or 'off'}")

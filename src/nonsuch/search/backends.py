@@ -44,8 +44,9 @@ _CALIBRATION_LANES = 2_000
 _CALIBRATION_ROWS = 8
 """The first, unmeasured run: enough to fault in pages and to guess how many rows to time."""
 
-_VERSIONS_GAIN = 1.15
-"""How much faster streams are with four versions than calibrated: 1.1 to 1.25 times with AVX2."""
+_STREAMS_BONUS = 1.1
+"""The assembly loop wins a close result. If another program shares the core during the calibration,
+the loop is only as fast as the others; alone, or with versions, it is up to 1.4 times as fast."""
 
 _NEEDED: dict[str, dict[str, frozenset[str]]] = {
     "x86_64": {
@@ -218,8 +219,9 @@ class Calibration(msgspec.Struct, frozen=True):
 
     @property
     def best(self) -> str:
-        """The name of the fastest back end."""
-        return max(self.rates, key=self.rates.__getitem__)
+        """The name of the back end to use: the fastest, or an assembly loop that is close to it."""
+        bonus = {each.name: _STREAMS_BONUS for each in BACKENDS["x86_64"] if each.streams}
+        return max(self.rates, key=lambda name: self.rates[name] * bonus.get(name, 1))
 
 
 class Kernel(NamedTuple):
@@ -253,11 +255,9 @@ def shares_words() -> bool:
 def _fastest(layout: Layout, processor: native.Processor, backends: tuple[Backend, ...]) -> Backend:
     if len(backends) == 1:
         return backends[0]
-    candidates = _worth_measuring(backends)
     with _calibrating:
-        rates = _calibration(layout.double, processor, candidates).rates
-    gain = _VERSIONS_GAIN if layout.versions > 1 else 1
-    return max(candidates, key=lambda each: rates.get(each.name, 0) * (gain if each.streams else 1))
+        best = _calibration(layout.double, processor, _worth_measuring(backends)).best
+    return next(backend for backend in backends if backend.name == best)
 
 
 def calibration(double: bool) -> Calibration:
