@@ -2,10 +2,13 @@
 
     python3 dev.py bench bitcoin             all of it, about four minutes
     python3 dev.py bench bitcoin shares      one part: shares, crowd, block, reconnect, miner
+    python3 dev.py bench bitcoin shares --ckpool PROGRAM      the same beside ckpool
 
 The pool is a separate process, started like any other. This process has the Bitcoin node, whose
 templates have 2,000 transactions, and the miners' connections. Their shares are valid: they were
 searched before the measurement. Each result is printed with its requirement.
+
+ckpool must be a version that allows difficulties below 1, such as ckpool-lhr.
 """
 
 from __future__ import annotations
@@ -13,19 +16,25 @@ from __future__ import annotations
 import argparse
 import asyncio
 import contextlib
+import ctypes
 import hashlib
+import os
+import platform
 import random
 import select
 import socket
 import statistics
+import subprocess
+import sysconfig
 import tempfile
 import time
-from collections.abc import AsyncIterator, Iterable
+from collections.abc import AsyncIterator, Callable, Coroutine, Iterable
 from concurrent.futures import ProcessPoolExecutor
 from functools import partial
 from multiprocessing import get_context
 from pathlib import Path
 
+import msgspec
 from pool import PoolProcess, report
 
 from nonsuch import Target, search
@@ -36,7 +45,14 @@ from nonsuch.live.run import open_files_max
 from nonsuch.live.tcp import Address
 from nonsuch.networks.bitcoin.difficulty import bdiff_target
 from nonsuch.networks.bitcoin.headers import Part, Work
-from nonsuch.networks.bitcoin.messages import Authorize, Notify, Submit, Subscribe, Subscribed
+from nonsuch.networks.bitcoin.messages import (
+    Authorize,
+    Notify,
+    Refused,
+    Submit,
+    Subscribe,
+    Subscribed,
+)
 from nonsuch.networks.bitcoin.miner import Miner
 from nonsuch.networks.bitcoin.miner_link import Login
 from nonsuch.networks.bitcoin.stratum import MinerWire
@@ -53,10 +69,15 @@ RECONNECT_ROUNDS = 5
 
 SHARE_MINERS = 4_000
 SHARE_MINERS_AT_ONCE = 500
-SHARES_EACH = 12
-SHARE_ROUNDS = 4
+SHARES_EACH = 3
+"""Shares of each miner in a round."""
+
+SHARE_ROUNDS = 5
 DIFFICULTY = 1e-6
 """The lowest of a pool: one hash in 4,295 is a share."""
+
+MAIN_BITS = 0x17034219
+"""The target of Bitcoin's block 840,000."""
 
 MINER_SECONDS = 15.0
 MINER_BEGINS_SECONDS = 1.0
@@ -74,9 +95,8 @@ SILENT_SECONDS = 30.0
 
 RECEIVE_BYTES = 2**18
 
-NOTIFY = b'"mining.notify","params"'
-CLEAN = b",true]}"
-"""The end of a job that makes all earlier ones stale."""
+CLEAN = b",true]"
+"""The end of a job that makes all earlier ones stale, as a miner's first job does."""
 
 
 # The node and the pool.
@@ -97,27 +117,90 @@ class ToldNode(EmbeddedNode):
         return answer
 
 
+class HardNode(ToldNode):
+    """Its templates have a target of the real chain, so that no share is a block.
+
+    On regtest every share is one, and ckpool would send each of them to the node.
+    """
+
+    async def described(self, longpollid: str = "") -> bytes:
+        template = msgspec.json.decode(await super().described(longpollid), type=dict[str, object])
+        target = Target.from_bits(MAIN_BITS)
+        hard = {"bits": f"{MAIN_BITS:08x}", "target": f"{target.value:064x}"}
+        return msgspec.json.encode(template | hard)
+
+
 class StratumProcess(PoolProcess):
     """`nonsuch bitcoin pool` on a free port."""
 
     name = ("bitcoin", "pool")
 
 
+class CkpoolProcess(PoolProcess):
+    """ckpool on a free port, with its log of shares. It is one process with several threads."""
+
+    def __init__(self, folder: Path, program: Path, node_port: int) -> None:
+        with socket.create_server(("127.0.0.1", 0)) as free:
+            self.port = free.getsockname()[1]
+        node = {"url": f"127.0.0.1:{node_port}", "auth": COOKIE_USER, "pass": PASSWORD}
+        settings = {
+            "btcd": [node | {"notify": True}],  # Or it asks for a new block ten times a second.
+            "btcaddress": addresses(1)[0],
+            "serverurl": [f"127.0.0.1:{self.port}"],
+            "mindiff": DIFFICULTY,
+            "startdiff": DIFFICULTY,
+            "highdiff": DIFFICULTY,  # The first difficulty at ports above 4000.
+            "nonce2length": 4,
+        }
+        (folder / "ckpool.conf").write_bytes(msgspec.json.encode(settings))
+        command = [str(program.resolve()), "--log-shares", "--quiet", "--sockdir", str(folder)]
+        self.process = subprocess.Popen(command, cwd=folder, stderr=subprocess.DEVNULL)
+        self._wait_for_job(folder / "logs" / "ckpool.log")
+
+    def _wait_for_job(self, log: Path) -> None:
+        """Its log names the difficulty of the network when it has the first template."""
+        until = time.monotonic() + SILENT_SECONDS
+        while not (log.exists() and b"Network diff set" in log.read_bytes()):
+            if self.process.poll() is not None or time.monotonic() > until:
+                self.process.kill()
+                raise SystemExit(f"ckpool did not start: {log.exists() and log.read_text()}")
+            time.sleep(POLL_SECONDS)
+
+
 @contextlib.asynccontextmanager
-async def pool(*options: str) -> AsyncIterator[tuple[ToldNode, StratumProcess]]:
-    """A node and a pool in front of it, which sends one block and then no more."""
-    node = ToldNode()
+async def served(node: ToldNode) -> AsyncIterator[int]:
+    """The port at which pools reach this node."""
     server = await RpcServer.start(node, PASSWORD, 0)
-    url = f"http://{COOKIE_USER}:{PASSWORD}@127.0.0.1:{server.port}"
-    options = ("--node", url, "--block-seconds", "1000000", *options)
+    try:
+        yield server.port
+    finally:
+        await server.close()
+        await node.close()
+
+
+@contextlib.asynccontextmanager
+async def started(start: Callable[[Path], PoolProcess]) -> AsyncIterator[PoolProcess]:
+    """A pool in a folder of its own. The node answers while it starts."""
     with tempfile.TemporaryDirectory() as folder:
-        running = await asyncio.to_thread(StratumProcess, Path(folder), *options)
+        running = await asyncio.to_thread(start, Path(folder))
         try:
-            yield node, running
+            yield running
         finally:
             running.stop()
-            await server.close()
-            await node.close()
+
+
+def ours(folder: Path, node_port: int, options: Iterable[str]) -> StratumProcess:
+    """Our pool, which sends one block and then no more."""
+    url = f"http://{COOKIE_USER}:{PASSWORD}@127.0.0.1:{node_port}"
+    return StratumProcess(folder, "--node", url, "--block-seconds", "1000000", *options)
+
+
+@contextlib.asynccontextmanager
+async def pool(*options: str) -> AsyncIterator[tuple[ToldNode, PoolProcess]]:
+    """A node and our pool in front of it."""
+    node = ToldNode()
+    async with served(node) as port, started(lambda at: ours(at, port, options)) as running:
+        yield node, running
 
 
 # Miners.
@@ -152,6 +235,8 @@ class Device:
                 self.extranonce1 = message.extranonce1
             elif isinstance(message, Notify):
                 self.job = message
+            elif isinstance(message, Refused):
+                raise SystemExit(f"the pool has refused {self.user}: {message.reason}")
 
     def search(self, count: int) -> None:
         """Find about this many shares of the present job, or at least one."""
@@ -210,7 +295,7 @@ def connect(
     """Connect a device for each user, and wait until all have a job."""
     known = iter(sessions)
     devices = [Device(port, user, password, next(known, "")) for user in users]
-    Arrivals(devices).wait(NOTIFY)
+    Arrivals(devices).wait(CLEAN)
     return devices
 
 
@@ -239,7 +324,7 @@ def _address(digest: bytes) -> str:
 # The parts.
 
 
-async def _begin(running: StratumProcess) -> None:
+async def _begin(running: PoolProcess) -> None:
     """Have the pool send its only block to the node: the first share, after which jobs stay."""
     devices = await asyncio.to_thread(connect, running.port, ["first"])
     devices[0].search(1)
@@ -248,23 +333,49 @@ async def _begin(running: StratumProcess) -> None:
     await asyncio.to_thread(arrivals.wait, CLEAN)
 
 
-async def shares() -> None:
+async def shares(ckpool: Path | None = None) -> None:
     """Shares that the pool accepts per second of its processor time, with a journal."""
-    async with pool("--difficulty", str(DIFFICULTY)) as (_, running):
-        await _begin(running)
-        fixed = f"fd={DIFFICULTY}"
-        devices = await asyncio.to_thread(connect, running.port, names(SHARE_MINERS), fixed)
-        for device in devices:
-            device.search(SHARES_EACH)
-        rates = []
-        for _ in range(SHARE_ROUNDS):
-            spent, count = running.processor_seconds, 0
-            for _ in range(SHARES_EACH // SHARE_ROUNDS):
-                count += await asyncio.to_thread(_send_shares, devices)
-            rates.append(count / (running.processor_seconds - spent))
+    async with served(HardNode()) as port, contextlib.AsyncExitStack() as stack:
+        starts: list[Callable[[Path], PoolProcess]] = [
+            partial(ours, node_port=port, options=("--difficulty", str(DIFFICULTY)))
+        ]
+        if ckpool is not None:
+            starts.append(partial(CkpoolProcess, program=ckpool, node_port=port))
+        pools = [await stack.enter_async_context(started(start)) for start in starts]
+        rates, *others = await asyncio.to_thread(_share_rates, pools)
+    _report_rates("shares per second of processor time", rates, "≥ 15,000; ")
+    for theirs in others:
+        _report_rates("the same of ckpool", theirs)
+        ratios = [our / their for our, their in zip(rates, theirs, strict=True)]
+        each = ", ".join(f"{ratio:.2f}" for ratio in ratios)
+        report("ours compared with ckpool", f"{statistics.median(ratios):.2f}", f"≥ 1; of {each}")
+
+
+def _report_rates(what: str, rates: list[float], wanted: str = "") -> None:
     each = ", ".join(f"{rate:,.0f}" for rate in rates)
-    what = "shares per second of processor time"
-    report(what, f"{statistics.median(rates):,.0f}", f"≥ 15,000; of {each}")
+    report(what, f"{statistics.median(rates):,.0f}", f"{wanted}of {each}")
+
+
+def _share_rates(pools: list[PoolProcess]) -> list[list[float]]:
+    """The rate of each pool in each round. They take turns, because the machine's speed changes."""
+    crowds = [connect(each.port, names(SHARE_MINERS), f"fd={DIFFICULTY}") for each in pools]
+    for devices in crowds:
+        for device in devices:
+            device.search(SHARES_EACH * SHARE_ROUNDS)
+    rates: list[list[float]] = [[] for _ in pools]
+    for _ in range(SHARE_ROUNDS):
+        for running, devices, found in zip(pools, crowds, rates, strict=True):
+            spent = _exact_seconds(running)
+            count = sum(_send_shares(devices) for _ in range(SHARES_EACH))
+            found.append(count / (_exact_seconds(running) - spent))
+    return rates
+
+
+def _exact_seconds(running: PoolProcess) -> float:
+    """The processor time of all its threads. /proc has it only in steps of 10 ms."""
+    clock = ctypes.c_int()
+    ctypes.CDLL(None).clock_getcpuclockid(running.process.pid, ctypes.byref(clock))
+    return time.clock_gettime(clock.value)
 
 
 def _send_shares(devices: list[Device]) -> int:
@@ -275,7 +386,7 @@ def _send_shares(devices: list[Device]) -> int:
         arrivals = Arrivals(some)
         for device in some:
             device.socket.send(device.shares.pop())
-        arrivals.wait(b'"result":true')
+        arrivals.wait(b'"id":4')
         count += len(some)
     return count
 
@@ -388,7 +499,7 @@ async def _advanced(core: Miner) -> tuple[int, float]:
     return now, time.process_time()
 
 
-PARTS = {
+PARTS: dict[str, Callable[[], Coroutine[None, None, None]]] = {
     "shares": shares,
     "crowd": crowd,
     "block": block,
@@ -400,11 +511,20 @@ PARTS = {
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__.split("\n")[0])
     parser.add_argument("parts", nargs="*", choices=[[], *PARTS], help="default: all")
-    chosen = parser.parse_args().parts or list(PARTS)
+    parser.add_argument("--ckpool", type=Path, metavar="PROGRAM", help="compare shares with it")
+    arguments = parser.parse_args()
     open_files_max(CROWD + 100)
-    for name in chosen:
+    print(_python_build())
+    for name in arguments.parts or PARTS:
         print(f"{name}: {PARTS[name].__doc__}")
-        asyncio.run(PARTS[name]())
+        asyncio.run(shares(arguments.ckpool) if name == "shares" else PARTS[name]())
+
+
+def _python_build() -> str:
+    """The interpreter that runs the pool. Its speed depends on how it was compiled."""
+    is_guided = "--enable-optimizations" in (sysconfig.get_config_var("CONFIG_ARGS") or "")
+    build = f"{platform.python_compiler()}, {'with' if is_guided else 'without'} PGO"
+    return f"Python {platform.python_version()} ({build}), {os.cpu_count()} processors"
 
 
 if __name__ == "__main__":
