@@ -44,6 +44,7 @@ from nonsuch.networks.bitcoin.pool_settings import LEAST_DIFFICULTY, PoolSetting
 from nonsuch.networks.bitcoin.pool_statistics import PoolStatistics
 from nonsuch.networks.bitcoin.stratum import PoolWire
 from nonsuch.node import LOCAL, Received
+from nonsuch.search.sharehash import generated_hash
 from nonsuch.web.pictures.sentences import plural
 
 SETTINGS = options.options_of(PoolSettings(chain="regtest"))
@@ -115,7 +116,7 @@ def pool(
         block_seconds=block_seconds,
         connections_max=connections_possible(connections, log),
     )
-    core = Pool(settings, new_rng(), origin_seconds())
+    core = Pool(settings, new_rng(), origin_seconds(), generated_hash())
     title = f"Bitcoin pool on {socket.gethostname()}"
     watching = Watching(
         dashboard,

@@ -7,6 +7,7 @@ import struct
 from collections.abc import Callable, Iterable, Iterator
 from itertools import count
 
+from nonsuch.networks.bitcoin.block import HashShare
 from nonsuch.networks.bitcoin.messages import (
     NO_ID,
     Authorize,
@@ -49,9 +50,13 @@ class PoolBench(Bench[Pool]):
     """A pool, its devices, and what it has sent to the Bitcoin node."""
 
     def __init__(
-        self, settings: PoolSettings = SOLO, records: Iterable[object] = (), seed: int = 0
+        self,
+        settings: PoolSettings = SOLO,
+        records: Iterable[object] = (),
+        seed: int = 0,
+        hash_share: HashShare | None = None,
     ) -> None:
-        super().__init__(Pool(settings, random.Random(seed)), now=100.0)
+        super().__init__(Pool(settings, random.Random(seed), hash_share=hash_share), now=100.0)
         self.devices: dict[int, Device] = {}
         self.blocks: list[FoundBlock] = []
         self.asked: list[BlockAsked] = []

@@ -14,6 +14,8 @@ zeros there, and so `offered_version` clears these bits.
 from __future__ import annotations
 
 import struct
+from collections.abc import Callable, Sequence
+from typing import TypeAlias
 
 import msgspec
 
@@ -28,6 +30,9 @@ VERSION_MASK = 0x1FFFE000
 """BIP 320: the bits of a version that miners may change."""
 
 _HEADER = struct.Struct("<I32s32sIII")
+
+HashShare: TypeAlias = Callable[[bytes, bytes, Sequence[bytes]], bytes]
+"""Takes a header without its Merkle root, a coinbase and its branches; returns the block's hash."""
 
 
 class Job(msgspec.Struct, frozen=True):
@@ -51,6 +56,14 @@ class Job(msgspec.Struct, frozen=True):
         template = self.template
         root = merkle_root(self.coinbase.id(extranonces), template.branches)
         return _HEADER.pack(version, template.parent, root, timestamp, template.bits, nonce)
+
+    def digest(
+        self, extranonces: bytes, timestamp: int, nonce: int, version: int, hash_share: HashShare
+    ) -> bytes:
+        """The hash of that header, if `hash_share` is right."""
+        template = self.template
+        header = _HEADER.pack(version, template.parent, b"", timestamp, template.bits, nonce)
+        return hash_share(header, self.coinbase.transaction(extranonces), template.branches)
 
     def block(self, header: bytes, extranonces: bytes) -> str:
         """The whole block in hex, as `submitblock` takes it."""

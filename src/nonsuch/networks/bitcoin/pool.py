@@ -29,7 +29,7 @@ from nonsuch.core import Server
 from nonsuch.errors import LocalError
 from nonsuch.networks.bitcoin import messages
 from nonsuch.networks.bitcoin import pool_facts as facts
-from nonsuch.networks.bitcoin.block import VERSION_MASK
+from nonsuch.networks.bitcoin.block import VERSION_MASK, HashShare
 from nonsuch.networks.bitcoin.difficulty import pdiff_target, share_difficulty
 from nonsuch.networks.bitcoin.found_blocks import Find, FoundBlocks
 from nonsuch.networks.bitcoin.jobs import EXTRANONCE2_BYTES, MARK_BYTES, Jobs, read_job, shared_for
@@ -50,10 +50,7 @@ from nonsuch.networks.bitcoin.pool_statistics import MeasuredPool, PoolStatistic
 from nonsuch.networks.bitcoin.report import Report, Reporter, measured
 from nonsuch.networks.bitcoin.session import MINER, Extranonces, Session, Terms
 from nonsuch.networks.bitcoin.share_window import ShareWindow
-from nonsuch.networks.bitcoin.shares import (
-    ShareRefusal,
-    find_of,
-)
+from nonsuch.networks.bitcoin.shares import ShareRefusal, find_of, ordinary_rank
 from nonsuch.networks.bitcoin.template import Template
 from nonsuch.networks.bitcoin.vardiff import Vardiff
 from nonsuch.networks.bitcoin.workers import Workers
@@ -78,12 +75,17 @@ class Pool(Server[Session]):
     """The core of a Stratum pool.
 
     `rng` chooses the first extranonce, the first job's number and the mark in the pool's blocks.
+    `hash_share` recognizes ordinary shares faster than `hashlib`; see `shares`.
 
     For `origin_seconds` see `BaseCore`. Raises `LocalError` if the settings do not fit each other.
     """
 
     def __init__(
-        self, settings: PoolSettings, rng: random.Random, origin_seconds: float = 0.0
+        self,
+        settings: PoolSettings,
+        rng: random.Random,
+        origin_seconds: float = 0.0,
+        hash_share: HashShare | None = None,
     ) -> None:
         super().__init__(
             settings.connections_max,
@@ -94,6 +96,7 @@ class Pool(Server[Session]):
             origin_seconds=origin_seconds,
         )
         self._settings = settings
+        self._hash_share = hash_share
         self._owner = settings.payee
         self._jobs = Jobs(self, settings, rng)
         self._window = ShareWindow(self, settings.share_window) if settings.share else None
@@ -354,36 +357,46 @@ class Pool(Server[Session]):
     # Shares.
 
     def _on_share(self, session: Session, share: messages.Submit) -> None:
-        """Judge a share: first whether it is a block. Raises a `ShareRefusal` if it is nothing."""
+        """Accept a share, or raise a `ShareRefusal`."""
         if session.vardiff is None or session.rewarded is None:
             raise ShareRefusal(Code.UNAUTHORIZED, "authorize and subscribe first")
         number = read_job(share.job)
         work, terms = self._jobs.find(number), session.terms_of(number)
         if work is None or terms is None:
             raise ShareRefusal(Code.STALE, f"the job {share.job} is unknown or has ended")
-        find = find_of(work, number, terms, session, session.rewarded, share)
-        is_block = work.template.target.admits(find.rank)
+        is_stale = number < self._jobs.clean_from or number < session.clean_from
+        payee, rank = session.rewarded, None
+        if self._hash_share is not None and not is_stale:
+            rank = ordinary_rank(work, number, terms, session, payee, share, self._hash_share)
+        if rank is None:
+            find = find_of(work, number, terms, session, payee, share)
+            self._judge(session, terms, find, is_stale=is_stale)
+            rank = find.rank
+        self._accept(session, session.vardiff, terms.difficulty, rank, share.id)
+
+    def _judge(self, session: Session, terms: Terms, find: Find, *, is_stale: bool) -> None:
+        """First see whether a share is a block. Raises a `ShareRefusal` if it is nothing."""
+        is_block = find.job.template.target.admits(find.rank)
         if is_block and self._blocks.wants(find):
             self._blocks.add(find)
-        else:
-            if number < max(self._jobs.clean_from, session.clean_from):
-                raise ShareRefusal(Code.STALE, "a newer job has replaced this one")
-            if find.rank in session.seen:
-                raise ShareRefusal(Code.DUPLICATE, "this share was sent before")
-            if not terms.target.admits(find.rank):
-                reached = share_difficulty(find.rank)
-                raise ShareRefusal(
-                    Code.LOW_DIFFICULTY, f"difficulty {reached:.3g} is below {terms.difficulty:.3g}"
-                )
-            if is_block:
-                self._blocks.offer(find)
-        self._accept(session, session.vardiff, terms.difficulty, find, share.id)
+            return
+        if is_stale:
+            raise ShareRefusal(Code.STALE, "a newer job has replaced this one")
+        if find.rank in session.seen:
+            raise ShareRefusal(Code.DUPLICATE, "this share was sent before")
+        if not terms.target.admits(find.rank):
+            reached = share_difficulty(find.rank)
+            raise ShareRefusal(
+                Code.LOW_DIFFICULTY, f"difficulty {reached:.3g} is below {terms.difficulty:.3g}"
+            )
+        if is_block:
+            self._blocks.offer(find)
 
     def _accept(
-        self, session: Session, vardiff: Vardiff, difficulty: float, find: Find, request: bytes
+        self, session: Session, vardiff: Vardiff, difficulty: float, rank: int, request: bytes
     ) -> None:
         """Count a share, answer it once it is on disk, and adapt the difficulty."""
-        reached = share_difficulty(find.rank)
+        reached = share_difficulty(rank)
         best = self._workers.best
         is_best = self._workers.count(session.worker, difficulty, reached)
         if self._window is not None and session.payee is not None:
@@ -394,7 +407,7 @@ class Pool(Server[Session]):
         self.counts["shares"] += 1
         session.shares += 1
         session.best = max(session.best, reached)
-        self._remember(session, find.rank)
+        self._remember(session, rank)
         self._set_difficulty(session, vardiff.after_share(difficulty, self.now))
 
     def _remember(self, session: Session, rank: int) -> None:

@@ -2,6 +2,11 @@
 
 First the pool builds the header that the miner has hashed. Only then can it see whether the share
 is a block, and a block counts even if its job is stale. So the other checks come after that.
+
+Nearly all shares are *ordinary*: they count, and are not blocks. The pool may get a faster function
+than `hashlib` to recognize them. All others are hashed again by `hashlib`, so that function cannot
+cause a refusal or a wrong block. If it errs about a block, its hash is a random number. That hardly
+ever meets the share's difficulty, so `hashlib` finds the block.
 """
 
 from __future__ import annotations
@@ -9,7 +14,7 @@ from __future__ import annotations
 from typing import ClassVar
 
 from nonsuch.errors import RemoteError
-from nonsuch.networks.bitcoin.block import VERSION_MASK, offered_version
+from nonsuch.networks.bitcoin.block import VERSION_MASK, HashShare, offered_version
 from nonsuch.networks.bitcoin.found_blocks import Find
 from nonsuch.networks.bitcoin.jobs import EXTRANONCE2_BYTES, Work
 from nonsuch.networks.bitcoin.messages import Code, Submit
@@ -43,6 +48,38 @@ def find_of(
 
     Raises `ShareRefusal` if no such header was possible.
     """
+    version = _checked_version(work, terms, share)
+    job = work.job(payee.script)
+    extranonces = work.extranonces(number, session.extranonce1, share.extranonce2)
+    header = job.header(extranonces, share.timestamp, share.nonce, version)
+    rank = int.from_bytes(sha256d(header), "little")
+    return Find(rank, job, header, extranonces, session.worker, payee)
+
+
+def ordinary_rank(
+    work: Work,
+    number: int,
+    terms: Terms,
+    session: Session,
+    payee: Payee,
+    share: Submit,
+    hash_share: HashShare,
+) -> int | None:
+    """The share's hash by `hash_share`, if it meets its difficulty, is new, and is not a block.
+
+    Raises as `find_of` does.
+    """
+    version = _checked_version(work, terms, share)
+    job = work.job(payee.script)
+    extranonces = work.extranonces(number, session.extranonce1, share.extranonce2)
+    digest = job.digest(extranonces, share.timestamp, share.nonce, version, hash_share)
+    rank = int.from_bytes(digest, "little")
+    is_share = terms.target.admits(rank) and rank not in session.seen
+    return rank if is_share and not work.template.target.admits(rank) else None
+
+
+def _checked_version(work: Work, terms: Terms, share: Submit) -> int:
+    """The version of the share's header. Raises `ShareRefusal` if no such header was possible."""
     if len(share.extranonce2) != EXTRANONCE2_BYTES:
         raise ShareRefusal(Code.OTHER, f"extranonce2 must have {EXTRANONCE2_BYTES} bytes")
     ahead = share.timestamp - work.timestamp
@@ -54,12 +91,7 @@ def find_of(
         )
     if share.timestamp > work.template.timestamp_max:
         raise ShareRefusal(Code.STALE, "this chain has another difficulty at that ntime")
-    job = work.job(payee.script)
-    extranonces = work.extranonces(number, session.extranonce1, share.extranonce2)
-    version = rolled_version(work.template.version, terms.version_mask, share.version_bits or 0)
-    header = job.header(extranonces, share.timestamp, share.nonce, version)
-    rank = int.from_bytes(sha256d(header), "little")
-    return Find(rank, job, header, extranonces, session.worker, payee)
+    return rolled_version(work.template.version, terms.version_mask, share.version_bits or 0)
 
 
 def rolled_version(version: int, mask: int, bits: int) -> int:
