@@ -333,7 +333,7 @@ async def _begin(running: PoolProcess) -> None:
     await asyncio.to_thread(arrivals.wait, CLEAN)
 
 
-async def shares(ckpool: Path | None = None) -> None:
+async def shares(ckpool: Path | None = None, at_once: int = SHARE_MINERS_AT_ONCE) -> None:
     """Shares that the pool accepts per second of its processor time, with a journal."""
     async with served(HardNode()) as port, contextlib.AsyncExitStack() as stack:
         starts: list[Callable[[Path], PoolProcess]] = [
@@ -342,7 +342,7 @@ async def shares(ckpool: Path | None = None) -> None:
         if ckpool is not None:
             starts.append(partial(CkpoolProcess, program=ckpool, node_port=port))
         pools = [await stack.enter_async_context(started(start)) for start in starts]
-        rates, *others = await asyncio.to_thread(_share_rates, pools)
+        rates, *others = await asyncio.to_thread(_share_rates, pools, at_once)
     _report_rates("shares per second of processor time", rates, "≥ 15,000; ")
     for theirs in others:
         _report_rates("the same of ckpool", theirs)
@@ -356,7 +356,7 @@ def _report_rates(what: str, rates: list[float], wanted: str = "") -> None:
     report(what, f"{statistics.median(rates):,.0f}", f"{wanted}of {each}")
 
 
-def _share_rates(pools: list[PoolProcess]) -> list[list[float]]:
+def _share_rates(pools: list[PoolProcess], at_once: int) -> list[list[float]]:
     """The rate of each pool in each round. They take turns, because the machine's speed changes."""
     crowds = [connect(each.port, names(SHARE_MINERS), f"fd={DIFFICULTY}") for each in pools]
     for devices in crowds:
@@ -366,7 +366,7 @@ def _share_rates(pools: list[PoolProcess]) -> list[list[float]]:
     for _ in range(SHARE_ROUNDS):
         for running, devices, found in zip(pools, crowds, rates, strict=True):
             spent = _exact_seconds(running)
-            count = sum(_send_shares(devices) for _ in range(SHARES_EACH))
+            count = sum(_send_shares(devices, at_once) for _ in range(SHARES_EACH))
             found.append(count / (_exact_seconds(running) - spent))
     return rates
 
@@ -378,17 +378,16 @@ def _exact_seconds(running: PoolProcess) -> float:
     return time.clock_gettime(clock.value)
 
 
-def _send_shares(devices: list[Device]) -> int:
+def _send_shares(devices: list[Device], at_once: int = SHARE_MINERS_AT_ONCE) -> int:
     """Send a share of each device, some at once, and wait until they are accepted."""
-    count = 0
-    for at in range(0, len(devices), SHARE_MINERS_AT_ONCE):
-        some = [each for each in devices[at : at + SHARE_MINERS_AT_ONCE] if each.shares]
+    senders = [each for each in devices if each.shares]
+    for at in range(0, len(senders), at_once):
+        some = senders[at : at + at_once]
         arrivals = Arrivals(some)
         for device in some:
             device.socket.send(device.shares.pop())
         arrivals.wait(b'"id":4')
-        count += len(some)
-    return count
+    return len(senders)
 
 
 async def crowd() -> None:
@@ -512,12 +511,16 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__.split("\n")[0])
     parser.add_argument("parts", nargs="*", choices=[[], *PARTS], help="default: all")
     parser.add_argument("--ckpool", type=Path, metavar="PROGRAM", help="compare shares with it")
+    parser.add_argument(
+        "--at-once", type=int, default=SHARE_MINERS_AT_ONCE, help="shares that arrive together"
+    )
     arguments = parser.parse_args()
     open_files_max(CROWD + 100)
     print(_python_build())
+    parts = PARTS | {"shares": partial(shares, arguments.ckpool, arguments.at_once)}
     for name in arguments.parts or PARTS:
         print(f"{name}: {PARTS[name].__doc__}")
-        asyncio.run(shares(arguments.ckpool) if name == "shares" else PARTS[name]())
+        asyncio.run(parts[name]())
 
 
 def _python_build() -> str:
