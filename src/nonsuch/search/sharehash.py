@@ -1,8 +1,8 @@
 """The hash of a Bitcoin share, from its coinbase to its header, in one call of generated code.
 
 With eleven Merkle branches, a share takes 26 hashes. A call of `hashlib` takes several times as
-long as the hashing itself. This code does all of them with the processor's SHA-256 instructions;
-`shaext.py` names their sources. Each hash needs the one before it, so nothing runs side by side.
+long as the hashing itself. This code does all of them with the processor's SHA-256 instructions
+(`shaext.py`). Each hash needs the one before it, so nothing runs side by side.
 
     void sha256(u8 *digest, u8 *message, i64 blocks)
 
@@ -25,15 +25,14 @@ from collections.abc import Callable, Sequence
 from nonsuch.errors import KernelUnavailable
 from nonsuch.search import native
 from nonsuch.search.backends import feature_groups, host_processor
-from nonsuch.search.sha256 import INITIAL_STATE, ROUND_CONSTANTS, pad
+from nonsuch.search.sha256 import INITIAL_STATE, pad
+from nonsuch.search.shaext import VECTOR, block_code, vector_of
 from nonsuch.work.puzzle import BLOCK_SIZE, DIGEST_SIZE, sha256d
 
 PADDINGS_KEPT_MAX = 512
 """Lengths of coinbases whose padding is remembered. A pool's have at most some 500 bytes."""
 
-_WORDS = "<4 x i32>"
 _GROUP = 4
-_PREFIXES = {"x86_64": "llvm.x86.sha256", "aarch64": "llvm.aarch64.crypto.sha256"}
 
 _HEADER_BYTES = 80
 _ROOT_AT = 36
@@ -135,71 +134,37 @@ top:
 """
 
 
-class _Code:
-    """Instructions on vectors of four words. Each method returns the name of its result."""
-
-    def __init__(self, architecture: str) -> None:
-        self._prefix = _PREFIXES[architecture]
-        self.lines: list[str] = []
-        self.declarations: dict[str, str] = {}
-
-    def emit(self, instruction: str) -> str:
-        name = f"%v{len(self.lines)}"
-        self.lines.append(f"  {name} = {instruction}")
-        return name
-
-    def add(self, left: str, right: str) -> str:
-        return self.emit(f"add {_WORDS} {left}, {right}")
-
-    def shuffle(self, left: str, right: str, *lanes: int) -> str:
-        mask = _words(lanes)
-        return self.emit(f"shufflevector {_WORDS} {left}, {_WORDS} {right}, {_WORDS} {mask}")
-
-    def call(self, function: str, *operands: str) -> str:
-        kinds = ", ".join(_WORDS for _ in operands)
-        self.declarations[function] = f"declare {_WORDS} @{function}({kinds})"
-        arguments = ", ".join(f"{_WORDS} {each}" for each in operands)
-        return self.emit(f"call {_WORDS} @{function}({arguments})")
-
-    def sha(self, instruction: str, *operands: str) -> str:
-        return self.call(self._prefix + instruction, *operands)
-
-    def load(self, place: str, index: int) -> str:
-        """Four big-endian words."""
-        at = self.emit(f"getelementptr {_WORDS}, ptr {place}, i64 {index}")
-        return self.call("llvm.bswap.v4i32", self.emit(f"load {_WORDS}, ptr {at}, align 1"))
-
-    def store(self, words: str, place: str, index: int) -> None:
-        """Likewise."""
-        at = self.emit(f"getelementptr {_WORDS}, ptr {place}, i64 {index}")
-        swapped = self.call("llvm.bswap.v4i32", words)
-        self.lines.append(f"  store {_WORDS} {swapped}, ptr {at}, align 1")
-
-
-def _words(words: Sequence[int]) -> str:
-    return f"<{', '.join(f'i32 {word}' for word in words)}>"
-
-
 def _sha256_function(architecture: str) -> str:
     """Each block stores the digest so far, so the loop needs nothing after it."""
-    code = _Code(architecture)
-    message = [code.load("%block", index) for index in range(_GROUP)]
-    compress = _x86_rounds if architecture == "x86_64" else _arm64_rounds
-    abcd, efgh = compress(code, "%abcd", "%efgh", message)
-    abcd, efgh = code.add(abcd, "%abcd"), code.add(efgh, "%efgh")
-    code.store(abcd, "%digest", 0)
-    code.store(efgh, "%digest", 1)
-    declarations, body = "\n".join(code.declarations.values()), "\n".join(code.lines)
+    words = [f"%words{index}" for index in range(_GROUP)]
+    block = block_code(architecture, ("%abcd", "%efgh"), words)
+    lines = []
+    for index, name in enumerate(words):
+        lines += [
+            f"{name}.at = getelementptr {VECTOR}, ptr %block, i64 {index}",
+            f"{name}.raw = load {VECTOR}, ptr {name}.at, align 1",
+            f"{name} = call {VECTOR} @llvm.bswap.v4i32({VECTOR} {name}.raw)",
+        ]
+    lines += block.lines
+    for index, name in enumerate(block.state):
+        lines += [
+            f"{name}.at = getelementptr {VECTOR}, ptr %digest, i64 {index}",
+            f"{name}.raw = call {VECTOR} @llvm.bswap.v4i32({VECTOR} {name})",
+            f"store {VECTOR} {name}.raw, ptr {name}.at, align 1",
+        ]
+    declarations, body = "\n".join(block.declarations), "\n  ".join(lines)
+    abcd, efgh = block.state
     return f"""{declarations}
+declare {VECTOR} @llvm.bswap.v4i32({VECTOR})
 define internal void @sha256(ptr %digest, ptr %message, i64 %blocks) {{
 entry:
   br label %compress
 compress:
   %index = phi i64 [0, %entry], [%next, %compress]
-  %abcd = phi {_WORDS} [{_words(INITIAL_STATE[:_GROUP])}, %entry], [{abcd}, %compress]
-  %efgh = phi {_WORDS} [{_words(INITIAL_STATE[_GROUP:])}, %entry], [{efgh}, %compress]
+  %abcd = phi {VECTOR} [{vector_of(INITIAL_STATE[:_GROUP])}, %entry], [{abcd}, %compress]
+  %efgh = phi {VECTOR} [{vector_of(INITIAL_STATE[_GROUP:])}, %entry], [{efgh}, %compress]
   %block = getelementptr [{BLOCK_SIZE} x i8], ptr %message, i64 %index
-{body}
+  {body}
   %next = add i64 %index, 1
   %is_last = icmp eq i64 %next, %blocks
   br i1 %is_last, label %done, label %compress
@@ -207,32 +172,3 @@ done:
   ret void
 }}
 """
-
-
-_CONSTANTS = [_words(ROUND_CONSTANTS[at : at + _GROUP]) for at in range(0, 64, _GROUP)]
-"""For each group of four rounds."""
-
-
-def _x86_rounds(code: _Code, abcd: str, efgh: str, message: list[str]) -> tuple[str, str]:
-    """SHA-NI keeps a, b, e, f in one register and c, d, g, h in the other, highest word first."""
-    abef, cdgh = code.shuffle(abcd, efgh, 5, 4, 1, 0), code.shuffle(abcd, efgh, 7, 6, 3, 2)
-    for group, constants in enumerate(_CONSTANTS):
-        if group == len(message):
-            w0, w4, w8, w12 = message[-_GROUP:]
-            partial = code.add(code.sha("msg1", w0, w4), code.shuffle(w8, w12, 1, 2, 3, 4))
-            message.append(code.sha("msg2", partial, w12))
-        sums = code.add(message[group], constants)
-        for half in sums, code.shuffle(sums, sums, 2, 3, 2, 3):
-            abef, cdgh = code.sha("rnds2", cdgh, abef, half), abef
-    return code.shuffle(abef, cdgh, 3, 2, 7, 6), code.shuffle(abef, cdgh, 1, 0, 5, 4)
-
-
-def _arm64_rounds(code: _Code, abcd: str, efgh: str, message: list[str]) -> tuple[str, str]:
-    """SHA2 takes the words in their natural order."""
-    for group, constants in enumerate(_CONSTANTS):
-        if group == len(message):
-            w0, w4, w8, w12 = message[-_GROUP:]
-            message.append(code.sha("su1", code.sha("su0", w0, w4), w8, w12))
-        sums = code.add(message[group], constants)
-        abcd, efgh = code.sha("h", abcd, efgh, sums), code.sha("h2", efgh, abcd, sums)
-    return abcd, efgh
