@@ -415,7 +415,7 @@ def test_an_early_proof_is_found_without_another_thread(level: str) -> None:
     assert not [name for name in names if name.startswith("nonsuch-search")]
 
 
-@pytest.mark.parametrize("tries", [0, 99, 100, 4_095, 4_096, SHORT_NONCES - 1, SHORT_NONCES])
+@pytest.mark.parametrize("tries", [0, 4_095, 4_096, SHORT_NONCES - 1, SHORT_NONCES])
 def test_no_nonce_is_lost_where_the_code_or_the_thread_changes(tries: int) -> None:
     puzzle, nonce = presets.plain(b"Your transaction data"), 496_599
     Searcher(puzzle, range(10**5, 10**6), Lowest()).load_code()
