@@ -593,6 +593,8 @@ def external_miner(options: Options) -> Iterator[str]:
         for _ in range(options.rounds)
     ]
     theirs, *ours = zip(*runs, strict=True)
+    yield "Medians of runs in turn; ratios are medians of ratios of neighbouring runs."
+    yield ""
     yield "| sha256d, one thread | MH/s | ratio |"
     yield "|---|--:|--:|"
     yield f"| `{Path(path).name}` | {mega(statistics.median(theirs))} | |"
