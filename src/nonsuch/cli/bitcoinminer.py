@@ -59,7 +59,7 @@ def miner(
     check_text(user, "--user")
     check_user(user)
     check_text(password, "--password")
-    # GPUs and other processors gain nothing by it.
+    # Only some processors gain by it. This one stands for those of a cluster too.
     rolls = not no_version_rolling and engine != GPU and device is None and shares_words()
     core = Miner(Login(user, password, difficulty, f"nonsuch/{__version__}", rolls), new_rng())
     secure = client_tls(tls=tls or is_secure, authority=tls_ca)

@@ -12,6 +12,7 @@ from nonsuch.networks.bitcoin.messages import (
     Code,
     Configure,
     Configured,
+    Reconnect,
     Refused,
     SetDifficulty,
     SetVersionMask,
@@ -19,6 +20,7 @@ from nonsuch.networks.bitcoin.messages import (
     Subscribed,
 )
 from nonsuch.networks.bitcoin.miner_link import ANSWER_SECONDS, Login
+from nonsuch.networks.bitcoin.miner_rolling import LATE_MAX
 from nonsuch.node import Cancel, Close, Disconnected
 from nonsuch.work.puzzle import sha256d
 from tests.networks.bitcoin.test_miner import FIRST, JOB, SIZE, Bench, later, said, searches, told
@@ -118,6 +120,30 @@ def test_a_pool_that_refuses_the_first_rolled_shares_gets_plain_ones(job, read):
     assert verdicts == [(True, None)] * 20
 
 
+@pytest.mark.parametrize("answers", [True, False])
+def test_a_pool_that_hangs_up_at_each_rolled_share_gets_plain_ones(answers):
+    bench, search = rolling(REGTEST)
+    for is_rolling in (True, False):
+        share, _, _ = next_share(bench, search)
+        if answers:
+            bench.hears(Refused(share.id, 23, "Difficulty too low"))
+        bench.happens(Disconnected(bench.peer, "it hung up"))
+        assert isinstance(login(bench)[0], Configure) == is_rolling
+        (search,) = searches(bench.hears(REGTEST))
+    verdicts, _ = mine(bench, search, REGTEST, flipping)
+    assert verdicts == [(True, None)] * 20
+
+
+def test_a_pool_that_calls_all_rolled_shares_stale_gets_plain_ones():
+    bench, search = rolling(REGTEST)
+    stopped = []
+    for _ in range(LATE_MAX):
+        share, _, search = next_share(bench, search)
+        effects = bench.hears(Refused(share.id, Code.STALE, "low difficulty share"))
+        stopped.append(facts.VersionRollingStopped() in told(effects))
+    assert stopped == [False] * (LATE_MAX - 1) + [True]
+
+
 def test_rolling_stops_when_the_chain_begins_to_signal():
     """As on regtest from block 144 on."""
     bench, search = rolling(MAINNET)
@@ -192,6 +218,16 @@ def test_a_pool_that_fails_at_mining_configure_is_not_asked_again(habit):
     assert facts.RequestLeftOut("mining.configure") in told(bench.answer(Authorize, Accepted))
     bench.happens(Disconnected(bench.peer, "closed"))
     assert [hang_up(bench)[0] for _ in range(2)] == [Subscribe] * 2
+
+
+@pytest.mark.parametrize("habit", ["is full", "moves"])
+def test_a_pool_with_another_reason_to_end_the_connection_is_asked_again(habit):
+    bench = Bench(subscribed=False, login=Login("me.pc", rolls_versions=True))
+    configure, _ = said(bench.connect())
+    agreed = Configured(configure.id, {"version-rolling": True}, MASK)
+    bench.hears(agreed if habit == "is full" else Reconnect())
+    bench.happens(Disconnected(bench.peer, "closed"))
+    assert isinstance(login(bench)[0], Configure)
 
 
 def test_a_pool_that_hangs_up_at_everything_is_asked_again():

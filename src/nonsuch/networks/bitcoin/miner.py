@@ -125,7 +125,8 @@ class Miner(Caller):
     def forget(self) -> None:
         """Without a pool, searches and their shares are useless."""
         self._tally.forget()
-        self._rolling = Rolling()
+        self._rolling.forget()
+        self._check_rolling()
         self._forget_work()
 
     def settle(self) -> None:
@@ -191,10 +192,14 @@ class Miner(Caller):
             self.link.answered(answer)
             return
         self._rolling.answered(answer, self._work)
-        if self._rolling.has_failed:
-            self.link.stop_rolling()
-        else:
+        self._check_rolling()
+        if self.link.peer:
             self._search_more()
+
+    def _check_rolling(self) -> None:
+        if self._rolling.has_failed:
+            self._rolling = Rolling()
+            self.link.stop_rolling()
 
     def _on_mask(self, message: messages.Configured | messages.SetVersionMask) -> None:
         if isinstance(message, messages.Configured) and not self.link.configured(message):

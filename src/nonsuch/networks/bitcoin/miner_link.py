@@ -11,8 +11,8 @@ The last two requests are optional, and some pools hang up instead of answering 
 connections then go without the first of them that had no answer.
 
 Configure is optional too. If a connection that began with it ends before the login, the next one
-goes without it. Only if that login succeeds is Configure left out for good: a pool that is full or
-starting ends every connection.
+goes without it, and if that login succeeds, all later ones do. A pool that understands Configure
+and then hangs up has another reason: it may be full.
 """
 
 from __future__ import annotations
@@ -102,6 +102,7 @@ class Link(core.Link):
         self._was_known = False
         self._left_out: set[type] = set()
         self._wants_rolling = login.rolls_versions
+        self._was_configured = False
         self._doubts_configure = False
         self.failure: str | None = None
 
@@ -133,7 +134,9 @@ class Link(core.Link):
         elif not self._was_answered:
             event = msgspec.structs.replace(event, why=f"{event.why}; {_ADVICE}")
         if event.peer:
-            self._doubts_configure = self._awaits_login and self._sends_configure
+            is_cleared = self._was_configured and self.peer != 0  # The pool has hung up after it.
+            self._doubts_configure = self._awaits_login and self._sends_configure and not is_cleared
+            self._was_configured = False
         has_hung_up = self.peer != 0 and not self.has_lasted
         super().disconnected(event)
         if has_hung_up:
@@ -162,6 +165,7 @@ class Link(core.Link):
         if asked.port:
             self.name = str(asked.port)
         self._wait_seconds = asked.wait_seconds
+        self._requests.clear()  # The pool owes no answers now.
         self._core.emit(facts.PoolMoved(asked.port, asked.wait_seconds))
         self.close("the pool asked for a new connection")
 
@@ -202,6 +206,7 @@ class Link(core.Link):
         is_asked = isinstance(self._requests.get(answer.id), messages.Configure)
         if is_asked:
             del self._requests[answer.id]
+            self._was_configured = True
         return is_asked
 
     def answered(self, answer: messages.Accepted | messages.Refused) -> None:

@@ -21,6 +21,9 @@ EXTENSION = "version-rolling"
 REFUSED_MAX = 2
 """Refused shares after which the miner stops rolling. One may have another cause."""
 
+LATE_MAX = 10
+"""The same for refused shares that seem to be late: not all pools use the code for that."""
+
 
 class _Sent(msgspec.Struct, frozen=True, gc=False):
     work: Work
@@ -28,7 +31,10 @@ class _Sent(msgspec.Struct, frozen=True, gc=False):
 
 
 class Rolling:
-    """What one connection has agreed and shown. `mask` has the bits that the miner may change."""
+    """What the pool has agreed and shown. `mask` has the bits that the miner may change.
+
+    Refusals count only until the pool accepts a changed version of a job with the same version.
+    """
 
     def __init__(self) -> None:
         self.mask = 0
@@ -36,11 +42,18 @@ class Rolling:
         self._sent: dict[bytes, _Sent] = {}
         self._proven_version: int | None = None
         self._refused = 0
+        self._late = 0
 
     @property
     def has_failed(self) -> bool:
         """Whether the pool does not understand the shares."""
-        return self._refused >= REFUSED_MAX
+        return self._refused >= REFUSED_MAX or self._late >= LATE_MAX
+
+    def forget(self) -> None:
+        """The connection has ended. Some pools hang up at a wrong share, so that is a refusal."""
+        self._refused += any(map(self._is_unproven, self._sent.values()))
+        self._sent.clear()
+        self.mask, self._is_agreed, self._proven_version = 0, False, None
 
     def take(self, message: Configured | SetVersionMask) -> None:
         """The pool has answered `mining.configure`, or changes the mask that it has given."""
@@ -56,11 +69,15 @@ class Rolling:
     def answered(self, answer: Accepted | Refused, present: Work | None) -> None:
         """Count an answer. A share of earlier work may be refused because it came too late."""
         share = self._sent.pop(answer.id, None)
-        if share is None:
+        if share is None or not self._is_unproven(share):
             return
-        version = share.work.job.version
         if isinstance(answer, Accepted):
             if share.is_changed:  # A pool that ignores the bits accepts the other shares too.
-                self._proven_version, self._refused = version, 0
-        elif version != self._proven_version:
-            self._refused += share.work is present and answer.code != Code.STALE
+                self._proven_version, self._refused, self._late = share.work.job.version, 0, 0
+        elif share.work is present and answer.code != Code.STALE:
+            self._refused += 1
+        else:
+            self._late += 1
+
+    def _is_unproven(self, share: _Sent) -> bool:
+        return share.work.job.version != self._proven_version
