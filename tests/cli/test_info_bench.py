@@ -46,7 +46,8 @@ def test_info_names_the_fastest_back_end_or_says_why_there_is_none(run: Run) -> 
     assert info.threads >= 1
     assert info.fallback or set(info.kernels) == {"sha256", "sha256d"}
     for kind, name in info.kernels.items():
-        assert info.rates[kind][name] == max(info.rates[kind].values()) > 0
+        bonus = 1.1 if "+" in name else 1  # The assembly loop wins a close result.
+        assert info.rates[kind][name] * bonus >= max(info.rates[kind].values()) > 0
 
 
 @pytest.mark.without_llvmlite

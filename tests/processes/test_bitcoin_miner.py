@@ -16,6 +16,8 @@ from nonsuch.networks.bitcoin.messages import (
     Accepted,
     Authorize,
     Code,
+    Configure,
+    Configured,
     Notify,
     Refused,
     SetDifficulty,
@@ -24,6 +26,7 @@ from nonsuch.networks.bitcoin.messages import (
     Subscribed,
 )
 from nonsuch.networks.bitcoin.stratum import MinerWire, PoolWire
+from nonsuch.search.backends import shares_words
 from tests.processes.conftest import EVENT_SECONDS, Network, Process
 
 pytestmark = pytest.mark.without_llvmlite
@@ -32,6 +35,7 @@ KNOWN = json.loads((Path(__file__).parents[1] / "data" / "bitcoin_stratum.json")
 FIELDS = KNOWN["share"]["notify"]
 USER = "bcrt1qw508d6qejxtdg4y5r3zarvary0c5xw7kygt080.pc"
 FIRST = bytes.fromhex("0a0b0c0d")
+MASK = 0x1FFFE000
 DIFFICULTY = 2.0**-14
 """A quarter of a million hashes."""
 
@@ -55,6 +59,10 @@ class SmallPool:
         self.client.settimeout(EVENT_SECONDS)
         self.messages = self._read()
         subscribe = next(self.messages)
+        self.rolls = isinstance(subscribe, Configure)
+        if self.rolls:
+            self.say(Configured(subscribe.id, {"version-rolling": True}, MASK))
+            subscribe = next(self.messages)
         assert isinstance(subscribe, Subscribe)
         self.say(Subscribed(subscribe.id, "s", FIRST, 4))
         authorize = next(self.messages)
@@ -94,9 +102,10 @@ def difficulty_of(share: Submit, job: Notify) -> float:
     root = sha256d(job.coinbase1 + FIRST + share.extranonce2 + job.coinbase2)
     for branch in job.branches:
         root = sha256d(root + branch)
-    assert share.version_bits is None
+    bits = share.version_bits
+    version = job.version if bits is None else job.version & ~MASK | bits & MASK  # BIP 310
     numbers = struct.pack("<III", share.timestamp, job.bits, share.nonce)
-    header = struct.pack("<I", job.version) + job.parent + root + numbers
+    header = struct.pack("<I", version) + job.parent + root + numbers
     return (0xFFFF << 208) / int.from_bytes(sha256d(header), "little")
 
 
@@ -107,14 +116,15 @@ def pool() -> Iterator[SmallPool]:
     made.close()
 
 
-def start(network: Network, pool: SmallPool) -> Process:
-    options = ("--user", USER, "--threads", "1", "--json")
+def start(network: Network, pool: SmallPool, *more: str) -> Process:
+    options = ("--user", USER, "--threads", "1", "--json", *more)
     return network.start("bitcoin", "miner", f"stratum+tcp://{pool.address}", *options)
 
 
 def test_a_pool_gets_valid_shares_of_each_job(network: Network, pool: SmallPool) -> None:
     miner = start(network, pool)
     pool.greet()
+    assert pool.rolls == shares_words()
     seen = set()
     for name in ("a", "b"):
         one = job(name)
@@ -122,7 +132,8 @@ def test_a_pool_gets_valid_shares_of_each_job(network: Network, pool: SmallPool)
         shares = (each for each in pool.shares() if each.job == name)
         for _, share in zip(range(3), shares, strict=False):
             assert difficulty_of(share, one) >= DIFFICULTY
-            seen.add((share.extranonce2, share.timestamp, share.nonce))
+            assert (share.version_bits is not None) == pool.rolls
+            seen.add((share.extranonce2, share.timestamp, share.nonce, share.version_bits))
             pool.say(Accepted(share.id))
             miner.wait_for("share accepted", job=name)
     assert len(seen) == 6
@@ -136,7 +147,8 @@ def test_a_pool_gets_valid_shares_of_each_job(network: Network, pool: SmallPool)
 def test_a_pool_that_does_not_know_the_user_ends_the_miner(
     network: Network, pool: SmallPool
 ) -> None:
-    miner = start(network, pool)
+    miner = start(network, pool, "--no-version-rolling")
     pool.greet(knows_user=False)
+    assert not pool.rolls
     assert miner.wait() == 2
     assert f"{USER!r}; check --user and --password: who?" in miner.errors
