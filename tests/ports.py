@@ -57,7 +57,7 @@ def taken(port: int) -> Iterator[None]:
     for _ in range(1200):
         with contextlib.ExitStack() as held:
             try:
-                _bind(held, port).listen()
+                _bind(held, port, reuse=True).listen()
             except OSError:
                 time.sleep(0.05)
                 continue
@@ -66,9 +66,15 @@ def taken(port: int) -> Iterator[None]:
     yield
 
 
-def _bind(held: contextlib.ExitStack, port: int) -> socket.socket:
-    """Take a port for UDP, and for TCP. Returns the socket for TCP."""
+def _bind(held: contextlib.ExitStack, port: int, *, reuse: bool = False) -> socket.socket:
+    """Take a port for UDP, and for TCP. Returns the socket for TCP.
+
+    With `reuse`, closed connections of an earlier test do not keep the port for a minute.
+    """
     for kind in (socket.SOCK_DGRAM, socket.SOCK_STREAM):
         taker = held.enter_context(socket.socket(type=kind))
+        taker.setsockopt(
+            socket.SOL_SOCKET, socket.SO_REUSEADDR, reuse and kind == socket.SOCK_STREAM
+        )
         taker.bind(("127.0.0.1", port))
     return taker
