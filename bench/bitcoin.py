@@ -18,14 +18,11 @@ import asyncio
 import contextlib
 import ctypes
 import hashlib
-import os
-import platform
 import random
 import select
 import socket
 import statistics
 import subprocess
-import sysconfig
 import tempfile
 import time
 from collections.abc import AsyncIterator, Callable, Coroutine, Iterable
@@ -516,18 +513,10 @@ def main() -> None:
     )
     arguments = parser.parse_args()
     open_files_max(CROWD + 100)
-    print(_python_build())
     parts = PARTS | {"shares": partial(shares, arguments.ckpool, arguments.at_once)}
     for name in arguments.parts or PARTS:
         print(f"{name}: {PARTS[name].__doc__}")
         asyncio.run(parts[name]())
-
-
-def _python_build() -> str:
-    """The interpreter that runs the pool. Its speed depends on how it was compiled."""
-    is_guided = "--enable-optimizations" in (sysconfig.get_config_var("CONFIG_ARGS") or "")
-    build = f"{platform.python_compiler()}, {'with' if is_guided else 'without'} PGO"
-    return f"Python {platform.python_version()} ({build}), {os.cpu_count()} processors"
 
 
 if __name__ == "__main__":

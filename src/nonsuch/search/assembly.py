@@ -15,7 +15,7 @@ from collections.abc import Callable, Sequence
 from typing import NamedTuple
 
 from nonsuch.search.layout import WORD_BITS, WORD_SIZE
-from nonsuch.search.sha256 import ROTATIONS, Graph, Kind, Operand, Reference
+from nonsuch.search.sha256 import ROTATIONS, Graph, Operand, is_varying
 
 LANES = 8
 """Also with AVX-512: beside SHA instructions, vectors of 16 words were slower on Zen 4."""
@@ -84,7 +84,7 @@ class LaneCode:
 
     def word(self, operand: Operand) -> Vector:
         """A word of the graph. It is computed now, unless that was done before."""
-        if not isinstance(operand, Reference) or operand.kind is Kind.UNIFORM:
+        if not is_varying(operand):
             return self._uniform(operand)
         if operand.node not in self._computed:
             _, operation, operands = self._graph.nodes[operand.node]

@@ -27,6 +27,7 @@ from nonsuch.search import native
 from nonsuch.search.backends import feature_groups, host_processor
 from nonsuch.search.sha256 import INITIAL_STATE, pad
 from nonsuch.search.shaext import VECTOR, block_code, vector_of
+from nonsuch.work.presets import BITCOIN_HEADER_SIZE
 from nonsuch.work.puzzle import BLOCK_SIZE, DIGEST_SIZE, sha256d
 
 PADDINGS_KEPT_MAX = 512
@@ -34,7 +35,6 @@ PADDINGS_KEPT_MAX = 512
 
 _GROUP = 4
 
-_HEADER_BYTES = 80
 _ROOT_AT = 36
 """A header has its version and the hash of the previous block before the root."""
 
@@ -56,13 +56,15 @@ class ShareHasher:
             raise KernelUnavailable("the SHA instructions are missing, or must not be used")
         module, prototypes = share_module(native.architecture()), {"hash_share": _PROTOTYPE}
         self._hash = native.compile_functions(module, host_processor(), prototypes)["hash_share"]
-        self._header = ctypes.create_string_buffer(bytes(_HEADER_BYTES) + pad(_HEADER_BYTES))
+        self._header = ctypes.create_string_buffer(
+            bytes(BITCOIN_HEADER_SIZE) + pad(BITCOIN_HEADER_SIZE)
+        )
         self._digest = ctypes.create_string_buffer(DIGEST_SIZE)
         self._check()
 
     def _check(self) -> None:
         coinbase = bytes(range(200))
-        header, branch = coinbase[:_HEADER_BYTES], coinbase[-DIGEST_SIZE:]
+        header, branch = coinbase[:BITCOIN_HEADER_SIZE], coinbase[-DIGEST_SIZE:]
         root = sha256d(sha256d(coinbase) + branch)
         whole = header[:_ROOT_AT] + root + header[_ROOT_AT + DIGEST_SIZE :]
         if self.digest(header, coinbase, [branch]) != sha256d(whole):

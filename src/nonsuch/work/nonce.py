@@ -28,7 +28,7 @@ HEX_WIDTH_MAX = 64
 """Digits of the widest hex nonce: a field of 32 bytes."""
 
 VERSION_COUNT = 4
-"""Versions of a header that are searched together. More would save almost nothing more."""
+"""Versions of a header that are searched together. Sixteen were hardly faster."""
 
 _HEADER_MIDDLE_SIZE = 72
 
