@@ -17,7 +17,6 @@ import argparse
 import asyncio
 import contextlib
 import ctypes
-import hashlib
 import random
 import select
 import socket
@@ -40,6 +39,7 @@ from nonsuch.bitcoind.server import COOKIE_USER, RpcServer
 from nonsuch.live.driver import Node
 from nonsuch.live.run import open_files_max
 from nonsuch.live.tcp import Address
+from nonsuch.networks.bitcoin.base58 import to_base58check
 from nonsuch.networks.bitcoin.difficulty import bdiff_target
 from nonsuch.networks.bitcoin.headers import Part, Work
 from nonsuch.networks.bitcoin.messages import (
@@ -304,18 +304,7 @@ def names(count: int) -> list[str]:
 def addresses(count: int) -> list[str]:
     """Users with an address of their own."""
     rng = random.Random(1)
-    return [_address(rng.randbytes(20)) for _ in range(count)]
-
-
-def _address(digest: bytes) -> str:
-    """The address of a key's hash on test chains, in base58 with a checksum."""
-    data = b"\x6f" + digest
-    data += hashlib.sha256(hashlib.sha256(data).digest()).digest()[:4]
-    number, text = int.from_bytes(data, "big"), ""
-    while number:
-        number, digit = divmod(number, 58)
-        text = "123456789ABCDEFGHJKLMNPQRSTUVWXYZabcdefghijkmnopqrstuvwxyz"[digit] + text
-    return text
+    return [to_base58check(b"\x6f" + rng.randbytes(20)) for _ in range(count)]
 
 
 # The parts.

@@ -23,7 +23,7 @@ from typing import TypeVar
 import msgspec
 
 from nonsuch.errors import LocalError
-from nonsuch.work.puzzle import sha256d
+from nonsuch.networks.bitcoin.base58 import from_base58check, to_base58check
 
 _TESTS = ("test", "testnet4", "signet")
 
@@ -40,11 +40,8 @@ _EXAMPLES = {"main": "bc1", "regtest": "bcrt1"} | dict.fromkeys(_TESTS, "tb1")
 ADDRESS_CHARACTERS_MAX = 90
 """BIP 173."""
 
-_BASE58 = "123456789ABCDEFGHJKLMNPQRSTUVWXYZabcdefghijkmnopqrstuvwxyz"
-_HASH_BYTES = 20
-OLD_CHARACTERS_MAX = 35
-"""The length of 25 bytes in base58, rounded up."""
-_CHECKSUM_BYTES = 4
+_OLD_BYTES = 21
+"""What an address in base58 has: a version and a hash."""
 
 _BECH32 = "qpzry9x8gf2tvdw0s3jn54khce6mua7l"
 _CHECKSUM_SYMBOLS = 6
@@ -147,7 +144,7 @@ def read_address(text: str) -> Address:
         )
     if _SEGWIT.fullmatch(text):
         return _segwit(text)
-    if _OLD.fullmatch(text) or _from_base58check(text):
+    if _OLD.fullmatch(text) or from_base58check(text, _OLD_BYTES):
         return _old(text)
     raise _explained(text)
 
@@ -217,13 +214,7 @@ def _prefix(prefixes: Mapping[P, tuple[str, ...]], chain: str) -> P:
 
 
 def _to_base58(version: int, digest: bytes) -> str:
-    content = bytes([version]) + digest
-    data = content + sha256d(content)[:_CHECKSUM_BYTES]
-    number, digits = int.from_bytes(data, "big"), ""
-    while number:
-        number, digit = divmod(number, 58)
-        digits = _BASE58[digit] + digits
-    return "1" * (len(data) - len(data.lstrip(b"\0"))) + digits
+    return to_base58check(bytes([version]) + digest)
 
 
 def _to_segwit(human: str, version: int, program: bytes) -> str:
@@ -237,7 +228,7 @@ def _to_segwit(human: str, version: int, program: bytes) -> str:
 
 
 def _old(text: str) -> Address:
-    content = _from_base58check(text)
+    content = from_base58check(text, _OLD_BYTES)
     if not content:
         raise _mistyped(text)
     version, digest = content[0], content[1:]
@@ -247,28 +238,6 @@ def _old(text: str) -> Address:
         return Address(b"\xa9\x14" + digest + b"\x87", chains)
     currency = _OTHER_VERSIONS.get(version, "foreign")
     raise LocalError(f"{text} is a {currency} address; {_USE}")
-
-
-def _from_base58check(text: str) -> bytes:
-    """The version and the hash in an old address; none if its checksum does not fit."""
-    if len(text) > OLD_CHARACTERS_MAX:
-        return b""
-    data = _from_base58(text)
-    content, checksum = data[:-_CHECKSUM_BYTES], data[-_CHECKSUM_BYTES:]
-    is_right = len(content) == 1 + _HASH_BYTES and sha256d(content)[:_CHECKSUM_BYTES] == checksum
-    return content if is_right else b""
-
-
-def _from_base58(text: str) -> bytes:
-    """The bytes of this text; none if it has a character that base58 does not use."""
-    number = 0
-    for character in text:
-        digit = _BASE58.find(character)
-        if digit < 0:
-            return b""
-        number = 58 * number + digit
-    zeros = len(text) - len(text.lstrip("1"))
-    return bytes(zeros) + number.to_bytes((number.bit_length() + 7) // 8, "big")
 
 
 def _segwit(text: str) -> Address:
