@@ -14,6 +14,7 @@ from collections.abc import Iterable, Mapping
 import msgspec
 
 from nonsuch.networks.bitcoin.address import shown_address
+from nonsuch.networks.bitcoin.channel import Channel
 from nonsuch.networks.bitcoin.difficulty import HASHES
 from nonsuch.networks.bitcoin.history import WINDOWS
 from nonsuch.networks.bitcoin.jobs import SHARED, Work
@@ -27,7 +28,6 @@ from nonsuch.networks.bitcoin.pool_statistics import (
     Sharing,
     WorkerStatistics,
 )
-from nonsuch.networks.bitcoin.session import Session
 from nonsuch.networks.bitcoin.share_window import ShareWindow
 from nonsuch.networks.bitcoin.workers import Worker, Workers
 from nonsuch.recent import Recent
@@ -126,7 +126,7 @@ class Reporter:
     def report(
         self,
         unix: float,
-        sessions: Iterable[Session],
+        channels: Iterable[Channel],
         work: Work | None,
         trouble: str,
         blocks: tuple[BlockStatistics, ...],
@@ -134,10 +134,9 @@ class Reporter:
     ) -> Report:
         """The workers of all addresses, or of one. Raises `LocalError` if that is invalid."""
         payee = own_payee(address, self._settings.chain) if address else None
-        miners: defaultdict[str, list[Session]] = defaultdict(list)
-        for session in sessions:
-            if session.vardiff is not None:
-                miners[session.worker].append(session)
+        miners: defaultdict[str, list[Channel]] = defaultdict(list)
+        for channel in channels:
+            miners[channel.worker].append(channel)
         groups: dict[str, tuple[Payee, list[WorkerReport]]] = {}
         if payee is not None:
             groups[payee.address] = payee, []
@@ -255,13 +254,13 @@ class Reporter:
         )
 
 
-def _described(worker: Worker, sessions: list[Session], unix: float) -> WorkerReport:
+def _described(worker: Worker, channels: list[Channel], unix: float) -> WorkerReport:
     return WorkerReport(
         worker=worker.name,
-        miners=len(sessions),
+        miners=len(channels),
         hash_rate=worker.rates(unix),
         shares=worker.shares,
-        best_session=max((each.best for each in sessions), default=0.0),
+        best_session=max((each.best for each in channels), default=0.0),
         best=worker.best,
         seen_at=worker.seen_unix or None,
     )

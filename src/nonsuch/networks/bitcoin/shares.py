@@ -15,11 +15,11 @@ from typing import ClassVar
 
 from nonsuch.errors import RemoteError
 from nonsuch.networks.bitcoin.block import VERSION_MASK, HashShare, offered_version
+from nonsuch.networks.bitcoin.channel import Channel, Terms
 from nonsuch.networks.bitcoin.found_blocks import Find
 from nonsuch.networks.bitcoin.jobs import EXTRANONCE2_BYTES, Work
 from nonsuch.networks.bitcoin.messages import Code, Submit
 from nonsuch.networks.bitcoin.payout import Payee
-from nonsuch.networks.bitcoin.session import Session, Terms
 from nonsuch.work.puzzle import sha256d
 
 TIMESTAMP_AHEAD_MAX = 7000
@@ -42,7 +42,7 @@ class ShareRefusal(RemoteError):
 
 
 def find_of(
-    work: Work, number: int, terms: Terms, session: Session, payee: Payee, share: Submit
+    work: Work, number: int, terms: Terms, channel: Channel, payee: Payee, share: Submit
 ) -> Find:
     """The header that the miner has hashed for the job `number`, and its hash.
 
@@ -50,17 +50,17 @@ def find_of(
     """
     version = _checked_version(work, terms, share)
     job = work.job(payee.script)
-    extranonces = work.extranonces(number, session.extranonce1, share.extranonce2)
+    extranonces = work.extranonces(number, channel.extranonce1, share.extranonce2)
     header = job.header(extranonces, share.timestamp, share.nonce, version)
     rank = int.from_bytes(sha256d(header), "little")
-    return Find(rank, job, header, extranonces, session.worker, payee)
+    return Find(rank, job, header, extranonces, channel.worker, payee)
 
 
 def ordinary_rank(
     work: Work,
     number: int,
     terms: Terms,
-    session: Session,
+    channel: Channel,
     payee: Payee,
     share: Submit,
     hash_share: HashShare,
@@ -71,10 +71,10 @@ def ordinary_rank(
     """
     version = _checked_version(work, terms, share)
     job = work.job(payee.script)
-    extranonces = work.extranonces(number, session.extranonce1, share.extranonce2)
+    extranonces = work.extranonces(number, channel.extranonce1, share.extranonce2)
     digest = job.digest(extranonces, share.timestamp, share.nonce, version, hash_share)
     rank = int.from_bytes(digest, "little")
-    is_share = terms.target.admits(rank) and rank not in session.seen
+    is_share = terms.target.admits(rank) and rank not in channel.seen
     return rank if is_share and not work.template.target.admits(rank) else None
 
 

@@ -1,4 +1,6 @@
-"""A connection to a Stratum pool: its user, its extranonce, and the terms of its jobs.
+"""A miner at a Stratum pool: its user, its extranonce, and the terms of its jobs.
+
+Each miner has a *channel*, which belongs to a connection. In Stratum v1 a connection has one.
 
 Two miners with the same extranonce1 would do the same work. A miner that connects again names its
 last session, which is its extranonce1 in hex, and gets it back unless another miner has it. Then it
@@ -13,8 +15,8 @@ from collections.abc import Iterable
 import msgspec
 
 from nonsuch import core
-from nonsuch.networks.bitcoin.jobs import EXTRANONCE1_BYTES
-from nonsuch.networks.bitcoin.messages import Wanted
+from nonsuch.networks.bitcoin import messages
+from nonsuch.networks.bitcoin.jobs import EXTRANONCE1_BYTES, Work
 from nonsuch.networks.bitcoin.payout import Payee
 from nonsuch.networks.bitcoin.pool_statistics import MinerStatistics
 from nonsuch.networks.bitcoin.vardiff import Vardiff
@@ -42,14 +44,17 @@ class Terms(msgspec.Struct, frozen=True):
     version_mask: int
 
 
-class Session(core.Session, eq=False, kw_only=True):
-    """A connection. It has a `vardiff` as soon as it is subscribed and authorized.
+class Channel(msgspec.Struct, eq=False):
+    """A miner on the connection `peer`. It has a `vardiff` as soon as it gets jobs.
 
-    `job` is the number of its last job, and `seen` has the hashes of its shares. Shares of jobs
-    before `clean_from` are stale, as in `Jobs`. Its work counts for `payee`, and its blocks pay
-    `rewarded`: the same, or all miners that share them.
+    `job` is the number of its last job, and `told` the last share difficulty that it got. `seen`
+    has the hashes of its shares. Shares of jobs before `clean_from` are stale, as in `Jobs`. Its
+    work counts for `payee`, and its blocks pay `rewarded`: the same, or all miners that share them.
     """
 
+    peer: int
+    address: str
+    since: float
     program: str = ""
     extranonce1: bytes = b""
     account: str = ""
@@ -57,10 +62,11 @@ class Session(core.Session, eq=False, kw_only=True):
     payee: Payee | None = None
     rewarded: Payee | None = None
     version_mask: int = 0
-    wanted: Wanted | None = None
+    wanted: messages.Wanted | None = None
     suggested: float | None = None
     difficulty_min: float = 0.0
     vardiff: Vardiff | None = None
+    told: float = 0.0
     job: int = 0
     clean_from: int = 0
     terms: list[Terms] = msgspec.field(default_factory=list)
@@ -71,7 +77,7 @@ class Session(core.Session, eq=False, kw_only=True):
     best: float = 0.0
 
     def terms_of(self, job: int) -> Terms | None:
-        """What holds for a job; None if this connection did not get it, or it is too old."""
+        """What holds for a job; None if this miner did not get it, or it is too old."""
         if job <= self.job:
             for each in reversed(self.terms):
                 if each.first <= job:
@@ -82,6 +88,15 @@ class Session(core.Session, eq=False, kw_only=True):
         """From now on these terms hold."""
         self.terms.append(terms)
         del self.terms[:-TERMS_MAX]
+
+    def job_messages(
+        self, work: Work, payee: Payee, difficulty: float, *, is_clean: bool
+    ) -> list[object]:
+        """What tells the miner of its latest `job`: a new difficulty comes before it."""
+        notice = work.notify(self.job, payee.script, self.version_mask, is_clean=is_clean)
+        if difficulty == self.told:
+            return [notice]
+        return [messages.SetDifficulty(difficulty), notice]
 
     def statistics(self, now: float) -> MinerStatistics:
         """What the miner has done on this connection."""
@@ -100,52 +115,58 @@ class Session(core.Session, eq=False, kw_only=True):
         )
 
 
+class Session(core.Session, eq=False, kw_only=True):
+    """A connection, and its channels by their numbers."""
+
+    channels: dict[int, Channel] = msgspec.field(default_factory=dict)
+
+
 class Extranonces:
-    """The extranonce1 of each connection, and the lost connections whose miners may return."""
+    """The extranonce1 of each channel, and the lost connections whose miners may return."""
 
     def __init__(self, rng: random.Random) -> None:
         self._taken: set[bytes] = set()
-        self._left: Recent[bytes, Session] = Recent(LEFT_MAX)
+        self._left: Recent[bytes, Channel] = Recent(LEFT_MAX)
         self._next = rng.randrange(_NUMBERS)
 
-    def free(self, session: Session) -> None:
+    def free(self, channel: Channel) -> None:
         """The connection has ended."""
-        self._taken.discard(session.extranonce1)
-        if session.terms:
-            self._left[session.extranonce1] = session
+        self._taken.discard(channel.extranonce1)
+        if channel.terms:
+            self._left[channel.extranonce1] = channel
 
-    def resume(self, session: Session) -> None:
+    def resume(self, channel: Channel) -> None:
         """Let a miner that has returned, and has a job, also send shares of its earlier jobs."""
-        earlier = self._left.pop(session.extranonce1, None)
-        if earlier is not None and session.terms:
-            session.terms[:0] = earlier.terms
-            session.seen, session.clean_from = earlier.seen, earlier.clean_from
+        earlier = self._left.pop(channel.extranonce1, None)
+        if earlier is not None and channel.terms:
+            channel.terms[:0] = earlier.terms
+            channel.seen, channel.clean_from = earlier.seen, earlier.clean_from
 
     def forget_left(self) -> None:
         """The jobs of lost connections have ended."""
         self._left.clear()
 
-    def give(self, session: Session, earlier: str) -> bool:
-        """Give a connection its extranonce1. Returns whether it is that of an `earlier` session."""
+    def give(self, channel: Channel, earlier: str) -> bool:
+        """Give a channel its extranonce1. Returns whether it is that of an `earlier` session."""
         try:
             wanted = bytes.fromhex(earlier)
         except ValueError:
             wanted = b""  # Another pool has sent it.
         is_back = len(wanted) == EXTRANONCE1_BYTES and wanted not in self._taken
-        session.extranonce1 = wanted if is_back else self._unused()
-        self._taken.add(session.extranonce1)
+        channel.extranonce1 = wanted if is_back else self._unused()
+        self._taken.add(channel.extranonce1)
         return is_back
 
     def _unused(self) -> bytes:
-        """The next extranonce1 that no connection has."""
+        """The next extranonce1 that no channel has."""
         while True:
             extranonce = self._next.to_bytes(EXTRANONCE1_BYTES, "big")
             self._next = (self._next + 1) % _NUMBERS
             if extranonce not in self._taken:
                 return extranonce
 
-    def check(self, sessions: Iterable[Session]) -> None:
+    def check(self, channels: Iterable[Channel]) -> None:
         """Assert every invariant."""
-        given = [each.extranonce1 for each in sessions if each.extranonce1]
+        given = [each.extranonce1 for each in channels if each.extranonce1]
         assert len(given) == len(set(given)), "two miners do the same work"
         assert set(given) == self._taken
