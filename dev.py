@@ -160,7 +160,7 @@ class Environment(NamedTuple):
         return self.folder / "bin" / name
 
 
-EXTRAS = ("bitcoin", "dask", "fast", "gpu", "plots")
+EXTRAS = ("bitcoin", "dask", "fast", "gpu", "plots", "stratum2")
 
 USER = Environment(ROOT / ".venv")
 DEVELOPER = Environment(ROOT / ".venv", EXTRAS, ("dev", "test"))

@@ -8,6 +8,7 @@ from collections.abc import Callable, Iterable, Iterator
 from itertools import count
 
 from nonsuch.networks.bitcoin.block import HashShare
+from nonsuch.networks.bitcoin.jobs import EXTRANONCE2_BYTES
 from nonsuch.networks.bitcoin.messages import (
     NO_ID,
     Authorize,
@@ -145,7 +146,7 @@ class Device:
         self, job: Notify, admits: Callable[[int], bool], *, bits: int | None = None
     ) -> Iterator[Submit]:
         """Shares of a job whose hash as a number is admitted."""
-        extranonce2 = bytes(4)
+        extranonce2 = bytes(EXTRANONCE2_BYTES)
         root = sha256d(job.coinbase1 + self.extranonce1 + extranonce2 + job.coinbase2)
         for branch in job.branches:
             root = sha256d(root + branch)

@@ -36,14 +36,13 @@ from nonsuch.networks.bitcoin.messages import (
     SuggestDifficulty,
 )
 from nonsuch.networks.bitcoin.miner import (
-    ANSWER_SECONDS,
     BATCH_SHARES,
     OLD_SECONDS,
     SLOTS_MAX,
     UNANSWERED_MAX,
     Miner,
 )
-from nonsuch.networks.bitcoin.miner_link import SILENCE_SECONDS, Login
+from nonsuch.networks.bitcoin.miner_link import SILENCE_SECONDS, Link, Login
 from nonsuch.networks.bitcoin.miner_tally import REFUSED_TOLD
 from nonsuch.networks.bitcoin.stratum import MinerWire
 from nonsuch.node import (
@@ -521,7 +520,7 @@ def test_a_pool_that_does_not_answer_shares_is_called_again() -> None:
     bench, search = at_work()
     bench.now += 60
     bench.finds(search, NONCE)
-    bench.now += ANSWER_SECONDS - 1
+    bench.now += Link.share_seconds_max - 1
     (search,) = searches(bench.hears(later("2")))
     late = Close(1, "the pool does not answer shares")
     assert bench.passes(2.0) == [late, Cancel(search.task)]

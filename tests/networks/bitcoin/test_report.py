@@ -66,7 +66,7 @@ def test_the_outputs_are_those_of_the_coinbase_that_miners_hash() -> None:
     device = bench.join(f"{MINER}.a")
     mine(bench, device, 1, 10.0)
     job = device.jobs[-1]
-    hashed = read_transaction(job.coinbase1 + device.extranonce1 + bytes(4) + job.coinbase2)
+    hashed = read_transaction(job.coinbase1 + device.extranonce1 + bytes(8) + job.coinbase2)
     block = of(bench, MINER).next_block
     assert [(each.value, each.script) for each in block.outputs] == [
         (each.value, each.script.hex()) for each in hashed.outputs

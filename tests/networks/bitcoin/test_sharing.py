@@ -308,7 +308,7 @@ def test_a_nerdminer_gets_a_coinbase_that_it_does_not_cut() -> None:
         device = bench.connect()
         device.say(Subscribe(b"1", program, ""), Authorize(b"2", OWNER, "x"))
         job = device.jobs[-1]
-        sizes[program] = len(job.coinbase1) + 8 + len(job.coinbase2)
+        sizes[program] = len(job.coinbase1) + 12 + len(job.coinbase2)
         device.say(device.share())
         assert bench.core.statistics(bench.now).shares == len(sizes)
     assert 255 - 31 < sizes["NerdMinerV2"] <= 255 < 500 - 31 < sizes["bitaxe/BM1370"] <= 500

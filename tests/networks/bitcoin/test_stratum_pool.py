@@ -226,7 +226,7 @@ def test_a_share_of_a_job_that_the_miner_did_not_get_is_stale() -> None:
         assert refused(miner.say(msgspec.structs.replace(share, job=job))) == Code.STALE
     short = msgspec.structs.replace(share, extranonce2=b"")
     effects = bench.happens(Received(miner.number, short))
-    assert "extranonce2 must have 4 bytes" in repr(effects)
+    assert "extranonce2 must have 8 bytes" in repr(effects)
 
 
 def test_a_share_is_on_disk_before_it_is_answered() -> None:
@@ -864,7 +864,7 @@ def test_the_longest_text_of_one_s_own_fits_into_every_block() -> None:
     tag = "/Größe der Familie Müller, seit 2026 /".ljust(57, "-")
     bench = PoolBench(PoolSettings(address=OWNER, tag=tag, difficulty=1e-8, difficulty_min=1e-9))
     # From 2**23 on, a height has four bytes.
-    bench.node(NewTemplate(template(1, height=2**23, bits=EASY, coinbaseaux={"flags": "00" * 16})))
+    bench.node(NewTemplate(template(1, height=2**23, bits=EASY, coinbaseaux={"flags": "00" * 12})))
     miner = bench.join()
     miner.say(miner.block())
     coinbase, *_ = read_block(bytes.fromhex(bench.blocks[0].data))

@@ -11,6 +11,7 @@ from __future__ import annotations
 
 import random
 from collections.abc import Iterable
+from enum import Enum, auto
 
 import msgspec
 
@@ -24,7 +25,10 @@ from nonsuch.recent import Recent
 from nonsuch.work.target import Target
 
 MINER = "miner"
-"""The role of a connection whose user was accepted."""
+"""The role of a connection whose user was accepted, or that is set up for Stratum V2."""
+
+REQUEST_COST = 1
+"""NerdMiner sends 120 requests an hour that are not shares."""
 
 TERMS_MAX = 16
 """A miner's difficulty hardly changes more often while a job lasts. Older jobs become stale."""
@@ -115,10 +119,24 @@ class Channel(msgspec.Struct, eq=False):
         )
 
 
+class Stage(Enum):
+    """How far a connection has come in the first messages of Stratum V2."""
+
+    CONNECTED = auto()
+    KEY_SHOWN = auto()
+    SET_UP = auto()
+
+
 class Session(core.Session, eq=False, kw_only=True):
-    """A connection, and its channels by their numbers."""
+    """A connection, and its channels by their numbers.
+
+    The other fields are for Stratum V2: `opened` counts its channels, also those that have ended.
+    """
 
     channels: dict[int, Channel] = msgspec.field(default_factory=dict)
+    stage: Stage = Stage.CONNECTED
+    program: str = ""
+    opened: int = 0
 
 
 class Extranonces:

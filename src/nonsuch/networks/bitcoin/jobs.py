@@ -5,7 +5,7 @@ need another job in between, for example with a new difficulty. It must not begi
 again, and devices ignore a job whose id they know. So such a job has the next number, and the
 number is in the coinbase, before the extranonces:
 
-    head · number 4 · extranonce1 4 · extranonce2 4 · tail
+    head · number 4 · extranonce1 4 · extranonce2 8 · tail
 
 The upper bits of a number tell its work. The first number is random, so that a share from before a
 restart of the pool does not fit a new job.
@@ -27,8 +27,8 @@ from nonsuch.networks.bitcoin.template import Template
 from nonsuch.recent import Recent
 
 EXTRANONCE1_BYTES = 4
-EXTRANONCE2_BYTES = 4
-"""Rented miners need at least four."""
+EXTRANONCE2_BYTES = 8
+"""ESP-Miner 2.14 needs six with Stratum V2, and a proxy divides them among its miners."""
 
 NUMBER_BYTES = 4
 EXTRANONCE_BYTES = NUMBER_BYTES + EXTRANONCE1_BYTES + EXTRANONCE2_BYTES

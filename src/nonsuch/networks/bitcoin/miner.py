@@ -1,4 +1,4 @@
-"""A miner for any pool that speaks Stratum v1.
+"""A miner for any pool that speaks Stratum v1, or with `stratum2.link` Stratum V2.
 
 The pool sends jobs, and the miner makes headers of them (`headers`), has their nonces searched, and
 sends each hash that meets the share difficulty. The difficulty and the extranonces that a pool sets
@@ -34,9 +34,11 @@ from nonsuch.networks.bitcoin import messages
 from nonsuch.networks.bitcoin import miner_facts as facts
 from nonsuch.networks.bitcoin.difficulty import REGTEST_BITS, bdiff_target
 from nonsuch.networks.bitcoin.headers import Header, Part, Work
-from nonsuch.networks.bitcoin.miner_link import Link, Login
+from nonsuch.networks.bitcoin.miner_link import BaseLink, Link, Login
 from nonsuch.networks.bitcoin.miner_rolling import Rolling
 from nonsuch.networks.bitcoin.miner_tally import Meter, MinerStatistics, Tally
+from nonsuch.networks.bitcoin.stratum2.keys import PoolAddress
+from nonsuch.networks.bitcoin.stratum2.link import ChannelLink
 from nonsuch.node import (
     Advanced,
     Cancel,
@@ -53,9 +55,6 @@ SLOTS_MAX = 2048
 
 UNANSWERED_MAX = 2 * SLOTS_MAX
 """Shares that may wait for the pool's answer: one from each search."""
-
-ANSWER_SECONDS = 60.0
-"""A pool that does not answer a share for this long is called again."""
 
 OLD_SECONDS = 120.0
 """How long a cluster searches a job after a newer one has come. Pools take shares of such jobs for
@@ -87,14 +86,23 @@ class Miner(Caller):
 
     It receives its number of slots as `Received(LOCAL, Capacity)`, and has one until then. It dials
     "", the pool's address, or the number of another port to which the pool has sent it.
+
+    With `stratum2`, the pool's address, it speaks Stratum V2. It then needs the time to check the
+    pool's certificate: for `origin_seconds` see `BaseCore`.
     """
 
-    link: Link
+    link: BaseLink
 
-    def __init__(self, login: Login, rng: random.Random) -> None:
-        super().__init__()
+    def __init__(
+        self,
+        login: Login,
+        rng: random.Random,
+        stratum2: PoolAddress | None = None,
+        origin_seconds: float = 0.0,
+    ) -> None:
+        super().__init__(origin_seconds)
         self._login = login
-        self.link = Link(self, login, rng)
+        self.link = ChannelLink(self, login, rng, stratum2) if stratum2 else Link(self, login, rng)
         self._tally = Tally(self)
         self._meter = Meter(self)
         self._rolling = Rolling()
@@ -112,7 +120,7 @@ class Miner(Caller):
 
     @property
     def failure(self) -> str | None:
-        """Why the pool refuses the user, if it does."""
+        """Why the miner has given up, if it has."""
         return self.link.failure
 
     # The connection.
@@ -144,6 +152,11 @@ class Miner(Caller):
 
     def take(self, message: object) -> None:
         """Take a message of the pool."""
+        for each in self.link.take(message):
+            if self.link.peer:
+                self._take(each)
+
+    def _take(self, message: object) -> None:
         is_job = isinstance(message, messages.Notify) and self._part is not None
         if is_job or isinstance(message, messages.Subscribed) or self._work is not None:
             self.link.hear()
@@ -157,7 +170,6 @@ class Miner(Caller):
                 self.emit(facts.DifficultySet(difficulty))
             case messages.Subscribed():
                 self._part = Part(message.extranonce1, message.extranonce2_size)
-                self.link.subscribed(message)
                 if self._early is not None:
                     self._on_job(self._early)
             case messages.SetExtranonce():
@@ -189,7 +201,6 @@ class Miner(Caller):
 
     def _on_answer(self, answer: messages.Accepted | messages.Refused) -> None:
         if not self._tally.count(answer):
-            self.link.answered(answer)
             return
         self._rolling.answered(answer, self._work)
         self._check_rolling()
@@ -202,8 +213,6 @@ class Miner(Caller):
             self.link.stop_rolling()
 
     def _on_mask(self, message: messages.Configured | messages.SetVersionMask) -> None:
-        if isinstance(message, messages.Configured) and not self.link.configured(message):
-            return
         self._rolling.take(message)
         work, mask = self._work, self._rolling.mask
         if work is not None and work.mask != mask:
@@ -323,7 +332,7 @@ class Miner(Caller):
         self._rolling.sent(request, work, version)
         bits = version & work.mask if work.versions else None
         share = header.extranonce2, header.timestamp, nonce, bits
-        self.link.send(messages.Submit(request, self._login.user, job, *share))
+        self.link.submit(messages.Submit(request, self._login.user, job, *share), version)
         self._expect_answers()
         if Target.from_bits(work.job.bits).admits(proof.rank):
             self.counts["blocks"] += 1
@@ -333,7 +342,7 @@ class Miner(Caller):
 
     def _expect_answers(self) -> None:
         """End the connection if a share waits too long for its answer."""
-        late_at = self._tally.waits_since + ANSWER_SECONDS
+        late_at = self._tally.waits_since + self.link.share_seconds_max
         if self.now >= late_at:
             self.link.close("the pool does not answer shares")
         else:

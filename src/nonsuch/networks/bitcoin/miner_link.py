@@ -18,7 +18,7 @@ and then hangs up has another reason: it may be full.
 from __future__ import annotations
 
 import random
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from typing import Concatenate, ParamSpec
 
 import msgspec
@@ -46,9 +46,6 @@ RETRY_SECONDS_MAX = 30.0
 lock out miners that connect more often."""
 
 NO_ANSWER = "the pool does not answer"
-
-_ADVICE = "check that this port is for Stratum v1, and whether it needs TLS"
-"""A port with TLS hangs up if it gets plain text."""
 
 _OPTIONAL: dict[type, str] = {
     messages.SubscribeExtranonce: "mining.extranonce.subscribe",
@@ -82,11 +79,20 @@ class Login(msgspec.Struct, frozen=True):
             bdiff_target(self.difficulty)
 
 
-class Link(core.Link):
-    """The connection to the pool.
+class BaseLink(core.Link):
+    """The connection to the pool, in any version of Stratum.
 
-    `failure` is the reason if the pool does not know the user: then another attempt is useless.
+    `failure` is the reason if the pool does not serve this miner: then another attempt is useless.
+    Until the pool has answered in this version, the reason of a lost connection has the `advice`.
     """
+
+    silence_seconds = SILENCE_SECONDS
+
+    share_seconds_max = 60.0
+    """A pool that does not answer a share for this long is called again."""
+
+    advice = "check that this port is for Stratum v1, and whether it needs TLS"
+    """A port with TLS hangs up if it gets plain text."""
 
     def __init__(self, miner: core.BaseCore, login: Login, rng: random.Random) -> None:
         backoff = Backoff(RETRY_SECONDS_MIN, RETRY_SECONDS_MAX)
@@ -94,17 +100,68 @@ class Link(core.Link):
             miner, rng, reached=facts.PoolReached, lost=facts.ConnectionLost, backoff=backoff
         )
         self._login = login
-        self._requests: dict[bytes, object] = {}
         self._request = 0
+        self._wants_rolling = login.rolls_versions
+        self._was_answered = False
+        self.failure: str | None = None
+
+    def hear(self) -> None:
+        """The pool has sent something that shows that it works."""
+        if self.peer:
+            self.expect(self.silence_seconds, NO_ANSWER)
+
+    def connected(self, event: Connected) -> None:
+        """The connection is made."""
+        super().connected(event)
+        self.expect(ANSWER_SECONDS, NO_ANSWER)
+
+    def disconnected(self, event: Disconnected) -> None:
+        """The connection has ended, or could not be made: try again later."""
+        if not event.peer:
+            self.name = ""  # The port that the pool named does not answer.
+        elif not self._was_answered:
+            event = msgspec.structs.replace(event, why=f"{event.why}; {self.advice}")
+        super().disconnected(event)
+
+    def take(self, message: object) -> Sequence[object]:
+        """Take a message of the pool. Returns the messages of Stratum v1 that the miner gets."""
+        raise NotImplementedError
+
+    def submit(self, share: messages.Submit, version: int) -> None:
+        """Send a share of a header with this version."""
+        raise NotImplementedError
+
+    def new_id(self) -> bytes:
+        """The id of the next request."""
+        self._request += 1
+        return b"%d" % self._request
+
+    def stop_rolling(self) -> None:
+        """Connect again without version rolling: a pool that agreed to it may insist on it."""
+        self._wants_rolling = False
+        self._core.emit(facts.VersionRollingStopped())
+        self.close("the pool refuses shares with changed version bits")
+
+    def move(self, asked: messages.Reconnect) -> None:
+        """Connect again, as the pool asked: it may name another port of the same host."""
+        if asked.port:
+            self.name = str(asked.port)
+        self._core.emit(facts.PoolMoved(asked.port, asked.wait_seconds))
+        self.close("the pool asked for a new connection")
+
+
+class Link(BaseLink):
+    """The connection to a pool that speaks Stratum v1."""
+
+    def __init__(self, miner: core.BaseCore, login: Login, rng: random.Random) -> None:
+        super().__init__(miner, login, rng)
+        self._requests: dict[bytes, object] = {}
         self._session = ""
         self._wait_seconds = 0.0
-        self._was_answered = False
         self._was_known = False
         self._left_out: set[type] = set()
-        self._wants_rolling = login.rolls_versions
         self._was_configured = False
         self._doubts_configure = False
-        self.failure: str | None = None
 
     @property
     def _sends_configure(self) -> bool:
@@ -115,24 +172,15 @@ class Link(core.Link):
         kinds = messages.Subscribe | messages.Authorize
         return any(isinstance(each, kinds) for each in self._requests.values())
 
-    def hear(self) -> None:
-        """The pool has sent something that shows that it works."""
-        self.expect(SILENCE_SECONDS, NO_ANSWER)
-
     def connected(self, event: Connected) -> None:
         """The connection is made: ask for work."""
         super().connected(event)
-        self.expect(ANSWER_SECONDS, NO_ANSWER)
         if self._sends_configure:
             self._ask(messages.Configure, (EXTENSION,), VERSION_MASK)
         self._subscribe()
 
     def disconnected(self, event: Disconnected) -> None:
         """The connection has ended, or could not be made: try again later."""
-        if not event.peer:
-            self.name = ""  # The port that the pool named does not answer.
-        elif not self._was_answered:
-            event = msgspec.structs.replace(event, why=f"{event.why}; {_ADVICE}")
         if event.peer:
             is_cleared = self._was_configured and self.peer != 0  # The pool has hung up after it.
             self._doubts_configure = self._awaits_login and self._sends_configure and not is_cleared
@@ -154,27 +202,30 @@ class Link(core.Link):
                 self._core.emit(facts.RequestLeftOut(method))
                 return
 
-    def stop_rolling(self) -> None:
-        """Connect again without version rolling: a pool that agreed to it may insist on it."""
-        self._wants_rolling = False
-        self._core.emit(facts.VersionRollingStopped())
-        self.close("the pool refuses shares with changed version bits")
-
     def move(self, asked: messages.Reconnect) -> None:
-        """Connect again, as the pool asked: it may name another port of the same host."""
-        if asked.port:
-            self.name = str(asked.port)
+        """Connect again, after the time that the pool has named."""
         self._wait_seconds = asked.wait_seconds
         self._requests.clear()  # The pool owes no answers now.
-        self._core.emit(facts.PoolMoved(asked.port, asked.wait_seconds))
-        self.close("the pool asked for a new connection")
+        super().move(asked)
 
     # Requests and their answers.
 
-    def new_id(self) -> bytes:
-        """The id of the next request."""
-        self._request += 1
-        return b"%d" % self._request
+    def take(self, message: object) -> Sequence[object]:
+        """Take the answers to the first messages. An unasked `Configured` does not count."""
+        match message:
+            case messages.Subscribed():
+                self._subscribed(message)
+            case messages.Configured() if not self._configured(message):
+                return ()
+            case messages.Accepted() | messages.Refused():
+                self._answered(message)
+            case _:
+                pass
+        return (message,)
+
+    def submit(self, share: messages.Submit, version: int) -> None:
+        """Send a share, which has the changed bits of its version."""
+        self.send(share)
 
     def _ask(
         self, kind: Callable[Concatenate[bytes, P], object], *fields: P.args, **named: P.kwargs
@@ -187,7 +238,7 @@ class Link(core.Link):
     def _subscribe(self) -> None:
         self._ask(messages.Subscribe, self._login.agent, self._session)
 
-    def subscribed(self, answer: messages.Subscribed) -> None:
+    def _subscribed(self, answer: messages.Subscribed) -> None:
         """The pool has given this miner its part of the work. Without a question it is ignored."""
         asked = [
             number
@@ -201,7 +252,7 @@ class Link(core.Link):
             self.welcomed()
             self._ask(messages.Authorize, self._login.user, self._login.password)
 
-    def configured(self, answer: messages.Configured) -> bool:
+    def _configured(self, answer: messages.Configured) -> bool:
         """The pool has named its extensions. Returns whether the miner has asked for that."""
         is_asked = isinstance(self._requests.get(answer.id), messages.Configure)
         if is_asked:
@@ -209,7 +260,7 @@ class Link(core.Link):
             self._was_configured = True
         return is_asked
 
-    def answered(self, answer: messages.Accepted | messages.Refused) -> None:
+    def _answered(self, answer: messages.Accepted | messages.Refused) -> None:
         """The answer to one of the first messages."""
         match self._requests.pop(answer.id, None), answer:
             case messages.Subscribe(session=session), messages.Refused(reason=reason):

@@ -96,8 +96,12 @@ class Miners:
         self._core.emit(facts.MinerJoined(*names, len(self)))
 
     def leave(self, channel: Channel, why: str) -> None:
-        """A channel has ended, and its extranonce is free again. It need not have joined."""
+        """A channel has ended, and its extranonce is free again. It need not have joined.
+
+        A plan of the core whose key is the channel ends too.
+        """
         self._extranonces.free(channel)
+        self._core.cancel(channel)
         if channel in self._channels:
             del self._channels[channel]
             self._core.emit(facts.MinerLeft(channel.worker, why, len(self)))

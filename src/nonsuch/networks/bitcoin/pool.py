@@ -8,6 +8,9 @@ Shares earn nothing, unless the miners share their blocks (`share_window`). They
 works, and how fast: its difficulty follows its speed (`miners`). Each share is judged by the
 difficulty of its own job, because a new one counts from the next job on.
 
+**Versions.** `requests` answers the first messages of Stratum v1, and `stratum2.channels` those of
+Stratum V2. Jobs, shares and blocks are the same for both.
+
 **Jobs.** All miners get a job when the chain has a new tip, and then every `job_seconds`, so that
 they do not take the pool for dead. If the node does not answer, they go on with its last template.
 
@@ -22,6 +25,7 @@ from __future__ import annotations
 
 import random
 from collections import Counter
+from collections.abc import Iterable
 from itertools import islice
 
 from nonsuch.core import Server
@@ -29,17 +33,19 @@ from nonsuch.errors import LocalError
 from nonsuch.networks.bitcoin import messages
 from nonsuch.networks.bitcoin import pool_facts as facts
 from nonsuch.networks.bitcoin.block import HashShare
-from nonsuch.networks.bitcoin.channel import Channel, Session, Terms
+from nonsuch.networks.bitcoin.channel import REQUEST_COST, Channel, Session, Stage, Terms
 from nonsuch.networks.bitcoin.difficulty import share_difficulty
 from nonsuch.networks.bitcoin.found_blocks import Find, FoundBlocks
 from nonsuch.networks.bitcoin.jobs import MARK_BYTES, Jobs, read_job
-from nonsuch.networks.bitcoin.messages import Accepted, Code, Refused
+from nonsuch.networks.bitcoin.messages import Code
 from nonsuch.networks.bitcoin.miners import Miners
 from nonsuch.networks.bitcoin.node import BlockJudged, ChainTold, NewTemplate, NodeTold
 from nonsuch.networks.bitcoin.pool_records import (
+    KEY_SUBJECT,
     BlockKept,
     BlockPaid,
     BlockShared,
+    PoolKeyed,
     PoolMarked,
     SharesCounted,
     WindowWork,
@@ -50,29 +56,39 @@ from nonsuch.networks.bitcoin.pool_statistics import MeasuredPool, PoolStatistic
 from nonsuch.networks.bitcoin.report import Report, Reporter, measured
 from nonsuch.networks.bitcoin.requests import Requests, only_channel
 from nonsuch.networks.bitcoin.share_window import ShareWindow
-from nonsuch.networks.bitcoin.shares import ShareRefusal, find_of, ordinary_rank
+from nonsuch.networks.bitcoin.shares import (
+    EasyBlock,
+    Share,
+    ShareRefusal,
+    acceptance,
+    chosen_in,
+    find_of,
+    ordinary_rank,
+)
+from nonsuch.networks.bitcoin.stratum2 import messages as v2
+from nonsuch.networks.bitcoin.stratum2.channels import Channels, NumberedChannel
 from nonsuch.networks.bitcoin.template import Template
 from nonsuch.networks.bitcoin.vardiff import Vardiff
 from nonsuch.networks.bitcoin.workers import Workers
-from nonsuch.node import Connected, Started
+from nonsuch.node import Connected, Disconnected, Started
 
 SEEN_MAX = 4096
 """Shares of a miner that are compared with new ones. Its older jobs then become stale."""
-
-REQUEST_COST = 1
-"""NerdMiner sends 120 requests an hour that are not shares."""
 
 DESCRIBED_MAX = 100
 """Miners, and workers, that the statistics list one by one."""
 
 NEVER = float("inf")
 
+_SHARES_OF_CHANNELS = v2.ExtendedShare, v2.StandardShare
+
 
 class Pool(Server[Session]):
     """The core of a Stratum pool.
 
     `rng` chooses the first extranonce, the first job's number and the mark in the pool's blocks.
-    `hash_share` recognizes ordinary shares faster than `hashlib`; see `shares`.
+    `hash_share` recognizes ordinary shares faster than `hashlib`; see `shares`. `key` is the
+    pool's public key as people type it, if its wires speak Stratum V2.
 
     For `origin_seconds` see `BaseCore`. Raises `LocalError` if the settings do not fit each other.
     """
@@ -83,6 +99,7 @@ class Pool(Server[Session]):
         rng: random.Random,
         origin_seconds: float = 0.0,
         hash_share: HashShare | None = None,
+        key: str = "",
     ) -> None:
         super().__init__(
             settings.connections_max,
@@ -94,11 +111,13 @@ class Pool(Server[Session]):
         )
         self._settings = settings
         self._hash_share = hash_share
+        self._key = key
         self._jobs = Jobs(self, settings, rng)
         self._window = ShareWindow(self, settings.share_window) if settings.share else None
         self._jobs.window = self._window
         self._miners: Miners = Miners(self, settings, self._jobs, rng)
         self._requests = Requests(self, self._miners)
+        self._channels = Channels(self, settings, self._miners)
         self._workers = Workers(self)
         self._reporter = Reporter(settings, self._workers)
         self._blocks = FoundBlocks(self, settings, rng.randbytes(MARK_BYTES))
@@ -125,6 +144,15 @@ class Pool(Server[Session]):
             self._blocks.send_again(all_open=True)
             restored = len(self._workers), self._workers.shares, len(self._blocks)
             self.emit(facts.Restored(*restored))
+        self._keep_key(event.records)
+
+    def _keep_key(self, records: Iterable[object]) -> None:
+        """Remember the public key, and report if the pool had another one before."""
+        before = next((each.key for each in records if isinstance(each, PoolKeyed)), "")
+        if self._key and self._key != before:
+            self.replace(KEY_SUBJECT, PoolKeyed(self._key))
+            if before:
+                self.emit(facts.KeyChanged(before, self._key))
 
     # The node.
 
@@ -175,6 +203,17 @@ class Pool(Server[Session]):
         """A miner, or something else, has connected."""
         self.admit(Session(event.peer, event.address, self.now))
 
+    def on_disconnected(self, event: Disconnected) -> None:
+        """A device that does not trust the pool's key cannot say so: it only hangs up."""
+        session = self.sessions.get(event.peer)
+        if session is not None and session.stage is Stage.KEY_SHOWN:
+            self._miners.report_refusal(
+                session.address,
+                "it hung up when it saw the pool's key for Stratum V2, so it probably has another"
+                f" one; type {self._key} into its settings",
+            )
+        super().on_disconnected(event)
+
     def left(self, session: Session, why: str) -> None:
         """All its miners have left."""
         for channel in session.channels.values():
@@ -183,37 +222,63 @@ class Pool(Server[Session]):
     # Requests.
 
     def take(self, session: Session, message: object) -> None:
-        """Take a share or another request. All of them are charged, except good shares."""
+        """Take a share or another request."""
         if isinstance(message, messages.Submit):
-            channel = only_channel(session)
-            try:
-                self._on_share(channel, message)
-            except ShareRefusal as refusal:
-                self._refuse(channel, message.id, refusal)
-                raise
+            if refusal := self._take_share(only_channel(session), read_job(message.job), message):
+                raise refusal
+        elif isinstance(message, _SHARES_OF_CHANNELS):
+            self._take_in_channel(session, message)
+        elif isinstance(message, v2.Message):
+            self._channels.answer(session, message)
         else:
             self._requests.answer(session, message)
             self.charge(session, REQUEST_COST, "too many requests")
 
     # Shares.
 
-    def _on_share(self, channel: Channel, share: messages.Submit) -> None:
+    def _take_in_channel(
+        self, session: Session, share: v2.StandardShare | v2.ExtendedShare
+    ) -> None:
+        """Take a share of Stratum V2. Raises a `ShareRefusal` if its channel is not open."""
+        channel = session.channels.get(share.channel)
+        if not isinstance(channel, NumberedChannel):
+            unknown = ShareRefusal(Code.UNAUTHORIZED, f"the channel {share.channel} is not open")
+            self._refuse(session.number, "", share, unknown)
+            raise unknown
+        if refusal := self._take_share(channel, channel.job_number(share.job), share):
+            self._channels.charge(session, channel, refusal.cost, str(refusal))
+
+    def _take_share(self, channel: Channel, number: int, share: Share) -> ShareRefusal | None:
+        """Answer a share of the job `number`. Returns why it is refused, if it is."""
+        try:
+            self._on_share(channel, number, share)
+        except ShareRefusal as refusal:
+            if refusal.code is Code.STALE:
+                channel.stale += 1
+            else:
+                channel.refused += 1
+            self._refuse(channel.peer, channel.worker, share, refusal)
+            return refusal
+        return None
+
+    def _on_share(self, channel: Channel, number: int, share: Share) -> None:
         """Accept a share, or raise a `ShareRefusal`."""
         if channel.vardiff is None or channel.rewarded is None:
             raise ShareRefusal(Code.UNAUTHORIZED, "authorize and subscribe first")
-        number = read_job(share.job)
         work, terms = self._jobs.find(number), channel.terms_of(number)
         if work is None or terms is None:
-            raise ShareRefusal(Code.STALE, f"the job {share.job} is unknown or has ended")
+            why = f"the job {share.job} is unknown or has ended"
+            raise ShareRefusal(Code.STALE, why, v2.Error.JOB)
         is_stale = number < self._jobs.clean_from or number < channel.clean_from
-        payee, rank = channel.rewarded, None
+        chosen = chosen_in(share, work, number, terms, channel)
+        job, rank = work.job(channel.rewarded.script), None
         if self._hash_share is not None and not is_stale:
-            rank = ordinary_rank(work, number, terms, channel, payee, share, self._hash_share)
+            rank = ordinary_rank(job, chosen, terms, channel, self._hash_share)
         if rank is None:
-            find = find_of(work, number, terms, channel, payee, share)
+            find = find_of(job, chosen, channel.worker, channel.rewarded)
             self._judge(channel, terms, find, is_stale=is_stale)
             rank = find.rank
-        self._accept(channel, channel.vardiff, terms.difficulty, rank, share.id)
+        self._accept(channel, channel.vardiff, terms.difficulty, rank, share)
 
     def _judge(self, channel: Channel, terms: Terms, find: Find, *, is_stale: bool) -> None:
         """First see whether a share is a block. Raises a `ShareRefusal` if it is nothing."""
@@ -227,14 +292,15 @@ class Pool(Server[Session]):
             raise ShareRefusal(Code.DUPLICATE, "this share was sent before")
         if not terms.target.admits(find.rank):
             reached = share_difficulty(find.rank)
-            raise ShareRefusal(
+            kind = EasyBlock if is_block and isinstance(channel, NumberedChannel) else ShareRefusal
+            raise kind(
                 Code.LOW_DIFFICULTY, f"difficulty {reached:.3g} is below {terms.difficulty:.3g}"
             )
         if is_block:
             self._blocks.offer(find)
 
     def _accept(
-        self, channel: Channel, vardiff: Vardiff, difficulty: float, rank: int, request: bytes
+        self, channel: Channel, vardiff: Vardiff, difficulty: float, rank: int, share: Share
     ) -> None:
         """Count a share, answer it once it is on disk, and adapt the difficulty."""
         reached = share_difficulty(rank)
@@ -242,7 +308,7 @@ class Pool(Server[Session]):
         is_best = self._workers.count(channel.worker, difficulty, reached)
         if self._window is not None and channel.payee is not None:
             self._window.add(channel.payee.script, difficulty)
-        self.send(channel.peer, Accepted(request))
+        self.send(channel.peer, acceptance(share, difficulty))
         if is_best:
             self.emit(facts.BestImproved(channel.worker, reached, reached > best))
         self.counts["shares"] += 1
@@ -259,14 +325,10 @@ class Pool(Server[Session]):
             self._miners.send_job(channel, is_clean=True)
             channel.clean_from = channel.job
 
-    def _refuse(self, channel: Channel, request: bytes, refusal: ShareRefusal) -> None:
+    def _refuse(self, peer: int, worker: str, share: Share, refusal: ShareRefusal) -> None:
         self._refused[refusal.cause] += 1
-        if refusal.code is Code.STALE:
-            channel.stale += 1
-        else:
-            channel.refused += 1
-        self.send(channel.peer, Refused(request, refusal.code, str(refusal)))
-        self.emit(facts.ShareRefused(channel.worker, refusal.cause, str(refusal)))
+        self.send(peer, refusal.answer_to(share))
+        self.emit(facts.ShareRefused(worker, refusal.cause, str(refusal)))
 
     # For users of the pool.
 

@@ -15,6 +15,19 @@ class Restored(reporting.Fact, frozen=True):
     blocks: int
 
 
+class KeyChanged(reporting.Fact, frozen=True):
+    """The pool has another public key for Stratum V2 than the one that its journal names."""
+
+    sentence = reporting.Sentence(" has another key for Stratum V2 than before: {key}.", "bad")
+
+    before: str
+    key: str
+    then: str = (
+        "the key file was lost or replaced, so devices with the earlier key refuse this pool;"
+        " restore that file and start again, or type the new key into each device"
+    )
+
+
 class NextBlock(reporting.Fact, frozen=True):
     """The miners begin to search the block of this height; `reward` is in satoshis."""
 

@@ -20,6 +20,7 @@ from nonsuch.networks.bitcoin.node import Result
 
 WORKERS_SUBJECT = "workers"
 MARK_SUBJECT = "mark"
+KEY_SUBJECT = "key"
 
 
 class _Record(msgspec.Struct, frozen=True, array_like=True):
@@ -136,13 +137,26 @@ class BlockShared(_Record, frozen=True, tag=6):
         return f"shared-{self.number}"
 
 
+class PoolKeyed(_Record, frozen=True, tag=7):
+    """The public key for Stratum V2 that the pool had last, as its devices know it."""
+
+    key: str
+
+
 def window_subject(number: int) -> str:
     """The subject of the records of a slice."""
     return f"window-{number}"
 
 
 Record: TypeAlias = (
-    SharesCounted | BlockKept | BlockPaid | PoolMarked | WorkerRecent | WindowWork | BlockShared
+    SharesCounted
+    | BlockKept
+    | BlockPaid
+    | PoolMarked
+    | WorkerRecent
+    | WindowWork
+    | BlockShared
+    | PoolKeyed
 )
 
 encode_record, decode_record = record_codec(Record)

@@ -16,7 +16,7 @@ JOB_SECONDS_MAX = 30.0
 CONNECTIONS_MAX = 10_000
 
 TAG_BYTES_MAX = 60
-"""The script of a coinbase has at most 100 bytes. The height takes 5, the extranonces 13, the mark
+"""The script of a coinbase has at most 100 bytes. The height takes 5, the extranonces 17, the mark
 of the pool 5, and the length of the tag 1. The others are for what a node may add (BIP 22)."""
 
 LEAST_DIFFICULTY = 1e-6

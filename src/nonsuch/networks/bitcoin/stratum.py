@@ -6,8 +6,8 @@ which has the id that an answer needs. These habits are accepted: `params` missi
 list, more parameters or fields than expected, numbers without their leading zeros (NerdMiner), and
 an extranonce2 of the wrong length.
 
-Many devices also speak Stratum V2. They then begin with a random key, and wait for a signature that
-this pool does not have: no message can reach them, so the pool's log has the advice.
+A device that speaks Stratum V2 begins with a random key, and waits for an encrypted answer. If the
+pool lacks the wires of `stratum2`, no message can reach it, so the pool's log has the advice.
 
 Numbers of a header are eight hex digits, big-endian. The hash of the previous block has an order of
 its own: that of a block, with the bytes of each group of four reversed.
@@ -26,6 +26,7 @@ from nonsuch.errors import RemoteProtocolError
 from nonsuch.networks.bitcoin import messages
 from nonsuch.networks.bitcoin.difficulty import plain_digits, read_difficulty
 from nonsuch.networks.bitcoin.messages import NO_ID
+from nonsuch.networks.bitcoin.stratum2.keys import MISSING
 from nonsuch.services import STRATUM
 from nonsuch.work.target import Target
 
@@ -63,7 +64,7 @@ like random bytes (BIP 324)."""
 KEY_VALUES_MIN = 40
 """64 random bytes have some 57 different values. Headers of other protocols have many zeros."""
 
-OTHER_VERSION = "this device speaks Stratum V2; choose Stratum V1 in its settings"
+OTHER_VERSION = f"this device speaks Stratum V2; choose Stratum V1 in its settings, or {MISSING}"
 
 NO_REASON = "the pool gave no reason"
 
@@ -204,7 +205,7 @@ class PoolWire(_LineWire):
 
     def feed(self, data: bytes) -> list[object]:
         """Take received bytes, as above. A device that speaks Stratum V2 is told from the first."""
-        if not self._is_heard and _is_key(data):
+        if not self._is_heard and is_key(data):
             raise RemoteProtocolError(OTHER_VERSION)
         self._is_heard = True
         return super().feed(data)
@@ -519,7 +520,7 @@ def _share(share: messages.Submit) -> tuple[str, ...]:
 # Values and lines.
 
 
-def _is_key(data: bytes) -> bool:
+def is_key(data: bytes) -> bool:
     """Whether these are the first bytes of Stratum V2."""
     if len(data) != KEY_BYTES or len(set(data)) < KEY_VALUES_MIN:
         return False

@@ -83,7 +83,7 @@ class Vardiff(msgspec.Struct, eq=False):
             return self.difficulty
         ratio = shares * self.share_seconds / seconds
         if any(shares >= count and ratio >= least for count, least in RAISES):
-            return _rounded(self.difficulty * ratio)
+            return rounded(self.difficulty * ratio)
         if shares >= RAISES[-1][0]:
             self.restart(self.difficulty, now)
         return self.difficulty
@@ -95,13 +95,13 @@ class Vardiff(msgspec.Struct, eq=False):
         due = (now - self.since) / self.share_seconds
         shares = self.work / self.difficulty
         if not shares and due >= (SILENT if self.recent else SILENT_FIRST):
-            return max(self.floor, _rounded(self.difficulty / SILENT_FACTOR))
+            return max(self.floor, rounded(self.difficulty / SILENT_FACTOR))
         if shares and due >= LOWERS[0] and shares <= due * LOWERS[1]:
-            return max(self.floor, _rounded(self.difficulty * shares / due))
+            return max(self.floor, rounded(self.difficulty * shares / due))
         return self.difficulty
 
 
-def _rounded(difficulty: float) -> float:
+def rounded(difficulty: float) -> float:
     """Three digits, and whole numbers from 1 on: some devices cannot read others."""
     short = float(f"{difficulty:.3g}")
     return float(round(short)) if short >= 1 else short

@@ -1,0 +1,1 @@
+"""Stratum V2: binary and encrypted. Only `noise` and `wires` need the extra `stratum2`."""
