@@ -12,7 +12,6 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Annotated
 
-import platformdirs
 import typer
 from msgspec import Struct
 
@@ -23,21 +22,26 @@ from nonsuch.bitcoind.kept import POOL_JOURNAL
 from nonsuch.bitcoind.payments import PAYMENTS_MAX
 from nonsuch.bitcoind.server import PORT, RpcServer, write_cookie
 from nonsuch.cli import options
+from nonsuch.cli.bitcoinkey import KeyFile, Versions
 from nonsuch.cli.bitcoinpool import SETTINGS, MinerPort, run_pool
 from nonsuch.cli.facts import Stopped
 from nonsuch.cli.logs import Logger, fact_logger
 from nonsuch.cli.options import flag, option
-from nonsuch.cli.serving import connections_possible, new_rng, open_journal, origin_seconds
+from nonsuch.cli.serving import (
+    connections_possible,
+    new_rng,
+    open_journal,
+    origin_seconds,
+)
 from nonsuch.cli.watching import Page, Watching, dashboard_token
 from nonsuch.live.children import Child, Children
 from nonsuch.live.driver import Node
+from nonsuch.live.files import state_folder
 from nonsuch.live.run import run_until_signal
-from nonsuch.live.tcp import Listener
 from nonsuch.networks.bitcoin import pool_records as records
 from nonsuch.networks.bitcoin.pool import Pool
 from nonsuch.networks.bitcoin.pool_facts import MinerJoined, MinerLeft
 from nonsuch.networks.bitcoin.pool_settings import CONNECTIONS_MAX, PoolSettings
-from nonsuch.networks.bitcoin.stratum import PoolWire
 
 OWN_MINER = "built-in"
 """The user name of the miner that --miner starts."""
@@ -72,16 +76,18 @@ def bitcoin(
     block_seconds: float = SETTINGS.block_seconds,
     data: ChainFolder = None,
     transactions: TransactionCount = 0,
+    key_file: KeyFile = None,
     dashboard: options.Dashboard = "",
     headless: Annotated[bool, flag("No dashboard", "--headless")] = False,
     token_file: options.DashboardTokenFile = None,
     json: options.JsonLines = False,
 ) -> int:
-    """Any miner that speaks Stratum v1 can connect and find blocks.
+    """Any miner that speaks Stratum can connect and find blocks.
 
     The blocks belong to a chain for tests (regtest), which is part of this program. Its coins have
     no value, and Bitcoin Core's code judges each block. A small miner searches here until another
-    one connects. A dashboard shows the miners and their blocks. Ctrl-C stops everything.
+    one connects. A dashboard shows the miners and their blocks. Stratum V2 needs the extra
+    `stratum2`. Ctrl-C stops everything.
 
     Example: nonsuch bitcoin --host 0.0.0.0
     """
@@ -97,8 +103,10 @@ def bitcoin(
     chain = EmbeddedNode(data, transactions=transactions)
     own = _OwnMiner(log)
     try:
-        kept = None if data is None else open_journal(data / POOL_JOURNAL, records, "Stratum pool")
-        core = Pool(settings, new_rng(), origin_seconds())
+        journal = None if data is None else data / POOL_JOURNAL
+        versions = Versions(key_file, journal, log)
+        kept = open_journal(journal, records, "Stratum pool")
+        core = Pool(settings, new_rng(), origin_seconds(), key=versions.key)
         watching = Watching(
             None if headless else dashboard,
             Page("bitcoin", "pool", "pool", TITLE, host, token, json=json),
@@ -110,8 +118,9 @@ def bitcoin(
             chain,
             core,
             own,
+            versions.tell,
             *([own.run] if miner else []),
-            listener=Listener(host, port, PoolWire),
+            listener=versions.listener(host, port),
             journal=kept,
             watching=watching,
         )
@@ -191,8 +200,7 @@ def node(
     Example: nonsuch bitcoin node --data chain --transactions 100
     """
     if cookie is None:
-        folder = platformdirs.user_state_path("nonsuch", appauthor=False)
-        cookie = folder / f"bitcoin-node-{port}.cookie"
+        cookie = state_folder() / f"bitcoin-node-{port}.cookie"
     log = fact_logger(json=json)
     run_until_signal(lambda: _serve(data, port, transactions, cookie, log))
     log(Stopped())

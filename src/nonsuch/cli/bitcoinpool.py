@@ -15,6 +15,7 @@ from nonsuch.bitcoind.spares import SparedNode
 from nonsuch.cli import options
 from nonsuch.cli.access import server_tls
 from nonsuch.cli.bitcoinaccess import CookieFiles, NodeUrls, PasswordFile, nodes_at, wait_for
+from nonsuch.cli.bitcoinkey import KeyFile, Versions
 from nonsuch.cli.facts import Stopped
 from nonsuch.cli.logs import Logger, fact_logger
 from nonsuch.cli.notifying import Commands, Notifying, Urls
@@ -23,6 +24,7 @@ from nonsuch.cli.serving import (
     Job,
     Service,
     connections_possible,
+    journal_path,
     new_rng,
     open_journal,
     origin_seconds,
@@ -42,7 +44,6 @@ from nonsuch.networks.bitcoin.payout import own_payee
 from nonsuch.networks.bitcoin.pool import Pool
 from nonsuch.networks.bitcoin.pool_settings import LEAST_DIFFICULTY, PoolSettings
 from nonsuch.networks.bitcoin.pool_statistics import PoolStatistics
-from nonsuch.networks.bitcoin.stratum import PoolWire
 from nonsuch.node import LOCAL, Received
 from nonsuch.search.sharehash import generated_hash
 from nonsuch.web.pictures.sentences import plural
@@ -74,6 +75,7 @@ def pool(
     journal: Annotated[
         str | None, options.journal("shares and blocks", "one for each chain and port")
     ] = None,
+    key_file: KeyFile = None,
     tls_cert: options.TlsCertificate = None,
     tls_key: options.TlsKey = None,
     dashboard: options.Dashboard = None,
@@ -87,8 +89,9 @@ def pool(
     """Miners search for blocks, and the finder of a block gets its whole reward.
 
     The reward goes to the address in the miner's user name, or without one to --address. Any device
-    that speaks Stratum v1 can connect; its password may choose a difficulty (d=512). Found
-    blocks and the shares of each worker are on disk before the pool answers.
+    that speaks Stratum v1 can connect; its password may choose a difficulty (d=512). With the extra
+    `stratum2`, the same port speaks Stratum V2, and the pool prints its key. Found blocks and the
+    shares of each worker are on disk before the pool answers.
 
     With --share, each block pays each address in proportion to its part of the last work of the
     pool: of 1e18 hashes, or --share-window. `nonsuch bitcoin audit` checks what was paid.
@@ -101,6 +104,7 @@ def pool(
     tls = server_tls(tls_cert, tls_key)
     own_payee(address, "regtest")  # Tell of a typing error before the node names its chain.
     nodes = nodes_at(node, cookie, password_file)
+    versions = Versions(key_file, journal_path(journal) if journal else None, notifying.log, tls)
     spared = SparedNode(nodes, notifying.log)
     source = nodes[0] if len(nodes) == 1 else spared
     if not wait_for(source, notifying.log, notifying.send):
@@ -116,7 +120,7 @@ def pool(
         block_seconds=block_seconds,
         connections_max=connections_possible(connections, log),
     )
-    core = Pool(settings, new_rng(), origin_seconds(), generated_hash())
+    core = Pool(settings, new_rng(), origin_seconds(), generated_hash(), versions.key)
     title = f"Bitcoin pool on {socket.gethostname()}"
     watching = Watching(
         dashboard,
@@ -130,9 +134,10 @@ def pool(
         log,
         serve_metrics(metrics, core.measured, log, core.report),
         notifying.run,
+        versions.tell,
         *([lambda _node: spared.watch()] if len(nodes) > 1 else []),
         *([lambda _node: _report(core, log)] if has_parent() else []),
-        listener=Listener(host, port, PoolWire, tls),
+        listener=versions.listener(host, port),
         journal=open_journal(journal, records, "Stratum pool", *journal_names(source.chain), port),
         watching=watching,
         crowd=True,

@@ -23,6 +23,7 @@ from nonsuch.cli.access import TOKEN_VARIABLE, parse_address, read_token
 from nonsuch.cli.options import is_typed, option_of
 from nonsuch.cli.parameters import WITHOUT_VALUE, running
 from nonsuch.cli.terminal import errors, printable
+from nonsuch.live.children import has_parent
 from nonsuch.live.interfaces import Own, in_container, own_addresses, own_name_advice
 from nonsuch.program import program, program_elsewhere
 from nonsuch.tokens import key_of
@@ -111,11 +112,15 @@ class _Call(NamedTuple):
 
 def invite(addresses: Sequence[tuple[str, int]]) -> None:
     """Print how others take part in what the running command has opened at these addresses."""
+    if is_for_people():
+        for line in invitation(running.get(), addresses):
+            errors.print(printable(line))
+
+
+def is_for_people() -> bool:
+    """Whether people read what the running command prints: not a program, such as its parent."""
     context = running.get(None)
-    if context is None or context.params.get("json"):
-        return
-    for line in invitation(context, addresses):
-        errors.print(printable(line))
+    return context is not None and not context.params.get("json") and not has_parent()
 
 
 def typed_elsewhere(addresses: Sequence[tuple[str, int]]) -> str:

@@ -9,9 +9,7 @@ from __future__ import annotations
 import secrets
 import socket
 
-import platformdirs
-
-from nonsuch.live.files import create_private, private_folder, write_private
+from nonsuch.live.files import create_private, private_folder, state_folder, write_private
 
 PERSON_BYTES = 16
 PERSON_CHARACTERS_MAX = 2 * PERSON_BYTES
@@ -26,7 +24,7 @@ def own_name() -> str:
 def own_person() -> str:
     """The text for this user on this machine; another one each time if it cannot be kept."""
     new = secrets.token_hex(PERSON_BYTES)
-    file = platformdirs.user_state_path("nonsuch", appauthor=False) / FILE_NAME
+    file = state_folder() / FILE_NAME
     try:
         private_folder(file.parent)
         try:

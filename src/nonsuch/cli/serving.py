@@ -17,7 +17,6 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Protocol, TypeVar
 
 import msgspec
-import platformdirs
 
 from nonsuch.addresses import Place
 from nonsuch.cli.access import parse_address
@@ -26,8 +25,8 @@ from nonsuch.cli.joining import invite
 from nonsuch.cli.logs import Logger
 from nonsuch.cli.terminal import is_shown_live, live_line
 from nonsuch.errors import LocalError
-from nonsuch.live.children import has_parent
 from nonsuch.live.driver import Node
+from nonsuch.live.files import state_folder
 from nonsuch.live.journal import Journal, JournalUsed, JournalWithoutLocks
 from nonsuch.live.run import open_files_max, run
 from nonsuch.live.tcp import Address, Listener, reason_of
@@ -114,7 +113,7 @@ class Service:
         For `crowd` see `live.run`. If another node has refused this one, the core's `failure` has
         the reason: raises `LocalError`, which begins with the text `refused`.
         """
-        self._invites = not has_parent()  # A parent reads what its children write.
+        self._invites = True
         run(self._make, self._do_jobs, crowd=crowd)
         self._log(Stopped())
         if (why := getattr(self._core, "failure", None)) is not None:
@@ -276,8 +275,7 @@ def journal_path(option: str | Path | None, *names: object) -> Path | None:
     if option is not None:
         return Path(option)
     safe = ("".join(c if c.isalnum() else "-" for c in str(name)) for name in names)
-    folder = platformdirs.user_state_path("nonsuch", appauthor=False)
-    return folder / f"{'-'.join(name[:NAME_CHARACTERS_MAX] for name in safe)}.journal"
+    return state_folder() / f"{'-'.join(name[:NAME_CHARACTERS_MAX] for name in safe)}.journal"
 
 
 def open_journal(

@@ -10,7 +10,6 @@ from functools import partial
 from pathlib import Path
 from typing import Annotated
 
-import platformdirs
 import typer
 
 from nonsuch import LocalError
@@ -35,7 +34,7 @@ from nonsuch.cli.terminal import (
     print_result,
     progress_display,
 )
-from nonsuch.live.files import write_common
+from nonsuch.live.files import state_folder, write_common
 from nonsuch.live.run import run_until_signal
 from nonsuch.program import program
 from nonsuch.study.finding import built_in, code_digest
@@ -268,7 +267,7 @@ def _play(
 @contextlib.contextmanager
 def _kept(plan: Plan) -> Iterator[Kept | None]:
     """The file with the results of an interrupted start; None if there is no place for it."""
-    folder = platformdirs.user_state_path("nonsuch", appauthor=False)
+    folder = state_folder()
     try:
         opened = Kept(kept_path(folder, plan.jobs, plan.seed, code_digest()), plan.jobs)
     except LocalError as error:

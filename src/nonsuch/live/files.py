@@ -14,6 +14,8 @@ import shutil
 from pathlib import Path
 from typing import BinaryIO
 
+import platformdirs
+
 try:
     import fcntl
 except ImportError:  # Windows, where `fsync` reaches the drive.
@@ -61,6 +63,11 @@ def sync_folder(folder: Path) -> None:
             raise
 
 
+def state_folder() -> Path:
+    """The user's folder for what commands keep, if no option names another place."""
+    return platformdirs.user_state_path("nonsuch", appauthor=False)
+
+
 def private_folder(folder: Path) -> None:
     """Make a folder, and its missing parents, for their owner alone.
 
@@ -89,6 +96,27 @@ def write_private(path: Path, data: bytes) -> None:
     _replace(path, data, PRIVATE_FILE)
 
 
+def write_private_once(path: Path, data: bytes) -> bool:
+    """The same, unless the file exists. Returns whether this call has made it.
+
+    If several processes do this at once, all find the data of the same one afterwards.
+    """
+    new = _draft_of(path)
+    try:
+        write_private(new, data)
+        os.link(new, path)
+    except FileExistsError:
+        return False
+    except OSError as error:
+        if error.errno not in _CANNOT_SYNC or not new.exists():
+            raise
+        new.replace(path)  # The file system has no hard links.
+    finally:
+        new.unlink(missing_ok=True)
+    sync_folder(path.parent)
+    return True
+
+
 def write_common(path: Path, data: bytes) -> None:
     """Write a file that a person has named, such as a table. An earlier one keeps owner and mode.
 
@@ -113,8 +141,7 @@ def write_common(path: Path, data: bytes) -> None:
 
 def _replace(path: Path, data: bytes, mode: int, *, is_there: bool = False) -> None:
     """If `is_there`, the file keeps its owner and mode."""
-    # Another process may be writing the same file, so each has a name of its own.
-    new = path.with_name(f".nonsuch-{secrets.token_hex(8)}")
+    new = _draft_of(path)
     try:
         with _created(new, mode) as file:
             file.write(data)
@@ -126,6 +153,11 @@ def _replace(path: Path, data: bytes, mode: int, *, is_there: bool = False) -> N
     finally:
         new.unlink(missing_ok=True)
     sync_folder(path.parent)
+
+
+def _draft_of(path: Path) -> Path:
+    """Another process may be writing the same file, so each has a name of its own."""
+    return path.with_name(f".nonsuch-{secrets.token_hex(8)}")
 
 
 def give(new: Path, path: Path) -> None:

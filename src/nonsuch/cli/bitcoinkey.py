@@ -1,0 +1,144 @@
+"""The key with which a Bitcoin pool speaks Stratum V2: its file, and what people are told of it.
+
+The file has the secret key in hex, and is made at the first start. Its usual place is beside the
+pool's journal. All usual journals are in one folder, so a device keeps its settings when its owner
+changes from the chain for tests to the real one.
+"""
+
+from __future__ import annotations
+
+import os
+import secrets
+import ssl
+from collections.abc import Callable
+from functools import partial
+from pathlib import Path
+from typing import Annotated
+
+from nonsuch import reporting
+from nonsuch.addresses import ANY_ADDRESS, THIS_MACHINE, Place, is_loopback
+from nonsuch.cli.access import read_token
+from nonsuch.cli.joining import is_for_people
+from nonsuch.cli.logs import Logger
+from nonsuch.cli.options import option
+from nonsuch.cli.terminal import errors
+from nonsuch.errors import LocalError
+from nonsuch.live.driver import Node
+from nonsuch.live.files import private_folder, state_folder, write_private_once
+from nonsuch.live.interfaces import own_addresses
+from nonsuch.live.tcp import Listener
+from nonsuch.networks.bitcoin.stratum import PoolWire
+from nonsuch.networks.bitcoin.stratum2 import keys
+from nonsuch.networks.bitcoin.stratum2.channels import UNREAD_BYTES_MAX
+from nonsuch.node import Wire
+
+FILE_NAME = "stratum2.key"
+
+KeyFile = Annotated[
+    Path | None,
+    option("FILE", "Secret key for Stratum V2; made if missing", usual="beside the journal"),
+]
+
+
+class KeyMade(reporting.Fact, frozen=True):
+    """The pool has found no key for Stratum V2, and has made one."""
+
+    file: str
+    then: str = "back this file up, and keep it secret"
+
+
+class KeyNotKept(reporting.Fact, frozen=True):
+    """The pool cannot write its key for Stratum V2."""
+
+    why: str
+    then: str = "the next start has another key; name a file with --key-file"
+
+
+class Stratum2Served(reporting.Fact, frozen=True):
+    """Miners that speak Stratum V2 call this address. It ends with the pool's public key."""
+
+    address: str
+    key: str
+
+
+class Versions:
+    """The versions of Stratum on a pool's port. Raises `LocalError` if its key cannot be used.
+
+    Stratum V2 needs its extra, and a port without `tls`. `key` is then the public key as people
+    type it, and otherwise empty.
+    """
+
+    def __init__(
+        self,
+        key_file: Path | None,
+        journal: Path | None,
+        log: Logger,
+        tls: ssl.SSLContext | None = None,
+    ) -> None:
+        self._log = log
+        self._tls = tls
+        self._public = b""
+        self._wire: Callable[[], Wire] = PoolWire
+        if tls is not None:
+            if key_file is not None:
+                raise LocalError("--key-file is of no use here: Stratum V2 cannot use a TLS port")
+            return
+        try:
+            from nonsuch.networks.bitcoin.stratum2 import noise, wires
+        except ImportError:
+            if key_file is not None:
+                raise LocalError(f"--key-file is for Stratum V2: {keys.MISSING}") from None
+            return
+        usual = (state_folder() if journal is None else journal.parent) / FILE_NAME
+        secret = _kept_secret(key_file or usual, log, is_named=key_file is not None)
+        self._public = noise.public_key(secret)
+        self._wire = partial(wires.EitherPoolWire, noise.Responder(secret, secrets.token_bytes))
+
+    @property
+    def key(self) -> str:
+        """The public key as people type it."""
+        return keys.key_text(self._public) if self._public else ""
+
+    def listener(self, host: str, port: int) -> Listener:
+        """The pool's port."""
+        return Listener(host, port, self._wire, self._tls, UNREAD_BYTES_MAX)
+
+    async def tell(self, node: Node) -> None:
+        """Log the address for Stratum V2, and print the settings of a device."""
+        if not self._public:
+            return
+        host, port = node.addresses[0]
+        if host in ANY_ADDRESS:
+            host = next((each.address for each in own_addresses(host)), THIS_MACHINE)
+        self._log(Stratum2Served(str(keys.PoolAddress(Place(host, port), self._public)), self.key))
+        if is_for_people() and not is_loopback(host):
+            errors.print(
+                "nonsuch: for Stratum V2, a Bitaxe needs these settings:\n"
+                f"  Stratum Host          {host}\n"
+                f"  Stratum Port          {port}\n"
+                "  Stratum Protocol      Stratum V2\n"
+                f"  SV2 Authority Pubkey  {self.key}"
+            )
+
+
+def _kept_secret(file: Path, log: Logger, *, is_named: bool) -> bytes:
+    """The secret key in a file, which is made if it is missing."""
+    if not os.path.lexists(file):
+        secret = keys.new_secret(secrets.token_bytes)
+        try:
+            private_folder(file.parent)
+            if write_private_once(file, f"{secret.hex()}\n".encode()):
+                log(KeyMade(str(file)))
+        except OSError as error:
+            why = f"cannot keep the key for Stratum V2 in {file}: {error.strerror}"
+            if is_named:
+                raise LocalError(f"{why}; name another file") from None
+            log(KeyNotKept(why))  # A pool that needs no disk must still start.
+            return secret
+    try:
+        return keys.read_secret(read_token(file, name="key"))
+    except LocalError as error:
+        raise LocalError(
+            f"cannot use {file} for Stratum V2: {error}; restore it from a backup, or delete it"
+            " and type the pool's new key into its devices"
+        ) from None
