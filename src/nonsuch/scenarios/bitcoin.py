@@ -1,5 +1,7 @@
 """A Stratum pool, a Bitcoin node and miners of five sizes, with random faults for half a minute.
 
+One or two miners speak Stratum V2, and the others Stratum v1.
+
 A seed draws the network, the kind of chain, the miners' addresses and the faults. The pool crashes,
 often just after a miner has found a block, and starts again from its journal. Miners crash, freeze
 and are cut off, sometimes all at once. The node answers late or not at all, and its chain changes.
@@ -21,6 +23,7 @@ from collections import Counter, defaultdict
 from collections.abc import Callable, Iterable, Sequence
 from functools import partial
 
+from nonsuch.addresses import Place
 from nonsuch.networks.bitcoin import miner_facts, pool_facts
 from nonsuch.networks.bitcoin.difficulty import HASHES, REGTEST_BITS
 from nonsuch.networks.bitcoin.miner import Miner
@@ -29,10 +32,13 @@ from nonsuch.networks.bitcoin.pool import Pool
 from nonsuch.networks.bitcoin.pool_records import BlockKept, SharesCounted, WindowWork
 from nonsuch.networks.bitcoin.pool_settings import PoolSettings
 from nonsuch.networks.bitcoin.share_audit import shared_blocks, unexplained_blocks
+from nonsuch.networks.bitcoin.stratum2.keys import PoolAddress
 from nonsuch.scenarios.base import SYNC_SECONDS, BaseStory, Broken, Scenario, some_clock
-from nonsuch.scenarios.bitcoin_miners import LoggedMiner, WorkLog
+from nonsuch.scenarios.bitcoin_miners import PLAIN_WIRES, LoggedMiner, WorkLog
 from nonsuch.scenarios.bitcoin_node import Follower, SimulatedNode
 from nonsuch.scenarios.plans import PLANS
+from nonsuch.services import STRATUM
+from nonsuch.sim.connection import Wires
 from nonsuch.sim.world import Ranks, Told
 from nonsuch.work.target import Target
 
@@ -54,6 +60,9 @@ BLOCK_WORK = 1000
 
 SHARING_EACH = 3
 """In every third seed, the miners share their blocks."""
+
+STRATUM2_EACH = 3
+"""Every third miner speaks Stratum V2; the seed says which."""
 
 WINDOWS = (2.0 * BLOCK_WORK, 1e9)
 """The window of their work is soon full, or never."""
@@ -93,9 +102,12 @@ class Story(BaseStory, frozen=True):
     restored: int
 
 
-def play(seed: int) -> Story:
-    """Run the scenario with this seed. Raises `Broken`, or the error of a core's own check."""
-    return _Play(seed).run()
+def play(seed: int, stratum2: Wires = PLAIN_WIRES) -> Story:
+    """Run the scenario with this seed, and these wires for the miners that speak Stratum V2.
+
+    Raises `Broken`, or the error of a core's own check.
+    """
+    return _Play(seed, stratum2).run()
 
 
 class _Play(Scenario[Story]):
@@ -106,7 +118,7 @@ class _Play(Scenario[Story]):
     trouble_seconds = 30.0
     misfortunes_max = 16
 
-    def __init__(self, seed: int) -> None:
+    def __init__(self, seed: int, stratum2: Wires) -> None:
         super().__init__(seed, Ranks(CHUNK_NONCES))
         rng, world = self.rng, self.world
         world.sync_seconds_mean = rng.choice(SYNC_SECONDS)
@@ -129,20 +141,25 @@ class _Play(Scenario[Story]):
         names = self._names(len(HASH_RATES))
         self._users = {name: f"{rng.choice(list(SCRIPTS))}.{name}" for name in names}
         self._cluster = names[-1] if rng.random() < 0.3 else None
-        self._add_nodes()
+        self._add_nodes(names[seed % STRATUM2_EACH :: STRATUM2_EACH], stratum2)
 
-    def _add_nodes(self) -> None:
+    def _add_nodes(self, speakers: Sequence[str], stratum2: Wires) -> None:
+        """Add the pool and the miners. The `speakers` speak Stratum V2."""
         world = self.world
         world.add(POOL, self._pool, listens=True, local=self._tell_node, **some_clock(world.rng))
         for (name, user), rate in zip(self._users.items(), HASH_RATES, strict=True):
             difficulty = self.rng.choice([None, None, 2 * DIFFICULTY])
-            login = Login(user, difficulty=difficulty, rolls_versions=difficulty is not None)
+            rolls, address, wires = difficulty is not None, None, self.plan.wires
+            if name in speakers:  # Without a difficulty, it would name the rate of a real machine.
+                difficulty, wires = difficulty or DIFFICULTY, stratum2
+                address = PoolAddress(Place(POOL, STRATUM.port))
+            login = Login(user, difficulty=difficulty, rolls_versions=rolls)
             world.add(
                 name,
-                partial(self._miner, login),
+                partial(self._miner, login, address),
                 hash_rate=rate,
                 dials=POOL,
-                wires=self.plan.wires,
+                wires=wires,
                 **some_clock(world.rng),
             )
         self._set_workers(HASH_RATES[-1] / WORKERS)
@@ -155,8 +172,8 @@ class _Play(Scenario[Story]):
     def _tell_node(self, message: object) -> None:
         self._follower.send(message)
 
-    def _miner(self, login: Login) -> LoggedMiner:
-        return LoggedMiner(Miner(login, self.world.new_rng()), self._log)
+    def _miner(self, login: Login, stratum2: PoolAddress | None) -> LoggedMiner:
+        return LoggedMiner(Miner(login, self.world.new_rng(), stratum2), login.user, self._log)
 
     def _set_workers(self, rate: float) -> None:
         if self._cluster is not None:

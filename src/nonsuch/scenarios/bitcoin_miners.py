@@ -7,12 +7,17 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
+from functools import partial
 
 from msgspec.structs import replace
 
-from nonsuch.networks.bitcoin.messages import Accepted, Submit
+from nonsuch.networks.bitcoin.difficulty import share_difficulty
+from nonsuch.networks.bitcoin.messages import Submit
 from nonsuch.networks.bitcoin.miner import Miner
-from nonsuch.node import Cancel, Effect, Event, Received, Search, Searched, Send
+from nonsuch.networks.bitcoin.miner_facts import ShareAccepted
+from nonsuch.networks.bitcoin.stratum2 import codec
+from nonsuch.networks.bitcoin.stratum2 import messages as v2
+from nonsuch.node import Cancel, Effect, Emit, Event, Search, Searched, Send
 from nonsuch.scenarios.base import Broken
 from nonsuch.scenarios.cores import Edited
 from nonsuch.work.puzzle import Proof, Puzzle
@@ -43,15 +48,16 @@ class WorkLog:
 
 
 class LoggedMiner(Edited):
-    """The core of a miner, whose work is logged."""
+    """The core of a miner with this `user`, whose work is logged."""
 
-    def __init__(self, miner: Miner, log: WorkLog) -> None:
+    def __init__(self, miner: Miner, user: str, log: WorkLog) -> None:
         super().__init__(miner)
         self._miner = miner
+        self._user = user
         self._log = log
         self._parent = b""
         self._puzzles: dict[int, Puzzle] = {}
-        self._blocks: dict[bytes, str] = {}
+        self._blocks: dict[float, str] = {}
 
     @property
     def parent(self) -> bytes:
@@ -60,10 +66,6 @@ class LoggedMiner(Edited):
 
     def handle(self, event: Event, now: float) -> list[Effect]:
         """Handle an event like the miner's core."""
-        if isinstance(event, Received) and isinstance(event.message, Accepted):
-            block = self._blocks.pop(event.message.id, "")
-            if block:
-                self._log.blocks.add(block)
         proofs: Iterator[Proof] = iter(())
         if isinstance(event, Searched) and event.task in self._puzzles:
             proofs = map(self._puzzles.pop(event.task).prove, event.nonces)
@@ -82,15 +84,58 @@ class LoggedMiner(Edited):
                 self._log.search(self, header, nonces.start)
             case Cancel(task=task):
                 self._puzzles.pop(task, None)
-            case Send(message=Submit(id=request, user=user)):
-                self._log.sent[user] += 1
+            case Emit(fact=ShareAccepted(difficulty=difficulty)) if difficulty in self._blocks:
+                self._log.blocks.add(self._blocks.pop(difficulty))
+            case Send(message=Submit() | v2.Share()):
+                self._log.sent[self._user] += 1
                 proof = next(proofs)
                 bits = int.from_bytes(proof.puzzle.preimage(proof.nonce)[72:76], "little")
                 if Target.from_bits(bits).admits(proof.rank):
-                    self._blocks[request] = proof.hexdigest
-                    self._log.found(proof.hexdigest, user)
+                    self._blocks[share_difficulty(proof.rank)] = proof.hexdigest
+                    self._log.found(proof.hexdigest, self._user)
             case _:
                 pass
+
+
+class PlainWire:
+    """Stratum V2 without encryption, so that a seed is the same with and without its extra.
+
+    The handshake is one byte from each end. It arrives as the message `first`.
+    """
+
+    name = "stratum2"
+
+    def __init__(self, first: v2.Hello | v2.KeyShown) -> None:
+        self._first: v2.Message | None = first
+        self._rest = b""
+
+    def feed(self, data: bytes) -> list[object]:
+        """Take received bytes; return the messages that are complete."""
+        found: list[object] = []
+        if self._first is not None:
+            found.append(self._first)
+            self._first, data = None, data[1:]
+        data = self._rest + data
+        while len(data) >= codec.HEADER_BYTES:
+            header = data[: codec.HEADER_BYTES]
+            stop = codec.HEADER_BYTES + codec.payload_bytes(header)
+            if stop > len(data):
+                break
+            found.append(codec.decode(header, data[codec.HEADER_BYTES : stop]))
+            data = data[stop:]
+        self._rest = data
+        return found
+
+    def encode(self, message: object) -> bytes:
+        """The bytes of a message."""
+        assert isinstance(message, v2.Message)
+        if isinstance(message, v2.Hello | v2.KeyShown):
+            return b"\0"
+        return b"".join(codec.encode(message))
+
+
+PLAIN_WIRES = partial(PlainWire, v2.KeyShown()), partial(PlainWire, v2.Hello())
+"""The miner's end and the pool's."""
 
 
 class Cheat(Edited):
