@@ -56,8 +56,9 @@ class PoolBench(Bench[Pool]):
         records: Iterable[object] = (),
         seed: int = 0,
         hash_share: HashShare | None = None,
+        key: str = "",
     ) -> None:
-        super().__init__(Pool(settings, random.Random(seed), hash_share=hash_share), now=100.0)
+        super().__init__(Pool(settings, random.Random(seed), 0.0, hash_share, key), now=100.0)
         self.devices: dict[int, Device] = {}
         self.blocks: list[FoundBlock] = []
         self.asked: list[BlockAsked] = []
