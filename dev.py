@@ -20,8 +20,8 @@
                                    ruff and deno correct what they can
     python3 dev.py bench ARGS...   measure the search kernel on this machine
     python3 dev.py bench pool      measure the pool; likewise bitcoin, chain, coordinator, engines,
-                                   flood, gossip, gpu, journal, peer, scale, start, study, tabs and
-                                   web
+                                   flood, gossip, gpu, journal, peer, scale, start, stratum2, study,
+                                   tabs and web
     python3 dev.py files [FOLDER]  list the source files, and what each is for
     python3 dev.py docs            build the documentation in docs/_build; warnings are errors
     python3 dev.py wheel [FOLDER]  build a wheel in this folder (otherwise in dist)
@@ -95,6 +95,7 @@ BENCHMARKS = (
     "pool",
     "scale",
     "start",
+    "stratum2",
     "study",
     "tabs",
     "web",

@@ -147,7 +147,7 @@ class CkpoolProcess(PoolProcess):
             "mindiff": DIFFICULTY,
             "startdiff": DIFFICULTY,
             "highdiff": DIFFICULTY,  # The first difficulty at ports above 4000.
-            "nonce2length": 4,
+            "nonce2length": 8,
         }
         (folder / "ckpool.conf").write_bytes(msgspec.json.encode(settings))
         command = [str(program.resolve()), "--log-shares", "--quiet", "--sockdir", str(folder)]
@@ -206,10 +206,14 @@ async def pool(*options: str) -> AsyncIterator[tuple[ToldNode, PoolProcess]]:
 class Device:
     """A miner's socket. It sends its first messages at once, as a Bitaxe does."""
 
+    ANSWER: object = b'"id":4'
+    """What `has` waits for after a share."""
+
     def __init__(self, port: int, user: str, password: str = "x", session: str = "") -> None:
         self.user = user
         self.wire = MinerWire("127.0.0.1")
-        self.extranonce1 = b""
+        self.part = Part(b"", 0)
+        self._heard = b""
         self.job: Notify | None = None
         self.shares: list[bytes] = []
         self.socket = socket.socket()
@@ -225,11 +229,20 @@ class Device:
         except BlockingIOError:
             return b""
 
+    def has(self, awaited: bytes) -> bool:
+        """Read what has come. Returns whether a whole line with the word `awaited` is there."""
+        self._heard += self.hear()
+        if awaited not in self._heard or not self._heard.endswith(b"\n"):
+            return False
+        self.take(self._heard)
+        self._heard = b""
+        return True
+
     def take(self, data: bytes) -> None:
         """Understand the pool's messages."""
         for message in self.wire.feed(data):
             if isinstance(message, Subscribed):
-                self.extranonce1 = message.extranonce1
+                self.part = Part(message.extranonce1, message.extranonce2_size)
             elif isinstance(message, Notify):
                 self.job = message
             elif isinstance(message, Refused):
@@ -239,16 +252,16 @@ class Device:
         """Find about this many shares of the present job, or at least one."""
         assert self.job is not None
         limit = bdiff_target(DIFFICULTY)
-        header = Work(self.job, Part(self.extranonce1, 4), limit, 0, 0.0).header(0)
+        header = Work(self.job, self.part, limit, 0, 0.0).header(0)
         until = limit if count == 1 else None
         nonces = range(2**32 if count == 1 else count * limit.work)
         found = search(header.puzzle, nonces, Shares(limit, until)).shares
-        self.shares = [
-            self.wire.encode(
-                Submit(b"4", self.user, self.job.job, header.extranonce2, header.timestamp, nonce)
-            )
-            for nonce in found
-        ]
+        self.shares = [self.share(header.extranonce2, header.timestamp, each) for each in found]
+
+    def share(self, extranonce2: bytes, timestamp: int, nonce: int) -> bytes:
+        return self.wire.encode(
+            Submit(b"4", self.user, self.job.job, extranonce2, timestamp, nonce)
+        )
 
 
 class Arrivals:
@@ -263,26 +276,25 @@ class Arrivals:
         for descriptor in self._devices:
             self._arrivals.register(descriptor, select.EPOLLIN | select.EPOLLET)
 
-    def wait(self, word: bytes) -> float:
-        """Wait until each device has a line with `word`. Returns the time when the last came.
+    def wait(self, awaited: object) -> float:
+        """Wait until each device `has` what is awaited. Returns the time when the last came.
 
         Then read everything. Most lines come alone, so what came first is enough to know the time.
         """
-        waiting, heard = dict(self._devices), dict.fromkeys(self._devices, b"")
+        waiting = dict(self._devices)
         with self._arrivals as arrivals:
             while waiting:
                 came: set[int] = set()
                 while len(came) < len(waiting):
                     time.sleep(POLL_SECONDS)
-                    events = arrivals.poll(SILENT_SECONDS, len(heard))
+                    events = arrivals.poll(SILENT_SECONDS, len(self._devices))
                     if not events:
-                        raise SystemExit(f"{len(waiting)} miners still wait for {word.decode()}")
+                        raise SystemExit(f"{len(waiting)} miners still wait for {awaited!r}")
                     came.update(descriptor for descriptor, _ in events if descriptor in waiting)
                 last = time.perf_counter()
                 for descriptor in came:
-                    heard[descriptor] += waiting[descriptor].hear()
-                    if word in heard[descriptor] and heard[descriptor].endswith(b"\n"):
-                        waiting.pop(descriptor).take(heard[descriptor])
+                    if waiting[descriptor].has(awaited):
+                        del waiting[descriptor]
         return last
 
 
@@ -351,13 +363,20 @@ def _share_rates(pools: list[PoolProcess], at_once: int) -> list[list[float]]:
     rates: list[list[float]] = [[] for _ in pools]
     for _ in range(SHARE_ROUNDS):
         for running, devices, found in zip(pools, crowds, rates, strict=True):
-            spent = _exact_seconds(running)
-            count = sum(_send_shares(devices, at_once) for _ in range(SHARES_EACH))
-            found.append(count / (_exact_seconds(running) - spent))
+            found.append(share_rate(running, devices, at_once))
     return rates
 
 
-def _exact_seconds(running: PoolProcess) -> float:
+def share_rate(
+    running: PoolProcess, devices: list[Device], at_once: int = SHARE_MINERS_AT_ONCE
+) -> float:
+    """Send some shares of each device. Returns those per second of the pool's processor time."""
+    spent = exact_seconds(running)
+    count = sum(_send_shares(devices, at_once) for _ in range(SHARES_EACH))
+    return count / (exact_seconds(running) - spent)
+
+
+def exact_seconds(running: PoolProcess) -> float:
     """The processor time of all its threads. /proc has it only in steps of 10 ms."""
     clock = ctypes.c_int()
     ctypes.CDLL(None).clock_getcpuclockid(running.process.pid, ctypes.byref(clock))
@@ -371,8 +390,8 @@ def _send_shares(devices: list[Device], at_once: int = SHARE_MINERS_AT_ONCE) -> 
         some = senders[at : at + at_once]
         arrivals = Arrivals(some)
         for device in some:
-            device.socket.send(device.shares.pop())
-        arrivals.wait(b'"id":4')
+            device.socket.send(device.shares.pop(0))
+        arrivals.wait(some[0].ANSWER)
     return len(senders)
 
 
@@ -418,7 +437,7 @@ async def reconnect() -> None:
         devices = await asyncio.to_thread(connect, running.port, names(BLOCK_MINERS))
         times, spent = [], []
         for _ in range(RECONNECT_ROUNDS):
-            sessions = [device.extranonce1.hex() for device in devices]
+            sessions = [device.part.extranonce1.hex() for device in devices]
             for device in devices:
                 device.socket.close()
             await asyncio.sleep(2)
