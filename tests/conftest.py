@@ -1,5 +1,6 @@
 """What all tests share: a cache of their own, so that none reads or writes the user's."""
 
+import gc
 import os
 import signal
 import sys
@@ -17,6 +18,9 @@ os.environ["NONSUCH_PROGRAM"] = "nonsuch"
 hypothesis.settings.register_profile("patient", deadline=None, derandomize=True, max_examples=50)
 hypothesis.settings.load_profile("patient")
 
+# A test process keeps many objects. With Python's own thresholds, it looks through them for a
+# fifteenth of its time.
+gc.set_threshold(50_000, 10, 10)
 
 if signal.getsignal(signal.SIGINT) == signal.SIG_IGN:
     # So a shell begins what it runs in the background, and what the tests begin would inherit it.
@@ -74,6 +78,13 @@ def _own_cache(tmp_path_factory: pytest.TempPathFactory) -> Iterator[None]:
     patch.setenv("XDG_STATE_HOME", str(shared / "state"))
     yield
     patch.undo()
+
+
+@pytest.fixture(scope="session", autouse=True)
+def _last_collection() -> Iterator[None]:
+    """Find what the last tests have left open: its `ResourceWarning` is an error."""
+    yield
+    gc.collect()
 
 
 @pytest.fixture
