@@ -26,8 +26,8 @@ if signal.getsignal(signal.SIGINT) == signal.SIG_IGN:
     # So a shell begins what it runs in the background, and what the tests begin would inherit it.
     signal.signal(signal.SIGINT, signal.default_int_handler)
 
-SLOW = ("processes", "browser", "engines", "fleets", "lab", "tests")
-"""Folders whose tests start processes. Such a file at the end would run alone for a while."""
+SLOW = ("processes", "browser", "engines", "fleets", "lab", "tests", "web")
+"""Folders whose tests start processes or wait. Such a file at the end would run alone."""
 
 
 @pytest.hookimpl(wrapper=True)
