@@ -32,6 +32,9 @@ from nonsuch.networks.bitcoin.address import (
 ANYONE = b"\x51"
 """The script OP_TRUE: anyone can spend the reward."""
 
+USERS_MAX = 16_384
+"""User names whose address is remembered: after a network fault, all miners return at once."""
+
 _WORD = re.compile("[0-9A-Za-z]+")
 
 _SHORTENED = re.compile(r".*[0-9A-Za-z]{4}(?:…|\.{3})[0-9A-Za-z]{4}.*", re.DOTALL)
@@ -92,6 +95,7 @@ def check_user(user: str) -> None:
             continue
 
 
+@lru_cache(maxsize=USERS_MAX)
 def _named(user: str, chain: str) -> Payee | None:
     """The address in a user name; None for a short name without one."""
     account = pasted_address(user.partition(".")[0])
