@@ -12,7 +12,6 @@ from __future__ import annotations
 import argparse
 import asyncio
 import secrets
-import selectors
 import socket
 import statistics
 import time
@@ -33,6 +32,9 @@ SHARE_MINERS = 3_000
 HANDSHAKES = 2_000
 ROUNDS = 5
 
+MINING_SECONDS = 5.0
+"""How long the miners stay. Meanwhile the pool makes keys for their next handshakes."""
+
 SETUP = v2.SetupConnection(v2.MINING_PROTOCOL, v2.VERSION, v2.VERSION, 0, "127.0.0.1", 0, "bench")
 
 
@@ -48,17 +50,22 @@ class Device(bitcoin.Device):
         self.user = user
         self.wire = EncryptedMinerWire(b"", secrets.token_bytes)
         self.shares = []
+        self._say(v2.Hello())
 
     def call(self, port: int) -> None:
         self.socket = socket.socket()
         self.socket.connect(("127.0.0.1", port))
-        self.socket.setblocking(False)
-        self._say(v2.Hello())
+        self.socket.settimeout(bitcoin.SILENT_SECONDS)
+        self.flush()
 
     def _say(self, message: v2.Message) -> None:
-        self.socket.send(self.wire.encode(message))
+        self._unsent = self.wire.encode(message)
+
+    def flush(self) -> None:
+        self.socket.send(self._unsent)
 
     def has(self, awaited: object) -> bool:
+        """Read what has come, and prepare the answer. Returns whether this kind is among it."""
         messages = self.wire.feed(self.hear())
         for message in messages:
             self._take(message)
@@ -87,19 +94,27 @@ class Device(bitcoin.Device):
         return self.wire.encode(v2.ExtendedShare(self._channel, nonce, *chosen))
 
 
-def connect(port: int, devices: list[Device]) -> None:
-    """Connect all devices, and wait until each has a job."""
-    with selectors.DefaultSelector() as waiting:
-        for device in devices:
-            device.call(port)
-            waiting.register(device.socket, selectors.EVENT_READ, device)
-        while waiting.get_map():
-            ready = waiting.select(bitcoin.SILENT_SECONDS)
-            if not ready:
-                raise SystemExit(f"{len(waiting.get_map())} miners still wait for a job")
-            for key, _ in ready:
-                if key.data.has(v2.SetNewPrevHash):
-                    waiting.unregister(key.fileobj)
+def connect(port: int, devices: list[Device]) -> float:
+    """Connect all devices until each has a job. Returns the time of their three round trips.
+
+    Real miners have their own processors, so the devices decrypt between two round trips.
+    """
+    seconds = _round_trip(devices, partial(Device.call, port=port))
+    for awaited in (v2.KeyShown, v2.SetupAccepted):
+        assert all(device.has(awaited) for device in devices)
+        seconds += _round_trip(devices, Device.flush)
+    assert all(device.has(v2.SetNewPrevHash) for device in devices)
+    return seconds
+
+
+def _round_trip(devices: list[Device], send: Callable[[Device], None]) -> float:
+    """Let each device send. Returns the time until all have an answer."""
+    began = time.perf_counter()
+    for device in devices:
+        send(device)
+    for device in devices:
+        device.socket.recv(1, socket.MSG_PEEK)
+    return time.perf_counter() - began
 
 
 def hang_up(devices: Iterable[bitcoin.Device]) -> None:
@@ -141,38 +156,33 @@ def shares(running: PoolProcess) -> None:
 
 
 def handshake(running: PoolProcess) -> None:
-    """The pool's processor time for a handshake, with the accepted connection."""
+    """The pool's processor time for a handshake, with the begin and the end of its connection."""
     costs = []
     for _ in range(ROUNDS):
         devices = [Device(user) for user in names(HANDSHAKES)]
         spent = exact_seconds(running)
-        for device in devices:
-            device.call(running.port)
-        for device in devices:
-            device.socket.settimeout(bitcoin.SILENT_SECONDS)
-            assert device.hear()
-        costs.append(1000 * (exact_seconds(running) - spent) / HANDSHAKES)
+        _round_trip(devices, partial(Device.call, port=running.port))
         hang_up(devices)
+        costs.append(1000 * (exact_seconds(running) - spent) / HANDSHAKES)
     report(
         "a handshake", f"{statistics.median(costs):.2f} ms", f"≤ 0.5 ms; {each_of(costs, '.2f')}"
     )
 
 
 def reconnect(running: PoolProcess) -> None:
-    """How long 10,000 miners need to connect again, all at once, until each has a job.
-
-    This process does their half of all handshakes, so it needs a processor of its own.
-    """
+    """How long 10,000 miners need to connect again, all at once, until each has a job."""
     times, spent = [], []
-    for _ in range(ROUNDS):
+    for _ in range(1 + ROUNDS):
         devices = [Device(user) for user in names(CROWD)]
-        before, began = exact_seconds(running), time.perf_counter()
-        connect(running.port, devices)
-        times.append(time.perf_counter() - began)
+        before = exact_seconds(running)
+        times.append(connect(running.port, devices))
         spent.append(exact_seconds(running) - before)
+        time.sleep(MINING_SECONDS)
         hang_up(devices)
+    first, *times = times
+    report("10,000 miners connect to a new pool", f"{first:.2f} s", "")
     wanted = f"≤ 5 s; {each_of(times, '.2f')}; processor time {statistics.median(spent):.2f} s"
-    report("10,000 miners connect again", f"{statistics.median(times):.2f} s", wanted)
+    report("they connect again", f"{statistics.median(times):.2f} s", wanted)
 
 
 PARTS = {"shares": shares, "handshake": handshake, "reconnect": reconnect}

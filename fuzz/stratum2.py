@@ -62,8 +62,7 @@ def new_miner() -> Core:
 def connected(*, is_pool: bool) -> tuple[Wire, list[object], noise.Cipher]:
     """An end after the handshake, its first message, and the cipher of the other end."""
     if is_pool:
-        wire, secret = EitherPoolWire(RESPONDER), b"\2" * 32
-        initiator = noise.Initiator(secret, noise.encoded_key(secret, bytes(32)))
+        wire, initiator = EitherPoolWire(RESPONDER), noise.Initiator(*noise.new_pair(RANDOM))
         first = wire.feed(initiator.hello)
         return wire, first, initiator.finish(wire.encode(v2.KeyShown()), b"")[1]
     miner = EncryptedMinerWire(b"", RANDOM)

@@ -118,7 +118,7 @@ def bitcoin(
             chain,
             core,
             own,
-            versions.tell,
+            versions.run,
             *([own.run] if miner else []),
             listener=versions.listener(host, port),
             journal=kept,

@@ -7,6 +7,7 @@ changes from the chain for tests to the real one.
 
 from __future__ import annotations
 
+import asyncio
 import os
 import secrets
 import ssl
@@ -33,6 +34,12 @@ from nonsuch.networks.bitcoin.stratum2.channels import UNREAD_BYTES_MAX
 from nonsuch.node import Wire
 
 FILE_NAME = "stratum2.key"
+
+KEYS_AT_ONCE = 30
+"""Keys for handshakes that are made in one go: the pool's miners wait two milliseconds."""
+
+PREPARE_SECONDS, REST_SECONDS = 0.01, 1.0
+"""The time until the next ones, if more are wanted, and if not."""
 
 KeyFile = Annotated[
     Path | None,
@@ -79,6 +86,7 @@ class Versions:
         self._tls = tls
         self._public = b""
         self._wire: Callable[[], Wire] = PoolWire
+        self._prepare: Callable[[int], bool] | None = None
         if tls is not None:
             if key_file is not None:
                 raise LocalError("--key-file is of no use here: Stratum V2 cannot use a TLS port")
@@ -92,7 +100,8 @@ class Versions:
         usual = (state_folder() if journal is None else journal.parent) / FILE_NAME
         secret = _kept_secret(key_file or usual, log, is_named=key_file is not None)
         self._public = noise.public_key(secret)
-        self._wire = partial(wires.EitherPoolWire, noise.Responder(secret, secrets.token_bytes))
+        responder = noise.Responder(secret, secrets.token_bytes)
+        self._wire, self._prepare = partial(wires.EitherPoolWire, responder), responder.prepare
 
     @property
     def key(self) -> str:
@@ -103,11 +112,17 @@ class Versions:
         """The pool's port."""
         return Listener(host, port, self._wire, self._tls, UNREAD_BYTES_MAX)
 
-    async def tell(self, node: Node) -> None:
-        """Log the address for Stratum V2, and print the settings of a device."""
-        if not self._public:
+    async def run(self, node: Node) -> None:
+        """Beside the pool: tell its address for Stratum V2, and make keys for handshakes."""
+        if self._prepare is None:
             return
-        host, port = node.addresses[0]
+        self._tell(*node.addresses[0])
+        while True:
+            wants_more = self._prepare(KEYS_AT_ONCE)
+            await asyncio.sleep(PREPARE_SECONDS if wants_more else REST_SECONDS)
+
+    def _tell(self, host: str, port: int) -> None:
+        """Log the address, and print the settings of a device."""
         if host in ANY_ADDRESS:
             host = next((each.address for each in own_addresses(host)), THIS_MACHINE)
         self._log(Stratum2Served(str(keys.PoolAddress(Place(host, port), self._public)), self.key))

@@ -134,7 +134,7 @@ def pool(
         log,
         serve_metrics(metrics, core.measured, log, core.report),
         notifying.run,
-        versions.tell,
+        versions.run,
         *([lambda _node: spared.watch()] if len(nodes) > 1 else []),
         *([lambda _node: _report(core, log)] if has_parent() else []),
         listener=versions.listener(host, port),

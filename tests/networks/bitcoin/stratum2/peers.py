@@ -11,7 +11,7 @@ from itertools import count
 from pathlib import Path
 
 from nonsuch.networks.bitcoin.stratum2 import messages as v2
-from nonsuch.networks.bitcoin.stratum2.noise import Initiator, Responder, encoded_key, public_key
+from nonsuch.networks.bitcoin.stratum2.noise import Initiator, Responder, new_pair, public_key
 from nonsuch.networks.bitcoin.stratum2.wires import EitherPoolWire, EncryptedMinerWire
 from nonsuch.node import Connected, Disconnected, Received
 from tests.networks.bitcoin.devices import PoolBench
@@ -162,8 +162,7 @@ class Bitaxe(Connection):
         self._known: list[int] = []
         self.work: tuple = ()
         self.accepted, self.refused = 0, []
-        secret = RANDOM(32)
-        initiator = Initiator(secret, encoded_key(secret, RANDOM(32)))
+        initiator = Initiator(*new_pair(RANDOM))
         self.send(initiator.hello)
         assert len(self._data) == 234
         shown, self._writing, self._reading = initiator.finish(self._data, KEY)

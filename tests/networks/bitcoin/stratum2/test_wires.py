@@ -13,9 +13,9 @@ from nonsuch.errors import RemoteProtocolError
 from nonsuch.networks.bitcoin import messages as v1
 from nonsuch.networks.bitcoin.stratum import REQUEST_BYTES_MAX, PoolWire
 from nonsuch.networks.bitcoin.stratum2 import messages as v2
-from nonsuch.networks.bitcoin.stratum2.noise import public_key
+from nonsuch.networks.bitcoin.stratum2.noise import Initiator, Responder, new_pair, public_key
 from nonsuch.networks.bitcoin.stratum2.wires import EitherPoolWire, EncryptedMinerWire
-from tests.networks.bitcoin.stratum2.peers import KEY, RANDOM, RESPONDER, SETUP
+from tests.networks.bitcoin.stratum2.peers import KEY, RANDOM, RESPONDER, SECRET, SETUP
 
 
 def connected(key: bytes = KEY) -> tuple[EncryptedMinerWire, EitherPoolWire, v2.KeyShown]:
@@ -44,6 +44,17 @@ def test_each_connection_has_keys_of_its_own_and_the_user_cannot_be_read() -> No
     assert byte_by_byte(pool, sent + again) == [request, request]
     with pytest.raises(RemoteProtocolError, match="changed on its way"):
         pool.feed(again)
+
+
+def test_keys_are_made_in_advance_while_no_miner_calls_and_serve_once() -> None:
+    responder, initiator = Responder(SECRET, RANDOM), Initiator(*new_pair(RANDOM))
+    assert not responder.prepare(2)
+    answers = [responder.answer(initiator.hello)[0] for _ in range(3)]
+    spare = [len(responder._spare) for _ in iter(lambda: responder.prepare(2), False)]
+    assert spare == [0, 2, 3]
+    answers += [responder.answer(initiator.hello)[0] for _ in range(4)]
+    assert len({each[:64] for each in answers}) == 7
+    assert all(initiator.finish(each, KEY)[0].is_signed for each in answers)
 
 
 def test_a_key_is_known_whatever_it_begins_with() -> None:

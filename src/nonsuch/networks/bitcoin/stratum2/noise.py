@@ -48,6 +48,9 @@ VALID_FROM, VALID_UNTIL = 2**16, NUMBER_MAX - 2**16
 shorter time would protect nothing, and small computers often start with a wrong date. Miners add
 some seconds to both ends, which must not overflow."""
 
+SPARE_MAX = 10_000
+"""Keys that a pool makes in advance: 2 MB. Each serves one handshake, and saves a quarter of it."""
+
 _NAME = hashlib.sha256(b"Noise_NX_Secp256k1+EllSwift_ChaChaPoly_SHA256").digest()
 
 _NONCE = struct.Struct("<4xQ")
@@ -80,6 +83,12 @@ def encoded_key(secret: bytes, randomness: bytes) -> bytes:
     is_done = lib.secp256k1_ellswift_create(GLOBAL_CONTEXT.ctx, key, secret, randomness)
     assert is_done, "an invalid secret"
     return bytes(ffi.buffer(key))
+
+
+def new_pair(random: RandomBytes) -> tuple[bytes, bytes]:
+    """A new secret and its encoded key."""
+    secret = new_secret(random)
+    return secret, encoded_key(secret, random(SECRET_BYTES))
 
 
 def decoded_key(encoded: bytes) -> bytes:
@@ -174,16 +183,28 @@ class Responder:
 
     def __init__(self, authority: bytes, random: RandomBytes) -> None:
         self._random = random
-        self._secret = new_secret(random)
-        self._static = encoded_key(self._secret, random(SECRET_BYTES))
+        self._secret, self._static = new_pair(random)
+        self._spare: list[tuple[bytes, bytes]] = []
+        self._handshakes = self._seen = 0
         dates = _DATES.pack(0, VALID_FROM, VALID_UNTIL)
         signature = signed(authority, _certified(dates, self._static), random(SECRET_BYTES))
         self._certificate = dates + signature
 
+    def prepare(self, count: int) -> bool:
+        """Make up to `count` keys for later handshakes, unless one came since the last call.
+
+        Returns whether more are wanted: one for each miner so far, since all may return at once.
+        """
+        missing = min(self._handshakes, SPARE_MAX) - len(self._spare)
+        if self._seen == self._handshakes:
+            self._spare += (new_pair(self._random) for _ in range(min(count, missing)))
+        self._seen = self._handshakes
+        return missing > 0
+
     def answer(self, hello: bytes) -> tuple[bytes, Cipher, Cipher]:
         """The answer to a miner's key, and the ciphers of its messages and of the pool's."""
-        secret = new_secret(self._random)
-        key = encoded_key(secret, self._random(SECRET_BYTES))
+        self._handshakes += 1
+        secret, key = self._spare.pop() if self._spare else new_pair(self._random)
         state = _Transcript(hello, key)
         static = state.encrypt(shared_secret(hello, key, secret, is_caller=False), self._static)
         shared = shared_secret(hello, self._static, self._secret, is_caller=False)

@@ -16,7 +16,6 @@ import re
 from nonsuch.errors import RemoteProtocolError
 from nonsuch.networks.bitcoin.stratum import KEY_BYTES, REQUEST_BYTES_MAX, PoolWire, is_key
 from nonsuch.networks.bitcoin.stratum2 import codec
-from nonsuch.networks.bitcoin.stratum2.keys import SECRET_BYTES, new_secret
 from nonsuch.networks.bitcoin.stratum2.messages import Hello, KeyShown, Message
 from nonsuch.networks.bitcoin.stratum2.noise import (
     ANSWER_BYTES,
@@ -25,7 +24,7 @@ from nonsuch.networks.bitcoin.stratum2.noise import (
     Initiator,
     RandomBytes,
     Responder,
-    encoded_key,
+    new_pair,
 )
 from nonsuch.services import STRATUM
 
@@ -131,8 +130,7 @@ class EncryptedMinerWire(_EncryptedWire):
 
     def __init__(self, authority: bytes, random: RandomBytes) -> None:
         super().__init__(ANSWER_BYTES, PAYLOAD_BYTES_MAX)
-        secret = new_secret(random)
-        self._initiator = Initiator(secret, encoded_key(secret, random(SECRET_BYTES)))
+        self._initiator = Initiator(*new_pair(random))
         self._authority = authority
 
     def _shake_hands(self, data: bytes) -> KeyShown:
