@@ -140,3 +140,19 @@ def test_a_file_that_cannot_be_replaced_is_written_itself(
     with pytest.raises(PermissionError):
         write_common(table, b"newer")
     assert table.read_bytes() == b"new"
+
+
+def test_of_two_processes_that_make_one_file_the_first_wins(tmp_path: Path) -> None:
+    file = tmp_path / "key"
+    assert [files.write_private_once(file, data) for data in (b"one", b"two")] == [True, False]
+    assert (file.read_bytes(), list(tmp_path.iterdir())) == (b"one", [file])
+
+
+def test_a_file_is_made_without_hard_links(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    def refuse(_source: Path, _target: Path) -> None:
+        raise OSError(errno.EPERM, "as on FAT")
+
+    monkeypatch.setattr(os, "link", refuse)
+    file = tmp_path / "key"
+    assert files.write_private_once(file, b"one")
+    assert (file.read_bytes(), list(tmp_path.iterdir())) == (b"one", [file])
