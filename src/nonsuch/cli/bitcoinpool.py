@@ -104,7 +104,7 @@ def pool(
     tls = server_tls(tls_cert, tls_key)
     own_payee(address, "regtest")  # Tell of a typing error before the node names its chain.
     nodes = nodes_at(node, cookie, password_file)
-    versions = Versions(key_file, journal_path(journal) if journal else None, notifying.log, tls)
+    versions = Versions(key_file, journal_path(journal) if journal else None, log, tls)
     spared = SparedNode(nodes, notifying.log)
     source = nodes[0] if len(nodes) == 1 else spared
     if not wait_for(source, notifying.log, notifying.send):
