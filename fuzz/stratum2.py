@@ -19,7 +19,6 @@ from collections.abc import Iterable, Iterator
 from random import Random
 
 from fuzz.mutation import mutate, run
-from nonsuch.addresses import Place
 from nonsuch.errors import RemoteProtocolError
 from nonsuch.networks.bitcoin.miner import Miner
 from nonsuch.networks.bitcoin.miner_link import Login
@@ -56,7 +55,7 @@ def new_pool() -> Core:
 
 
 def new_miner() -> Core:
-    return begun(Miner(Login("me", rolls_versions=True), Random(1), PoolAddress(Place("pool", 1))))
+    return begun(Miner(Login("me", rolls_versions=True), Random(1), PoolAddress("pool", 1)))
 
 
 def connected(*, is_pool: bool) -> tuple[Wire, list[object], noise.Cipher]:

@@ -17,7 +17,7 @@ from pathlib import Path
 from typing import Annotated
 
 from nonsuch import reporting
-from nonsuch.addresses import ANY_ADDRESS, THIS_MACHINE, Place, is_loopback
+from nonsuch.addresses import ANY_ADDRESS, THIS_MACHINE, is_loopback
 from nonsuch.cli.access import read_token
 from nonsuch.cli.joining import is_for_people
 from nonsuch.cli.logs import Logger
@@ -125,7 +125,7 @@ class Versions:
         """Log the address, and print the settings of a device."""
         if host in ANY_ADDRESS:
             host = next((each.address for each in own_addresses(host)), THIS_MACHINE)
-        self._log(Stratum2Served(str(keys.PoolAddress(Place(host, port), self._public)), self.key))
+        self._log(Stratum2Served(str(keys.PoolAddress(host, port, self._public)), self.key))
         if is_for_people() and not is_loopback(host):
             errors.print(
                 "nonsuch: for Stratum V2, a Bitaxe needs these settings:\n"

@@ -118,7 +118,7 @@ def _read_stratum2(text: str) -> PoolAddress | None:
         return None
     place, _, key = rest.rstrip("/").partition("/")
     found = parse_address(place, "POOL", services.STRATUM.port)
-    return PoolAddress(found, read_key(key) if key else b"")
+    return PoolAddress(*found, read_key(key) if key else b"")
 
 
 def _encrypted_wire(pool: PoolAddress) -> Callable[[], Wire]:

@@ -23,7 +23,6 @@ from collections import Counter, defaultdict
 from collections.abc import Callable, Iterable, Sequence
 from functools import partial
 
-from nonsuch.addresses import Place
 from nonsuch.networks.bitcoin import miner_facts, pool_facts
 from nonsuch.networks.bitcoin.difficulty import HASHES, REGTEST_BITS
 from nonsuch.networks.bitcoin.miner import Miner
@@ -37,7 +36,6 @@ from nonsuch.scenarios.base import SYNC_SECONDS, BaseStory, Broken, Scenario, so
 from nonsuch.scenarios.bitcoin_miners import PLAIN_WIRES, LoggedMiner, WorkLog
 from nonsuch.scenarios.bitcoin_node import Follower, SimulatedNode
 from nonsuch.scenarios.plans import PLANS
-from nonsuch.services import STRATUM
 from nonsuch.sim.connection import Wires
 from nonsuch.sim.world import Ranks, Told
 from nonsuch.work.target import Target
@@ -152,7 +150,7 @@ class _Play(Scenario[Story]):
             rolls, address, wires = difficulty is not None, None, self.plan.wires
             if name in speakers:  # Without a difficulty, it would name the rate of a real machine.
                 difficulty, wires = difficulty or DIFFICULTY, stratum2
-                address = PoolAddress(Place(POOL, STRATUM.port))
+                address = PoolAddress(POOL, 0)
             login = Login(user, difficulty=difficulty, rolls_versions=rolls)
             world.add(
                 name,

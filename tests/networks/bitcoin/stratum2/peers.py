@@ -100,7 +100,7 @@ class Client(Connection):
         return self.heard[before:]
 
     def open(self, user: str = "alice", rate: float = 0.0, target: bytes = ANY_TARGET, size=6):
-        """The answer to a request for a channel; a standard one if `size` is None."""
+        """The answer to a request for a channel; without a `size`, for a standard one."""
         fields = len(self.heard), user, rate, target
         request = v2.OpenStandard(*fields) if size is None else v2.OpenExtended(*fields, size)
         answer = self.say(request)[0]

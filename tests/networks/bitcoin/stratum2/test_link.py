@@ -7,7 +7,6 @@ import random
 import pytest
 from msgspec.structs import replace
 
-from nonsuch.addresses import Place
 from nonsuch.errors import LocalError
 from nonsuch.networks.bitcoin import miner_facts as facts
 from nonsuch.networks.bitcoin.miner import Miner
@@ -34,7 +33,7 @@ class MinerBench(Bench[Miner]):
     """A miner whose pool is moved by hand. `sent` are its messages."""
 
     def __init__(self, login: Login = LOGIN, key: bytes = KEY) -> None:
-        pool = PoolAddress(Place("pool.example", 3334), key)
+        pool = PoolAddress("pool.example", 3334, key)
         super().__init__(Miner(login, random.Random(0), pool, UNIX))
         self.sent: list[object] = []
         self.peer = 0

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import pytest
 
-from nonsuch.addresses import Place
 from nonsuch.errors import LocalError, RemoteProtocolError
 from nonsuch.networks.bitcoin.stratum2 import codec, keys, noise
 from nonsuch.networks.bitcoin.stratum2 import messages as v2
@@ -17,7 +16,7 @@ TEXT = DATA["key"]["text"]
 def test_the_key_of_the_specification_has_its_text() -> None:
     key = raw(DATA["key"]["raw"])
     assert (keys.key_text(key), keys.read_key(TEXT)) == (TEXT, key)
-    assert str(keys.PoolAddress(Place("::1", 3333), key)) == f"stratum2+tcp://[::1]:3333/{TEXT}"
+    assert str(keys.PoolAddress("::1", 3333, key)) == f"stratum2+tcp://[::1]:3333/{TEXT}"
 
 
 @pytest.mark.parametrize(

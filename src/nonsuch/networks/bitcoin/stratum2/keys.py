@@ -33,8 +33,14 @@ _HEX = re.compile(f"[0-9a-fA-F]{{{2 * SECRET_BYTES}}}")
 class PoolAddress(msgspec.Struct, frozen=True):
     """A pool that speaks Stratum V2. Without its public `key`, a miner trusts any pool there."""
 
-    place: Place
+    host: str
+    port: int
     key: bytes = b""
+
+    @property
+    def place(self) -> Place:
+        """Its host and port."""
+        return Place(self.host, self.port)
 
     def __str__(self) -> str:
         return f"{SCHEME}://{self.place}{f'/{key_text(self.key)}' if self.key else ''}"

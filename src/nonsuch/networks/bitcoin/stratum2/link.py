@@ -190,7 +190,7 @@ class ChannelLink(BaseLink):
         self.close(why)
 
     def _reconnect(self, asked: v2.Reconnect) -> v1.Reconnect | v1.Invalid:
-        host = self._pool.place.host
+        host = self._pool.host
         if asked.host and asked.host.lower() != host.lower():
             reason = f"the pool {host} sends its miners to another, {asked.host[:80]!r}"
             return v1.Invalid(v1.NO_ID, "Reconnect", reason)
