@@ -62,6 +62,20 @@ def test_a_damaged_key_is_never_replaced(tmp_path: Path, content: str) -> None:
     assert file.read_text() == content
 
 
+def test_a_key_on_a_missing_disk_or_in_a_mistyped_folder_is_not_made_anew(tmp_path: Path) -> None:
+    (tmp_path / "stratum2.key").symlink_to(tmp_path / "disk" / "key")
+    with pytest.raises(LocalError, match=r"cannot read the key .* check that it is a file"):
+        Versions(None, tmp_path / "pool.journal", print)
+    with pytest.raises(LocalError, match="No such file or directory; name another file"):
+        Versions(tmp_path / "bakcup" / "key", None, print)
+
+
+@pytest.mark.parametrize("address", ["stratum2://pool:1", f"stratum+tcp://pool:1/{PUBLIC}"])
+def test_a_miner_with_a_wrong_scheme_is_not_sent_to_stratum_v1(address: str) -> None:
+    done = run_here("bitcoin", "miner", address, "--user", "me")
+    assert (done.code, "type stratum2+tcp://HOST:PORT/KEY" in done.errors) == (2, True)
+
+
 def test_a_pool_starts_without_a_place_for_its_key_unless_one_was_named(tmp_path: Path) -> None:
     (tmp_path / "file").touch()
     place, log = tmp_path / "file" / "key", []

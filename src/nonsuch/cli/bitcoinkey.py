@@ -141,7 +141,8 @@ def _kept_secret(file: Path, log: Logger, *, is_named: bool) -> bytes:
     if not os.path.lexists(file):
         secret = keys.new_secret(secrets.token_bytes)
         try:
-            private_folder(file.parent)
+            if not is_named:  # A missing folder in an option is rather a typing error.
+                private_folder(file.parent)
             if write_private_once(file, f"{secret.hex()}\n".encode()):
                 log(KeyMade(str(file)))
         except OSError as error:
@@ -150,6 +151,11 @@ def _kept_secret(file: Path, log: Logger, *, is_named: bool) -> bytes:
                 raise LocalError(f"{why}; name another file") from None
             log(KeyNotKept(why))  # A pool that needs no disk must still start.
             return secret
+    if not os.access(file, os.R_OK) or file.is_dir():
+        raise LocalError(
+            f"cannot read the key for Stratum V2 from {file}; check that it is a file, and that it"
+            " belongs to the user that runs the pool"
+        )
     try:
         return keys.read_secret(read_token(file, name="key"))
     except LocalError as error:

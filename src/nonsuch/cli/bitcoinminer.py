@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import secrets
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import replace
@@ -40,6 +41,9 @@ from nonsuch.search.engines.opening import GPU
 
 _SCHEMES = {"stratum+tcp": False, "stratum+tcps": True, "stratum+ssl": True, "stratum+tls": True}
 """How pools write their addresses, and which of these mean TLS."""
+
+_MEANT_AS_STRATUM2 = re.compile(r"^\s*[\w+-]*2[\w+-]*://|/9\w{50}")
+"""Another scheme with a 2, or a key. The usual advice, to type the host, would drop the key."""
 
 _STRATUM2_USELESS = {
     "password": "Stratum V2 has none; some pools take a difficulty in the user, as in NAME+512",
@@ -115,6 +119,8 @@ def _read_stratum2(text: str) -> PoolAddress | None:
     """The address of a pool that speaks Stratum V2; None if the text has another scheme."""
     scheme, _, rest = text.strip().partition("://")
     if scheme.lower() != SCHEME:
+        if _MEANT_AS_STRATUM2.search(text):
+            raise LocalError(f"POOL seems to be for Stratum V2: type {SCHEME}://HOST:PORT/KEY")
         return None
     place, _, key = rest.rstrip("/").partition("/")
     found = parse_address(place, "POOL", services.STRATUM.port)
