@@ -12,6 +12,7 @@ from __future__ import annotations
 import random
 from collections.abc import Iterable
 from enum import Enum, auto
+from typing import ClassVar
 
 import msgspec
 
@@ -55,6 +56,9 @@ class Channel(msgspec.Struct, eq=False):
     has the hashes of its shares. Shares of jobs before `clean_from` are stale, as in `Jobs`. Its
     work counts for `payee`, and its blocks pay `rewarded`: the same, or all miners that share them.
     """
+
+    may_return: ClassVar[bool] = True
+    """Whether its miner can ask for the same extranonce1 on another connection."""
 
     peer: int
     address: str
@@ -150,7 +154,7 @@ class Extranonces:
     def free(self, channel: Channel) -> None:
         """The connection has ended."""
         self._taken.discard(channel.extranonce1)
-        if channel.terms:
+        if channel.terms and channel.may_return:
             self._left[channel.extranonce1] = channel
 
     def resume(self, channel: Channel) -> None:

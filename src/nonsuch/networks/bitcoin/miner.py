@@ -133,7 +133,7 @@ class Miner(Caller):
     def forget(self) -> None:
         """Without a pool, searches and their shares are useless."""
         self._tally.forget()
-        self._rolling.forget()
+        self._rolling.forget(was_answer_due=self.link.answers_at_once)
         self._check_rolling()
         self._forget_work()
 

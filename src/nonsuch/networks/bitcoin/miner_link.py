@@ -88,6 +88,9 @@ class BaseLink(core.Link):
 
     silence_seconds = SILENCE_SECONDS
 
+    answers_at_once = True
+    """Whether pools answer each share when it comes."""
+
     share_seconds_max = 60.0
     """A pool that does not answer a share for this long is called again."""
 

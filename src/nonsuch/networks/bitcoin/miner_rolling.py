@@ -49,9 +49,9 @@ class Rolling:
         """Whether the pool does not understand the shares."""
         return self._refused >= REFUSED_MAX or self._late >= LATE_MAX
 
-    def forget(self) -> None:
+    def forget(self, *, was_answer_due: bool) -> None:
         """The connection has ended. Some pools hang up at a wrong share, so that is a refusal."""
-        self._refused += any(map(self._is_unproven, self._sent.values()))
+        self._refused += was_answer_due and any(map(self._is_unproven, self._sent.values()))
         self._sent.clear()
         self.mask, self._is_agreed, self._proven_version = 0, False, None
 

@@ -203,6 +203,11 @@ class Pool(Server[Session]):
         """A miner, or something else, has connected."""
         self.admit(Session(event.peer, event.address, self.now))
 
+    def silence_allowed(self, session: Session) -> float:
+        """Stratum V2 has no ping, so a proxy is silent while its miners are off. That of the
+        reference implementation ends if its pool hangs up. TCP notices a machine that is gone."""
+        return NEVER if session.stage is Stage.SET_UP else super().silence_allowed(session)
+
     def on_disconnected(self, event: Disconnected) -> None:
         """A device that does not trust the pool's key cannot say so: it only hangs up."""
         session = self.sessions.get(event.peer)

@@ -79,6 +79,7 @@ def test_a_bitaxe_gets_the_difficulty_of_its_rate_or_of_its_user_and_computes_th
     for wanted in (29, 146, 512, 16_000):
         assert Bitaxe(bench, f"{OWNER}.garage+{wanted}").difficulty == wanted
         assert bench.told(facts.MinerJoined)[-1].worker == f"{OWNER}.garage"
+    assert Bitaxe(bench, f"{OWNER}+512.garage.miner1").difficulty == 512
 
 
 def test_both_versions_share_jobs_workers_and_blocks() -> None:
@@ -263,7 +264,7 @@ def test_the_setup_must_come_first_in_time_and_once() -> None:
     assert hasty.closed == "unexpected message before SetupConnection: OpenStandard"
     for _ in range(11):
         assert twice.say(SETUP) == []
-    bench.waits(61)
+    bench.waits(3600)
     assert (silent.closed, idle.closed) == ("no hello within 60 s", "")
     assert twice.closed == "unexpected message from a miner: SetupConnection"
 
@@ -305,6 +306,17 @@ def test_the_largest_job_for_all_channels_fits_into_what_a_proxy_may_leave_unrea
     largest = v2.ExtendedJob(1, 1, None, 0, True, (bytes(32),) * 15, bytes(500), b"")
     size = len(proxy.wire.encode(largest) + proxy.wire.encode(proxy.last(2, v2.SetNewPrevHash)))
     assert CHANNELS_MAX * size < UNREAD_BYTES_MAX
+
+
+def test_only_channels_that_end_without_a_share_are_charged() -> None:
+    _, proxy, channel = opened(replace(SOLO, error_budget=3))
+    for has_share in (True, True, True, False, False, False):
+        assert not proxy.closed
+        if has_share:
+            proxy.say(proxy.share(channel))
+        closing, channel = v2.CloseChannel(channel, ""), proxy.open().channel
+        proxy.say(closing)
+    assert proxy.closed == "too many requests"
 
 
 def test_a_proxy_cannot_take_the_place_of_other_connections() -> None:

@@ -152,6 +152,14 @@ def test_versions_are_rolled_if_the_pool_and_its_job_allow_it(flags, allowed, ve
     assert {each & ~0x1FFFE000 for each in sent} == {JOB.version}
 
 
+def test_a_lost_connection_is_no_refusal_since_pools_accept_shares_late() -> None:
+    bench = MinerBench(replace(LOGIN, rolls_versions=True))
+    for _ in range(3):
+        bench.opens().hears(JOB, TIP).finds(1)
+        bench.connect()
+    assert not bench.told(facts.VersionRollingStopped)
+
+
 def test_a_pool_that_refuses_rolled_versions_gets_none() -> None:
     bench = MinerBench(replace(LOGIN, rolls_versions=True)).opens().hears(JOB, TIP)
     bench.finds(1, 2)

@@ -6,14 +6,16 @@ proxy opens one for each of its miners. The pool treats a channel like a miner o
 **Difficulty.** The protocol has no password, so a person chooses a difficulty in the user name.
 Otherwise the first one follows from the hash rate that the miner expects.
 
-**Errors.** Each channel has a budget of its own for refused shares, so that one broken miner does
-not end the connection of its proxy. All other errors are charged to the connection.
+**Errors.** Each channel has a budget of its own for refused shares, so a broken miner loses only
+its channel. The connection is charged for all other errors, such as shares for a closed channel,
+and for each channel that ends without a share.
 """
 
 from __future__ import annotations
 
 import math
 from functools import lru_cache, partial
+from typing import ClassVar
 
 from nonsuch.chain.budget import ErrorBudget
 from nonsuch.core import Server, Unexpected
@@ -55,6 +57,8 @@ _SUPPORTED = int(Needs.STANDARD_JOBS | Needs.VERSION_ROLLING)
 
 class NumberedChannel(Channel, eq=False, kw_only=True):
     """A channel of Stratum V2. The id of a job is the lowest 32 bits of its number."""
+
+    may_return: ClassVar[bool] = False
 
     number: int
     is_extended: bool
@@ -240,10 +244,10 @@ class Channels:
 
     def _on_closed(self, session: Session, message: v2.CloseChannel) -> None:
         named = list(session.channels) if message.channel == GROUP else [message.channel]
-        numbers = [number for number in named if number in session.channels]
-        for number in numbers:
-            self._miners.leave(session.channels.pop(number), "it closed its channel")
-        if not numbers:
+        closed = [session.channels.pop(each) for each in named if each in session.channels]
+        for channel in closed:
+            self._miners.leave(channel, "it closed its channel")
+        if not any(each.shares for each in closed):
             self._charge(session)
 
     def charge(self, session: Session, channel: NumberedChannel, cost: int, reason: str) -> None:
@@ -257,6 +261,7 @@ class Channels:
             return
         self._tell(session, v2.CloseChannel(channel.number, Error.ERRORS))
         self._miners.leave(session.channels.pop(channel.number), reason)
+        self._charge(session)
 
 
 def _setup_fault(setup: v2.SetupConnection) -> tuple[v2.SetupRefused, str] | None:

@@ -82,6 +82,7 @@ class ChannelLink(BaseLink):
     silence_seconds = 600.0
     """The reference implementation sends no job while its template stays the same."""
 
+    answers_at_once = False
     share_seconds_max = 1800.0
     """It accepts ten shares with one message, and may want only one in a minute."""
 

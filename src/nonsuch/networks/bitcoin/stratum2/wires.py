@@ -5,8 +5,8 @@ waits for the payload, so it never keeps more than its limit.
 
 **One port for both versions.** The specification has no rule for it. A miner of Stratum V2 sends
 exactly 64 bytes that look random, and waits. All other callers get the wire of Stratum v1, which
-also tells those with a wrong protocol. Fewer than one key in 100,000 begins as they do. Its
-miner then calls again, with another key.
+also tells those with a wrong protocol. If a key arrives in parts, one in 10,000 is taken for
+text. Its miner then calls again, with another key.
 """
 
 from __future__ import annotations
@@ -36,9 +36,11 @@ UNENCRYPTED = "this device speaks Stratum V2 without encryption; turn that on in
 
 _HEADER_BYTES = codec.HEADER_BYTES + TAG_BYTES
 
-_TEXT = re.compile(rb"[\t\r\n -~]{16}|\s*\{.*\}\r?\n|HEAD /")
-"""How a caller without a key begins: with text, with a short line of JSON, or with the question of
-a node that has called the wrong port."""
+_TEXT = re.compile(
+    rb"[\t\r\n -~]{16}|\s*(\{.*\}|\[.*\]|[A-Za-z]{3}[ -~]*)\r?\n|\xef\xbb\xbf|HEAD /"
+)
+"""How a caller without a key begins: with text, a short line of JSON or of words, a byte order
+mark, or the question of a node that has called the wrong port."""
 
 _PLAIN_SETUP = re.compile(rb"\0{3}..\0\0\x02\0", re.DOTALL)
 """The header of `SetupConnection`, the mining protocol, and the version 2."""
