@@ -1,6 +1,6 @@
 """Measure what Stratum V2 costs the Bitcoin pool: a real process, sockets and a journal.
 
-    python3 dev.py bench stratum2            all of it, about a minute
+    python3 dev.py bench stratum2            all of it, about three minutes
     python3 dev.py bench stratum2 shares     one part: shares, handshake, reconnect
 
 The node, the pool and the miners of Stratum v1 are those of `bitcoin.py`. Each result is printed
