@@ -106,6 +106,7 @@ class BaseLink(core.Link):
         self._request = 0
         self._wants_rolling = login.rolls_versions
         self._was_answered = False
+        self._was_known = False
         self.failure: str | None = None
 
     def hear(self) -> None:
@@ -161,7 +162,6 @@ class Link(BaseLink):
         self._requests: dict[bytes, object] = {}
         self._session = ""
         self._wait_seconds = 0.0
-        self._was_known = False
         self._left_out: set[type] = set()
         self._was_configured = False
         self._doubts_configure = False

@@ -27,6 +27,7 @@ from nonsuch.networks.bitcoin import messages
 from nonsuch.networks.bitcoin.difficulty import plain_digits, read_difficulty
 from nonsuch.networks.bitcoin.messages import NO_ID
 from nonsuch.networks.bitcoin.stratum2.keys import MISSING
+from nonsuch.networks.bitcoin.template import HASH_BYTES
 from nonsuch.services import STRATUM
 from nonsuch.work.target import Target
 
@@ -67,8 +68,6 @@ KEY_VALUES_MIN = 40
 OTHER_VERSION = f"this device speaks Stratum V2; choose Stratum V1 in its settings, or {MISSING}"
 
 NO_REASON = "the pool gave no reason"
-
-HASH_BYTES = 32
 
 _NUMBER = re.compile("(?:0x)?([0-9a-fA-F]{1,8})")
 _HEX = re.compile("(?:[0-9a-fA-F]{2})*")
@@ -411,8 +410,8 @@ class MinerWire(_LineWire):
 
     def _reconnect(self, asked: _Reconnect) -> messages.Reconnect:
         host, port = asked.host or "", int(asked.port or 0)
-        if host and host.lower() != self._host.lower():
-            raise ValueError(f"the pool {self._host} sends its miners to another, {host[:80]!r}")
+        if fault := other_host(self._host, host):
+            raise ValueError(fault)
         if not 0 <= port < 2**16:
             raise ValueError(f"port {str(port)[:80]} does not exist")
         seconds = float(asked.wait_seconds or 0)
@@ -438,6 +437,13 @@ class MinerWire(_LineWire):
                 return _result(message.id, text)
             case _:
                 return b""
+
+
+def other_host(own: str, named: str) -> str:
+    """Why a miner does not follow the pool `own` to the host `named`; empty if it does."""
+    if not named or named.lower() == own.lower():
+        return ""
+    return f"the pool {own} sends its miners to another, {named[:80]!r}"
 
 
 def _received_job(job: _Notify) -> messages.Notify:

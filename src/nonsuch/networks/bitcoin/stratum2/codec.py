@@ -16,13 +16,12 @@ from msgspec.structs import astuple
 
 from nonsuch.errors import RemoteProtocolError
 from nonsuch.networks.bitcoin.stratum2 import messages as v2
+from nonsuch.networks.bitcoin.template import HASH_BYTES
 
 HEADER_BYTES = 6
 
 CHANNEL_BIT = 0x8000
 """In the extension: the payload begins with the number of a channel."""
-
-HASH_BYTES = 32
 
 _HEADER = struct.Struct("<HI")
 """The type is the lowest byte of the second number."""

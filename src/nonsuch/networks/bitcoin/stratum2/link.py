@@ -22,7 +22,7 @@ from nonsuch.networks.bitcoin.block import VERSION_MASK
 from nonsuch.networks.bitcoin.difficulty import HASHES, read_difficulty
 from nonsuch.networks.bitcoin.miner_link import BaseLink, Login
 from nonsuch.networks.bitcoin.miner_rolling import EXTENSION
-from nonsuch.networks.bitcoin.stratum import EXTRANONCE_BYTES_MAX, NO_REASON
+from nonsuch.networks.bitcoin.stratum import EXTRANONCE_BYTES_MAX, NO_REASON, other_host
 from nonsuch.networks.bitcoin.stratum2 import messages as v2
 from nonsuch.networks.bitcoin.stratum2.keys import PoolAddress, key_text
 from nonsuch.networks.bitcoin.stratum2.messages import NUMBER_MAX, Error
@@ -97,7 +97,6 @@ class ChannelLink(BaseLink):
         self._pool = pool
         self._channel = _Channel()
         self._refusal = ""
-        self._was_known = False
 
     def connected(self, event: Connected) -> None:
         """The connection is made: begin the handshake."""
@@ -191,10 +190,8 @@ class ChannelLink(BaseLink):
         self.close(why)
 
     def _reconnect(self, asked: v2.Reconnect) -> v1.Reconnect | v1.Invalid:
-        host = self._pool.host
-        if asked.host and asked.host.lower() != host.lower():
-            reason = f"the pool {host} sends its miners to another, {asked.host[:80]!r}"
-            return v1.Invalid(v1.NO_ID, "Reconnect", reason)
+        if fault := other_host(self._pool.host, asked.host):
+            return v1.Invalid(v1.NO_ID, "Reconnect", fault)
         return v1.Reconnect(asked.host, asked.port)
 
     # Work.
