@@ -11,11 +11,16 @@ from pathlib import Path
 
 NOTE = ".synced"
 
+DRAFT = ".nonsuch-"
+"""How the name of a file begins until it is complete, such as that of a pool's key."""
+
 
 def lose_power(path: Path) -> None:
     """Cut the file, or all files in this folder, to what a process that was killed has synced."""
     for note in (_note(path), *path.glob(f"*{NOTE}")):
         file = note.with_name(note.name.removesuffix(NOTE))
+        if file.name.startswith(DRAFT) and not file.exists():
+            continue  # It was whole before it got its real name.
         if note.exists() and note.stat().st_size < file.stat().st_size:
             os.truncate(file, note.stat().st_size)
 
