@@ -26,6 +26,8 @@ from typer.main import get_command
 
 import nonsuch
 from nonsuch.cli.commands import app
+from nonsuch.cli.files import SAMPLES
+from tests.cli.conftest import run_here
 from tests.test_docs import OPTIONS, ROOT, Command, blocks, stable
 
 DOCS = ROOT / "docs"
@@ -150,10 +152,12 @@ def test_the_page_about_python_has_code_of_every_kind() -> None:
 
 
 @pytest.mark.parametrize("script", SCRIPTS)
-def test_a_script_runs(script: str) -> None:
+def test_a_script_runs(script: str, tmp_path: Path) -> None:
     arguments, shown = SCRIPTS[script]
+    assert run_here("files", script, "--to", str(tmp_path)).code == 0
     process = subprocess.run(
-        [sys.executable, str(DOCS / "scripts" / script), *arguments],
+        [f"./{script}", *arguments],
+        cwd=tmp_path,
         stdout=subprocess.PIPE,
         encoding="utf-8",
         timeout=100,
@@ -165,16 +169,25 @@ def test_a_script_runs(script: str) -> None:
 @pytest.mark.parametrize("page", PAGES, ids=name_of)
 def test_lines_of_a_script_are_those_of_the_script(page: Path) -> None:
     text = page.read_text(encoding="utf-8")
-    linked = re.findall(r"\]\((\S*scripts/\S+\.py)\)", text)
+    linked = re.findall(r"\]\((\S*samples/\S+\.py)\)", text)
     scripts = [(page.parent / name).read_text(encoding="utf-8") for name in linked]
     for block in blocks(text, "py"):
         assert any(block.text in script for script in scripts), f"line {block.line}"
 
 
-def test_every_script_is_shown_on_a_page() -> None:
+def test_pages_link_to_every_sample_and_say_how_to_get_it() -> None:
     text = "".join(page.read_text(encoding="utf-8") for page in PAGES)
-    for script in (DOCS / "scripts").glob("*.py"):
-        assert f"scripts/{script.name}" in text
+    assert set(re.findall(r"samples/([\w.-]+)\)", text)) == set(SAMPLES)
+    assert set(re.findall(r"nonsuch files ([a-z][\w.-]+)", text)) == set(SAMPLES)
+
+
+@pytest.mark.parametrize("page", PAGES, ids=name_of)
+def test_only_commands_that_build_images_name_files_of_a_checkout(page: Path) -> None:
+    for block in blocks(page.read_text(encoding="utf-8"), "sh"):
+        named = re.findall(
+            r"^.*(?<![\w/])(?:docs|examples|src|\.venv)/.*$", block.text, re.MULTILINE
+        )
+        assert [each for each in named if not each.startswith("podman build ")] == []
 
 
 # Pages.

@@ -104,6 +104,7 @@ MAY_IMPORT = {
 BELOW = set(MAY_IMPORT)
 MAY_IMPORT |= {"web": BELOW, "fleets": BELOW | {"web"}}
 MAY_IMPORT |= {"cli": BELOW | {"web", "fleets"}, "faces": BELOW | {"cli"}, "__main__": {"cli"}}
+MAY_IMPORT |= {"samples": BELOW | {"cli"}}
 
 CORES = {"core", "node", "frames", "sessions", "networks", "chain", "work"}
 OUTSIDE_WORLD = {

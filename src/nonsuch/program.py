@@ -22,7 +22,7 @@ NAME = "nonsuch"
 COMMANDS = (
     *("solve", "verify", "bench", "info", "pool", "miner", "submit", "status", "cancel", "race"),
     *("gossip", "peer", "ask", "coordinator", "agent", "bitcoin", "up", "replay", "learn"),
-    *("contest", "simulate", "study", "journal"),
+    *("contest", "simulate", "study", "journal", "files"),
 )
 """The commands. A text names one of them after `nonsuch`; other texts name the program itself."""
 

@@ -8,7 +8,7 @@ from tests.test_docs import ROOT
 
 
 def test_a_visitor_with_a_browser_sends_the_form(chromium: Browser) -> None:
-    script = runpy.run_path(str(ROOT / "docs" / "scripts" / "form.py"))
+    script = runpy.run_path(str(ROOT / "src" / "nonsuch" / "samples" / "form.py"))
     form = script["Form"](zero_bits=9)
     with script["served"](form) as port, chromium.new_context() as context:
         page = context.new_page()

@@ -55,7 +55,7 @@ def test_jobs_of_all_formats_go_through_a_relay_to_an_engine(network: Network) -
 def test_the_script_of_the_documentation_gets_its_answer(network: Network) -> None:
     network.pool(NONSUCH_TOKEN=TOKEN)
     network.miner(NONSUCH_TOKEN=TOKEN)
-    script = [sys.executable, ROOT / "docs" / "scripts" / "pool_client.py", network.address]
+    script = [sys.executable, ROOT / "src/nonsuch/samples/pool_client.py", network.address]
     variables = {**os.environ, "NONSUCH_TOKEN": TOKEN}
     printed = subprocess.check_output(script, env=variables, text=True, timeout=EVENT_SECONDS)
     *progress, answer = printed.splitlines()

@@ -85,6 +85,7 @@ _LISTS: Mapping[str, Mapping[str, Mapping[str, _Listed]]] = {
             "journal": _Listed(
                 "journal:journal", "Copy, restore or mend a journal", has_commands=True
             ),
+            "files": _Listed("files:files", "Write a script or unit of the documentation"),
         },
     },
     "pool": {"Commands": {"status": _Listed("status:status", "Show the state of a pool or a job")}},

@@ -188,7 +188,7 @@ def _list(*, json: bool) -> None:
     def tell() -> None:
         output.print(experiments_table(experiments))
         output.print(f"\n`{program()} study NAME` plays one; with --help it shows its parameters.")
-        output.print("The documentation has a page with exercises for each: docs/study/NAME.md")
+        output.print("The documentation has a page with exercises for each, under Experiments.")
 
     print_result([description_of(each) for each in experiments], tell, json=json)
 

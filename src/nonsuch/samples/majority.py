@@ -1,4 +1,4 @@
-"""An attacker with many processors: python docs/scripts/majority.py [TIMES]
+"""An attacker with many processors: ./majority.py [TIMES]
 
 There are three honest miners and Mallory. She disconnects, mines alone for ten minutes, and
 connects again. The clocks are virtual; the miners are those of `nonsuch gossip`.

@@ -1,4 +1,4 @@
-"""A scenario of your own: python docs/scripts/own_scenario.py
+"""A scenario of your own: ./own_scenario.py
 
 A pool has five miners on a bad network. One miner is frozen for a while, the pool is killed and
 started again, and two miners are disconnected. The answer must be that of a plain search.

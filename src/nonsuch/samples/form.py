@@ -1,7 +1,7 @@
 """A form that asks for a proof of work, and what the proof costs visitors and abusers.
 
-    python form.py            measure this machine
-    python form.py --serve    then keep the form open, for a visitor with a real browser
+    ./form.py            measure this machine
+    ./form.py --serve    then keep the form open, for a visitor with a real browser
 
 The form runs on this machine, and only its own challenges are solved.
 """
@@ -139,13 +139,20 @@ def with_a_loop(challenge: str, target: Target) -> int:
     return next(n for n, each in enumerate(hashes) if int.from_bytes(each) <= target.value)
 
 
+def with_nonsuch(challenge: str, target: Target) -> int:
+    """Find the same nonce as an abuser does, with generated code."""
+    proof = nonsuch.first(challenge, target)
+    assert proof is not None, "the range has 2**64 nonces"
+    return proof.nonce
+
+
 def try_the_form(port: int, target: Target) -> None:
     """Send the form as a visitor, as an abuser, and without new work."""
     challenge = ask(port, "/challenge")
     visitor = f"{challenge} {with_a_loop(challenge, target)}"
     challenge = ask(port, "/challenge")
-    abuser = f"{challenge} {nonsuch.first(challenge, target).nonce}"
-    own = f"easy.text: {nonsuch.first('easy.text:', target).nonce}"
+    abuser = f"{challenge} {with_nonsuch(challenge, target)}"
+    own = f"easy.text: {with_nonsuch('easy.text:', target)}"
     for who, body in (
         ("a visitor's proof", visitor),
         ("an abuser's proof", abuser),

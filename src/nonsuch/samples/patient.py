@@ -1,4 +1,4 @@
-"""A selfish miner that never shows a block early: nonsuch study docs/scripts/patient.py"""
+"""A selfish miner that never shows a block early: nonsuch study patient.py"""
 
 from nonsuch.study import Strategy
 

@@ -1,4 +1,4 @@
-"""Submit a job to a pool, watch it, and print the answer: `python pool_client.py [HOST:PORT]`."""
+"""Submit a job to a pool, watch it, and print the answer: `./pool_client.py [HOST:PORT]`."""
 
 import os
 import sys
@@ -19,4 +19,5 @@ proof = nonsuch.submit(
     token=os.environ.get("NONSUCH_TOKEN", ""),
     progress=show,
 )
-print(proof.nonce, proof.hexdigest)
+if proof is not None:
+    print(proof.nonce, proof.hexdigest)

@@ -1,6 +1,6 @@
 """The same attack twice: on a chain by the original rule, and on one by the committed rule.
 
-python docs/scripts/rewrite_history.py
+./rewrite_history.py
 """
 
 from __future__ import annotations

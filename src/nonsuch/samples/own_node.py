@@ -1,4 +1,4 @@
-"""A node of your own: python docs/scripts/own_node.py
+"""A node of your own: ./own_node.py
 
 A server finds a nonce for each text that it gets. Its client connects again until it can.
 """
