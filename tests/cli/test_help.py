@@ -27,9 +27,15 @@ def commands(group=TOP, above=()) -> Iterator[tuple[tuple[str, ...], object]]:
 COMMANDS = dict(commands())
 
 
-def test_the_list_of_commands_has_four_groups_and_short_summaries(run):
+def test_the_help_begins_with_three_commands_for_newcomers(run):
+    _usage, _what, first, *_, options, last = run("--help").output.split("\n\n")
+    assert [line.split()[0] for line in first.splitlines()] == ["Start", "up", "learn", "solve"]
+    assert options.startswith("Options:\n  --version")
+    assert last.endswith(" up --help\n")
+
+
+def test_the_list_has_each_command_once_with_a_short_summary(run):
     answer = run("--help")
-    assert len(re.findall(r"^\S.*:$", answer.output, re.MULTILINE)) == 1 + 4  # and the options
     for name in TOP.commands:
         (summary,) = re.findall(rf"^  {name} +(.+)$", answer.output, re.MULTILINE)
         assert len(summary) < 45

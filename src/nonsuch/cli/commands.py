@@ -47,8 +47,12 @@ class _Listed(NamedTuple):
 
 _LISTS: Mapping[str, Mapping[str, Mapping[str, _Listed]]] = {
     "nonsuch": {
-        "Search": {
+        "Start here": {
+            "up": _Listed("up:up", "Run a network and watch it in a browser"),
+            "learn": _Listed("replay:learn", "Show a first lesson in a browser"),
             "solve": _Listed("solve:solve", "Find a nonce on this machine", has_presets=True),
+        },
+        "Nonces and speed": {
             "verify": _Listed("verify:verify", "Check a nonce", has_presets=True),
             "bench": _Listed("bench:bench", "Compare the search with a hashlib loop"),
             "info": _Listed("info:info", "Show the search code and its speed"),
@@ -73,15 +77,15 @@ _LISTS: Mapping[str, Mapping[str, Mapping[str, _Listed]]] = {
                 "bitcoin:bitcoin", "Run a pool for Bitcoin miners", has_commands=True
             ),
         },
-        "Whole networks and their data": {
-            "up": _Listed("up:up", "Run a network and its dashboard"),
-            "replay": _Listed("replay:replay", "Show a recording in a browser"),
-            "learn": _Listed("replay:learn", "Show a first lesson in a browser"),
+        "Classes and experiments": {
             "contest": _Listed("contest:contest", "Run a contest for a class", has_commands=True),
             "simulate": _Listed("simulate:simulate", "Test a network in virtual time"),
             "study": _Listed(
                 "study:study", "Measure delays, attacks and difficulty rules", has_parameters=True
             ),
+        },
+        "Files": {
+            "replay": _Listed("replay:replay", "Show a recording in a browser"),
             "journal": _Listed(
                 "journal:journal", "Copy, restore or mend a journal", has_commands=True
             ),
@@ -139,6 +143,21 @@ class _Formatter(Protocol):
     def write_dl(self, rows: Sequence[tuple[str, str]]) -> None: ...
 
 
+def _write_parameters(command: Command, context: typer.Context, formatter: _Formatter) -> None:
+    lists: dict[str, list[tuple[str, str]]] = {"Arguments": [], "Options": []}
+    for each in command.get_params(context):
+        if (row := each.get_help_record(context)) is None:
+            continue
+        if each.param_type_name == "argument":
+            lists["Arguments"].append((f"{each.metavar}", row[1]))
+        else:
+            lists["Options"].append(row)
+    for title, rows in lists.items():
+        if rows:
+            with formatter.section(title):
+                formatter.write_dl(rows)
+
+
 class _Single(Command):
     """A command without others below it. Its help shows an argument by its name: `POOL`.
 
@@ -153,18 +172,7 @@ class _Single(Command):
 
     def format_options(self, ctx: typer.Context, formatter: _Formatter) -> None:  # type: ignore[override]
         """Write the lists of arguments and options."""
-        lists: dict[str, list[tuple[str, str]]] = {"Arguments": [], "Options": []}
-        for each in self.get_params(ctx):
-            if (row := each.get_help_record(ctx)) is None:
-                continue
-            if each.param_type_name == "argument":
-                lists["Arguments"].append((f"{each.metavar}", row[1]))
-            else:
-                lists["Options"].append(row)
-        for title, rows in lists.items():
-            if rows:
-                with formatter.section(title):
-                    formatter.write_dl(rows)
+        _write_parameters(self, ctx, formatter)
 
 
 class _Open(_Single):
@@ -190,19 +198,21 @@ class _Group(TyperGroup, Command):
         listed = {name: each for part in self._sections.values() for name, each in part.items()}
         self.commands = _Commands(listed)  # type: ignore[assignment]
 
-    def format_commands(self, ctx: object, formatter: _Formatter) -> None:
-        """Write the list of commands, without importing them."""
+    def format_options(self, ctx: typer.Context, formatter: _Formatter) -> None:  # type: ignore[override]
+        """Write the list of commands, without importing them, and then the options."""
         width = max(map(len, self.commands))
         for title, listed in self._sections.items():
             with formatter.section(title):
                 formatter.write_dl(
                     [(name.ljust(width), each.summary) for name, each in listed.items()]
                 )
+        _write_parameters(self, ctx, formatter)
 
 
 def app() -> typer.Typer:
     """The command line."""
     commands = _typer("nonsuch", "Distributed proof of work: find the nonce such that…")
+    commands.info.epilog = f"Each command has an example in its help: {program()} up --help"
     commands.callback()(_options)
     return commands
 
