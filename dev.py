@@ -181,6 +181,7 @@ SLOW_TESTS = (
     "search/test_searcher.py",
     "test_dev.py",
     "test_documentation.py",
+    "test_site.py",
 )
 """What `test --fast` leaves out: processes, browsers, clusters, simulations and much compiling."""
 

@@ -18,7 +18,13 @@ author = "The Nonsuch authors"
 project_copyright = author
 version = release = nonsuch.__version__
 
-extensions = ["myst_parser", "sphinx.ext.autodoc", "sphinx.ext.viewcode", "generated"]
+extensions = [
+    "myst_parser",
+    "sphinx.ext.autodoc",
+    "sphinx.ext.viewcode",
+    "sphinx_copybutton",
+    "generated",
+]
 exclude_patterns = ["_build"]
 nitpicky = False  # signatures name the standard library, whose pages are on another host
 
@@ -35,6 +41,11 @@ autodoc_default_options = {
 }
 python_use_unqualified_type_names = True
 maximum_signature_line_length = 80
+
+# If a block has prompts, the button copies only their lines, and leaves the prompts out.
+copybutton_prompt_text = r"\$ |>>> |\.\.\. ?"
+copybutton_prompt_is_regexp = True
+copybutton_copy_empty_lines = False
 
 html_theme = "furo"
 html_title = "Nonsuch"

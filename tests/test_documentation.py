@@ -1,4 +1,4 @@
-"""What the documentation says is so: it builds, its commands parse, its scripts run.
+"""What the documentation says is so: its commands parse, and its scripts run.
 
 Its fenced blocks are read as those of the README are (`test_docs.py`). Of a `console` block that is
 not marked as `not run`, every line that the command prints must stand below it, but for `work`. A
@@ -13,11 +13,9 @@ import doctest
 import os
 import re
 import shlex
-import shutil
 import subprocess
 import sys
 from collections.abc import Iterator
-from html.parser import HTMLParser
 from pathlib import Path
 
 import pytest
@@ -28,14 +26,11 @@ import nonsuch
 from nonsuch.cli.commands import app
 from nonsuch.cli.files import SAMPLES
 from tests.cli.conftest import run_here
-from tests.test_docs import OPTIONS, ROOT, Command, blocks, stable
+from tests.test_docs import ROOT, Command, blocks, stable
 
 DOCS = ROOT / "docs"
 PAGES = sorted(path for path in DOCS.rglob("*.md") if "_build" not in path.parts)
 PICTURE_BYTES_MAX = 200_000
-
-BUILD_SECONDS_MAX = 300
-"""Sphinx takes a quarter of a minute, and a whole one on a busy machine."""
 
 SCRIPTS = {
     "form.py": (["--zero-bits", "8", "--seconds", "0.02"], "the same proof again        Refused"),
@@ -199,71 +194,6 @@ def test_a_page_reads_well_as_a_plain_file(page: Path) -> None:
     assert not re.search(r"^[`:]{3,}\{", text, re.MULTILINE), "put the directive into a comment"
     for target in re.findall(r"\]\(([^)#:]+)(?:#[^)]*)?\)", text):
         assert (page.parent / target).exists(), target
-
-
-class Loads(HTMLParser):
-    """What a page has a browser load."""
-
-    def __init__(self) -> None:
-        super().__init__()
-        self.found: list[str] = []
-
-    def handle_starttag(self, tag: str, attrs: list[tuple[str, str | None]]) -> None:
-        values = dict(attrs)
-        if tag in ("script", "img", "iframe", "source", "video", "audio", "embed"):
-            self.found.append(values.get("src") or "")
-        elif tag == "link":
-            self.found.append(values.get("href") or "")
-
-
-@pytest.mark.timeout(2 * BUILD_SECONDS_MAX)
-def test_the_documentation_builds_and_loads_nothing_from_another_host() -> None:
-    """As people build it, but without pages of an earlier build, and in one process.
-
-    Several processes are sooner ready, but take a third more processor time. The list of a page's
-    functions, beside it, is left out: Sphinx copies all these lists for each page.
-    """
-    pytest.importorskip("sphinx")
-    built = DOCS / "_build" / "html"
-    shutil.rmtree(built, ignore_errors=True)
-    options = ("--fresh-env", "--jobs", "1", "-D", "toc_object_entries=0")
-    process = subprocess.run(
-        [sys.executable, str(ROOT / "dev.py"), "docs", *options],
-        stdout=subprocess.PIPE,
-        stderr=subprocess.STDOUT,
-        encoding="utf-8",
-        timeout=BUILD_SECONDS_MAX,
-        check=False,
-    )
-    assert process.returncode == 0, process.stdout
-    assert_every_option_is_described(built / "reference" / "commands.html")
-    assert_every_page_is_in_the_navigation(built / "index.html")
-    pages = list(built.rglob("*.html"))
-    assert len(pages) > len(PAGES)
-    for page in pages:
-        loads = Loads()
-        loads.feed(page.read_text(encoding="utf-8"))
-        assert loads.found
-        assert not [each for each in loads.found if re.match(r"(\w+:)?//", each)], page
-    for style in built.rglob("*.css"):
-        assert not re.search(r"(url\(|@import)\s*[\"']?(https?:)?//", style.read_text()), style
-
-
-def assert_every_option_is_described(page: Path) -> None:
-    """Each command has its own part of the page, with all its options."""
-    text = re.sub(r"<[^>]+>", "", page.read_text(encoding="utf-8"))
-    for command, options in OPTIONS.items():
-        _, heading, part = text.rpartition(f"nonsuch {command}¶")
-        assert heading, command
-        for option in options:
-            assert option in part.partition("¶")[0], f"{command} {option}"
-
-
-def assert_every_page_is_in_the_navigation(start: Path) -> None:
-    _, navigation = start.read_text(encoding="utf-8").split('class="sidebar-tree"')
-    for page in PAGES:
-        name = page.relative_to(DOCS).with_suffix(".html").as_posix()
-        assert name == start.name or f'href="{name}"' in navigation.partition("</aside>")[0], name
 
 
 def test_pictures_are_small() -> None:

@@ -1,7 +1,8 @@
 """Parts of pages that are made from the program itself, so that nothing is copied by hand.
 
     {commands}                       the command line: every command, its arguments and options
-    {bounds} AREA …                  the named constants of these packages or modules
+    {bounds} AREA …                  the named constants of these packages or modules, file by file
+    {constants} AREA MODULE.NAME …   some constants of one package, in one table
     {settings} MODULE.CLASS          the fields of a frozen record, their defaults and meanings
     {messages} MODULE                what travels on a wire of ours: tags and fields
 
@@ -36,6 +37,7 @@ from typing import NamedTuple
 import msgspec
 from docutils import nodes
 from sphinx.application import Sphinx
+from sphinx.environment import BuildEnvironment
 from sphinx.util.docutils import SphinxDirective
 from sphinx.util.typing import ExtensionMetadata
 from typer.core import TyperGroup
@@ -137,15 +139,38 @@ def code(texts: Iterable[str]) -> str:
 
 
 def bounds(areas: Iterable[str]) -> str:
-    """The named constants of these packages: numbers with a docstring."""
-    rows = [
-        (code(each.names), code(map(number, each.values)), each.text)
-        for area in areas
-        for module in modules(f"nonsuch.{area}")
+    """The named constants of these packages: a table for each file, below what the file does."""
+    parts = []
+    for module in (each for area in areas for each in modules(f"nonsuch.{area}")):
+        if found := constants_of(module):
+            path = module.removeprefix("nonsuch.").removeprefix("networks.").replace(".", "/")
+            summary = inspect.getdoc(importlib.import_module(module)).partition("\n\n")[0]
+            parts += [f"**`{path}.py`** {' '.join(summary.split())}", constants_table(found)]
+    return "\n\n".join(parts)
+
+
+def constants(area: str, paths: Iterable[str]) -> str:
+    """Some constants of a package, in the given order."""
+    found = []
+    for module, _, name in (path.rpartition(".") for path in paths):
+        (one,) = (each for each in constants_of(f"nonsuch.{area}.{module}") if name in each.names)
+        found.append(one)
+    return constants_table(found)
+
+
+def constants_of(module: str) -> list[Named]:
+    """The numbers of a module that have a name in capitals and a docstring."""
+    return [
+        each
         for each in named(*read(module))
         if all(re.fullmatch(r"[A-Z][A-Z0-9_]*", name) for name in each.names)
         and all(is_arithmetic(value) for value in each.values)
     ]
+
+
+def constants_table(found: Iterable[Named]) -> str:
+    """Constants with their values and docstrings."""
+    rows = [(code(each.names), code(map(number, each.values)), each.text) for each in found]
     return table(("Constant", "Value", "What it is for"), rows)
 
 
@@ -261,6 +286,14 @@ class Bounds(Generated):
         return bounds(self.arguments)
 
 
+class Constants(Generated):
+    """`{constants} AREA MODULE.NAME …`."""
+
+    def write(self) -> str:
+        """The constants that are named."""
+        return constants(self.arguments[0], self.arguments[1:])
+
+
 class Settings(Generated):
     """`{settings} MODULE.CLASS`."""
 
@@ -327,12 +360,24 @@ def _is_in_list(written: list[str]) -> bool:
     return bool(outer) and re.match(r"([*-]|\d+\.) ", outer[-1]) is not None
 
 
+def forget_missing_sources(_app: Sphinx, environment: BuildEnvironment) -> None:
+    """Keep modules without a source, such as `builtins`, out of the list of sources.
+
+    viewcode would link to a page for each, which it does not write.
+    """
+    sources = getattr(environment, "_viewcode_modules", {})
+    for module in [module for module, source in sources.items() if not source]:
+        del sources[module]
+
+
 def setup(app: Sphinx) -> ExtensionMetadata:
     """Tell Sphinx of the directives."""
     app.add_directive("commands", Commands)
     app.add_directive("bounds", Bounds)
+    app.add_directive("constants", Constants)
     app.add_directive("settings", Settings)
     app.add_directive("messages", Messages)
     app.connect("source-read", carry_out)
     app.connect("autodoc-process-docstring", mark_examples)
+    app.connect("env-updated", forget_missing_sources)
     return {"parallel_read_safe": True, "parallel_write_safe": True}
