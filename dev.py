@@ -16,8 +16,8 @@
                                    was lost or wrong
     python3 dev.py realnode [--long] ARGS...
                                    run the Bitcoin pool in front of a real node; ARGS go to pytest
-    python3 dev.py check [--fix]   run ruff and mypy, and deno for the pages' JavaScript; --fix lets
-                                   ruff and deno correct what they can
+    python3 dev.py check [--fix]   run ruff and mypy, deno for the pages' JavaScript, and actionlint
+                                   if it is installed; --fix corrects what they can
     python3 dev.py bench ARGS...   measure the search kernel on this machine
     python3 dev.py bench pool      measure the pool; likewise bitcoin, chain, coordinator, engines,
                                    flood, gossip, gpu, journal, peer, scale, start, stratum2, study,
@@ -25,6 +25,10 @@
     python3 dev.py files [FOLDER]  list the source files, and what each is for
     python3 dev.py docs            build the documentation in docs/_build; warnings are errors
     python3 dev.py wheel [FOLDER]  build a wheel in this folder (otherwise in dist)
+    python3 dev.py version [X.Y.Z] print the version; or set it, and date the changelog
+    python3 dev.py package [--tag vX.Y.Z]
+                                   build the sdist and the wheel in dist, check them, and try the
+                                   wheel in an empty environment
     python3 dev.py setup           only make the environment
 
 Each command first makes the environment that it needs, if that is missing:
@@ -164,9 +168,11 @@ class Environment(NamedTuple):
 EXTRAS = ("bitcoin", "dask", "fast", "gpu", "plots", "stratum2")
 
 USER = Environment(ROOT / ".venv")
+REGTEST = Environment(ROOT / ".venv", ("bitcoin",))
 DEVELOPER = Environment(ROOT / ".venv", EXTRAS, ("dev", "test"))
 COVERAGE = Environment(ROOT / ".venv", EXTRAS, ("dev", "test", "coverage"))
 LOWEST = Environment(ROOT / ".venv-lowest", EXTRAS, ("test",), lowest=True)
+RELEASE = Environment(ROOT / ".venv-release", groups=("release",))
 
 SLOW_TESTS = (
     "browser",
@@ -539,11 +545,18 @@ def only_one_at_a_time(environment: Environment) -> Iterator[None]:
 
 def run(arguments: list[str]) -> int:
     """Run nonsuch in the current folder."""
-    ensure(USER)
+    ensure(REGTEST if needs_regtest(arguments) else USER)
     # So that the program's hints begin with these words.
     typed = sys.orig_argv[: len(sys.orig_argv) - len(arguments)]
     os.environ["NONSUCH_PROGRAM"] = shlex.join(typed)
     return become([str(USER.program("nonsuch")), *arguments])
+
+
+def needs_regtest(arguments: list[str]) -> bool:
+    """True for `bitcoin` and `bitcoin node`, which have a Bitcoin node inside."""
+    command, below, *_ = [*arguments, "", ""]
+    has_node = command == "bitcoin" and (below in ("", "node") or below.startswith("-"))
+    return has_node and not {"-h", "--help"} & set(arguments)
 
 
 def test(arguments: list[str]) -> int:
@@ -643,13 +656,19 @@ def check(arguments: list[str]) -> int:
         ["deno", "lint", "--quiet", *(["--fix"] if fix else [])],
     ]
     os.environ.setdefault("DENO_DIR", str(DEVELOPER.folder / "deno"))  # its cache
-    return max([show(command) for command in commands])
+    codes = [show(str(DEVELOPER.program(command[0])), command) for command in commands]
+    actionlint = shutil.which("actionlint")  # Its makers publish no package for pip.
+    if actionlint:
+        workflows = sorted(str(each.relative_to(ROOT)) for each in ROOT.glob(".github/workflows/*"))
+        codes.append(show(actionlint, ["actionlint", *workflows]))
+    else:
+        say("the workflows are not checked, because actionlint is not installed")
+    return max(codes)
 
 
-def show(command: list[str]) -> int:
+def show(program: str, command: list[str]) -> int:
     """Run a development tool in the checkout, and show its output."""
     say(" ".join(command))
-    program = str(DEVELOPER.program(command[0]))
     return 0 if subprocess.call([program, *command[1:]], cwd=str(ROOT)) == 0 else 1
 
 
@@ -719,6 +738,17 @@ def wheel_builder() -> list[str]:
     return [str(USER.python), "-P", "-m", "pip", "wheel", "--no-deps", "--wheel-dir"]
 
 
+def version(arguments: list[str]) -> int:
+    """Print or set the version. That needs no environment."""
+    return become([sys.executable, str(ROOT / ".ci" / "version.py"), *arguments])
+
+
+def package(arguments: list[str]) -> int:
+    """Build what a release publishes, and try it."""
+    ensure(RELEASE)
+    return become([str(RELEASE.python), str(ROOT / ".ci" / "package.py"), *arguments])
+
+
 def setup(arguments: list[str]) -> int:
     """Make the environment for developers, which `run` uses too."""
     if arguments:
@@ -738,6 +768,8 @@ COMMANDS: dict[str, Callable[[list[str]], int]] = {
     "files": files,
     "docs": docs,
     "wheel": wheel,
+    "version": version,
+    "package": package,
     "setup": setup,
 }
 

@@ -201,6 +201,21 @@ def test_a_missing_group_is_added_to_what_is_there(checkout: Checkout) -> None:
     assert checkout.dev("run") == (7, "nonsuch\n", "")
 
 
+def test_the_first_command_with_a_chain_for_tests_adds_its_extra(checkout: Checkout) -> None:
+    checkout.dev("run")
+    stamp = json.loads(checkout.stamp.read_text())
+    stamp.pop("bitcoin extra", None)
+    checkout.stamp.write_text(json.dumps(stamp), encoding="utf-8")
+    for without_a_chain in ("bitcoin pool --node 8332", "bitcoin --help", "solve bitcoin"):
+        assert checkout.dev("run", *without_a_chain.split())[2] == ""
+    code, output, errors = checkout.dev("run", "bitcoin", "--host", "0.0.0.0")
+    assert (code, output) == (7, "nonsuch bitcoin --host 0.0.0.0\n")
+    assert "installing" in errors
+    assert "making" not in errors
+    assert "bitcoin extra" in json.loads(checkout.stamp.read_text())
+    assert checkout.dev("run", "bitcoin")[2] == checkout.dev("run")[2] == ""
+
+
 def test_a_wheel_replaces_older_ones_in_its_folder(checkout: Checkout) -> None:
     folder = checkout.folder / "image"
     folder.mkdir()
@@ -315,7 +330,7 @@ def test_an_unknown_command_is_answered_with_the_known_ones(fresh: Checkout) -> 
     assert (code, output) == (2, "")
     assert errors == (
         "dev.py: there is no command 'frobnicate'; there are run, test, torture, realnode,"
-        " check, bench, files, docs, wheel, setup\n"
+        " check, bench, files, docs, wheel, version, package, setup\n"
     )
     assert not (fresh.folder / ".venv").exists()
 

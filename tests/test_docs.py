@@ -251,6 +251,8 @@ def test_every_file_that_the_map_names_exists() -> None:
         assert (PACKAGE / name).exists() or (ROOT / name).exists(), name
 
 
-def test_the_changelog_knows_this_version() -> None:
+def test_the_latest_release_in_the_changelog_has_this_version() -> None:
     changelog = (ROOT / "CHANGELOG.md").read_text(encoding="utf-8")
-    assert re.search(rf"^## .*{re.escape(nonsuch.__version__)}", changelog, re.MULTILINE)
+    first, *others = re.findall(r"^## (\S+)", changelog, re.MULTILINE)
+    released = others if first == "Unreleased" else [first, *others]
+    assert released[:1] in ([], [nonsuch.__version__])

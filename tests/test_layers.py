@@ -27,6 +27,7 @@ MAY_IMPORT = {
     "addresses": {"errors"},
     "services": set[str](),
     "program": set(),
+    "version": set(),
     "recent": set(),
     "people": set(),
     "tokens": set(),
@@ -74,6 +75,7 @@ MAY_IMPORT = {
         "quantities",
         "intervals",
         "recent",
+        "version",
         "work",
         "errors",
     },
@@ -99,7 +101,7 @@ MAY_IMPORT = {
         "errors",
     },  # drivers of other nodes
     "client": {"networks", "live", "search", "node", "addresses", "services", "work", "errors"},
-    FACADE: {"client", "live", "search", "work", "errors"},  # client and live lazily
+    FACADE: {"client", "live", "search", "version", "work", "errors"},  # client and live lazily
 }
 BELOW = set(MAY_IMPORT)
 MAY_IMPORT |= {"web": BELOW, "fleets": BELOW | {"web"}}

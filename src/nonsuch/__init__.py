@@ -24,6 +24,7 @@ from importlib import import_module
 from typing import TYPE_CHECKING
 
 from nonsuch.errors import KernelUnavailable, LocalError, NonsuchError, RemoteError
+from nonsuch.version import __version__ as __version__
 from nonsuch.work import presets
 from nonsuch.work.goals import First, Goal, Lowest, Shares
 from nonsuch.work.nonce import Decimal, Hex, NonceEncoding, Raw, SquareDifference
@@ -38,8 +39,6 @@ if TYPE_CHECKING:
     from nonsuch.search.halt import Halt
     from nonsuch.search.searcher import Outcome, Progress, search
     from nonsuch.search.solve import first, solve
-
-__version__ = "0.1.0"
 
 __all__ = [
     "PRESETS",

@@ -284,6 +284,6 @@ def kernel() -> ModuleType:
     version = f"{sys.version_info.major}.{sys.version_info.minor}"
     raise LocalError(
         f"the regtest node inside this program is not installed for Python {version}: install"
-        " nonsuch[bitcoin] with Python 3.11 to 3.13 (in a checkout: python3 dev.py setup), or run"
+        " nonsuch[bitcoin] with Python 3.11 to 3.13 (in a checkout, dev.py does that), or run"
         " nonsuch bitcoin pool, which uses a node of your own with --node"
     )

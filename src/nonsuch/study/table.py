@@ -3,15 +3,14 @@
 from __future__ import annotations
 
 import csv
-import functools
 import io
 from collections.abc import Iterator, Mapping, Sequence
-from importlib.metadata import version
 from typing import NamedTuple, TypeAlias
 
 from nonsuch.errors import LocalError
 from nonsuch.study.experiment import Experiment, Measure, Point, Run, Theory, Value, failure
 from nonsuch.study.statistics import Estimate, corrected, distance, estimate
+from nonsuch.version import __version__
 
 ESTIMATES = ("value", "low", "high", "corrected", "corrected_low", "corrected_high")
 COLUMNS = ("measure", *ESTIMATES, "theory", "z", "note", "runs", "blocks", "seed", "version")
@@ -112,7 +111,7 @@ def row_of(entry: Entry) -> dict[str, Cell]:
         "runs": len(result.runs),
         "blocks": sum(each.blocks for each in result.runs),
         "seed": result.seed,
-        "version": _version(),
+        "version": __version__,
     }
 
 
@@ -134,11 +133,6 @@ def _interval(estimated: Estimate | None) -> tuple[Cell, Cell, Cell]:
 
 def _rounded(number: float) -> float:
     return float(f"{number:.{DIGITS}g}")
-
-
-@functools.cache
-def _version() -> str:
-    return version("nonsuch")
 
 
 def csv_text(rows: Sequence[Mapping[str, Cell]]) -> str:
