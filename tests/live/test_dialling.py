@@ -23,6 +23,7 @@ from nonsuch.node import (
     Stopping,
 )
 from tests.live.nodes import HOST, LONG_SECONDS, Lines, Scripted, calling, echo, node_of, running
+from tests.needs import IPV6
 from tests.ports import free_port
 
 
@@ -156,7 +157,7 @@ async def test_a_node_that_stops_while_it_calls() -> None:
             each.close()
 
 
-@pytest.mark.skipif(not socket.has_dualstack_ipv6(), reason="this system has no IPv6")
+@IPV6
 async def test_a_node_on_all_ipv6_addresses_hears_ipv4_too() -> None:
     core = Scripted(echo)
     listener = Listener("::", 0, Lines)

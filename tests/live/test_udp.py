@@ -64,6 +64,7 @@ from tests.live.nodes import (
     running,
 )
 from tests.live.nodes import node_of as streams_of
+from tests.needs import IPV6
 from tests.ports import free_port
 
 
@@ -329,17 +330,6 @@ def test_an_event_loop_that_is_not_for_datagrams_is_told_of() -> None:
 
 
 # IPv6.
-
-
-def has_ipv6() -> bool:
-    try:
-        with sender("::1"):
-            return True
-    except OSError:
-        return False
-
-
-IPV6 = pytest.mark.skipif(not has_ipv6(), reason="there is no IPv6 here")
 
 
 @IPV6

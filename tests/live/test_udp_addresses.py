@@ -36,6 +36,7 @@ from tests.live.nodes import (
     Scripted,
     running,
 )
+from tests.needs import IPV6
 from tests.ports import free_port
 
 
@@ -52,7 +53,7 @@ async def test_a_peer_with_a_name_is_found_and_known_by_it() -> None:
             assert (await heard_by(peer))[0] == "I know"
 
 
-@pytest.mark.skipif(not socket.has_dualstack_ipv6(), reason="this system has no IPv6")
+@IPV6
 @pytest.mark.usefixtures("sharing")
 async def test_a_node_on_all_ipv6_addresses_has_ipv4_peers_too(
     monkeypatch: pytest.MonkeyPatch,
