@@ -57,7 +57,7 @@ def check_contents(sdist: Path, wheel: Path, *, is_release: bool) -> None:
     with tarfile.open(sdist) as archive:
         names = {name.partition("/")[2] for name in archive.getnames()} - {"PKG-INFO"}
     if (ROOT / ".git").exists():
-        tracked = tracked_files()
+        tracked = from_git("ls-files")
         refuse(tracked - names, "the sdist lacks {}; see `only-include` in pyproject.toml")
         if is_release:
             refuse(names - tracked, "the sdist has {}, which git does not know; add or remove them")
@@ -70,10 +70,17 @@ def check_contents(sdist: Path, wheel: Path, *, is_release: bool) -> None:
     refuse(dead, "the package's page has dead links: {}; see README.md and pyproject.toml")
 
 
-def tracked_files() -> set[str]:
-    """The files of the checkout that git knows."""
+def check_committed() -> None:
+    """A tag names a commit, so the workflow would publish other files than these."""
+    if (ROOT / ".git").exists():
+        changed = from_git("diff", "--name-only", "HEAD")
+        refuse(changed, "there are changes in {}; commit them before the release")
+
+
+def from_git(*arguments: str) -> set[str]:
+    """The names of files that a command of git prints."""
     # In a container the checkout belongs to a user of the host, and git would refuse to read it.
-    listed = run("git", "-c", f"safe.directory={ROOT}", "-C", ROOT, "ls-files", "-z")
+    listed = run("git", "-c", f"safe.directory={ROOT}", "-C", ROOT, *arguments, "-z")
     return set(listed.split("\0")[:-1])
 
 
@@ -202,6 +209,7 @@ def package(tag: str | None) -> None:
         old.unlink()
     if tag is not None:
         version.check_tag(tag)
+        check_committed()
     with tempfile.TemporaryDirectory() as name:
         folder = Path(name)
         isolate(folder)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import datetime
+import os
 import re
 import sys
 import tomllib
@@ -56,11 +57,7 @@ def check_tag(tag: str) -> None:
             f"the tag is {tag!r}, but the version is {version}; use the tag v{version},"
             " or set another version with `python3 dev.py version X.Y.Z`"
         )
-    if not is_repository_known():
-        raise ReleaseError(
-            f"the address of the repository is still {repository()};"
-            " write the real one under [project.urls] in pyproject.toml"
-        )
+    _check_address(repository())
     is_dated = _released(_first_heading(CHANGELOG.read_text(encoding="utf-8"))) == [version]
     cited = CITATION.read_text(encoding="utf-8").splitlines()
     if not is_dated or not {f"version: {version}", f"repository-code: {repository()}"} <= {*cited}:
@@ -68,6 +65,22 @@ def check_tag(tag: str) -> None:
             f"{CHANGELOG.name} or {CITATION.name} is not ready for {version};"
             f" run `python3 dev.py version {version}`, and commit the result"
         )
+
+
+def _check_address(address: str) -> None:
+    """All links of the package's page begin with it, and a published page cannot be changed."""
+    actual = f"{os.environ.get('GITHUB_SERVER_URL')}/{os.environ.get('GITHUB_REPOSITORY')}"
+    if not is_repository_known():
+        wrong = f"is still {address}; write the real one"
+    elif not re.fullmatch(r"https://[\w.-]+/[\w.-]+/[\w.-]+(?<!\.git)", address):
+        wrong = f"is {address}; write https://HOST/OWNER/NAME, without .git or / at the end,"
+    elif "GITHUB_REPOSITORY" in os.environ and address.lower() != actual.lower():
+        wrong = f"is {address}, but the workflow runs in {actual}; write that one"
+    else:
+        return
+    raise ReleaseError(
+        f"the address of the repository {wrong} under [project.urls] in pyproject.toml"
+    )
 
 
 def set_version(version: str, today: datetime.date) -> None:
@@ -93,6 +106,8 @@ def _dated(changelog: str, version: str, today: datetime.date) -> str:
             f" put a section '## Unreleased' above it, with the changes of {version}"
         )
     before, _, after = changelog.partition(first)
+    if not _HEADING.split(after)[0].strip():
+        raise ReleaseError(f"{first!r} in {CHANGELOG.name} is empty; list the changes of {version}")
     for earlier in _released(after):
         if _numbers(earlier) >= _numbers(version):
             raise ReleaseError(

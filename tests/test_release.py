@@ -5,6 +5,7 @@
 
 from __future__ import annotations
 
+import os
 import re
 import runpy
 import shutil
@@ -43,8 +44,8 @@ class Checkout:
     def move_to(self, address: str) -> None:
         self.write("pyproject.toml", f'[project.urls]\nRepository = "{address}"\n')
 
-    def begin_the_next(self) -> None:
-        text = self.read("CHANGELOG.md").replace("## ", "## Unreleased\n\n- More.\n\n## ", 1)
+    def begin_the_next(self, changes: str = "- More.") -> None:
+        text = self.read("CHANGELOG.md").replace("## ", f"## Unreleased\n\n{changes}\n\n## ", 1)
         self.write("CHANGELOG.md", text)
 
     def run(self, *arguments: str) -> tuple[int, str, str]:
@@ -57,7 +58,8 @@ class Checkout:
 
 
 @pytest.fixture
-def checkout(tmp_path: Path) -> Checkout:
+def checkout(tmp_path: Path, monkeypatch) -> Checkout:
+    monkeypatch.delenv("GITHUB_REPOSITORY", raising=False)  # These tests run in a workflow too.
     return Checkout(tmp_path)
 
 
@@ -108,6 +110,35 @@ def test_a_refused_version_changes_no_file(checkout, arguments, has_changes, sai
     assert [checkout.read(name) for name in CHANGED] == before
 
 
+def test_a_release_without_changes_is_refused(checkout):
+    checkout.version("1.0.0")
+    checkout.begin_the_next("")
+    assert "is empty; list the changes of 1.0.1" in checkout.version("1.0.1")[2]
+
+
+@pytest.mark.parametrize(
+    ("address", "said"),
+    [
+        (f"{ADDRESS}.git", "without .git or / at the end"),
+        (f"{ADDRESS}/", "without .git or / at the end"),
+        ("git@code.example:anna/nonsuch", "write https://HOST/OWNER/NAME"),
+        ("https://code.example/ana/nonsuch", f"but the workflow runs in {ADDRESS}"),
+    ],
+)
+def test_an_address_that_would_give_dead_links_is_refused(
+    checkout, package, monkeypatch, address, said
+):
+    monkeypatch.setenv("GITHUB_SERVER_URL", "https://code.example")
+    monkeypatch.setenv("GITHUB_REPOSITORY", "anna/nonsuch")
+    checkout.move_to(address)
+    checkout.version("1.0.0")
+    with pytest.raises(package["ReleaseError"], match=re.escape(said)):
+        package["version"].check_tag("v1.0.0")
+    checkout.move_to(ADDRESS.replace("anna", "Anna"))
+    checkout.version("1.0.0")
+    package["version"].check_tag("v1.0.0")
+
+
 def test_a_tag_is_refused_until_all_steps_before_it_are_done(checkout, package):
     def refusal(tag: str) -> str:
         code, _, errors = checkout.run(".ci/package.py", "--tag", tag)
@@ -136,7 +167,7 @@ def test_dead_links_of_the_package_s_page_are_found(package):
 
 
 @pytest.mark.skipif(not shutil.which("git"), reason="there is no git")
-def test_a_file_too_few_or_too_many_is_refused(checkout, package, monkeypatch):
+def test_files_that_differ_from_the_commit_are_refused(checkout, package, monkeypatch):
     def check(in_sdist, in_wheel=("nonsuch/version.py",), *, is_release=True):
         with tarfile.open("a.tar.gz", "w:gz") as sdist:
             for name in in_sdist:
@@ -148,8 +179,14 @@ def test_a_file_too_few_or_too_many_is_refused(checkout, package, monkeypatch):
 
     checkout.version("1.0.0")
     monkeypatch.chdir(checkout.folder)
-    for command in (["init", "--quiet"], ["add", *CHANGED]):
-        subprocess.run(["git", *command], check=True)
+    monkeypatch.setenv("GIT_CONFIG_GLOBAL", os.devnull)  # It may ask for signed commits.
+    person = ("-c", "user.name=Anna", "-c", "user.email=anna@example.org")
+    for command in (["init"], ["add", *CHANGED], [*person, "commit", "-m", "The first"]):
+        subprocess.run(["git", *command], check=True, capture_output=True)
+    package["check_committed"]()
+    checkout.begin_the_next()
+    with pytest.raises(package["ReleaseError"], match=r"changes in CHANGELOG\.md; commit them"):
+        package["check_committed"]()
     check(CHANGED)
     check([*CHANGED, "dev.py"], is_release=False)
     with pytest.raises(package["ReleaseError"], match=r"has dev\.py, which git does not know"):
