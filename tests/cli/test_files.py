@@ -47,10 +47,11 @@ def test_an_edited_file_is_replaced_only_by_force(run):
 @pytest.mark.parametrize(
     ("arguments", "said"),
     [
-        (["form"], "unknown file 'form'; did you mean form.py?"),
+        (["form"], "unknown file 'form' (did you mean form.py?); "),
         (["docs/scripts/liar.py"], "did you mean liar.py?"),
         (["../errors.py"], "unknown file '../errors.py'"),
-        (["Containerfile"], "files lists all names"),
+        (["from.py"], "did you mean form.py?"),
+        (["miner.py"], "unknown file 'miner.py'; nonsuch files lists all names"),
         ([UNIT, "--to", "nowhere"], "--to needs a folder that exists, not 'nowhere'"),
         (["form.py"], "form.py exists and differs"),
         (["form.py", "--force"], "cannot write form.py: Is a directory"),

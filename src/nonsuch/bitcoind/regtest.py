@@ -282,8 +282,8 @@ def kernel() -> ModuleType:
     except (ImportError, OSError):
         pass
     version = f"{sys.version_info.major}.{sys.version_info.minor}"
+    python = f" with Python 3.13 or older, not {version}" if sys.version_info >= (3, 14) else ""
     raise LocalError(
-        f"the regtest node inside this program is not installed for Python {version}: install"
-        " nonsuch[bitcoin] with Python 3.11 to 3.13 (in a checkout, dev.py does that), or run"
-        " nonsuch bitcoin pool, which uses a node of your own with --node"
+        f"the regtest node inside this program is not installed: install nonsuch[bitcoin]{python},"
+        " or run nonsuch bitcoin pool, which uses a node of your own with --node"
     )

@@ -41,6 +41,9 @@ SAMPLES = {
     "kubernetes.yaml": Sample("A Dask cluster and its miner, for Kubernetes"),
 }
 
+SIMILARITY_MIN = 0.75
+"""`from` is this similar to `form`, and `miner` is less similar to `liar`."""
+
 FIRST_LINE_BYTES_MAX = 255
 """Linux reads this much of a script's first line; macOS reads more."""
 
@@ -50,7 +53,7 @@ def files(
         str | None, argument("NAME", "File to write; without it, a list of all")
     ] = None,
     to: Annotated[Path, option("FOLDER", "Folder for the file", usual="this folder")] = Path(),
-    force: Annotated[bool, flag("Replacement of an existing file that differs", "--force")] = False,
+    force: Annotated[bool, flag("Permission to replace a changed file", "--force")] = False,
 ) -> int:
     """A script names the Python of this installation in its first line, so `./NAME` runs it.
 
@@ -80,9 +83,10 @@ def _list() -> None:
 def _sample(name: str) -> Sample:
     if name in SAMPLES:
         return SAMPLES[name]
-    similar = difflib.get_close_matches(Path(name).name, SAMPLES, n=1)
-    advice = f"did you mean {similar[0]}?" if similar else "nonsuch files lists all names"
-    raise LocalError(f"unknown file {name!r}; {advice}")
+    stems = {Path(each).stem: each for each in SAMPLES}
+    similar = difflib.get_close_matches(Path(name).stem, stems, n=1, cutoff=SIMILARITY_MIN)
+    guess = f" (did you mean {stems[similar[0]]}?)" if similar else ""
+    raise LocalError(f"unknown file {name!r}{guess}; nonsuch files lists all names")
 
 
 def _first_line() -> bytes:
