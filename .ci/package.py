@@ -87,7 +87,7 @@ def from_git(*arguments: str) -> set[str]:
 def dead_links(page: str, repository: str, tag: str, files: set[str]) -> set[str]:
     """The links and pictures of a page that are relative, or name a missing file of the tag."""
     dead = set()
-    for link in re.findall(r'(?:\]\(|src="|href=")([^)"]+)', page):
+    for link in re.findall(r'(?:\]\(|src="|href="|git clone )([^)"\s]+)', page):
         ours = re.fullmatch(rf"{re.escape(repository)}/(?:blob|raw)/([^/]+)/([^#]+)(#.*)?", link)
         if ours:
             is_alive = ours[1] == tag and ours[2] in files

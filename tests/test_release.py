@@ -163,7 +163,8 @@ def test_dead_links_of_the_package_s_page_are_found(package):
     alive = [f"{ADDRESS}/blob/v1.0.0/a.md#part", "https://example.net/b.md", "#part"]
     dead = ["a.md", f"{ADDRESS}/blob/v1.0.0/b.md", f"{ADDRESS}/blob/v/a.md"]
     page = "".join(f"[text]({link}) " for link in alive + dead) + '<img src="a.png">'
-    assert package["dead_links"](page, ADDRESS, "v1.0.0", {"a.md"}) == {*dead, "a.png"}
+    page += f"git clone URL nonsuch; git clone {ADDRESS} nonsuch"
+    assert package["dead_links"](page, ADDRESS, "v1.0.0", {"a.md"}) == {*dead, "a.png", "URL"}
 
 
 @pytest.mark.skipif(not shutil.which("git"), reason="there is no git")
