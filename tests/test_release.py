@@ -29,7 +29,7 @@ class Checkout:
     def __init__(self, folder: Path) -> None:
         self.folder = folder
         (folder / "src" / "nonsuch").mkdir(parents=True)
-        shutil.copytree(ROOT / ".ci", folder / ".ci")
+        shutil.copytree(ROOT / ".ci", folder / ".ci", ignore=shutil.ignore_patterns("__pycache__"))
         for name in ("dev.py", "CITATION.cff", "src/nonsuch/version.py"):
             shutil.copy(ROOT / name, folder / name)
         self.write("CHANGELOG.md", "# Changelog\n\n## Unreleased\n\n- The first.\n")
