@@ -163,14 +163,19 @@ class Racer:
             local=owner.hear,
             ready=lambda _: self._ready.set(),
         )
-        self._serve = owner.serve
+        self._owner = owner
 
     async def start(self) -> None:
         self._running = asyncio.create_task(self._node.run())
         await self._ready.wait()
-        self._serving = asyncio.create_task(self._serve(self._node))
+        self._serving = asyncio.create_task(self._owner.serve(self))
         joined = facts.LedgerJoined | facts.Restored
         await self.log.until(lambda: any(isinstance(fact, joined) for fact in self.log.facts))
+
+    def deliver(self, answers: list[Event]) -> None:
+        """The owner has ended a turn."""
+        self._node.deliver(answers)
+        self.log.news.set()
 
     async def stop(self) -> None:
         self._serving.cancel()
@@ -186,6 +191,8 @@ class Racer:
         said = Fragment(text.encode()), End()
         self._node.deliver([client, *(Received(self._peer, each) for each in said)])
         await self.log.until(lambda: self._ended() == ended)
+        # A node may hear that it has lost while its own claim still waits for the file.
+        await self.log.until(lambda: not self._owner._ledger.questions)
 
     def _ended(self) -> int:
         ends = facts.RaceWon | facts.RaceLost | facts.RaceStopped
