@@ -553,10 +553,10 @@ def run(arguments: list[str]) -> int:
 
 
 def needs_regtest(arguments: list[str]) -> bool:
-    """True for `bitcoin` and `bitcoin node`, which have a Bitcoin node inside."""
-    command, below, *_ = [*arguments, "", ""]
-    has_node = command == "bitcoin" and (below in ("", "node") or below.startswith("-"))
-    return has_node and not {"-h", "--help"} & set(arguments)
+    """True for the commands that start the Bitcoin node inside this program."""
+    starts_node = r"bitcoin( node| -|$)|up (.* )?--network[ =]bitcoin"
+    is_real = {"-h", "--help", "--sim"}.isdisjoint(arguments)
+    return is_real and re.match(starts_node, " ".join(arguments)) is not None
 
 
 def test(arguments: list[str]) -> int:
@@ -746,6 +746,8 @@ def version(arguments: list[str]) -> int:
 def package(arguments: list[str]) -> int:
     """Build what a release publishes, and try it."""
     ensure(RELEASE)
+    for name in MISLEADING:
+        os.environ.pop(name, None)
     return become([str(RELEASE.python), str(ROOT / ".ci" / "package.py"), *arguments])
 
 

@@ -216,6 +216,22 @@ def test_the_first_command_with_a_chain_for_tests_adds_its_extra(checkout: Check
     assert checkout.dev("run", "bitcoin")[2] == checkout.dev("run")[2] == ""
 
 
+@pytest.mark.parametrize(
+    ("line", "is_needed"),
+    [
+        ("bitcoin node --port 0", True),
+        ("up --network bitcoin", True),
+        ("up --control --network=bitcoin", True),
+        ("up --network bitcoin --sim", False),
+        ("up --data bitcoin", False),
+        ("simulate --network bitcoin", False),
+        ("", False),
+    ],
+)
+def test_only_commands_that_start_a_bitcoin_node_need_its_extra(line: str, is_needed: bool) -> None:
+    assert runpy.run_path(str(DEV))["needs_regtest"](line.split()) == is_needed
+
+
 def test_a_wheel_replaces_older_ones_in_its_folder(checkout: Checkout) -> None:
     folder = checkout.folder / "image"
     folder.mkdir()
