@@ -76,7 +76,7 @@ class Scenario(ABC, Generic[S]):
     plan: Plan
     conditions = STREAMS
     trouble_seconds = 60.0
-    misfortunes_max = 10
+    faults_max = 10
 
     def __init__(self, seed: int, ranks: Ranks | None = None) -> None:
         self.seed = seed
@@ -87,7 +87,7 @@ class Scenario(ABC, Generic[S]):
         self.world = World(
             seed,
             self.conditions[self._conditions],
-            observe=self._hear,
+            observe=self.hear,
             trace_lines=TRACE_LINES,
             ranks=ranks,
         )
@@ -95,7 +95,7 @@ class Scenario(ABC, Generic[S]):
     def run(self) -> S:
         """Run the scenario. Raises `Broken`, or the error of a core's own check."""
         try:
-            return self._run()
+            return self.play()
         except Exception as error:
             if not hasattr(error, "__notes__"):  # Errors from inside the simulation have a trace.
                 error.add_note("\n".join(self.world.trace()))
@@ -105,96 +105,98 @@ class Scenario(ABC, Generic[S]):
             raise
 
     @abstractmethod
-    def _run(self) -> S:
+    def play(self) -> S:
         """Let faults happen, end them, then check what must hold."""
 
     @abstractmethod
-    def _misfortune(self) -> Callable[[], object]:
+    def draw_fault(self) -> Callable[[], object]:
         """Draw a fault for a node."""
 
-    def _hear(self, told: Told) -> None:
+    def hear(self, told: Told) -> None:
         """Called for each fact that a core reports."""
 
-    def _names(self, count: int) -> list[str]:
+    def member_names(self, count: int) -> list[str]:
         """The names of the first `count` members."""
         return [self.plan.name(number + 1) for number in range(count)]
 
-    def _summary(self) -> tuple[int, str, tuple[str, ...], int, float, str]:
+    def story_fields(self) -> tuple[int, str, tuple[str, ...], int, float, str]:
         """The first fields of a `BaseStory`."""
         world = self.world
         ends = world.events, world.seconds, world.trace_hash
         return self.seed, self._conditions, self.cheats, *ends
 
-    def _told(self, kind: type[F]) -> Iterator[tuple[str, F]]:
+    def facts_of(self, kind: type[F]) -> Iterator[tuple[str, F]]:
         """The facts of one kind, and the node that has reported each of them."""
         return ((name, fact) for _, name, fact in self.world.facts if isinstance(fact, kind))
 
-    def _count(self, kind: type[Fact]) -> int:
+    def count_facts(self, kind: type[Fact]) -> int:
         """The number of facts of this kind."""
-        return sum(1 for _ in self._told(kind))
+        return sum(1 for _ in self.facts_of(kind))
 
-    def _await(self, condition: Callable[[], bool], seconds: float, failure: str) -> None:
+    def wait_until(self, condition: Callable[[], bool], seconds: float, failure: str) -> None:
         """Let time pass until the condition holds. Raises `Broken` if that takes too long."""
         if not self.world.run_until(condition, seconds):
-            raise Broken(f"{failure}: {self._stands()}")
+            raise Broken(f"{failure}: {self.progress()}")
 
-    def _stands(self) -> object:
+    def progress(self) -> object:
         """How far the nodes are, for people who read about a failure."""
         return f"{self.world.seconds:g} s after the start"
 
     # Faults.
 
-    def _plan_crash(self, seconds: float) -> None:
+    def plan_crash(self, seconds: float) -> None:
         """Let a node crash for a while, when it has made its next decision."""
         self._crash_seconds = seconds
 
-    def _decided(self, name: str) -> None:
+    def decided(self, name: str) -> None:
         """A node has made a decision. If a crash is planned, it comes soon."""
         seconds, self._crash_seconds = self._crash_seconds, None
         if seconds is not None and self.world.seconds <= self.trouble_seconds:
             delay = self.world.rng.uniform(0, CRASH_DELAY_SECONDS_MAX)
-            self._after(delay, partial(self._crash, name, seconds))
+            self.after(delay, partial(self.crash, name, seconds))
 
-    def _trouble(self) -> None:
+    def run_faults(self) -> None:
         """Let random faults happen for `trouble_seconds`."""
-        self._draw_misfortunes()
+        self.draw_faults()
         self.world.run(self.world.seconds + self.trouble_seconds)
 
-    def _draw_misfortunes(self) -> None:
-        for _ in range(self.rng.randint(0, self.misfortunes_max)):
-            self._after(self.rng.uniform(0.5, self.trouble_seconds), self._misfortune())
+    def draw_faults(self) -> None:
+        """Plan at most `faults_max` faults within `trouble_seconds`."""
+        for _ in range(self.rng.randint(0, self.faults_max)):
+            self.after(self.rng.uniform(0.5, self.trouble_seconds), self.draw_fault())
 
-    def _crash(
+    def crash(
         self, name: str, seconds: float, *, silent: bool = False, keep_disk: bool = True
     ) -> None:
         """Crash a node, and start it again after a while."""
         self.world.crash(name, silent=silent)
-        self._after(seconds, lambda: self._restart(name, keep_disk=keep_disk))
+        self.after(seconds, lambda: self.restart(name, keep_disk=keep_disk))
 
-    def _freeze(self, name: str, seconds: float) -> None:
+    def freeze(self, name: str, seconds: float) -> None:
         """Freeze a node for a while."""
         self.world.freeze(name)
-        self._after(seconds, lambda: self.world.thaw(name))
+        self.after(seconds, lambda: self.world.thaw(name))
 
-    def _part(
+    def partition(
         self, side: Collection[str], others: Iterable[str], seconds: float, *, silent: bool = True
     ) -> None:
         """Cut these nodes off from the others for a while."""
         self.world.partition(set(side), set(others) - set(side), seconds=seconds, silent=silent)
 
-    def _after(self, seconds: float, action: Callable[[], object]) -> None:
+    def after(self, seconds: float, action: Callable[[], object]) -> None:
+        """Call `action` after this many seconds."""
         self.world.at(self.world.seconds + seconds, action)
 
-    def _restart(self, name: str, *, keep_disk: bool = True) -> None:
+    def restart(self, name: str, *, keep_disk: bool = True) -> None:
         """Start a node if it is down."""
         if not self.world.is_up(name):
             self.world.restart(name, keep_disk=keep_disk)
 
-    def _mend(self, names: Iterable[str], leaving: Iterable[str] = ()) -> None:
+    def end_faults(self, names: Iterable[str], leaving: Iterable[str] = ()) -> None:
         """Repair the network, start these nodes, and crash those that are `leaving` for good."""
         self.world.heal()
         for name in leaving:
             self.world.crash(name)
         for name in names:
-            self._restart(name)
+            self.restart(name)
             self.world.thaw(name)

@@ -114,7 +114,7 @@ class _Play(Scenario[Story]):
     network = "bitcoin"
     plan = PLANS["bitcoin"]
     trouble_seconds = 30.0
-    misfortunes_max = 16
+    faults_max = 16
 
     def __init__(self, seed: int, stratum2: Wires) -> None:
         super().__init__(seed, Ranks(CHUNK_NONCES))
@@ -136,7 +136,7 @@ class _Play(Scenario[Story]):
         self._node = SimulatedNode(world, bits, rng.choice(ANSWER_SECONDS_MAX))
         self._log = WorkLog(self._on_found)
         self._finders: dict[str, str] = {}
-        names = self._names(len(HASH_RATES))
+        names = self.member_names(len(HASH_RATES))
         self._users = {name: f"{rng.choice(list(SCRIPTS))}.{name}" for name in names}
         self._cluster = names[-1] if rng.random() < 0.3 else None
         self._add_nodes(names[seed % STRATUM2_EACH :: STRATUM2_EACH], stratum2)
@@ -177,27 +177,27 @@ class _Play(Scenario[Story]):
         if self._cluster is not None:
             self.world.set_workers(self._cluster, [rate] * WORKERS)
 
-    def _run(self) -> Story:
+    def play(self) -> Story:
         node = self._node
-        self._trouble()
+        self.run_faults()
         node.leave(0)
-        self._mend((POOL, *self._users))
+        self.end_faults((POOL, *self._users))
         before = len(node.mined)
-        self._await(
+        self.wait_until(
             lambda: len(node.mined) > before, MENDED_SECONDS, "the pool finds no more blocks"
         )
         self._rest()
-        self._await(
-            lambda: not self._stands(), MENDED_SECONDS, "miners do not search the next block"
+        self.wait_until(
+            lambda: not self.progress(), MENDED_SECONDS, "miners do not search the next block"
         )
         self._judge_shares()
         self._judge_blocks()
         return Story(
-            *self._summary(),
+            *self.story_fields(),
             len(node.mined),
             sum(len(each.outputs) > 1 for each in node.mined.values()),
-            self._count(pool_facts.ShareRefused),
-            self._count(pool_facts.Restored),
+            self.count_facts(pool_facts.ShareRefused),
+            self.count_facts(pool_facts.Restored),
         )
 
     def _rest(self) -> None:
@@ -209,7 +209,7 @@ class _Play(Scenario[Story]):
 
     # Faults.
 
-    def _misfortune(self) -> Callable[[], object]:
+    def draw_fault(self) -> Callable[[], object]:
         rng, node = self.rng, self._node
         nodes = [POOL, *self._users]
         victim = rng.choice(nodes)
@@ -217,11 +217,11 @@ class _Play(Scenario[Story]):
         silent = rng.random() < 0.5
 
         acts: list[Callable[[], object]] = [
-            partial(self._crash, victim, seconds, silent=silent),
-            partial(self._freeze, victim, seconds),
-            partial(self._part, {victim}, nodes, seconds, silent=silent),
+            partial(self.crash, victim, seconds, silent=silent),
+            partial(self.freeze, victim, seconds),
+            partial(self.partition, {victim}, nodes, seconds, silent=silent),
             self._cut_all,
-            partial(self._plan_crash, seconds),
+            partial(self.plan_crash, seconds),
             partial(node.leave, seconds),
             node.reorganise,
             node.grow,
@@ -234,7 +234,7 @@ class _Play(Scenario[Story]):
         for name in self._users:
             self.world.cut(name, POOL)
 
-    def _hear(self, told: Told) -> None:
+    def hear(self, told: Told) -> None:
         """Check each refused share."""
         fact = told.fact
         if isinstance(fact, pool_facts.ShareRefused) and fact.cause != "stale":
@@ -243,11 +243,11 @@ class _Play(Scenario[Story]):
     def _on_found(self, block: str, user: str) -> None:
         """A miner has found a block: perhaps crash the pool soon."""
         self._finders[block] = user
-        self._decided(POOL)
+        self.decided(POOL)
 
     # Checks.
 
-    def _stands(self) -> list[str]:
+    def progress(self) -> list[str]:
         """The miners that do not search the block after the node's last one."""
         parents = {name: self.world.core_of(name, LoggedMiner).parent for name in self._users}
         return [name for name, parent in parents.items() if parent != self._node.tip]
@@ -258,7 +258,9 @@ class _Play(Scenario[Story]):
         for record in self.world.records(POOL):
             if isinstance(record, SharesCounted):
                 kept[record.worker] += record.shares
-        accepted = Counter(self._users[name] for name, _ in self._told(miner_facts.ShareAccepted))
+        accepted = Counter(
+            self._users[name] for name, _ in self.facts_of(miner_facts.ShareAccepted)
+        )
         for user in self._users.values():
             if not accepted[user] <= kept[user] <= self._log.sent[user]:
                 raise Broken(
@@ -269,7 +271,7 @@ class _Play(Scenario[Story]):
     def _judge_blocks(self) -> None:
         """Check that the node and the disk have all blocks, and what became of each."""
         mined = self._node.mined
-        found = {fact.block for _, fact in self._told(pool_facts.BlockFound)}
+        found = {fact.block for _, fact in self.facts_of(pool_facts.BlockFound)}
         if not self._settings.is_regtest:  # There, only some of many possible blocks are sent.
             found |= self._log.blocks
         if lost := sorted(found - set(mined)):

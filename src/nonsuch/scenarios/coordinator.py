@@ -114,7 +114,7 @@ class _Play(Scenario[Story]):
         rng = self.rng
         self.world.sync_seconds_mean = rng.choice(SYNC_SECONDS)
         self.cheats = tuple(rng.sample(CHEATS, rng.choice([0, 0, 1, 1, 2, 3])))
-        self._agents = self._names(rng.choice(AGENTS))
+        self._agents = self.member_names(rng.choice(AGENTS))
         self._settings = CoordinatorSettings(
             target=TARGET,
             block_seconds=BLOCK_SECONDS,
@@ -148,17 +148,17 @@ class _Play(Scenario[Story]):
     def _cheat(self, kind: str) -> Cheat:
         return Cheat(kind, self.world.new_rng())
 
-    def _run(self) -> Story:
+    def play(self) -> Story:
         world = self.world
-        self._trouble()
-        self._mend((COORDINATOR, *self._agents))
+        self.run_faults()
+        self.end_faults((COORDINATOR, *self._agents))
         # During the faults, a cheat may not have been connected long enough.
-        self._await(self._are_punished, MENDED_SECONDS, "a cheat is never disconnected")
+        self.wait_until(self._are_punished, MENDED_SECONDS, "a cheat is never disconnected")
         for kind in self.cheats:
             world.crash(kind)
         self._set_hash_rate(HASH_RATE)
         enough = self._coordinator.ledger.height + MENDED_BLOCKS
-        self._await(
+        self.wait_until(
             lambda: self._has_recovered(enough),
             MENDED_SECONDS,
             "the chain does not grow, or agents are missing",
@@ -168,10 +168,10 @@ class _Play(Scenario[Story]):
         self._judge_chain()
         self._judge_agents()
         return Story(
-            *self._summary(),
+            *self.story_fields(),
             self._coordinator.ledger.height,
-            self._count(facts.AnswerStale),
-            self._count(facts.AgentDropped),
+            self.count_facts(facts.AnswerStale),
+            self.count_facts(facts.AgentDropped),
         )
 
     def _set_hash_rate(self, rate: float) -> None:
@@ -180,25 +180,25 @@ class _Play(Scenario[Story]):
 
     # Faults.
 
-    def _misfortune(self) -> Callable[[], object]:
+    def draw_fault(self) -> Callable[[], object]:
         rng = self.rng
         nodes = [COORDINATOR, *self._agents]
         victim = rng.choice(nodes)
         seconds = rng.uniform(0.1, 10)
         silent = rng.random() < 0.5
         acts: list[Callable[[], object]] = [
-            partial(self._crash, victim, seconds, silent=silent),
-            partial(self._freeze, victim, seconds),
-            partial(self._part, {victim}, nodes, seconds, silent=silent),
+            partial(self.crash, victim, seconds, silent=silent),
+            partial(self.freeze, victim, seconds),
+            partial(self.partition, {victim}, nodes, seconds, silent=silent),
             partial(self.world.set_hash_rate, victim, HASH_RATE / 20),
-            partial(self._plan_crash, seconds),
+            partial(self.plan_crash, seconds),
         ]
         return rng.choice(acts)
 
-    def _hear(self, told: Told) -> None:
+    def hear(self, told: Told) -> None:
         """After an answer was sent, perhaps crash the coordinator soon, and restart it later."""
         if isinstance(told.fact, facts.Solved):
-            self._decided(COORDINATOR)
+            self.decided(COORDINATOR)
 
     # Checks.
 
@@ -215,7 +215,7 @@ class _Play(Scenario[Story]):
         agents = {name: self.world.core_of(name, Agent) for name in self._agents}
         return [name for name, agent in agents.items() if not agent.statistics().coordinator]
 
-    def _stands(self) -> str:
+    def progress(self) -> str:
         return f"height {self._coordinator.ledger.height}, away: {self._away()}"
 
     def _judge_chain(self) -> None:
@@ -227,7 +227,7 @@ class _Play(Scenario[Story]):
             entry.block.id.hex() for entry in self._coordinator.ledger.tree
         ]:
             raise Broken("the chain on the disk is not the one in memory")
-        for _, fact in self._told(facts.BlockAccepted):
+        for _, fact in self.facts_of(facts.BlockAccepted):
             if fact.height >= len(ids) or ids[fact.height] != fact.block:
                 raise Broken(f"the block at height {fact.height} was accepted, and is lost")
             if fact.agent in self.cheats and fact.agent not in HONEST_WORK:
@@ -235,12 +235,12 @@ class _Play(Scenario[Story]):
 
     def _are_punished(self) -> bool:
         """Whether the coordinator has disconnected each cheat."""
-        return {fact.agent for _, fact in self._told(facts.AgentDropped)} >= set(self.cheats)
+        return {fact.agent for _, fact in self.facts_of(facts.AgentDropped)} >= set(self.cheats)
 
     def _judge_agents(self) -> None:
         """Check that only cheats were charged and disconnected."""
-        refused = ((fact.agent, fact.reason) for _, fact in self._told(facts.AnswerRefused))
-        dropped = ((fact.agent, fact.reason) for _, fact in self._told(facts.AgentDropped))
+        refused = ((fact.agent, fact.reason) for _, fact in self.facts_of(facts.AnswerRefused))
+        dropped = ((fact.agent, fact.reason) for _, fact in self.facts_of(facts.AgentDropped))
         for agent, reason in (*refused, *dropped):
             if agent in self._agents:
                 raise Broken(f"{agent} is honest, and was charged: {reason}")

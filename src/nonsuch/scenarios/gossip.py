@@ -141,22 +141,22 @@ class _Play(Scenario[Story]):
         super().__init__(seed, Ranks(CHUNK_NONCES))
         rng = self.rng
         self.cheats = tuple(rng.sample(CHEATS, rng.choice([0, 0, 1, 1, 2, 3])))
-        names = self._names(rng.randint(2, 5))
+        names = self.member_names(rng.randint(2, 5))
         self._group = _Group(self.world, names, HASH_RATE, self.cheats)
         for kind in self.cheats:
             self._group.add(kind, partial(self._cheat, kind), 0.0)
 
-    def _run(self) -> Story:
+    def play(self) -> Story:
         group = self._group
-        self._trouble()
-        self._mend(group.names, self.cheats)
+        self.run_faults()
+        self.end_faults(group.names, self.cheats)
         group.settle()
         most = max(self._work(name) for name in group.names)
-        self._await(group.agree, MENDED_SECONDS, "the miners have different tips")
+        self.wait_until(group.agree, MENDED_SECONDS, "the miners have different tips")
         if min(self._work(name) for name in group.names) < most:
-            raise Broken(f"a branch with more work, {most}, was lost: {self._stands()}")
+            raise Broken(f"a branch with more work, {most}, was lost: {self.progress()}")
         reorgs = max(group.miner(name).statistics().reorgs for name in group.names)
-        return Story(*self._summary(), group.miner(group.names[0]).tree.height, reorgs)
+        return Story(*self.story_fields(), group.miner(group.names[0]).tree.height, reorgs)
 
     def _cheat(self, kind: str) -> Core:
         return Cheat(kind, TARGET, CHEAT_BLOCK_SECONDS, self.world.new_rng(), self._forge)
@@ -170,16 +170,16 @@ class _Play(Scenario[Story]):
             data = GossipWire().encode(rng.choice(core.heard))
         self.world.send_datagram("spoofer", target, data, source=source)
 
-    def _misfortune(self) -> Callable[[], object]:
+    def draw_fault(self) -> Callable[[], object]:
         rng, names = self.rng, self._group.names
         victim = rng.choice(names)
         seconds = rng.uniform(0.1, 15)
         keep_disk = rng.random() < 0.7
         acts: list[Callable[[], object]] = [
-            partial(self._crash, victim, seconds, keep_disk=keep_disk),
-            partial(self._freeze, victim, seconds),
-            partial(self._part, {victim}, (*names, *self.cheats), seconds),
-            partial(self._part, {victim}, names, seconds),  # Only cheats reach it.
+            partial(self.crash, victim, seconds, keep_disk=keep_disk),
+            partial(self.freeze, victim, seconds),
+            partial(self.partition, {victim}, (*names, *self.cheats), seconds),
+            partial(self.partition, {victim}, names, seconds),  # Only cheats reach it.
             partial(self.world.set_hash_rate, victim, 5 * HASH_RATE),
         ]
         if victim != names[0]:  # If all had moved, none could find another.
@@ -190,5 +190,5 @@ class _Play(Scenario[Story]):
         tip = self._group.miner(name).tree.tip
         return 0 if tip is None else tip.chainwork
 
-    def _stands(self) -> dict[str, str]:
+    def progress(self) -> dict[str, str]:
         return {name: repr(self._group.miner(name).tree.tip) for name in self._group.names}

@@ -68,28 +68,30 @@ class _Play(Mixed[Story]):
         for names, speed in ((self._theirs, 1.0), (self._ours, self._speed)):
             self._rates |= dict.fromkeys(names, speed * TARGET.work / BLOCK_SECONDS / len(names))
 
-    def _run(self) -> Story:
+    def play(self) -> Story:
         world, blocks = self.world, self._watch.blocks
         for name in self._all:
             self._add(name)
-        self._await(lambda: len(blocks) > self._before, SLOWEST_SECONDS, "there are too few blocks")
+        self.wait_until(
+            lambda: len(blocks) > self._before, SLOWEST_SECONDS, "there are too few blocks"
+        )
         if self._gap != "lost":
             world.run(world.seconds + self.rng.uniform(0, BLOCK_SECONDS))
-            self._await(self._is_quiet, FOUND_SECONDS, "blocks are always on their way")
-            self._misfortune()()
+            self.wait_until(self._is_quiet, FOUND_SECONDS, "blocks are always on their way")
+            self.draw_fault()()
         self._await_blocks(self._theirs, WATCHED_BLOCKS)
         self._await_blocks(self._ours, 1)
-        return Story(*self._summary(), self._gap, self._speed)
+        return Story(*self.story_fields(), self._gap, self._speed)
 
     def _await_blocks(self, names: list[str], count: int) -> None:
         """Wait until these miners have made more blocks, and all have the same tip."""
         blocks = self._watch.blocks
         for _ in range(count):
-            self._await(
+            self.wait_until(
                 partial(self._has_made, names, len(blocks)), SLOWEST_SECONDS, "no new block"
             )
         # Before ours adopt a branch, they wait for 12 times the time between their peers' blocks.
-        self._await(self._agree, SLOWEST_SECONDS, "the miners have different tips")
+        self.wait_until(self._agree, SLOWEST_SECONDS, "the miners have different tips")
 
     def _has_made(self, names: list[str], known: int) -> bool:
         return len(self._watch.blocks) > known and self._latest().miner in names
@@ -111,11 +113,13 @@ class _Play(Mixed[Story]):
             self.world.partition({made.miner}, {*others}, seconds=STILL_SECONDS, one_way=True)
         super()._made(block, made)
 
-    def _misfortune(self) -> Callable[[], object]:
+    def draw_fault(self) -> Callable[[], object]:
         return partial(self._leave, self.rng.choice(AWAY_SECONDS))
 
     def _leave(self, seconds: float) -> None:
         for name in self._ours[: 1 if self._gap == "one" else None]:
             away = seconds * self.rng.uniform(1.0, 1.2)
-            self._crash(name, away, keep_disk=self._gap != "empty")
-        self._await(lambda: all(map(self.world.is_up, self._ours)), FOUND_SECONDS, "one is down")
+            self.crash(name, away, keep_disk=self._gap != "empty")
+        self.wait_until(
+            lambda: all(map(self.world.is_up, self._ours)), FOUND_SECONDS, "one is down"
+        )

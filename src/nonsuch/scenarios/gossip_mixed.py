@@ -128,7 +128,8 @@ class Mixed(Scenario[S]):
     def _note(self, name: str, block: PublishedBlock) -> None:
         self._made(block.hash(), Made(block.previous, block.data, name, self.world.seconds))
 
-    def _hear(self, told: Told) -> None:
+    def hear(self, told: Told) -> None:
+        """See `Scenario`."""
         if isinstance(told.fact, facts.BlockMined):
             block, parent = bytes.fromhex(told.fact.block), bytes.fromhex(told.fact.parent)
             self._made(block, Made(parent, told.fact.data.encode(), told.node, told.seconds))
@@ -147,7 +148,8 @@ class Mixed(Scenario[S]):
         tips = {self._tip(name) for name in self._all}
         return len(tips) == 1 and b"" not in tips
 
-    def _stands(self) -> dict[str, str]:
+    def progress(self) -> dict[str, str]:
+        """See `Scenario`."""
         return {name: self._tip(name).hex()[:12] for name in self._all}
 
 
@@ -156,48 +158,50 @@ class _Play(Mixed[Story]):
 
     network = "gossip-published"
     conditions = CONDITIONS
-    misfortunes_max = 6
+    faults_max = 6
 
     def __init__(self, seed: int) -> None:
         super().__init__(seed, miners_max=3)
         self._steady = self._ours[0]
         self._payloads: list[bytes] = []
 
-    def _run(self) -> Story:
+    def play(self) -> Story:
         world, others = self.world, [name for name in self._all if name != self._first]
         self._watch.judges = False
         for name in self._all:
             self._add(name)
         for name in others:
             world.crash(name)
-        self._await(lambda: bool(self._tip(self._first)), FOUND_SECONDS, "there is no genesis")
+        self.wait_until(lambda: bool(self._tip(self._first)), FOUND_SECONDS, "there is no genesis")
         for name in others:
-            self._after(self.rng.uniform(0, JOINED_SECONDS), partial(world.restart, name))
+            self.after(self.rng.uniform(0, JOINED_SECONDS), partial(world.restart, name))
         world.run(world.seconds + JOINED_SECONDS)
-        self._await(lambda: all(map(self._tip, self._all)), FOUND_SECONDS, "a miner has no chain")
+        self.wait_until(
+            lambda: all(map(self._tip, self._all)), FOUND_SECONDS, "a miner has no chain"
+        )
         self._watch.judges = self._agree() and not world.network.conditions.loss
         self._submit()
-        self._trouble()
-        self._mend(self._all)
+        self.run_faults()
+        self.end_faults(self._all)
         world.network.conditions = LAN
         self._settle()
         world.run(world.seconds + STILL_SECONDS)  # Answers to an old tip may still be on their way.
         self._watch.judges = True
         shares = self._compare()
         # A slow miner needs some time for its last payloads.
-        self._await(self._has_mined, FOUND_SECONDS, "payloads still wait")
+        self.wait_until(self._has_mined, FOUND_SECONDS, "payloads still wait")
         self._check_payloads()
-        adopted = self._count(facts.BeginningMissing)
+        adopted = self.count_facts(facts.BeginningMissing)
         chance = sum(self._rates[name] for name in self._theirs) / sum(self._rates.values())
-        return Story(*self._summary(), adopted, shares, chance)
+        return Story(*self.story_fields(), adopted, shares, chance)
 
-    def _misfortune(self) -> Callable[[], object]:
+    def draw_fault(self) -> Callable[[], object]:
         rng = self.rng
         victim, seconds = rng.choice(self._all), rng.uniform(0.1, 20)
-        cut = partial(self._part, {victim}, self._all, seconds)
-        acts: list[Callable[[], object]] = [partial(self._freeze, victim, seconds), cut]
+        cut = partial(self.partition, {victim}, self._all, seconds)
+        acts: list[Callable[[], object]] = [partial(self.freeze, victim, seconds), cut]
         if victim != self._steady:
-            acts += [partial(self._crash, victim, seconds)] * 2
+            acts += [partial(self.crash, victim, seconds)] * 2
         act = rng.choice(acts)
         return partial(self._cause, act, victim, judged=act is not cut and victim in self._ours)
 
@@ -214,7 +218,7 @@ class _Play(Mixed[Story]):
         for name in self._theirs:
             if not world.core_of(name, Published).knows(best):
                 world.restart(name)
-        self._await(self._agree, FOUND_SECONDS, "the miners have different tips")
+        self.wait_until(self._agree, FOUND_SECONDS, "the miners have different tips")
 
     def _compare(self) -> dict[str, int]:
         """Compare each miner's share of the next blocks with its share of the speed."""
@@ -223,7 +227,7 @@ class _Play(Mixed[Story]):
         speed = sum(self._rates.values())
         seconds = FAIR_BLOCKS * TARGET.work / speed
         self.world.run(self.world.seconds + seconds)
-        self._await(self._agree, FOUND_SECONDS, "the miners part without any fault")
+        self.wait_until(self._agree, FOUND_SECONDS, "the miners part without any fault")
         blocks = self._chain()[since:]
         made = Counter(self._watch.blocks[block].miner for block in blocks)
         for name in self._all:
@@ -248,7 +252,7 @@ class _Play(Mixed[Story]):
 
     def _check_payloads(self) -> None:
         found = Counter(self._watch.blocks[block].data for block in self._chain())
-        unsure = [name for name, _ in self._told(facts.BeginningMissing)].count(self._steady)
+        unsure = [name for name, _ in self.facts_of(facts.BeginningMissing)].count(self._steady)
         most = 1 + unsure
         wrong = {data: found[data] for data in self._payloads if not 1 <= found[data] <= most}
         if wrong:

@@ -67,30 +67,30 @@ class _Play(Scenario[Story]):
 
     network = "peer"
     plan = PLANS["peer"]
-    misfortunes_max = 12
+    faults_max = 12
 
     def __init__(self, seed: int) -> None:
         super().__init__(seed)
         rng = self.rng
         self.cheats = tuple(rng.sample(CHEATS, rng.choice([0, 0, 1, 1, 2])))
-        self._honest = self._names(rng.randint(2, 5))
+        self._honest = self.member_names(rng.randint(2, 5))
         self._clients: dict[str, Transaction] = {}
         self._add_nodes()
 
-    def _run(self) -> Story:
+    def play(self) -> Story:
         world = self.world
-        self._trouble()
-        self._mend((*self._honest, *self.cheats))
+        self.run_faults()
+        self.end_faults((*self._honest, *self.cheats))
         for name in self._honest:
             self._set_clock(name)
         if "floods" in self.cheats:
             world.crash("floods")
         world.run(world.seconds + HEARTBEATS_SECONDS)
-        self._await(self._agree, MENDED_SECONDS, "the peers do not agree")
+        self.wait_until(self._agree, MENDED_SECONDS, "the peers do not agree")
         accepted = self._judge()
         reorgs = max(self._ledger(name).reorgs for name in self._honest)
         height = self._ledger(self._honest[0]).tip.height
-        return Story(*self._summary(), accepted, height, reorgs)
+        return Story(*self.story_fields(), accepted, height, reorgs)
 
     def _add_nodes(self) -> None:
         rng, world = self.rng, self.world
@@ -102,7 +102,7 @@ class _Play(Scenario[Story]):
             self._add(name, sorted(sure | extra), self._peer)
             if rng.random() < 0.3:
                 world.at(0, partial(world.crash, name))
-                world.at(rng.uniform(0, 10), partial(self._restart, name))
+                world.at(rng.uniform(0, 10), partial(self.restart, name))
         for kind in self.cheats:
             self._add(kind, self._honest, self._cheat)
         for number in range(rng.randint(0, 60)):
@@ -145,7 +145,7 @@ class _Play(Scenario[Story]):
         client = partial(Client, request, patient=True)
         self.world.add(name, lambda: client(self.world.new_rng()), dials=whom)
 
-    def _misfortune(self) -> Callable[[], object]:
+    def draw_fault(self) -> Callable[[], object]:
         rng = self.rng
         victim = rng.choice(self._honest)
         seconds = rng.uniform(0.1, 20)
@@ -153,17 +153,17 @@ class _Play(Scenario[Story]):
 
         def part() -> None:
             nodes = {*self._honest, *self.cheats, *self._clients}
-            self._part(side, nodes, seconds, silent=seconds > 5)
+            self.partition(side, nodes, seconds, silent=seconds > 5)
 
         ahead_seconds = rng.choice(WRONG_SECONDS)
 
         def put_clock_wrong() -> None:
             self._set_clock(victim, ahead_seconds)
-            self._after(seconds, partial(self._set_clock, victim))
+            self.after(seconds, partial(self._set_clock, victim))
 
         acts: list[Callable[[], object]] = [
-            partial(self._crash, victim, seconds, silent=seconds > 15),
-            partial(self._freeze, victim, seconds),
+            partial(self.crash, victim, seconds, silent=seconds > 15),
+            partial(self.freeze, victim, seconds),
             part,
             put_clock_wrong,
         ]
@@ -195,7 +195,7 @@ class _Play(Scenario[Story]):
             and all(self._verdict(name) is not None for name in self._clients)
         )
 
-    def _stands(self) -> str:
+    def progress(self) -> str:
         ledgers = [self._ledger(name) for name in self._honest]
         stands = [(e.tip.height, e.tip.block.id.hex()[:8], len(e.waiting)) for e in ledgers]
         answers = [name for name in self._clients if self._verdict(name) is None]
@@ -212,9 +212,12 @@ class _Play(Scenario[Story]):
             # `Ledger.check` has made sure that it is in only one of them, once.
             if verdict.accepted and not (key in ledger.waiting or ledger.is_confirmed(key)):
                 raise Broken(f"{name}'s transaction was accepted, but is lost")
-        for node, misnamed in [*self._told(facts.NeighbourMisnamed), *self._told(facts.SameId)]:
+        for node, misnamed in [
+            *self.facts_of(facts.NeighbourMisnamed),
+            *self.facts_of(facts.SameId),
+        ]:
             raise Broken(f"{node} calls a correct ID wrong: {misnamed}")
-        for node, dropped in self._told(facts.PeerDropped):
+        for node, dropped in self.facts_of(facts.PeerDropped):
             are_honest = {node, dropped.address} <= set(self._honest)
             if are_honest and not dropped.reason.startswith(BLAMELESS):
                 raise Broken(f"{dropped.address} is honest, but was disconnected: {dropped.reason}")

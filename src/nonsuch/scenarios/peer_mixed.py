@@ -95,16 +95,16 @@ class _Play(Scenario[Story]):
         rng = self.rng
         self._dialect = rng.choice([TEXT, PICKLE])
         self._theirs = [f"published-{number + 1}" for number in range(rng.randint(1, 3))]
-        self._ours = self._names(rng.randint(1, 3))
+        self._ours = self.member_names(rng.randint(1, 3))
         self._program = rng.choice(PROGRAMS)
         self._clients: dict[str, str] = {}
         self._sent = 0
         self._add_nodes()
 
-    def _run(self) -> Story:
+    def play(self) -> Story:
         world = self.world
-        self._trouble()
-        self._mend((*self._theirs, *self._ours, *self._clients, *self._miners))
+        self.run_faults()
+        self.end_faults((*self._theirs, *self._ours, *self._clients, *self._miners))
         self._due = set(self._accepted())
         for number in range(ROUNDS_MAX):
             until = world.seconds + ROUND_SECONDS * (1 + number / 2)
@@ -116,11 +116,11 @@ class _Play(Scenario[Story]):
             for _ in range(5):
                 self._send(f"client-{self._ours[number % len(self._ours)]}")
         else:
-            raise Broken(f"the peers do not agree: {self._stands()}")
+            raise Broken(f"the peers do not agree: {self.progress()}")
         self._judge()
         height, accepted = len(self._chain()) - 1, len(self._accepted())
         shares = self._race()
-        return Story(*self._summary(), self._dialect, height, accepted, shares)
+        return Story(*self.story_fields(), self._dialect, height, accepted, shares)
 
     # Nodes.
 
@@ -176,7 +176,7 @@ class _Play(Scenario[Story]):
         self._add(name, lambda: make(self.world.new_rng()), neighbours)
         self.world.at(0, partial(self.world.crash, name))
         joins = rng.uniform(0, JOINED_SECONDS)
-        self.world.at(joins, partial(self._restart, name))
+        self.world.at(joins, partial(self.restart, name))
         for number in range(miners):
             self._add_miner(f"miner-{name}-{number + 1}", name)
 
@@ -225,16 +225,16 @@ class _Play(Scenario[Story]):
 
     # Faults.
 
-    def _misfortune(self) -> Callable[[], object]:
+    def draw_fault(self) -> Callable[[], object]:
         rng, world = self.rng, self.world
         peers = [*self._theirs, *self._ours]
         victim, other = rng.choice(peers), rng.choice(peers)
         seconds = rng.uniform(0.1, 20)
         side = {name for name in peers if rng.random() < 0.5} | {victim}
         acts: list[Callable[[], object]] = [
-            partial(self._crash, victim, seconds, silent=seconds > 15),
-            partial(self._freeze, victim, seconds),
-            partial(self._part, side, peers, seconds, silent=seconds > 5),
+            partial(self.crash, victim, seconds, silent=seconds > 15),
+            partial(self.freeze, victim, seconds),
+            partial(self.partition, side, peers, seconds, silent=seconds > 5),
             partial(world.cut, victim, other),
             partial(self._crash_all, seconds),
         ]
@@ -242,7 +242,7 @@ class _Play(Scenario[Story]):
 
     def _crash_all(self, seconds: float) -> None:
         for name in (*self._theirs, *self._ours):
-            self._crash(name, seconds)
+            self.crash(name, seconds)
 
     # The shares of miners.
 
@@ -302,7 +302,7 @@ class _Play(Scenario[Story]):
         height = len(self._contents(peer))
         for _ in range(5):
             self._send(client)
-        self._await(
+        self.wait_until(
             lambda: len(self._contents(peer)) > height,
             ROUND_SECONDS,
             f"{peer} makes no block of five transactions",
@@ -349,7 +349,7 @@ class _Play(Scenario[Story]):
         said = {text for block in first for text in block}
         return said >= self._due
 
-    def _stands(self) -> str:
+    def progress(self) -> str:
         stands = {name: len(self._contents(name)) for name in (*self._ours, *self._theirs)}
         said = {text for block in self._contents(self._ours[0]) for text in block}
         return f"{stands}, missing: {sorted(self._due - said)[:10]}"
@@ -359,7 +359,7 @@ class _Play(Scenario[Story]):
         for text in self._accepted():
             if count[text] != 1 and (text in self._due or count[text]):
                 raise Broken(f"{text} was accepted, and is in the chain {count[text]} times")
-        ours = {fact.block for _, fact in self._told(facts.BlockMined)}
+        ours = {fact.block for _, fact in self.facts_of(facts.BlockMined)}
         said: set[str] = set()
         for block in self._chain():
             if block.current_hash in ours and not said.isdisjoint(block.transactions):

@@ -114,7 +114,7 @@ class Play(Scenario[Story]):
     plan = PLANS["pool"]
     conditions = CONDITIONS
     trouble_seconds = 40.0
-    misfortunes_max = 12
+    faults_max = 12
 
     def __init__(self, seed: int, ranks: Ranks) -> None:
         super().__init__(seed, ranks)
@@ -137,13 +137,16 @@ class Play(Scenario[Story]):
         self._clusters: dict[str, list[float]] = {}
         self._add_nodes()
 
-    def _run(self) -> Story:
-        self._trouble()
+    def play(self) -> Story:
+        """See `Scenario`."""
+        self.run_faults()
         self._mend_all()
         seconds = self.trouble_seconds + MENDED_SECONDS
-        self._await(lambda: not self._stands(), seconds, "clients have no answer")
+        self.wait_until(lambda: not self.progress(), seconds, "clients have no answer")
         self._judge()
-        return Story(*self._summary(), tuple(self._clusters), self._count(facts.SearchGivenUp))
+        return Story(
+            *self.story_fields(), tuple(self._clusters), self.count_facts(facts.SearchGivenUp)
+        )
 
     # Nodes.
 
@@ -191,7 +194,7 @@ class Play(Scenario[Story]):
 
     def _miners(self) -> None:
         rng = self.rng
-        self._honest += self._names(rng.randint(2, 4))
+        self._honest += self.member_names(rng.randint(2, 4))
         for name in self._honest:
             rate = 10 ** rng.uniform(2, 3.5)
             self._add(name, self._miner(name, rate), rate)
@@ -265,7 +268,8 @@ class Play(Scenario[Story]):
 
     # Faults.
 
-    def _misfortune(self) -> Callable[[], object]:
+    def draw_fault(self) -> Callable[[], object]:
+        """See `Scenario`."""
         world, rng = self.world, self.rng
         clients = [job.client for job in self._jobs]
         victim = rng.choice([*self._honest, *self._honest, "pool", *clients])
@@ -274,12 +278,12 @@ class Play(Scenario[Story]):
         keep_disk = rng.random() < 0.8
         if victim in self._clusters and rng.random() < 0.5:
             return self._workers_change(victim, seconds)
-        crash = partial(self._crash, victim, seconds, silent=seconds > 9, keep_disk=keep_disk)
+        crash = partial(self.crash, victim, seconds, silent=seconds > 9, keep_disk=keep_disk)
         actions: dict[str, Callable[[], object]] = {
             "crash": crash,
-            "freeze": partial(self._freeze, victim, seconds),
+            "freeze": partial(self.freeze, victim, seconds),
             "slow": partial(world.set_hash_rate, victim, 10),
-            "partition": lambda: self._part({victim}, self._above, seconds, silent=seconds > 3),
+            "partition": lambda: self.partition({victim}, self._above, seconds, silent=seconds > 3),
             "cut": crash if victim == "pool" else lambda: world.cut(victim, self._above[victim]),
         }
         return lambda: victim in self._above and actions[kind]()  # Clients are added later.
@@ -301,7 +305,7 @@ class Play(Scenario[Story]):
         world, rng = self.world, self.rng
         clients = (job.client for job in self._jobs)
         nodes = (*self._honest, *self._liars, "pool", *clients)
-        self._mend(name for name in nodes if name in self._above)
+        self.end_faults(name for name in nodes if name in self._above)
         for name in (*self._honest, "pool"):
             world.set_hash_rate(name, 10 ** rng.uniform(*MENDED_RATES))
         for name, rates in self._clusters.items():
@@ -316,12 +320,12 @@ class Play(Scenario[Story]):
     def _client(self, job: _Job) -> Client:
         return self.world.core_of(job.client, Client)
 
-    def _stands(self) -> list[str]:
+    def progress(self) -> list[str]:
         """The clients without an answer."""
         return [job.client for job in self._jobs if self._client(job).answer is None]
 
     def _judge(self) -> None:
-        for _, cheated in self._told(facts.Cheated):
+        for _, cheated in self.facts_of(facts.Cheated):
             if self._is_honest(cheated.address):
                 raise Broken(f"{cheated.address} is honest, and was accused: {cheated}")
         exact = self._thorough or not self.cheats

@@ -2,7 +2,7 @@
 
 A seed draws the network, the machines and their clocks, whether the ledger is a file that the nodes
 share or behind a keeper, with some liars among its nodes, what is in it already, clients and a plan
-of misfortunes. Clients send a few texts again and again, to each node in another order, in pieces.
+of faults. Clients send a few texts again and again, to each node in another order, in pieces.
 Nodes and the keeper crash, freeze, are cut off and slow; in some seeds a person deletes the ledger,
 or puts an older copy of it back. Then all is mended, and what must hold is checked:
 
@@ -93,7 +93,7 @@ class _Play(Scenario[Story]):
     network = "race"
     plan = PLANS["race"]
     trouble_seconds = 30.0
-    misfortunes_max = 8
+    faults_max = 8
 
     def __init__(self, seed: int) -> None:
         super().__init__(seed)
@@ -117,17 +117,17 @@ class _Play(Scenario[Story]):
         for kind in self.cheats:
             self.world.add(kind, partial(self._cheat, kind), dials=KEEPER)
 
-    def _run(self) -> Story:
+    def play(self) -> Story:
         world, rng = self.world, self.rng
-        self._await(self._all_joined, JOINED_SECONDS, "the nodes do not find the ledger")
+        self.wait_until(self._all_joined, JOINED_SECONDS, "the nodes do not find the ledger")
         begins = world.seconds
         for number in range(rng.randint(3, 20)):
             self._customer(number, begins)
-        self._draw_misfortunes()
+        self.draw_faults()
         if self._by_hand:
             world.at(begins + rng.uniform(1, self.trouble_seconds), self._replace)
         world.run(begins + self.trouble_seconds)
-        self._mend((*NODES, KEEPER) if self._keeper else NODES)
+        self.end_faults((*NODES, KEEPER) if self._keeper else NODES)
         for name in NODES:
             world.set_hash_rate(name, HASH_RATE)
         self._end_races()
@@ -135,13 +135,13 @@ class _Play(Scenario[Story]):
         self._judge()
         self._once_more()
         return Story(
-            *self._summary(),
+            *self.story_fields(),
             self._keeper,
             self._replaced,
             self._went_back,
             sum(self._arrivals().values()),
             len(self._file.entries),
-            self._count(facts.RaceStopped),
+            self.count_facts(facts.RaceStopped),
         )
 
     # The nodes.
@@ -216,18 +216,18 @@ class _Play(Scenario[Story]):
         else:
             self._file.replace(rng.choice([[], [_old_entry(self._texts[0])]]))
 
-    def _misfortune(self) -> Callable[[], object]:
+    def draw_fault(self) -> Callable[[], object]:
         rng = self.rng
         nodes = [*NODES, KEEPER] if self._keeper else [*NODES]
         victim = rng.choice(nodes)
         seconds = rng.uniform(0.1, 15)
         rate = rng.choice([0.0, HASH_RATE / 10, HASH_RATE * 10])
-        crash = partial(self._crash, victim, seconds, silent=seconds > 12)
+        crash = partial(self.crash, victim, seconds, silent=seconds > 12)
         acts: list[Callable[[], object]] = [
             crash,
             crash,
-            partial(self._freeze, victim, seconds),
-            partial(self._part, {victim}, nodes, seconds, silent=seconds > 5),
+            partial(self.freeze, victim, seconds),
+            partial(self.partition, {victim}, nodes, seconds, silent=seconds > 5),
             partial(self.world.set_hash_rate, victim, rate),
         ]
         return rng.choice(acts)
@@ -238,14 +238,14 @@ class _Play(Scenario[Story]):
         return self.world.core_of(name, RaceNode)
 
     def _all_joined(self) -> bool:
-        return {name for name, _ in self._told(facts.LedgerJoined)} == set(NODES)
+        return {name for name, _ in self.facts_of(facts.LedgerJoined)} == set(NODES)
 
     def _end_races(self) -> None:
         """Wait for the clients, and then for the nodes."""
         self.world.run(self.world.seconds + CLIENTS_SECONDS)
-        self._await(self._all_done, MENDED_SECONDS, "races that do not end")
+        self.wait_until(self._all_done, MENDED_SECONDS, "races that do not end")
 
-    def _stands(self) -> object:
+    def progress(self) -> object:
         return {name: self._core(name).statistics(0.0) for name in NODES}
 
     def _all_done(self) -> bool:
@@ -253,7 +253,7 @@ class _Play(Scenario[Story]):
 
     def _arrivals(self) -> Counter[tuple[str, str]]:
         """How often each node has said that it received each text."""
-        return Counter((name, fact.text) for name, fact in self._told(facts.TransactionReceived))
+        return Counter((name, fact.text) for name, fact in self.facts_of(facts.TransactionReceived))
 
     def _judge(self) -> None:
         for entry in self._file.entries:
@@ -269,21 +269,21 @@ class _Play(Scenario[Story]):
         for text in sorted(texts):
             self._judge_text(text, [arrivals[name, text] for name in NODES])
         self._judge_told()
-        for _, dropped in self._told(facts.PeerDropped):
+        for _, dropped in self.facts_of(facts.PeerDropped):
             if dropped.address in NODES and not dropped.reason.startswith(BLAMELESS):
                 raise Broken(f"{dropped.address} is honest, and was dropped: {dropped.reason}")
 
     def _judge_told(self) -> None:
         """What people were told is in the ledger, and they were told once."""
-        entries = [fact.entry for _, fact in self._told(facts.LedgerUpdated)]
+        entries = [fact.entry for _, fact in self.facts_of(facts.LedgerUpdated)]
         if len(set(entries)) < len(entries):
             raise Broken("a node has told twice that it has won a race")
         if self._by_hand:
             return
         if any(entry.plain() not in self._file.entries for entry in entries):
             raise Broken("a node has told that it has won, and has not")
-        losers = [(name, lost.winner) for name, lost in self._told(facts.RaceLost)]
-        losers += [(name, stopped.winner) for name, stopped in self._told(facts.RaceStopped)]
+        losers = [(name, lost.winner) for name, lost in self.facts_of(facts.RaceLost)]
+        losers += [(name, stopped.winner) for name, stopped in self.facts_of(facts.RaceStopped)]
         if any(name == winner for name, winner in losers):
             raise Broken("a node has lost to itself")
 
