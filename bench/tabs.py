@@ -95,9 +95,6 @@ class Endless:
     def deadline(self) -> None:
         return None
 
-    def _check(self) -> None:
-        pass
-
 
 class Page:
     """What a page sends and hears, without a search."""

@@ -83,7 +83,7 @@ def answered(messages: Sequence[object]) -> bool:
                 assert line.endswith(b"\n"), effect
             elif isinstance(effect, Close):
                 return True
-        core._check()
+        core.check_invariants()
     return True
 
 

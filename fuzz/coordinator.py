@@ -64,10 +64,10 @@ def answer_all(data: bytes) -> None:
         effects = core.handle(Received(1, message), 1.0)
         there = there and not any(isinstance(effect, Close) for effect in effects)
         assert there or not any(isinstance(each, Send) and each.peer == 1 for each in effects)
-        core._check()
+        core.check_invariants()
     core.handle(Tick(), 100.0)
     core.handle(Disconnected(1, "over"), 101.0)
-    core._check()
+    core.check_invariants()
     check_chain([entry.block.header.data for entry in core.ledger.tree], EASY)
     assert core.ledger.height >= 0
 

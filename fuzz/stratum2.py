@@ -102,7 +102,7 @@ def fuzz_one(data: bytes) -> None:
             for effect in core.handle(event, now):
                 if isinstance(effect, Send) and effect.peer != LOCAL:
                     wire.encode(effect.message)
-            core._check()
+            core.check_invariants()
 
 
 def of_a_miner() -> list[v2.Message]:

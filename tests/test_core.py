@@ -28,6 +28,7 @@ from nonsuch.node import (
     Started,
     Tick,
 )
+from nonsuch.sim.world import World
 
 ADDRESS = "10.0.0.1:5"
 
@@ -318,3 +319,64 @@ def test_a_core_has_a_method_for_each_event_that_concerns_it(core):
     events = {name for name in vars(BaseCore) if name.startswith("on_")}
     missing = {name for name in events if getattr(core, name) is getattr(BaseCore, name)}
     assert missing == IGNORED[name_of(core)]
+
+
+def checked_in_a_world(core):
+    world = World(seed=1)
+    world.add("node", lambda: core)
+    world.run(1.0)
+
+
+class Bare:
+    """A core with no more than it needs."""
+
+    def handle(self, _event, _now):
+        return []
+
+    def deadline(self):
+        return None
+
+
+def test_a_core_needs_no_invariants():
+    checked_in_a_world(Bare())
+
+
+def test_a_core_without_a_base_is_checked_under_the_former_name():
+    class Wrapper(Bare):
+        desk = Desk()
+
+        def _check(self):
+            self.desk._check()
+
+    Wrapper.desk.sessions[1] = Session(2, ADDRESS, 0.0)
+    with pytest.raises(AssertionError):
+        checked_in_a_world(Wrapper())
+
+
+def test_subclasses_and_mixins_may_use_either_name_for_their_invariants():
+    checked = []
+
+    class Former(Desk):
+        def _check(self):
+            super()._check()
+            checked.append("former")
+
+    class Present(Former):
+        def check_invariants(self):
+            super().check_invariants()
+            checked.append("present")
+
+    class Mixin:
+        def _check(self):
+            super()._check()
+            checked.append("mixin")
+
+    class Mixed(Mixin, Present):
+        pass
+
+    core = Mixed()
+    checked_in_a_world(core)
+    assert checked == ["former", "present", "mixin"]
+    core.sessions[1] = Session(2, ADDRESS, 0.0)
+    with pytest.raises(AssertionError):
+        checked_in_a_world(core)

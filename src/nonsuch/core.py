@@ -36,6 +36,7 @@ from nonsuch.node import (
     LOCAL,
     Advanced,
     Backoff,
+    Checked,
     Clock,
     Close,
     Connected,
@@ -78,7 +79,7 @@ class Unexpected(RemoteProtocolError):
         super().__init__(f"unexpected message {where}: {type(message).__name__}")
 
 
-class BaseCore:
+class BaseCore(Checked):
     """A core without behaviour. `origin_seconds` is the Unix time when the driver's clock showed 0.
 
     `now` is the time of the present event. `counts` are the core's statistics.
@@ -265,9 +266,6 @@ class BaseCore:
             self._plans.pop(key)[2]()
             when = self.deadline()
 
-    def _check(self) -> None:
-        """Assert every invariant."""
-
 
 class Session(msgspec.Struct, eq=False):
     """A connection. `role` is empty until the other end has said what it is.
@@ -432,7 +430,8 @@ class Server(BaseCore, Generic[S]):
         if (fact := self._dropped(session.address, reason)) is not None:
             self.emit(fact)
 
-    def _check(self) -> None:
+    def check_invariants(self) -> None:
+        """Assert every invariant."""
         callers = sum(session.link is None for session in self.sessions.values())
         assert callers <= self._connections_max
         assert all(session.number == number for number, session in self.sessions.items())

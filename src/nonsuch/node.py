@@ -46,6 +46,7 @@ __all__ = [
     "Backoff",
     "Cancel",
     "Capacity",
+    "Checked",
     "Clock",
     "Close",
     "Connected",
@@ -67,6 +68,7 @@ __all__ = [
     "Stopping",
     "Tick",
     "Wire",
+    "check_invariants",
 ]
 
 LOCAL = 0
@@ -259,7 +261,7 @@ Effect = Send | Close | Dial | Search | Cancel | Persist | Emit | Finish
 
 
 class Core(Protocol):
-    """The interface of a node for drivers."""
+    """The interface of a node for drivers. It may also have `check_invariants`; see `Checked`."""
 
     def handle(self, event: Event, now: float) -> list[Effect]:
         """Handle one event at `now`, in monotonic seconds. Returns what is to be done, in order."""
@@ -267,8 +269,31 @@ class Core(Protocol):
     def deadline(self) -> float | None:
         """When a `Tick` is due, or None if none is needed. Drivers ask after each event."""
 
-    def _check(self) -> None:
+
+class Checked:
+    """A base for cores with invariants. It also gives `check_invariants` its former name, `_check`.
+
+    A subclass may override either, and callers may use either.
+    """
+
+    def __init_subclass__(cls, **options: object) -> None:
+        super().__init_subclass__(**options)
+        names = {"check_invariants", "_check"}
+        nearest = next(vars(base) for base in cls.__mro__ if names & vars(base).keys())
+        if len(defined := names & nearest.keys()) == 1:
+            for name in names:
+                setattr(cls, name, nearest[min(defined)])
+
+    def check_invariants(self) -> None:
         """Assert every invariant. Tests and the simulator call it after each event."""
+
+    _check = check_invariants
+
+
+def check_invariants(core: Core) -> None:
+    """Call a core's `check_invariants`, or else its `_check`. A core needs neither."""
+    if check := getattr(core, "check_invariants", None) or getattr(core, "_check", None):
+        check()
 
 
 class Wire(Protocol):

@@ -71,9 +71,6 @@ class Heard:
     def deadline(self) -> float | None:
         return None
 
-    def _check(self) -> None:
-        pass
-
     async def until(self, come: Callable[[], bool]) -> None:
         async with asyncio.timeout(60):
             while not come():

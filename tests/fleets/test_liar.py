@@ -22,5 +22,5 @@ def test_a_liar_that_was_refused_waits_before_it_calls_again() -> None:
         assert deadline is not None
         now = max(now, deadline)
         effects = liar.handle(Tick(), now)
-        liar._check()
+        liar.check_invariants()
     assert now == 5.0 + COOLDOWN_SECONDS

@@ -35,7 +35,7 @@ class Watched:
         """So much virtual time."""
         for _ in range(max(1, int(seconds))):
             self.fleet.advance(self.fleet.world.seconds + seconds / max(1, int(seconds)))
-        self.fleet.feed.picture._check()
+        self.fleet.feed.picture.check_invariants()
         assert self.fleet.feed.picture.unreadable == 0
 
     def pass_until(self, what: str, seconds: float = 600.0) -> rows.Told:

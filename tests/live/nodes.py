@@ -87,9 +87,6 @@ class Scripted:
     def deadline(self) -> float | None:
         return self.wake_at
 
-    def _check(self) -> None:
-        pass
-
     async def until(self, come: Callable[[], bool]) -> None:
         """Wait, event by event."""
         while not come():

@@ -87,9 +87,6 @@ class Greeter:
     def deadline(self) -> float | None:
         return None
 
-    def _check(self) -> None:
-        pass
-
 
 # Which address?
 

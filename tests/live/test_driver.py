@@ -274,7 +274,7 @@ async def test_a_mistake_in_a_core_ends_run_with_that_mistake(kind: type[Event])
 
 async def test_a_core_that_breaks_its_own_rules_is_stopped() -> None:
     class Broken(Scripted):
-        def _check(self) -> None:
+        def check_invariants(self) -> None:
             assert len(self.events) < 3, "a rule"
 
     async def story() -> None:

@@ -52,7 +52,7 @@ class Bench(Generic[C]):
     """
 
     checks = True
-    """Whether `_check` follows each event. With a long chain that takes too much time."""
+    """Whether `check_invariants` follows each event. With a long chain that takes too much time."""
 
     def __init__(self, core: C, now: float = 0.0) -> None:
         self.core = core
@@ -69,7 +69,7 @@ class Bench(Generic[C]):
             self.searches.pop(event.task, None)
         effects = self.core.handle(event, self.now)
         if self.checks:
-            self.core._check()
+            self.core.check_invariants()
         self.effects += effects
         for effect in effects:
             self.carry_out(effect)

@@ -58,9 +58,6 @@ class Stock:
     def deadline(self) -> float | None:
         return self._found_at
 
-    def _check(self) -> None:
-        pass
-
     def _append(self, block: Block) -> None:
         if block.parent in self._heights and block.id not in self._heights:
             self._heights[block.id] = self._heights[block.parent] + 1

@@ -184,8 +184,8 @@ class Hoarder:
     def deadline(self) -> float | None:
         return self._honest.deadline()
 
-    def _check(self) -> None:
-        self._honest._check()
+    def check_invariants(self) -> None:
+        self._honest.check_invariants()
 
 
 @pytest.mark.parametrize("conditions", [PERFECT, LAN], ids=["perfect", "lan"])
@@ -230,7 +230,7 @@ class Forgetful(Pool):
 class ForgetfulAndBlind(Forgetful):
     """The same, and nobody checks: then only its clients could notice."""
 
-    def _check(self) -> None:
+    def check_invariants(self) -> None:
         pass
 
 

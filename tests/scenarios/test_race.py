@@ -115,7 +115,7 @@ def test_a_claim_that_is_not_sent_again_is_found(monkeypatch: pytest.MonkeyPatch
 
     monkeypatch.setattr(Races, "reached", forgetful)
     monkeypatch.setattr(Races, "_expect_answer", lambda _: None)  # Or it would call for ever.
-    monkeypatch.setattr(RaceNode, "_check", lambda _: None)
+    monkeypatch.setattr(RaceNode, "check_invariants", lambda _: None)
     assert "races that do not end" in _first_failure()
 
 

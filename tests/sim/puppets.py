@@ -59,7 +59,7 @@ class Puppet:
     def deadline(self) -> float | None:
         return self.wake_at
 
-    def _check(self) -> None:
+    def check_invariants(self) -> None:
         self.checks += 1
 
     @property

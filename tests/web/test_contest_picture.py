@@ -35,7 +35,7 @@ def seen(picture: Picture, *told: object) -> dict[str, dict[str, object]]:
     """The changes of the picture after these descriptions."""
     for fact in told:
         picture.fold(observed_fact(fact, "contest", 5.0))
-        picture._check()
+        picture.check_invariants()
     assert not picture.unreadable
     return {name: dict(rows) for name, rows in picture.take().set.items()}
 

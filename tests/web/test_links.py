@@ -100,7 +100,7 @@ def test_a_busy_network_sends_a_page_few_travels(speed: float) -> None:
         new = travels(picture)
         seen += len(new)
         blocks += sum(kind == "block" for *_, kind in new)
-        picture._check()
+        picture.check_invariants()
     for messages, lasted in ((10**400, 1.0), (-1, 1.0), (5, 0.0), (5, float("inf"))):
         wrong = fleet.MessagesPassed(messages, lasted)
         picture.fold(observed_fact(wrong, "", speed * 20))

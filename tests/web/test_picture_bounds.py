@@ -53,7 +53,7 @@ def test_patches_are_the_picture_whatever_is_told(network: Network, data: st.Dat
     browser: Plain = {}
     for observation in data.draw(st.lists(observations(network), max_size=40)):
         picture.fold(observation)
-        picture._check()
+        picture.check_invariants()
         if data.draw(st.booleans()):
             applied(browser, picture)
     applied(browser, picture)
@@ -76,7 +76,7 @@ def test_a_picture_that_was_packed_away_goes_on_as_it_was(
     for observation in after:
         picture.fold(observation)
         copy.fold(observation)
-        copy._check()
+        copy.check_invariants()
     assert plain(copy.whole()) == plain(picture.whole())
 
 
@@ -106,9 +106,9 @@ def test_a_job_in_a_million_shards_keeps_within_its_rows() -> None:
         )
         picture.fold(observed_fact(fact, node, number / 100))
         if not number % 500:
-            picture._check()
+            picture.check_invariants()
             picture.take()
-    picture._check()
+    picture.check_invariants()
     assert 0 < len(picture.whole()["shards"]) <= SPANS_MAX
 
 
@@ -126,7 +126,7 @@ def test_a_long_chain_keeps_its_latest_blocks_and_a_newcomer_does_not_push_them_
         picture.fold(observed_fact(fact, "b", at + 0.5))
     for at, fact in enumerate(told):
         picture.fold(observed_fact(fact, "late", 600.0 + at))
-    picture._check()
+    picture.check_invariants()
     heights = [int(key, 16) for key in picture.whole()["blocks"]]
     assert heights == list(range(400, 500))
 
@@ -160,7 +160,7 @@ def test_a_tree_is_the_same_in_whatever_order_it_is_told(order: list[int], seed:
         for number, fact in enumerate(facts):
             node = f"n{reorgs.index(fact)}" if isinstance(fact, gossip.Reorganised) else "x"
             picture.fold(observed_fact(fact, node, float(number)))
-            picture._check()
+            picture.check_invariants()
         rows = picture.whole()["blocks"]
         return {key: getattr(row, "best") for key, row in sorted(rows.items())}  # noqa: B009
 

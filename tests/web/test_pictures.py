@@ -31,7 +31,7 @@ R = TypeVar("R", bound=msgspec.Struct)
 
 
 class Story:
-    """A picture and a clock; `_check` after every fact."""
+    """A picture and a clock; `check_invariants` after every fact."""
 
     def __init__(self, network: Network) -> None:
         self.picture = Picture(About(network))
@@ -40,7 +40,7 @@ class Story:
     def tells(self, node: str, fact: object, after: float = 1.0) -> None:
         self.now += after
         self.picture.fold(observed_fact(fact, node, self.now))
-        self.picture._check()
+        self.picture.check_invariants()
         assert not self.picture.unreadable
 
     def begins(self, *names: str, role: rows.Role) -> None:
@@ -184,7 +184,7 @@ def test_a_picture_has_a_thousand_nodes_and_the_dead_make_room() -> None:
         picture.fold(observed_fact(fleet.ProcessStarted(f"m{number}", "miner"), "", 1.0))
         if number % 2:
             picture.fold(observed_fact(fleet.ProcessKilled(f"m{number}"), "", 1.0))
-    picture._check()
+    picture.check_invariants()
     assert len(picture.whole()["nodes"]) == 1_000
     assert {f"m{number}" for number in range(0, 1_500, 2)} <= picture.whole()["nodes"].keys()
 
@@ -490,7 +490,7 @@ def test_a_block_whose_parent_is_not_told_stands_on_the_tip() -> None:
     blocks = story.table("blocks", rows.Block)
     assert (blocks["02"].parent, blocks["02"].miner) == ("01", "a")
     assert best(story, "01", "02") == [True, False]
-    story.picture._check()
+    story.picture.check_invariants()
 
 
 def test_a_block_that_was_best_before_its_finder_was_known_counts() -> None:
@@ -815,7 +815,7 @@ def test_miners_that_left_make_room_and_do_not_fill_the_page() -> None:
     assert story.table("pool_totals", rows.PoolTotals)["totals"].miners == 1_000
     for number in range(500, 1_400):
         story.picture.fold(observed_fact(pool.MinerLeft(f"m{number}", "bye", 0, 0), "pool", 2.0))
-    story.picture._check()
+    story.picture.check_invariants()
     assert sum(row.state == "left" for row in story.nodes.values()) == 100
 
 

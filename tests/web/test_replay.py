@@ -71,7 +71,7 @@ async def test_every_moment_is_as_it_was(
     for at in (1300.0, 1000.0, 1150.05, 1149.9, 900.0, 1010.0, 5000.0, 1250.0):
         await replay.seek(at)
         assert shown(replay.feed.picture) == seen_at(recording, at), at
-        replay.feed.picture._check()
+        replay.feed.picture.check_invariants()
     assert len(replay._checkpoints) <= 8
 
 

@@ -193,8 +193,8 @@ def test_there_are_never_too_many(told: list[tuple[float, str, int]]) -> None:
         sentences.tell_of(at, "lost", name, "agent", words)
         if cause % 3:
             sentences.tell_frequent(at, name, "one", str(cause % 3))
-        sentences._check()
-        sentences.table._check()
+        sentences.check_invariants()
+        sentences.table.check_invariants()
 
 
 def test_a_flood_keeps_its_bounds() -> None:
@@ -204,7 +204,7 @@ def test_a_flood_keeps_its_bounds() -> None:
     assert len(sentences._repeated) == CAUSES_MAX
     for number in range(2 * MEMBERS_MAX):
         sentences.tell_of(0.0, "lost", f"agent-{number}", "agent", LOST)
-    sentences._check()
+    sentences.check_invariants()
     assert len(sentences.table.rows) == TOLD_MAX
     sentences.tell_of(0.0, "lost", "a" * 10**5, "agent", Words("x" * 10**5, "y" * 10**5))
     assert len(texts(sentences)[-1]) == TOLD_CHARACTERS_MAX

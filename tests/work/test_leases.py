@@ -183,7 +183,7 @@ class BesidePlainSets(RuleBasedStateMachine):
     @invariant()
     def agrees(self) -> None:
         book = self.book
-        book._check()
+        book.check_invariants()
         assert (book.start, book.stop) == (self.base, self.stop)
         assert [nonce for span in book.done for nonce in span] == sorted(self.done)
         assert book.free == len(self.free)
@@ -205,7 +205,7 @@ class BesidePlainSets(RuleBasedStateMachine):
             if found is None:
                 break
             book.finish(number, found.stop)
-        book._check()
+        book.check_invariants()
         assert book.finished
 
 
@@ -228,7 +228,7 @@ def leased(book: LeaseBook, *counts: int, first: int = 1) -> list[range | None]:
 
 
 def done(book: LeaseBook) -> list[range]:
-    book._check()
+    book.check_invariants()
     return list(book.done)
 
 
@@ -400,7 +400,7 @@ def test_done_again_under_a_copy_that_is_still_out() -> None:
     book.copy(2, of=1)
     book.finish(1, 5)
     assert book.redo(0, 5) == 5
-    book._check()
+    book.check_invariants()
     assert book.free == 0, "the copy's holder searches all of it anyway"
     book.finish(2, 10)
     assert done(book) == [range(10)]
@@ -447,7 +447,7 @@ def test_truncate_never_moves_the_end_back_out() -> None:
 
 def test_restored_with_holes_the_holes_come_first() -> None:
     book = LeaseBook(0, 100, done=[range(10, 20), range(30, 40)])
-    book._check()
+    book.check_invariants()
     assert (book.free, book.returned) == (80, 2)
     assert leased(book, 50, 50, 50) == [range(10), range(20, 30), range(40, 90)]
 
@@ -470,7 +470,7 @@ def test_an_empty_job_is_finished(start: int, stop: int) -> None:
     assert book.lease(1, 10) is None
     assert book.truncate(start) == []
     assert book.redo(start, start + 10) == 0
-    book._check()
+    book.check_invariants()
 
 
 def test_all_64_bit_nonces() -> None:
@@ -483,7 +483,7 @@ def test_all_64_bit_nonces() -> None:
     ]
     finish_all(book, [1, 3])
     book.give_back(2)
-    book._check()
+    book.check_invariants()
     assert book.free == 2**63
     assert leased(book, TOP, first=4) == [range(2**56, 2**56 + 2**63)]
     book.finish(4, 2**57)

@@ -27,7 +27,7 @@ from nonsuch.networks.gossip.wire import GossipWire
 from nonsuch.networks.pool.messages import Hello, Refused
 from nonsuch.networks.pool.miner import Miner
 from nonsuch.networks.pool.wire import PoolWire
-from nonsuch.node import Core, Dial, Effect, Event, Received
+from nonsuch.node import Checked, Core, Dial, Effect, Event, Received, check_invariants
 from nonsuch.scenarios import bitcoin_miners, cheats, gossip_cheats
 from nonsuch.web.fleet import ProcessReady
 from nonsuch.web.observations import event_name, values_of
@@ -120,7 +120,7 @@ def _tell(fact: object) -> None:
     sys.stdout.flush()
 
 
-class Cooldown:
+class Cooldown(Checked):
     """A core that does not dial for a while after a pool has refused it."""
 
     def __init__(self, core: Core) -> None:
@@ -146,6 +146,7 @@ class Cooldown:
         times = (self._core.deadline(), self._back_at)
         return min((at for at in times if at is not None), default=None)
 
-    def _check(self) -> None:
+    def check_invariants(self) -> None:
+        """Assert every invariant."""
         assert len(self._held) <= 1
-        self._core._check()
+        check_invariants(self._core)

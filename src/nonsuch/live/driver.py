@@ -45,6 +45,7 @@ from nonsuch.node import (
     Started,
     Stopping,
     Tick,
+    check_invariants,
 )
 from nonsuch.search.engines.engine import Engine
 
@@ -223,7 +224,7 @@ class Node:
             for event in events:
                 effects = self.core.handle(event, now)
                 if self._check:
-                    self.core._check()
+                    check_invariants(self.core)
                 self._effects.add(effects)
             self._hand_over()
             if len(self._effects.waiting) > EFFECTS_WAITING_MAX and not self._held:

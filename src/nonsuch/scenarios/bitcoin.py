@@ -14,7 +14,7 @@ Then all faults end, and these must hold:
 * the pool knows which of its blocks are in the node's chain;
 * no two miners have searched the same header, and no miner has searched one twice;
 * the pool has refused no shares but stale ones;
-* every core's own `_check` held after every event.
+* every core's own `check_invariants` held after every event.
 """
 
 from __future__ import annotations

@@ -10,7 +10,7 @@ or freeze, machines are slow, and links are cut. Then all faults end, and these 
 * every block that was ever reported to people is still at its height;
 * no honest agent was charged with an error;
 * every cheat was charged and disconnected, and only cheats that also do honest work have blocks;
-* every core's own `_check` held after every event.
+* every core's own `check_invariants` held after every event.
 """
 
 from __future__ import annotations

@@ -6,7 +6,18 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from nonsuch.core import BaseCore
-from nonsuch.node import Connected, Core, Dial, Disconnected, Effect, Event, Send, Started
+from nonsuch.node import (
+    Checked,
+    Connected,
+    Core,
+    Dial,
+    Disconnected,
+    Effect,
+    Event,
+    Send,
+    Started,
+    check_invariants,
+)
 
 
 class Plain:
@@ -62,7 +73,7 @@ class Repeater(BaseCore):
         self.at(self.now + self._redial_seconds, self._dial)
 
 
-class Edited:
+class Edited(Checked):
     """An honest core whose messages are changed before they are sent."""
 
     def __init__(self, honest: Core) -> None:
@@ -83,5 +94,6 @@ class Edited:
         """The honest core's deadline."""
         return self._honest.deadline()
 
-    def _check(self) -> None:
-        self._honest._check()
+    def check_invariants(self) -> None:
+        """Assert every invariant."""
+        check_invariants(self._honest)

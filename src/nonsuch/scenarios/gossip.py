@@ -8,7 +8,7 @@ and these must hold:
 
 * all honest miners have the same tip;
 * its branch has at least as much work as any that they knew when the faults ended;
-* every core's own `_check` held after every event.
+* every core's own `check_invariants` held after every event.
 
 `stale_share` measures the same miners with no fault but lost datagrams.
 """

@@ -104,7 +104,8 @@ class Follower(BaseCore):
             for peer in self._peers:
                 self.send(peer, each)
 
-    def _check(self) -> None:
+    def check_invariants(self) -> None:
+        """Assert every invariant."""
         assert self._tip in self._heights
 
 

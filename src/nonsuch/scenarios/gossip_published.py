@@ -92,7 +92,8 @@ class Published(BaseCore):
         """A peer is there."""
         self._peers[event.peer] = event.address
 
-    def _check(self) -> None:
+    def check_invariants(self) -> None:
+        """Assert every invariant."""
         assert not self._lengths or self._lengths[self.tip] == max(self._lengths.values())
 
     def knows(self, block_id: bytes) -> bool:

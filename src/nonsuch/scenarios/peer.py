@@ -7,7 +7,7 @@ faults end, and these must hold:
 * all honest peers have the same tip, and the same waiting transactions;
 * each transaction that a client was told is `Accepted` is in the chain or waits, exactly once;
 * no honest peer was treated as a liar, and no correct ID was called wrong;
-* every core's own `_check` held after every event.
+* every core's own `check_invariants` held after every event.
 """
 
 from __future__ import annotations

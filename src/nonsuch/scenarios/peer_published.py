@@ -161,7 +161,8 @@ class _Caller(BaseCore):
     def _written(self, request: str) -> bytes:
         return request.encode()
 
-    def _check(self) -> None:
+    def check_invariants(self) -> None:
+        """Assert every invariant."""
         assert self._open.keys() <= self._calls.keys()
 
 

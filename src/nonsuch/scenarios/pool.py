@@ -7,7 +7,7 @@ faults end, some workers a little later, and these must hold:
 
 * every client has the answer that a plain search gives;
 * no honest miner was accused;
-* every core's own `_check` held after every event.
+* every core's own `check_invariants` held after every event.
 
 If there are liars and only some shards are audited, the answer must be valid, but need not be the
 best: random audits cannot guarantee more.

@@ -15,7 +15,7 @@ or puts an older copy of it back. Then all is mended, and what must hold is chec
 * each entry that a client was told of is in the ledger, the client was told once, and no node loses
   to itself;
 * no honest node was taken for a liar;
-* every core's own `_check` held after every event (the world sees to that).
+* every core's own `check_invariants` held after every event (the world sees to that).
 """
 
 from __future__ import annotations

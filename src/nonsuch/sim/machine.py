@@ -36,6 +36,7 @@ from nonsuch.node import (
     Started,
     Stopping,
     Tick,
+    check_invariants,
 )
 from nonsuch.sim.conditions import SECOND
 from nonsuch.sim.datagrams import DatagramNetwork
@@ -226,7 +227,7 @@ class Machine:
         world.note(self.name, event)
         effects = self.core.handle(event, self.now())
         if world.checks:
-            self.core._check()
+            check_invariants(self.core)
         for effect in effects:
             world.note(self.name, effect)
         self.effects.add(effects)

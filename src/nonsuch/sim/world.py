@@ -13,8 +13,8 @@ come meanwhile reach the core in order after `thaw`. **Crashing** is like kill -
 kept.
 
 Each machine has its own clock, which is some seconds off and a little too fast or too slow; its
-core sees no other. After each event the world calls the core's own `_check`, unless `checks` is
-off.
+core sees no other. After each event the world calls the core's own `check_invariants`, if it has
+that method, unless `checks` is off.
 """
 
 from __future__ import annotations

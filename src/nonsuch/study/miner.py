@@ -11,7 +11,7 @@ from collections.abc import Iterable, Mapping
 
 from nonsuch.networks.gossip.facts import BlockAccepted, BlockMined
 from nonsuch.networks.gossip.miner import Miner
-from nonsuch.node import Connected, Disconnected, Effect, Emit, Event, Send
+from nonsuch.node import Checked, Connected, Disconnected, Effect, Emit, Event, Send
 from nonsuch.study.blocks import Blocks
 from nonsuch.study.network import Network, unlinked
 from nonsuch.study.strategies import Strategy, View, check_known
@@ -47,7 +47,7 @@ class Register:
         return number
 
 
-class StrategicMiner:
+class StrategicMiner(Checked):
     """`miner` with a strategy. It begins when the miner has a chain, with its tip as block 0.
 
     Without the other arguments its neighbours have their peer numbers, and it has node number 0. In
@@ -104,8 +104,9 @@ class StrategicMiner:
         """See `nonsuch.node`."""
         return self.miner.deadline()
 
-    def _check(self) -> None:
-        self.miner._check()
+    def check_invariants(self) -> None:
+        """Assert every invariant."""
+        self.miner.check_invariants()
 
     def _begin(self) -> bool:
         tip = self.miner.tree.tip

@@ -116,8 +116,9 @@ class Picture:
         self.part.settle()
         return {table.name: table.whole() for table in self.tables}
 
-    def _check(self) -> None:
+    def check_invariants(self) -> None:
+        """Assert every invariant."""
         for table in self.tables:
-            table._check()
-        self.board._check()
-        self.part._check()
+            table.check_invariants()
+        self.board.check_invariants()
+        self.part.check_invariants()

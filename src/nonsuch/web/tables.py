@@ -104,7 +104,8 @@ class Table(Generic[R]):
         """All rows by key."""
         return self.rows
 
-    def _check(self) -> None:
+    def check_invariants(self) -> None:
+        """Assert every invariant."""
         assert len(self.rows) <= self.rows_max, f"{self.name} has {len(self.rows)} rows"
         assert self._changed.keys() <= self.rows.keys(), f"{self.name}: a changed row is missing"
         assert not self._dropped.keys() & self.rows.keys(), f"{self.name}: a dropped row exists"

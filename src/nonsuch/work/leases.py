@@ -174,7 +174,7 @@ class LeaseBook:
             start, _ = self._returned.pop()
         self._returned.append((start, part.stop))
 
-    def _check(self) -> None:
+    def check_invariants(self) -> None:
         """Every nonce is free, leased or done, and only one of them."""
         shards = {id(shard): shard for shard in self.open.values()}.values()
         parts = RangeSet(self.done)

@@ -96,7 +96,7 @@ def later(job: str, **changes: object) -> Notify:
 
 
 class Bench:
-    """A miner, its clock and its pool, with `_check` after every event."""
+    """A miner, its clock and its pool, with `check_invariants` after every event."""
 
     def __init__(self, *, subscribed: bool = True, login: Login | None = None) -> None:
         self.miner = Miner(login or Login("me.pc", "secret"), random.Random(0))
@@ -111,7 +111,7 @@ class Bench:
 
     def happens(self, event: Event) -> list[Effect]:
         effects = self.miner.handle(event, self.now)
-        self.miner._check()
+        self.miner.check_invariants()
         self.asked = [each.message for each in effects if isinstance(each, Send)] or self.asked
         return effects
 

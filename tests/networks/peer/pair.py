@@ -144,4 +144,4 @@ class Net:
     def check(self) -> None:
         """Assert every invariant."""
         for machine in self.machines.values():
-            machine.core._check()
+            machine.core.check_invariants()

@@ -48,7 +48,7 @@ class Victim:
 
     def _happens(self, event: Event) -> None:
         self.peer.handle(event, 0.0)
-        self.peer._check()
+        self.peer.check_invariants()
 
     def is_shown(self, blocks: list[dialect.Block]) -> None:
         self._happens(Received(1, dialect.HeartbeatAnswer((), tuple(blocks), True)))

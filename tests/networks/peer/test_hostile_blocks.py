@@ -29,7 +29,7 @@ def mined(parent: bytes, first: int, seconds: int, bits: int, nonce: int = 0) ->
 
 
 class Victim:
-    """A peer that liars talk to, with `_check` after every event."""
+    """A peer that liars talk to, with `check_invariants` after every event."""
 
     def __init__(self, *kept: object) -> None:
         self.peer = Peer(SETTINGS, random.Random(1), UNIX)
@@ -40,7 +40,7 @@ class Victim:
 
     def happens(self, event: Event) -> list[Effect]:
         effects = self.peer.handle(event, 0.0)
-        self.peer._check()
+        self.peer.check_invariants()
         self.effects += effects
         return effects
 

@@ -710,7 +710,7 @@ def test_a_journal_of_two_versions_is_one_chain() -> None:
     rng = random.Random(4)
     versions = [records.BlockKept.of, by_an_earlier_version]
     desk = Desk(*read_back(*(rng.choice(versions)(each) for each in blocks)))
-    desk.peer._check()
+    desk.peer.check_invariants()
     ledger = desk.peer.ledger
     assert ledger.tip.block.id == blocks[-1].id
     assert [entry.block.data for entry in ledger.tree][1:] == [block.data for block in blocks]
@@ -762,7 +762,7 @@ def test_a_journal_may_have_a_block_twice(written: Callable[[Block], records.Blo
     first, second = make_blocks(Desk().peer.ledger.genesis, 2)
     desk = Desk(*map(written, (first, first, second, first)))
     assert desk.peer.ledger.tip.height == 2
-    desk.peer._check()
+    desk.peer.check_invariants()
 
 
 @WRITTEN

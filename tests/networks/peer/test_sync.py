@@ -72,7 +72,7 @@ def test_a_body_that_was_changed_on_disk_is_not_sent() -> None:
     new = net.add("new", settings("old"))
     net.connect("new", "old")
     net.settle()
-    new._check()
+    new.check_invariants()
     assert height(new) == 0
     (lost,) = net.told("new", facts.NeighbourLost)
     assert "root" in str(lost)

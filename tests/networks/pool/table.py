@@ -114,7 +114,7 @@ def submit(
 
 
 class Table(Bench[Pool]):
-    """A pool with a clock that moves when it is told to, and `_check` after every event."""
+    """A pool with a clock that moves on request, and `check_invariants` after every event."""
 
     def __init__(
         self,

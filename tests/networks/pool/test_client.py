@@ -57,7 +57,7 @@ DONE: list[Effect] = [Close(1, "done"), Finish()]
 
 
 class Desk:
-    """A client and its clock, with `_check` after every event."""
+    """A client and its clock, with `check_invariants` after every event."""
 
     def __init__(
         self,
@@ -79,7 +79,7 @@ class Desk:
 
     def happens(self, event: Event) -> list[Effect]:
         effects = self.client.handle(event, self.now)
-        self.client._check()
+        self.client.check_invariants()
         return effects
 
     def hears(self, message: object, peer: int = 1) -> list[Effect]:

@@ -547,7 +547,7 @@ class Room:
                     self.searches.pop(task, None)
                 case _:
                     pass
-        self.pool._check()
+        self.pool.check_invariants()
 
     def _hung_up(self, line: Line) -> None:
         if line.up:
@@ -587,7 +587,7 @@ class Room:
                     line.finished = True
                 case _:
                     pass
-        line.theirs._check()
+        line.theirs.check_invariants()
 
     @property
     def cheats(self) -> list[facts.Cheated]:

@@ -68,7 +68,7 @@ TARGET = Target.from_work(5000)
 
 
 class Bench:
-    """A miner and its clock, with `_check` after every event."""
+    """A miner and its clock, with `check_invariants` after every event."""
 
     def __init__(self, *, connected: bool = True, seed: int = 0) -> None:
         self.miner = Miner(HELLO, random.Random(seed))
@@ -80,7 +80,7 @@ class Bench:
 
     def happens(self, event: Event) -> list[Effect]:
         effects = self.miner.handle(event, self.now)
-        self.miner._check()
+        self.miner.check_invariants()
         return effects
 
     def hears(self, message: object) -> list[Effect]:

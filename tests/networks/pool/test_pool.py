@@ -103,7 +103,7 @@ def test_a_job_from_beginning_to_end() -> None:
         Emit(facts.JobFinished("job", best[1], 1001, 3.0, best_so_far(best[1]).hash)),
         Send(2, Retire("job")),
     ]
-    pool._check()
+    pool.check_invariants()
 
 
 @pytest.mark.parametrize(("first", "last"), [(0, 0), (7, 7), (2**64 - 1, 2**64 - 1)])

@@ -277,7 +277,7 @@ class Level:
 
     def happens(self, event: Event) -> list[Effect]:
         effects = self.relay.handle(event, self.now)
-        self.relay._check()
+        self.relay.check_invariants()
         for effect in effects:
             if isinstance(effect, Send):
                 assert effect.peer != LOCAL

@@ -203,7 +203,7 @@ class Node:
 
     def happens(self, event: Event) -> list[Effect]:
         effects = self.core.handle(event, self.now)
-        self.core._check()
+        self.core.check_invariants()
         return effects
 
     def connects(self, *heard: object, wire: str = "nonsuch") -> None:
@@ -323,8 +323,8 @@ class Earlier:
     def deadline(self) -> float | None:
         return self._core.deadline()
 
-    def _check(self) -> None:
-        self._core._check()
+    def check_invariants(self) -> None:
+        self._core.check_invariants()
 
 
 def pool_of(world: World) -> Pool:

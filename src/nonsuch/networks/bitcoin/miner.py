@@ -366,7 +366,8 @@ class Miner(Caller):
             rate=self._meter.rate(now),
         )
 
-    def _check(self) -> None:
+    def check_invariants(self) -> None:
+        """Assert every invariant."""
         assert self.link.peer or not self._searches, "searches without a pool"
         assert self._work is not None or not self._searches, "searches without a job"
         assert self.link.peer or not self._tally.unanswered, "shares wait for no pool"

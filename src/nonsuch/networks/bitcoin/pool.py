@@ -386,8 +386,9 @@ class Pool(Server[Session]):
         """The state of the pool and its workers, for metrics."""
         return measured(self.statistics(now), self.report(now))
 
-    def _check(self) -> None:
-        super()._check()
+    def check_invariants(self) -> None:
+        """Assert every invariant."""
+        super().check_invariants()
         self._jobs.check()
         self._blocks.check()
         if self._window is not None:

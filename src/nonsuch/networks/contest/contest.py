@@ -381,8 +381,9 @@ class Contest(Server[Session]):
         unix = self.origin_seconds + now
         return self._judge.reporter.statistics(now, unix, self.counts, len(self.sessions))
 
-    def _check(self) -> None:
-        super()._check()
+    def check_invariants(self) -> None:
+        """Assert every invariant."""
+        super().check_invariants()
         self.marks.tree.check()
         for player in self.people:
             assert len(player.sessions) <= self._settings.connections_each

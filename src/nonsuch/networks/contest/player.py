@@ -198,5 +198,6 @@ class ContestPlayer(Caller):
         bits = 0 if self._work is None else self._work.bits
         return PlayerStatistics(self._name, bits, self.counts["answers"], self.counts["hashes"])
 
-    def _check(self) -> None:
+    def check_invariants(self) -> None:
+        """Assert every invariant."""
         assert self._name or not self._is_searching, "a search without a contest"

@@ -518,7 +518,8 @@ class Miner(BaseCore):
         said, has_called = peer.said.hex(), self._links.has_called(peer)
         return NeighbourStatistics(peer.address, is_heard(peer, now), said, height, has_called)
 
-    def _check(self) -> None:
+    def check_invariants(self) -> None:
+        """Assert every invariant."""
         # A check of many blocks takes long, so do it only now and then.
         self._checks += 1
         blocks = len(self.tree) + len(self.tree.orphans)

@@ -220,7 +220,8 @@ class Client(Caller):
         self.link.close("done")
         self.finish()
 
-    def _check(self) -> None:
+    def check_invariants(self) -> None:
+        """Assert every invariant."""
         assert self.answer is None or self.failure is None
         is_woken = self.planned_at(self._remind) < math.inf
         assert self.has_ended or not self.link.peer or is_woken, "no time to wake up"

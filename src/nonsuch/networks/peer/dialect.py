@@ -475,6 +475,7 @@ class DialectPeer(BasePeer):
             mining=self._proofs.is_searching,
         )
 
-    def _check(self) -> None:
-        super()._check()
+    def check_invariants(self) -> None:
+        """Assert every invariant."""
+        super().check_invariants()
         self._ledger.check()

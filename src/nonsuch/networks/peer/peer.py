@@ -217,8 +217,9 @@ class Peer(State):
         entry = self.ledger.tree.entry(block)
         return None if entry is None else entry.height
 
-    def _check(self) -> None:
-        super()._check()
+    def check_invariants(self) -> None:
+        """Assert every invariant."""
+        super().check_invariants()
         self.ledger.check()
         self._sync.check()
         self._mining.check()

@@ -169,7 +169,8 @@ class Client(Caller):
         self.emit(facts.SubmitRefused(job, reason))
         self._finish()
 
-    def _check(self) -> None:
+    def check_invariants(self) -> None:
+        """Assert every invariant."""
         assert self.answer is None or self.failure is None
 
 

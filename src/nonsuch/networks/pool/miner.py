@@ -378,7 +378,8 @@ class Miner(Caller):
             self.at(self.now, self._beat)  # So the pool gives the lease to another miner now.
         self._search_more()
 
-    def _check(self) -> None:
+    def check_invariants(self) -> None:
+        """Assert every invariant."""
         assert len(self._tasks) <= self._leases_max
         assert len(self._tasks) == len(self._waiting) + len(self._searches)
         for number, task in self._searches.items():

@@ -331,10 +331,10 @@ class Pool(State):
             miners_silent=roster.silent,
         )
 
-    def _check(self) -> None:
+    def check_invariants(self) -> None:
         """Every nonce is free, leased or done; every lease is in all three records."""
-        super()._check()
-        self.roster._check()
+        super().check_invariants()
+        self.roster.check_invariants()
         for number, lease in self.leases.items():
             assert lease.miner.leases[number] is lease, f"its miner does not know lease {number}"
             assert self.roster.miners.get(lease.miner.peer) is lease.miner, "its miner has left"
@@ -347,7 +347,7 @@ class Pool(State):
         for lease in self.leases.values():
             tried[lease.job.id] += lease.tried
         for job in self.jobs.values():
-            job.book._check()
+            job.book.check_invariants()
             assert job.under_way == tried[job.id], "wrong sum of tried nonces"
             assert job.audits == audits[job.id], "wrong number of audits"
             assert all(number in self.leases for number in job.book.open)

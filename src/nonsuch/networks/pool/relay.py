@@ -228,9 +228,10 @@ class Relay(BaseCore):
             self.do(Finish())
         self._pool.relays = (self._number, *above)[: messages.RELAYS_MAX]
 
-    def _check(self) -> None:
-        self._miner._check()
-        self._pool._check()
+    def check_invariants(self) -> None:
+        """Assert every invariant."""
+        self._miner.check_invariants()
+        self._pool.check_invariants()
         assert not self._inside, "an event between the cores was not handled"
         assert self._miner.link.number or not self._pool.gathers, "a search without a pool above"
         assert self._told.slots == self._capacity.slots, "wrong capacity reported"

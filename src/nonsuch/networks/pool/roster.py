@@ -228,7 +228,8 @@ class Roster:
             return self.evident - (miner.evidence and counts) > 0
         return self.able - counts > 0
 
-    def _check(self) -> None:
+    def check_invariants(self) -> None:
+        """Assert every invariant."""
         for number, miner in self.miners.items():
             idle = number in self._idle_of(miner)
             assert idle <= miner.has_room, "an idle miner has no free slot"

@@ -154,7 +154,8 @@ class RaceNode(State):
             reached=self.ledger is not None,
         )
 
-    def _check(self) -> None:
+    def check_invariants(self) -> None:
+        """Assert every invariant."""
         if not self.has_ended:
             assert self.ledger in (None, LOCAL, self._link.peer)
             self.races.check()

@@ -362,7 +362,8 @@ class BitcoinPart(Part):
             return device
         return shown_worker(worker)
 
-    def _check(self) -> None:
+    def check_invariants(self) -> None:
+        """Assert every invariant."""
         assert self.totals.row.won >= 0
         assert len(self._found) <= WORKERS_MAX
         assert all(kept <= self.totals.row.won for kept in self._kept.values())

@@ -135,7 +135,7 @@ class Part:
     def settle(self) -> None:
         """Called before the rows are read: compute what need not be known before."""
 
-    def _check(self) -> None:
+    def check_invariants(self) -> None:
         """Assert every invariant."""
 
 
@@ -516,7 +516,8 @@ class Board:
     def _asked(self, now: Observation, fact: fleet.Asked) -> None:
         self.tell(now.at, "", fact.text)
 
-    def _check(self) -> None:
+    def check_invariants(self) -> None:
+        """Assert every invariant."""
         assert self._killed.keys() <= self.nodes.rows.keys()
         assert self._dead.keys() == {
             name for name, row in self.nodes.rows.items() if row.state in GONE
@@ -525,5 +526,5 @@ class Board:
         assert len(self._seen) <= 2 * reports.SEEN_MAX
         assert all(row.cut for row in self.nodes.rows.values() if row.state == "cut")
         assert self._linked_at.keys() <= self.nodes.rows.keys()
-        self.links._check()
-        self.sentences._check()
+        self.links.check_invariants()
+        self.sentences.check_invariants()

@@ -291,5 +291,6 @@ class ChainPart(Part):
             for row, rate in zip(running, rates, strict=True):
                 row.share_expected = rate / total
 
-    def _check(self) -> None:
+    def check_invariants(self) -> None:
+        """Assert every invariant."""
         assert self._holders.keys() == self.blocks.rows.keys()

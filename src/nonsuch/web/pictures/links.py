@@ -106,5 +106,6 @@ class Links:
         if self.traffic.rows.get(TOTALS, Traffic()).messages != rate:
             self.traffic.put(TOTALS, Traffic(rate))
 
-    def _check(self) -> None:
+    def check_invariants(self) -> None:
+        """Assert every invariant."""
         assert 0 <= self._room <= TRAVELS_MAX

@@ -481,11 +481,12 @@ class PoolPart(Part):
         if job.painted and not is_late:
             job.spans.paint(start, stop, state, node, at, _OVER[state])
 
-    def _check(self) -> None:
+    def check_invariants(self) -> None:
+        """Assert every invariant."""
         assert self._jobs.keys() == self.jobs.rows.keys()
         painted = [job for job in self._jobs.values() if job.painted]
         assert len(painted) <= JOBS_PAINTED_MAX
-        assert len(self.shards.rows) == sum(job.spans._check() for job in painted)
+        assert len(self.shards.rows) == sum(job.spans.check_invariants() for job in painted)
         for job in self._jobs.values():
             assert len(job.ranges) <= DONE_RANGES_MAX + 1
             if len(job.ranges) < DONE_RANGES_MAX:

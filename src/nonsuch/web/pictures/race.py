@@ -199,7 +199,8 @@ class RacePart(Part):
             self.totals.change().races -= 1
         return lane.received
 
-    def _check(self) -> None:
+    def check_invariants(self) -> None:
+        """Assert every invariant."""
         assert all(len(race.lanes) <= LANES_MAX for race in self.races.rows.values())
 
 

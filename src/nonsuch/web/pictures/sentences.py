@@ -265,6 +265,7 @@ class Sentences:
         self.lines.append(row.text)
         return row.text
 
-    def _check(self) -> None:
+    def check_invariants(self) -> None:
+        """Assert every invariant."""
         for each in self._repeated.values():
             assert 0 < len(each.members) <= each.times

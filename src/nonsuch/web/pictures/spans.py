@@ -126,7 +126,7 @@ class Spans:
                 kept.append(row)
         self._starts = [int(row.start) for row in kept]
 
-    def _check(self) -> int:
+    def check_invariants(self) -> int:
         """Assert every invariant; return the number of rows."""
         assert len(self._starts) <= SPANS_MAX
         assert self._starts == sorted(set(self._starts))
