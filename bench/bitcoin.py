@@ -8,7 +8,13 @@ The pool is a separate process, started like any other. This process has the Bit
 templates have 2,000 transactions, and the miners' connections. Their shares are valid: they were
 searched before the measurement. Each result is printed with its requirement.
 
-ckpool must be a version that allows difficulties below 1, such as ckpool-lhr.
+No share is a block: the templates have a target of the real chain. On regtest every share is one,
+and ckpool would send each to the node. Most of the time for a new block is the system's `send`,
+since this machine is both ends of all connections.
+
+ckpool must be a version that allows difficulties below 1, such as ckpool-lhr; build it with `-O2`
+and the SHA instructions. Its log of shares is on. The two pools take turns in front of one node,
+and the processor time of all their threads counts.
 """
 
 from __future__ import annotations

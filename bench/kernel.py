@@ -1,9 +1,8 @@
-"""How fast the search is, from one run: `python3 dev.py bench [--write]`.
+"""How fast the search is, from one run: `python3 dev.py bench`.
 
 Everything is measured through the functions that `nonsuch solve` calls. Rates are medians of runs
 that alternate with the loops they are compared with; every feature level runs in fresh processes,
-several times, so that luck with the placement of memory would show as a spread. `--write` puts the
-report into `bench/RESULTS.md`.
+several times, so that luck with the placement of memory would show as a spread.
 
 The bound that rates are compared with is arithmetic, not measurement: the operations of the traced
 program over those that the processor can start in a cycle, at the clock measured beside it.
@@ -54,7 +53,6 @@ from nonsuch.search.shaext import shaext_module
 from nonsuch.work import presets
 from nonsuch.work.puzzle import Puzzle
 
-RESULTS = Path(__file__).with_name("RESULTS.md")
 LEVEL_CASES = ("plain", "bitcoin")
 MINERS = ("minerd", "cpuminer")
 MINER_SECONDS = 12
@@ -103,7 +101,7 @@ class Options:
 
 
 def main() -> None:
-    """Measure, print the report, and write it if asked to."""
+    """Measure, and print the report."""
     parser = argparse.ArgumentParser(description=(__doc__ or "").split("\n")[0])
     parser.add_argument("--rounds", type=int, default=5, help="runs a median is taken of (5)")
     parser.add_argument("--seconds", type=float, default=0.8, help="length of one run (0.8)")
@@ -113,20 +111,15 @@ def main() -> None:
     parser.add_argument("--formats", action="store_true", help="only the table of other formats")
     parser.add_argument("--loops", action="store_true", help="only the table of generated loops")
     parser.add_argument("--first", action="store_true", help="only the table of first proofs")
-    parser.add_argument("--write", action="store_true", help=f"write {RESULTS.name}")
     parser.add_argument("--level", help=argparse.SUPPRESS)
     arguments = parser.parse_args()
     options = Options(arguments.rounds, arguments.seconds, arguments.processes, arguments.miner)
     if arguments.level:
         sys.stdout.write(msgspec.json.encode(measure_level(options)).decode())
         return
-    lines = []
     table = next((table for name, table in PARTS.items() if getattr(arguments, name)), report)
     for line in table(options):
         print(line, flush=True)
-        lines.append(line)
-    if arguments.write:
-        RESULTS.write_text("\n".join(lines) + "\n")
 
 
 def report(options: Options) -> Iterator[str]:
@@ -259,17 +252,14 @@ def range_table(options: Options) -> Iterator[str]:
         loop, solve, work_ratio = range_times(puzzle, count, options)
         ratio = loop / solve
         wanted = f"{ratio_wanted}×" if ratio_wanted else ""
-        met = ratio >= ratio_wanted
         if count < 1_000:
-            wanted, met = f"{LATER_MS_MAX} ms later at most", solve <= loop + LATER_MS_MAX
-        verdict = f"{wanted}: {'met' if met else 'missed'}" if wanted else ""
+            wanted = f"{LATER_MS_MAX} ms later at most"
         times = f"{loop:.3f} | {solve:.3f} | {ratio:.1f}"
-        yield f"| {count:,} | {times} | {verdict} | {work_ratio:.1f} |"
+        yield f"| {count:,} | {times} | {wanted} | {work_ratio:.1f} |"
     yield ""
     extra = statistics.median(long_message_milliseconds() for _ in range(4 * options.rounds))
-    verdict = "met" if extra <= LONG_MESSAGE_MS_MAX else "missed"
     yield f"The first search of a new message of {LONG_MESSAGE_BYTES:,} bytes takes {extra:.1f} ms"
-    yield f"longer than one of 20 bytes ({LONG_MESSAGE_MS_MAX} ms at most: {verdict})."
+    yield f"longer than one of 20 bytes (wanted: {LONG_MESSAGE_MS_MAX} ms at most)."
     yield ""
 
 

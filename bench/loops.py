@@ -107,9 +107,8 @@ def first_table(rounds: int) -> Iterator[str]:
     for tries, *pairs in zip(TRIES, idle, busy, strict=True):
         allowed = LATER_MS_MAX if tries < NEVER_SLOWER_TRIES else 0
         wanted = f"{allowed} ms later at most" if allowed else "not later"
-        verdict = "met" if all(found <= loop + allowed for loop, found in pairs) else "missed"
         times = " | ".join(f"{each:.3f}" for pair in pairs for each in pair)
-        yield f"| {tries:,} | {times} | {wanted}: {verdict} |"
+        yield f"| {tries:,} | {times} | {wanted} |"
     yield ""
 
 

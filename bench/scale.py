@@ -12,9 +12,13 @@ miners leave, crash or lose their power, as many new ones come, and a few cheat,
 before the measurement, and all jobs have the same message and nonces.
 
 The benchmark measures the processor time of `Pool.handle` and `Pool.deadline`, without sockets,
-frames and the disk. `bench pool` measures a whole process with few miners, and docs/scale.md
-combines the two. The garbage collector is off, because it would count the miners' garbage too; the
-time of one collection for the pool is measured at the end.
+frames and the disk. `bench pool` measures a whole process with few miners, and `--table`
+calculates with its times. The garbage collector is off, because it would count the miners' garbage
+too; the time of one collection for the pool is measured at the end. All counts are the same in each
+run. Memory grows for four minutes, until the number of shards that wait for an audit is stable.
+
+The table has the encoded messages of a miner of 40 MH/s in a long job. TCP adds about fifty bytes
+to each packet.
 """
 
 from __future__ import annotations

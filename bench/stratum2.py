@@ -4,7 +4,8 @@
     python3 dev.py bench stratum2 shares     one part: shares, handshake, reconnect
 
 The node, the pool and the miners of Stratum v1 are those of `bitcoin.py`. Each result is printed
-with its requirement.
+with its requirement. The miners' half of a handshake is not counted, since real miners have their
+own processors. The time to connect again is that of three round trips of all miners.
 """
 
 from __future__ import annotations

@@ -36,8 +36,8 @@ ARCHITECTURE = (ROOT / "ARCHITECTURE.md").read_text(encoding="utf-8")
 PACKAGE = ROOT / "src" / "nonsuch"
 
 PROGRAMS = ("nonsuch ", "python3 dev.py run ")
-DEV_OPTIONS = {"--without-llvmlite", "--lowest-versions", "--fix", "--write"}
-"""Options of dev.py and bench/kernel.py, which the documents may name too."""
+DEV_OPTIONS = {"--without-llvmlite", "--lowest-versions", "--fix"}
+"""Options of dev.py, which the documents may name too."""
 
 
 # Reading the documents.
