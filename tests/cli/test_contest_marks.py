@@ -3,19 +3,29 @@
 from __future__ import annotations
 
 import asyncio
+import shutil
+from hashlib import sha256
+from pathlib import Path
 
 import pytest
 
 from nonsuch.cli.contestmarks import CHAIN, JOURNAL, SCORES, MarksFiles, score_bytes
 from nonsuch.cli.tables import as_text, from_text
 from nonsuch.live.journal import Journal
+from nonsuch.networks.contest.controls import NewRound
 from nonsuch.networks.contest.marks import FAST, Marks
 from nonsuch.networks.contest.people import Person
 from nonsuch.networks.contest.records import decode_record, encode_record
 from nonsuch.node import Persist
-from tests.networks.contest.room import Room
+from tests.networks.bench import Disk
+from tests.networks.contest.room import EASY, Room, found
 
 RIGHT = "verdict  all marks are right\n"
+
+EARLIER = Path(__file__).parent.parent / "data" / "journals" / "contest"
+"""Commit 025c70cf wrote this folder, with `nonsuch contest --task 4 --zero-bits 4`. A late block in
+round 2 changed round 1 from 10:0 to 0:10. In round 3, two branches overtook each other in turn, and
+got 120 points for 30 blocks. The last block is Eve's: her branch is as long as Anna's."""
 
 
 @pytest.fixture
@@ -101,6 +111,7 @@ def test_a_running_contest_keeps_its_files(lesson, run):
         (CHAIN, lambda text: text.replace("mine", "main"), "line 3 is not an answer of a contest"),
         (CHAIN, lambda text: text.replace(" bob ", " eve "), "line 4 does not count: work: "),
         (CHAIN, lambda text: text + "x" * 200_000, "chain.txt at line 6: field larger than"),
+        (CHAIN, lambda text: text.replace("\t2\n", "\t3\n"), "a later version of nonsuch has"),
         (SCORES, lambda text: text.replace("points", "marks"), "has no column 'points'"),
     ],
 )
@@ -145,3 +156,52 @@ def test_points_are_numbers_where_spreadsheets_have_decimal_commas(lesson, run):
     (lesson / CHAIN).unlink()
     assert run("contest", "check", str(lesson)).output.endswith(RIGHT)
     assert "1;1;Anna;anna;2;0;2;0;0" in (lesson / SCORES).read_text("utf-8-sig")
+
+
+# Marks that were given by earlier rules.
+
+
+@pytest.fixture
+def earlier(tmp_path):
+    return shutil.copytree(EARLIER, tmp_path / "week3")
+
+
+@pytest.mark.parametrize("has_journal", [True, False])
+def test_marks_of_earlier_rules_are_still_right(earlier, run, has_journal):
+    if not has_journal:
+        (earlier / JOURNAL).unlink()
+    assert run("contest", "check", str(earlier)).output.startswith("answers  52\n")
+    assert run("contest", "check", str(earlier)).output.endswith(RIGHT)
+    for name in (CHAIN, SCORES):
+        assert (earlier / name).read_bytes() == (EARLIER / name).read_bytes()
+
+
+def test_earlier_files_of_a_killed_contest_are_completed(earlier, run):
+    (earlier / CHAIN).write_bytes((EARLIER / CHAIN).read_bytes()[:3000])
+    (earlier / SCORES).unlink()
+    assert run("contest", "check", str(earlier)).output.endswith(RIGHT)
+    assert (earlier / SCORES).read_bytes() == (EARLIER / SCORES).read_bytes()
+
+
+def test_a_contest_keeps_earlier_marks_and_goes_on_by_the_present_rules(earlier, run):
+    journal, disk = Journal(earlier / JOURNAL, encode_record, decode_record, "contest"), Disk()
+    disk.records = [("earlier", each) for each in journal.read()]
+    journal.close()
+    (earlier / JOURNAL).unlink()
+    room = Room(disk=disk)
+    files = MarksFiles(room.core, earlier)
+    files._write(*files._news())
+    scores = (EARLIER / SCORES).read_bytes()
+    assert (earlier / SCORES).read_bytes() == scores
+
+    eve, annas = room.joins("eve"), room.tip
+    room.extends(eve, "eve", sha256(room.core.marks.answers[-1].text.encode()).hexdigest())
+    # Eve has 16 blocks in the chain. Of Anna's 15, only the last two were not replaced before.
+    assert room.points() == {"eve": 49 + 16 + 2, "anna": 71 - 15}
+    anna = room.joins("anna")
+    late = found(room.extends(anna, "anna", annas), "anna", EASY)
+    room.directs(NewRound())
+    assert room.types(anna, f"BLOCK {late}")[0].startswith("NO old: this branch has lost")
+    files._write(*files._news())
+    assert (earlier / SCORES).read_bytes().splitlines()[:5] == scores.splitlines()[:5]
+    assert run("contest", "check", str(earlier)).output.endswith(RIGHT)

@@ -26,7 +26,7 @@ from nonsuch.cli.terminal import output, printable
 from nonsuch.live.backups import back_up
 from nonsuch.live.files import write_common
 from nonsuch.live.journalfile import locked
-from nonsuch.networks.contest.chainfile import COLUMNS, answers_of, marks_of
+from nonsuch.networks.contest.chainfile import COLUMNS, answers_of, marks_of, with_header
 from nonsuch.networks.contest.marks import TASKS
 from nonsuch.networks.contest.records import Answer, Enrolled, decode_record
 from nonsuch.texts import read_text
@@ -106,7 +106,7 @@ def _complete(folder: Path) -> None:
         return
     found = [decode_record(each) for each in contents.records]
     answers = [each for each in found if isinstance(each, Answer)]
-    whole, written = chain_bytes(answers), _chain_text(path) if path.exists() else b""
+    whole, written = chain_bytes(answers), with_header(_chain_text(path)) if path.exists() else b""
     if written == whole or not whole.startswith(written):
         return  # It is complete, or people have changed it.
     marks = marks_of(enumerate(answers, 1), JOURNAL)

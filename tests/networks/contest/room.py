@@ -90,6 +90,14 @@ class Room(Bench[Contest]):
         text = found(*(self.work(peer)[0], name, self.work(peer)[1]), start)
         return self.types(peer, f"BLOCK {text}")[0]
 
+    def extends(self, peer: int, name: str, first: str, count: int = 1) -> str:
+        """A student adds blocks to any branch; the hash of the last one."""
+        for _ in range(count):
+            text = found(first, name, EASY)
+            assert self.types(peer, f"BLOCK {text}")[0].startswith("OK")
+            first = sha256(text.encode()).hexdigest()
+        return first
+
     def directs(self, control: controls.Control) -> None:
         """The lecturer presses a button."""
         self.happens(Received(LOCAL, control))

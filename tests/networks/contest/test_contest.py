@@ -208,6 +208,36 @@ def test_an_attack_cannot_replace_blocks_of_earlier_tasks():
     ]
 
 
+def test_branches_that_overtake_each_other_pay_once_for_each_replaced_block():
+    room = Room(task=4, lines_second=1000)
+    anna, eve = room.joins("anna"), room.joins("eve")
+    eves = room.tip
+    annas = room.extends(anna, "anna", eves)
+    for _ in range(7):
+        eves = room.extends(eve, "eve", eves, 2)
+        room = room.restarts(lines_second=1000)
+        anna, eve = room.joins("anna"), room.joins("eve")
+        annas = room.extends(anna, "anna", annas, 2)
+    # Anna has 15 blocks in the chain, and has replaced all 14 of Eve. Eve has replaced 13.
+    assert room.points() == {"anna": 29, "eve": 13}
+    assert (room.row("anna").replaced, room.row("anna").longest_attack) == (14, 14)
+
+
+@pytest.mark.parametrize("buttons", [[controls.NewRound()], [controls.NextTask()] * 4])
+def test_a_late_block_does_not_change_a_finished_round(buttons):
+    room = Room(task=4)
+    anna, eve, start = room.joins("anna"), room.joins("eve"), room.tip
+    room.extends(anna, "anna", start, 10)
+    late = found(room.extends(eve, "eve", start, 10), "eve", EASY)
+    for button in buttons:
+        room.directs(button)
+    for each in (room, room.restarts()):
+        assert each.types(each.joins("eve"), f"BLOCK {late}") == [
+            "NO old: this branch has lost in an earlier task; begin with the word after WORK"
+        ]
+        assert [each.core.marks.standing(name, 1).total for name in ("anna", "eve")] == [10, 0]
+
+
 # The lecturer.
 
 

@@ -1,11 +1,11 @@
 """The file `chain.txt`: each answer that counts, on a line of its own, for people and for checks.
 
-    round   task   name   bits   block bits   time                      text
-    1       mine   anna   24     24           2026-12-24 09:31:07.250   00000a3f…c2 anna 81723311
+    round  task  name  bits  block bits  time                     text                  rules
+    1      mine  anna  24    24          2026-12-24 09:31:07.250  00000a3f…c2 anna 817  2
 
 Tabs separate the columns, so that a spreadsheet opens the file too. SHA-256 of the text begins with
 the zero bits of the column `bits`. If it also has those of `block bits`, it is a block. The marks
-follow from these lines alone (`marks`).
+follow from these lines alone (`marks`). A line without `rules` was judged by the first rules.
 """
 
 from __future__ import annotations
@@ -16,9 +16,10 @@ from datetime import UTC, datetime
 from nonsuch.errors import LocalError
 from nonsuch.networks.contest.blocks import Refusal
 from nonsuch.networks.contest.marks import START, TASKS, Marks
-from nonsuch.networks.contest.records import Answer
+from nonsuch.networks.contest.records import FIRST_RULES, Answer
 
 COLUMNS = ("round", "task", "name", "bits", "block bits", "time", "text")
+"""The columns that each file has. Files of the first rules lack the last one, `rules`."""
 
 _TASK_NAMES = {START: "start", **TASKS}
 _TASK_NUMBERS = {name: number for number, name in _TASK_NAMES.items()}
@@ -26,7 +27,12 @@ _TASK_NUMBERS = {name: number for number, name in _TASK_NAMES.items()}
 
 def header() -> str:
     """The first line."""
-    return "\t".join(COLUMNS) + "\n"
+    return "\t".join((*COLUMNS, "rules")) + "\n"
+
+
+def with_header(written: bytes) -> bytes:
+    """A file as it is written now. If it is of the first rules, only its first line differs."""
+    return written.replace("\t".join(COLUMNS).encode() + b"\n", header().encode(), 1)
 
 
 def line_of(answer: Answer) -> str:
@@ -35,7 +41,8 @@ def line_of(answer: Answer) -> str:
     bits, block_bits = str(answer.bits), str(answer.chain_bits or "")
     task = _TASK_NAMES[answer.task]
     cells = str(answer.round), task, answer.name, bits, block_bits, at, answer.text
-    return "\t".join(cells) + "\n"
+    rules = "" if answer.rules == FIRST_RULES else f"\t{answer.rules}"
+    return "\t".join(cells) + f"{rules}\n"
 
 
 def answers_of(rows: Iterable[Mapping[str, str]], file: str) -> Iterator[tuple[int, Answer]]:
@@ -48,7 +55,8 @@ def answers_of(rows: Iterable[Mapping[str, str]], file: str) -> Iterator[tuple[i
             at = datetime.fromisoformat(row["time"]).replace(tzinfo=UTC).timestamp()
             task = _TASK_NUMBERS[row["task"]]
             bits = int(row["bits"]), int(row["block bits"] or 0)
-            yield number, Answer(at, int(row["round"]), task, *bits, row["text"])
+            rules = int(row.get("rules") or FIRST_RULES)
+            yield number, Answer(at, int(row["round"]), task, *bits, row["text"], rules)
         except (KeyError, ValueError, OverflowError) as error:
             raise LocalError(
                 f"{file}, line {number} is not an answer of a contest ({error!r}): take the file as"

@@ -20,6 +20,7 @@ from nonsuch.networks.contest.people import People, Player, word_of
 from nonsuch.networks.contest.records import (
     ANSWERS_SUBJECT,
     PEOPLE_SUBJECT,
+    RULES,
     TASK_SUBJECT,
     Answer,
     Stage,
@@ -88,7 +89,7 @@ class Judge:
         beginning = f"{self._marks.tip.block.id.hex()} {CONTEST_NAME} {rng.getrandbits(64)}"
         texts = (f"{beginning}{number}" for number in itertools.count())
         text = next(each for each in texts if split(each).bits >= START_BITS)
-        answer = Answer(self._at, 1, START, START_BITS, START_BITS, text)
+        answer = Answer(self._at, 1, START, START_BITS, START_BITS, text, RULES)
         self._marks.add(answer)
         self._core.keep(ANSWERS_SUBJECT, answer)
 

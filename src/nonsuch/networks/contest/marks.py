@@ -11,6 +11,9 @@ The core adds each answer here before it replies, and `nonsuch contest check` ad
 Each point stands for about a block, so points of all tasks can be added. A round has its own
 points. The chain goes on through all rounds, or students could send the blocks of an earlier one
 again.
+
+A point is final, except that in *attack* a block has its point only while it is in the chain. A
+replaced block pays once, however often its branch comes back. When a task ends, its chain is final.
 """
 
 from __future__ import annotations
@@ -30,7 +33,7 @@ from nonsuch.networks.contest.blocks import (
     split,
     target_of,
 )
-from nonsuch.networks.contest.records import Answer, Stage
+from nonsuch.networks.contest.records import FIRST_RULES, RULES, Answer, Stage
 
 START, FIND, MINE, FAST, ATTACK = 0, 1, 2, 3, 4
 TASKS = {FIND: "find", MINE: "mine", FAST: "fast", ATTACK: "attack"}
@@ -83,6 +86,8 @@ class Marks:
         self.rounds: dict[int, dict[str, Standing]] = {}
         self.answers: list[Answer] = []
         self._shares: dict[bytes, set[bytes]] = {}
+        self._paid: set[bytes] = set()
+        """The replaced blocks that have paid."""
 
     @property
     def tip(self) -> Entry[TextBlock]:
@@ -110,6 +115,8 @@ class Marks:
 
     def add(self, answer: Answer) -> Outcome:
         """Add an answer. Raises `Refusal` if it does not count."""
+        if answer.rules > RULES:
+            raise Refusal("rules", "a later version of nonsuch has judged it; install that one")
         here = self.stage.round, self.stage.task
         if answer.task != START and (answer.round, answer.task) != here:
             self.begin(Stage(answer.round, answer.task))
@@ -125,6 +132,8 @@ class Marks:
             standing.texts.add(parts.first)
             return self._count(standing, answer, 1.0)
         parent = self._parent(parts)
+        if answer.task == ATTACK and answer.rules > FIRST_RULES:
+            self._check_branch(parent)
         check_bits(parts, answer.bits)
         if parts.digest in self.tree or parts.digest in self._shares.get(parent.block.id, ()):
             raise Refusal("double", "this block was sent before; try other nonces")
@@ -186,6 +195,13 @@ class Marks:
             why += f", and the chain has {tip.height} now: read all lines, and take the last WORK"
         raise Refusal("old", why)
 
+    def _check_branch(self, parent: Entry[TextBlock]) -> None:
+        """Raise `Refusal` if the branch of this block has left the chain before this task began."""
+        fork = self.tree.fork(parent)
+        if fork is None or fork.height < self.base:
+            why = "this branch has lost in an earlier task; begin with the word after WORK"
+            raise Refusal("old", why)
+
     def _connect(self, answer: Answer, parts: Parts) -> Outcome:
         block = TextBlock(
             parts.digest,
@@ -200,10 +216,10 @@ class Marks:
         change = self.tree.connect(block)[0]
         if isinstance(change, Duplicate):  # The tree had no room for it.
             raise Refusal("double", "this branch was given up; begin another one")
-        replaced = self._follow(change)
+        replaced = self._follow(change, answer.rules)
         return Outcome(0.0 if answer.task == FAST else 1.0, self.tree.entry(block.id), replaced)
 
-    def _follow(self, change: Change[TextBlock]) -> int:
+    def _follow(self, change: Change[TextBlock], rules: int) -> int:
         """Count the blocks that a change has brought into the chain, and those that have left it.
 
         Returns how many have left.
@@ -215,11 +231,13 @@ class Marks:
             case Reorged(block=block, disconnected=gone, connected=come):
                 self._place(gone, -1)
                 self._place(come, 1)
-                others = sum(each.name != block.name for each in gone)
+                others = {each.id for each in gone if each.name != block.name}
+                paying = len(others if rules == FIRST_RULES else others - self._paid)
+                self._paid |= others
                 winner = self.standing(block.name)
-                winner.points[ATTACK - 1] += others
-                winner.replaced += others
-                winner.longest_attack = max(winner.longest_attack, others)
+                winner.points[ATTACK - 1] += paying
+                winner.replaced += paying
+                winner.longest_attack = max(winner.longest_attack, len(others))
                 return len(gone)
             case _:
                 return 0

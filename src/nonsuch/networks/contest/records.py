@@ -10,6 +10,13 @@ PEOPLE_SUBJECT = "people"
 ANSWERS_SUBJECT = "answers"
 TASK_SUBJECT = "task"
 
+FIRST_RULES, RULES = 1, 2
+"""Versions of the rules for marks. Each answer keeps its own, so stored marks stay as they are.
+
+By the first rules, a block paid each time that it was replaced, and a branch that had lost in an
+earlier task could still win.
+"""
+
 
 class _Record(msgspec.Struct, frozen=True, array_like=True):
     """An array: a tag, then the fields. Later versions append fields."""
@@ -38,6 +45,7 @@ class Answer(_Record, frozen=True, tag="answer"):
     """An answer that counts, at this Unix time.
 
     Its hash had to have `bits` zero bits. With `chain_bits` it is also a block of the chain.
+    `rules` is the version of the rules by which it was judged.
     """
 
     at: float
@@ -46,6 +54,7 @@ class Answer(_Record, frozen=True, tag="answer"):
     bits: int
     chain_bits: int
     text: str
+    rules: int = FIRST_RULES
 
     @property
     def name(self) -> str:

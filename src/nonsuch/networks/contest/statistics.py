@@ -54,7 +54,7 @@ class PersonStatistics(msgspec.Struct, frozen=True, kw_only=True):
     """The proven speed in the present task, in hashes a second."""
 
     replaced: int = 0
-    """Blocks of others that this person's branches have replaced."""
+    """Blocks of others that this person's branches have replaced, and that have paid."""
 
     longest_attack: int = 0
     """The most blocks that one branch of this person has replaced."""

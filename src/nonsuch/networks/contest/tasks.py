@@ -15,7 +15,7 @@ import msgspec
 from nonsuch.networks.contest.marks import ATTACK, FAST, FIND, START, Marks, texts_of
 from nonsuch.networks.contest.messages import Work
 from nonsuch.networks.contest.pace import Pace
-from nonsuch.networks.contest.records import Answer, Stage
+from nonsuch.networks.contest.records import RULES, Answer, Stage
 from nonsuch.networks.contest.settings import ContestSettings
 
 FIND_BITS = (8, 10, 12, 14, 16)
@@ -107,13 +107,13 @@ class Tasks:
         stage, bits = self._marks.stage, self.bits(unix)
         if stage.task == FIND:
             needed = self._texts().get(text.partition(" ")[0], 0)
-            return Answer(unix, stage.round, stage.task, needed, 0, text)
+            return Answer(unix, stage.round, stage.task, needed, 0, text, RULES)
         needed = bits
         if stage.task == FAST:
             # The number must not depend on the hash, or luck would pay.
             shares = self._shares.get(word)
             needed = SHARE_BITS if shares is None else shares.bits
-        return Answer(unix, stage.round, stage.task, min(needed, bits), bits, text)
+        return Answer(unix, stage.round, stage.task, min(needed, bits), bits, text, RULES)
 
     def counted(self, word: str, unix: float, *, is_block: bool) -> bool:
         """An answer was counted. Returns whether the player needs another number of bits now."""
