@@ -4,13 +4,14 @@ from __future__ import annotations
 
 import math
 import random
+from functools import partial
 from importlib import import_module
 from pkgutil import walk_packages
 
 import pytest
 
 import nonsuch.networks
-from nonsuch.core import REPLACED_MAX, BaseCore, Link, Server, Session
+from nonsuch.core import REPLACED_MAX, BaseCore, Link, LinkLost, LinkReached, Server, Session
 from nonsuch.errors import RemoteError
 from nonsuch.node import (
     LOCAL,
@@ -26,6 +27,7 @@ from nonsuch.node import (
     Received,
     Send,
     Started,
+    Stopping,
     Tick,
 )
 from nonsuch.sim.world import World
@@ -272,6 +274,90 @@ def test_an_answer_that_came_while_this_process_stood_still_is_read():
     assert guest.handle(Tick(), 60.0) == [], "its machine slept"
     assert guest.handle(Received(1, "welcome"), 60.0) != []
     assert due(guest, 100.0) == []
+
+
+# A server that calls other servers.
+
+
+class Greeting(Link):
+    def connected(self, event):
+        super().connected(event)
+        self.send("hello")
+
+
+class Neighbour(Server[Session]):
+    """Makes a link, and does nothing for it."""
+
+    def __init__(self, **facts):
+        self.link = Greeting(self, random.Random(1), name="b", backoff=Backoff(1, 1, 0), **facts)
+        super().__init__(0, 1000)
+
+    def on_connected(self, event):
+        self.admit(Session(event.peer, event.address, self.now, role="peer"))
+
+
+class Diligent(Neighbour):
+    """Takes every step of its link itself."""
+
+    def on_started(self, event):
+        self.link.dial()
+
+    def on_connected(self, event):
+        self.admit(Session(event.peer, event.address, self.now, role="peer", link=self.link))
+        self.link.connected(event)
+        self.link.welcomed()
+
+    def on_disconnected(self, event):
+        super().on_disconnected(event)
+        if self.link.is_of(event):
+            self.link.disconnected(event)
+            self.counts["losses"] += 1
+
+
+@pytest.mark.parametrize(
+    "make",
+    [Neighbour, Diligent, lambda: Diligent(reached=LinkReached, lost=partial(LinkLost, "b"))],
+)
+def test_a_server_takes_each_step_of_its_link_once(make):
+    server = make()
+    assert server.handle(Started(), 0.0) == [Dial("b")]
+    assert server.handle(Disconnected(0, "refused", "b"), 0.0) == [Emit(LinkLost("b", "refused"))]
+    assert server.link.backoff.failures == 1
+    assert due(server, 1.0) == [Dial("b")]
+    opened = server.handle(Connected(1, ADDRESS, dialled="b"), 1.0)
+    assert sorted(opened, key=repr) == [Emit(LinkReached(ADDRESS, 2)), Send(1, "hello")]
+    assert server.sessions[1].link is server.link
+    assert server.handle(Disconnected(1, "closed"), 1.5) == [Emit(LinkLost("b", "closed"))]
+    assert due(server, 2.5) == [Dial("b")]
+    assert server.counts["losses"] == 2 * isinstance(server, Diligent)
+
+
+def test_a_server_reaches_another_one_again_after_its_crash():
+    world = World(seed=1)
+    world.add("a", Neighbour, dials={"b": "b"})
+    world.add("b", Desk, listens=True)
+    world.at(5, lambda: world.restart("b"))
+    world.run(20)
+    assert [type(told.fact) for told in world.facts] == [LinkReached, LinkLost, LinkReached]
+    assert [session.role for session in world.core("b").sessions.values()] == ["client"]
+
+
+def test_a_server_dials_a_later_link_until_it_is_unlinked():
+    desk = Desk()
+    desk.handle(Started(), 0.0)
+    link = Link(desk, random.Random(1), name="b")
+    assert due(desk, 0.0) == [Dial("b")]
+    desk.handle(Connected(1, ADDRESS, dialled="b"), 1.0)
+    desk.unlink(link, "enough")
+    assert desk.handle(Disconnected(1, "enough"), 2.0) == [Close(1, "enough")]
+    assert desk.deadline() is None
+
+
+def test_a_server_that_stops_reports_no_loss():
+    server = Neighbour()
+    for event in (Started(), Connected(1, ADDRESS, dialled="b"), Stopping()):
+        server.handle(event, 0.0)
+    assert server.handle(Disconnected(1, "stopped"), 0.0) == []
 
 
 # The shipped cores.

@@ -43,7 +43,7 @@ MAY_IMPORT = {
     "search": {"addresses", "recent", "work", "errors"},
     "chain": {"recent", "work", "errors"},
     "sessions": {"chain", "node"},
-    "core": {"chain", "node", "errors"},
+    "core": {"chain", "node", "reporting", "errors"},
     "networks": {
         "reporting",
         "settings",

@@ -13,7 +13,8 @@
 
 A core that other nodes connect to is a `Server`. It has a `Session` for each connection, limits
 their number, and ends those that are silent or send too many errors. A core that keeps a connection
-to a server is a `Caller`. Its `Link` connects again when the connection has ended.
+to a server is a `Caller`. Its `Link` connects again when the connection has ended. A `Server` may
+have links too, one for each other server that it calls.
 
 The parts of a large core get the core itself, and use the same methods.
 """
@@ -24,7 +25,7 @@ import heapq
 import math
 import random
 from collections import Counter
-from collections.abc import Callable, Hashable
+from collections.abc import Callable, Hashable, Mapping
 from functools import partial
 from typing import Generic, TypeVar
 
@@ -55,8 +56,18 @@ from nonsuch.node import (
     Stopping,
     Tick,
 )
+from nonsuch.reporting import Fact
 
-__all__ = ["BaseCore", "Caller", "Link", "Server", "Session", "Unexpected"]
+__all__ = [
+    "BaseCore",
+    "Caller",
+    "Link",
+    "LinkLost",
+    "LinkReached",
+    "Server",
+    "Session",
+    "Unexpected",
+]
 
 TOLD_SECONDS = 10.0
 """Shortest time between two reports that the connection limit is reached."""
@@ -77,6 +88,20 @@ class Unexpected(RemoteProtocolError):
 
     def __init__(self, message: object, where: str) -> None:
         super().__init__(f"unexpected message {where}: {type(message).__name__}")
+
+
+class LinkReached(Fact, frozen=True):
+    """A `Link` has reached its server, after `attempts` attempts."""
+
+    address: str
+    attempts: int
+
+
+class LinkLost(Fact, frozen=True):
+    """A `Link` has lost its server, or cannot reach it. `address` is the `name` of the link."""
+
+    address: str
+    why: str
 
 
 class BaseCore(Checked):
@@ -293,10 +318,19 @@ class Server(BaseCore, Generic[S]):
     say what it is within `hello_seconds`, and must never be silent for `silent_seconds`. If the
     core ends a connection because of a fault of the other end, `dropped` makes the fact for people,
     from the address and the reason, or None if it is no news.
+
+    To call another server, make a `Link` with this core and the `name` of that server. The core
+    dials it at the start, and again after each loss, until `unlink`. Its connections come to
+    `on_connected` like all others, and `admit` sets the `link` of their sessions.
     """
 
     noun = "connection"
     """What the limit counts, for messages to people."""
+
+    # Values of the class, because a subclass may make its links before it calls `__init__`.
+    _kept_links: Mapping[str, Link] = {}
+    _dials_links = False
+    _opening: tuple[Link, Connected] | None = None
 
     def __init__(
         self,
@@ -336,10 +370,60 @@ class Server(BaseCore, Generic[S]):
         """How long this connection may be silent, in seconds."""
         return self._silent_seconds
 
+    # Links. Each step follows the event's own method, and is left out if that method has taken it.
+
+    def _keep_link(self, link: Link) -> None:
+        self._kept_links = {**self._kept_links, link.name: link}
+        if self._dials_links:
+            self.at(self.now, link.dial)
+
+    def unlink(self, link: Link, why: str) -> None:
+        """End the connection of a link, and do not dial it again."""
+        self._kept_links = {each.name: each for each in self._kept_links.values() if each != link}
+        self.cancel(link.dial)
+        link.close(why)
+
+    def _call(self, event: Event) -> None:
+        match event:
+            case Started():
+                self._start_links(event)
+            case Connected(dialled=str(name)) if name in self._kept_links:
+                self._open_link(self._kept_links[name], event)
+            case Disconnected() if self._kept_links:
+                self._lose_links(event)
+            case Stopping():
+                self._kept_links = {}  # The driver ends all connections now, which is no loss.
+                self.on_stopping(event)
+            case _:
+                super()._call(event)
+
+    def _start_links(self, event: Started) -> None:
+        self.on_started(event)
+        self._dials_links = True
+        for link in self._kept_links.values():
+            if not (self.has_ended or link.attempts or self.planned_at(link.dial) < math.inf):
+                link.dial()
+
+    def _open_link(self, link: Link, event: Connected) -> None:
+        self._opening = link, event
+        self.on_connected(event)
+        self._opening = None
+        link._connected_once(event)
+
+    def _lose_links(self, event: Disconnected) -> None:
+        lost = [(link, link._losses) for link in self._kept_links.values() if link.is_of(event)]
+        self.on_disconnected(event)
+        for link, losses in lost:
+            if link._losses == losses and link.name in self._kept_links and not self.has_ended:
+                link.disconnected(event)
+
     # Connections.
 
     def admit(self, session: S) -> bool:
         """Add a connection if there is room for it, or else end it."""
+        if session.link is None and self._opening is not None:
+            session.link, event = self._opening
+            session.link._connected_once(event)
         if session.link is None and len(self.sessions) >= self._connections_max:
             is_news = self.now >= self._told_full_at + TOLD_SECONDS
             if is_news:
@@ -441,10 +525,14 @@ class Link:
     """The connection that a node keeps to a server. `peer` is its number; 0 if it is not usable.
     `number` is the same, until the connection has really ended.
 
-    When it ends, another one is made, after a wait that doubles up to a maximum. `reached` and
-    `lost` make the facts for people: one when the server is gone, and one when it is back, however
-    many attempts lie between. `told` says whether the loss was reported. `name` is the address of
-    the server as the driver knows it.
+    When it ends, another one is made, after a wait that doubles up to a maximum. A `Caller` or a
+    `Server` calls `dial`, `connected` and `disconnected` for it. `name` is the address of the
+    server as the driver knows it.
+
+    The link reports once that the server is gone (`LinkLost`), and once that it is back
+    (`LinkReached`), however many attempts lie between. `told` says whether the loss was reported.
+    `lost` and `reached` make other facts instead. Without `reached`, an open connection is enough.
+    With it, the core calls `welcomed` and `settled` when its protocol says so.
     """
 
     def __init__(
@@ -452,24 +540,26 @@ class Link:
         core: BaseCore,
         rng: random.Random,
         *,
-        reached: Callable[[str, int], object],
-        lost: Callable[[str], object],
+        reached: Callable[[str, int], object] | None = None,
+        lost: Callable[[str], object] | None = None,
         name: str = "",
         backoff: Backoff | None = None,
     ) -> None:
         self.peer = 0
         self.address = ""
-        self.attempts = 0
+        self.attempts = self._losses = 0
         self.backoff = backoff or Backoff()
         self._core = core
         self._rng = rng
         self._reached = reached
-        self._lost = lost
+        self._lost = lost or partial(LinkLost, name)
         self.name = name
         self.number = 0
         self.told = False
         self._connected_at = 0.0
-        self._has_settled = False
+        self._has_settled = self._is_welcomed = False
+        if isinstance(core, Server):
+            core._keep_link(self)
 
     def dial(self) -> None:
         """Connect, now."""
@@ -483,11 +573,19 @@ class Link:
         self.peer = self.number = event.peer
         self.address = event.address
         self._connected_at, self._has_settled = self._core.now, False
+        if self._reached is None:
+            self.welcomed()
+            self.settled()
+
+    def _connected_once(self, event: Connected) -> None:
+        if self.number != event.peer:
+            self.connected(event)
 
     def welcomed(self) -> None:
-        """The server accepts this node: report it."""
-        self._core.emit(self._reached(self.address, self.attempts))
-        self.attempts, self.told = 0, False
+        """The server accepts this node: report it, once for each connection."""
+        if not self._is_welcomed:
+            self._core.emit((self._reached or LinkReached)(self.address, self.attempts))
+        self.attempts, self.told, self._is_welcomed = 0, False, True
 
     def settled(self) -> None:
         """The server works as it should: if the connection also lasts, the next wait is short.
@@ -518,7 +616,8 @@ class Link:
         if self.number and self._has_settled and self.has_lasted:
             self.backoff.reset()
         self.peer = self.number = 0
-        self.address = ""
+        self.address, self._is_welcomed = "", False
+        self._losses += 1
         self._core.cancel(self)
         wait_seconds = self.backoff.next_seconds(self._rng.random())
         self._core.at(self._core.now + wait_seconds, self.dial)

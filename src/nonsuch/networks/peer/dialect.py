@@ -133,7 +133,7 @@ class DialectPeer(BasePeer):
             height, waiting = self.chain.height, len(self.waiting)
             self.emit(facts.Restored(blocks_count, height, waiting, tip.current_hash))
         self.at(self.now + self.settings.heartbeat_seconds, self._beat)
-        self.call_neighbours()
+        self.began = self.now
 
     def on_stopping(self, event: Stopping) -> None:
         """End the search, and say the last request that does no harm."""

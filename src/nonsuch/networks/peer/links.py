@@ -39,7 +39,7 @@ from nonsuch.networks.peer.records import (
 )
 from nonsuch.networks.peer.settings import PeerSettings
 from nonsuch.networks.peer.statistics import NeighbourStatistics, PeerStatistics, Standing
-from nonsuch.node import Connected, Disconnected
+from nonsuch.node import Connected
 
 BLOCKS_RATE, BLOCKS_BURST = 20_000.0, 40_000.0
 """Headers and blocks a second that are sent to one peer: more than any peer can check."""
@@ -160,30 +160,14 @@ class BasePeer(Server[Session]):
 
     # Connections begin and end.
 
-    def call_neighbours(self) -> None:
-        """The peer has started: connect to all neighbours."""
-        self.began = self.now
-        for link in self.links.values():
-            link.dial()
-
     def on_connected(self, event: Connected) -> None:
         """A neighbour has answered, or another peer or client has called."""
-        link = None if event.dialled is None else self.links.get(event.dialled)
-        if link is not None:
-            link.connected(event)
-        session = Session(event.peer, event.address, self.now, link=link)
+        session = Session(event.peer, event.address, self.now)
         if self.admit(session):
             self.opened(session)
 
     def opened(self, session: Session) -> None:
         """A connection is open."""
-
-    def on_disconnected(self, event: Disconnected) -> None:
-        """A connection has ended, or a neighbour did not answer."""
-        super().on_disconnected(event)
-        for link in self.links.values():
-            if link.is_of(event):
-                link.disconnected(event)
 
     def left(self, session: Session, why: str) -> None:
         """Nothing more can be fetched from this peer."""

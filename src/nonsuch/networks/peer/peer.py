@@ -67,7 +67,7 @@ class Peer(State):
             tip, waiting = ledger.tip, len(ledger.waiting)
             self.emit(facts.Restored(len(ledger.tree), tip.height, waiting, tip.block.id.hex()))
         self._relay.start()
-        self.call_neighbours()
+        self.began = self.now
 
     def on_searched(self, event: Searched) -> None:
         """Make the block."""
