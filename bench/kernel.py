@@ -34,7 +34,6 @@ from machine import hardware, python_build
 
 import nonsuch
 from nonsuch.errors import KernelUnavailable
-from nonsuch.search import native
 from nonsuch.search.backends import (
     BACKENDS,
     FEATURES_VARIABLE,
@@ -45,11 +44,12 @@ from nonsuch.search.backends import (
     host_processor,
 )
 from nonsuch.search.cache import CACHE_VARIABLE
-from nonsuch.search.frame import FUNCTION_NAME, Job, job_address
-from nonsuch.search.layout import Field, Layout
+from nonsuch.search.generators import native
+from nonsuch.search.generators.frame import FUNCTION_NAME, Job, job_address
+from nonsuch.search.generators.layout import Field, Layout
+from nonsuch.search.generators.shaext import shaext_module
 from nonsuch.search.measure import CASES, Case, compare, hashlib_loop, search_rate
 from nonsuch.search.searcher import Searcher
-from nonsuch.search.shaext import shaext_module
 from nonsuch.work import presets
 from nonsuch.work.puzzle import Puzzle
 

@@ -16,7 +16,7 @@ from collections.abc import Iterator
 
 import nonsuch
 from nonsuch.search.backends import Backend, Kernel, available_backends, compiled, host_processor
-from nonsuch.search.layout import Field, radix_of
+from nonsuch.search.generators.layout import Field, radix_of
 from nonsuch.search.measure import CASES, Case
 from nonsuch.search.scanners import KernelScanner
 from nonsuch.search.searcher import Searcher

@@ -12,7 +12,7 @@ import sysconfig
 from pathlib import Path
 
 from nonsuch import KernelUnavailable
-from nonsuch.search import native
+from nonsuch.search.generators import native
 
 
 def hardware() -> str:

@@ -37,7 +37,7 @@ from collections.abc import Callable
 from functools import partial
 from typing import NamedTuple
 
-from nonsuch.live.lines import Entry, quoted, written
+from nonsuch.live.journal.lines import Entry, quoted, written
 from nonsuch.networks.pool import facts, messages
 from nonsuch.networks.pool.miner import Miner
 from nonsuch.networks.pool.pool import BEATS_A_LEASE, Pool

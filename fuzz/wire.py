@@ -19,7 +19,6 @@ import msgspec
 
 from fuzz.mutation import mutate, run
 from nonsuch.errors import LocalError, RemoteProtocolError
-from nonsuch.frames import LENGTH_BYTES
 from nonsuch.networks.pool.messages import (
     Answer,
     Ask,
@@ -41,6 +40,7 @@ from nonsuch.networks.pool.messages import (
     Withdraw,
 )
 from nonsuch.networks.pool.wire import FRAME_BYTES_MAX, HELLO_BYTES_MAX, PoolWire
+from nonsuch.protocols.frames import LENGTH_BYTES
 
 INPUT_BYTES_MAX = 4096
 """Longer streams are cut: short ones reach all states of the decoder, and are faster."""

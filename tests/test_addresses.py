@@ -7,14 +7,14 @@ import socket
 
 import pytest
 
-from nonsuch.addresses import checked_host, is_number, own_host, read_place, read_url
 from nonsuch.bitcoind import rpc
 from nonsuch.bitcoind.rpc import RpcNode
 from nonsuch.cli.commands import run
 from nonsuch.errors import LocalError
 from nonsuch.live import httpclient
-from nonsuch.live.calling import resolved
-from nonsuch.live.interfaces import look_up
+from nonsuch.live.sockets.connecting import resolved
+from nonsuch.live.sockets.interfaces import look_up
+from nonsuch.text.addresses import checked_host, is_number, own_host, read_place, read_url
 
 NUMBERS = [
     *("8332", "0", "0x7f000001", "0X1F", "10.1", "192.168.1", "127.1", "1.2.3.4.5", "010.0.0.1"),

@@ -26,7 +26,7 @@ from typer.main import get_command
 
 import nonsuch
 from nonsuch.cli.commands import app
-from nonsuch.cli.files import SAMPLES
+from nonsuch.cli.commands.files import SAMPLES
 from tests.cli.conftest import run_here
 from tests.test_docs import ROOT, Command, blocks, stable
 

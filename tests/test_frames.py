@@ -10,7 +10,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from nonsuch.errors import RemoteProtocolError
-from nonsuch.frames import LENGTH_BYTES, FrameWire
+from nonsuch.protocols.frames import LENGTH_BYTES, FrameWire
 from tests.threads import traced_memory
 
 

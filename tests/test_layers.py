@@ -24,91 +24,56 @@ FACADE = "the public names"
 
 MAY_IMPORT = {
     "errors": set[str](),
-    "addresses": {"errors"},
-    "services": set[str](),
-    "program": set(),
-    "version": set(),
-    "recent": set(),
-    "people": set(),
-    "tokens": set(),
-    "intervals": set(),
+    "version": set[str](),
+    "basics": set(),
     "reporting": set(),
-    "texts": {"errors"},
-    "quantities": {"errors"},
-    "settings": {"quantities", "errors"},
+    "text": {"errors"},
+    "protocols": {"errors"},
+    "registry": {"errors"},
+    "settings": {"text", "errors"},
     "work": {"errors"},
     "node": {"work", "errors"},
     "effects": {"node"},
-    "frames": {"errors"},
-    "search": {"addresses", "recent", "work", "errors"},
-    "chain": {"recent", "work", "errors"},
-    "sessions": {"chain", "node"},
-    "core": {"chain", "node", "reporting", "errors"},
+    "search": {"text", "basics", "work", "errors"},
+    "chain": {"basics", "work", "errors"},
+    "core": {"chain", "reporting", "node", "errors"},
     "networks": {
-        "reporting",
-        "settings",
-        "addresses",
-        "services",
-        "texts",
-        "node",
-        "frames",
-        "core",
-        "sessions",
-        "chain",
-        "intervals",
-        "people",
-        "recent",
-        "tokens",
-        "work",
-        "errors",
+        *("registry", "core", "settings", "reporting", "chain", "node"),
+        *("protocols", "text", "basics", "work", "errors"),
     },
-    "sim": {"node", "effects", "frames", "recent", "work", "errors"},
-    "scenarios": {"sim", "networks", "core", "reporting", "node", "work", "errors"},
+    "sim": {"effects", "node", "protocols", "basics", "work", "errors"},
+    "scenarios": {"sim", "networks", "core", "reporting", "node", "protocols", "work", "errors"},
     "study": {
-        "scenarios",
-        "sim",
+        *("scenarios", "sim", "networks", "node", "text", "basics", "version", "work", "errors"),
         "search",  # only its count of processors
-        "networks",
         "chain",  # the rules for the difficulty
-        "node",
-        "texts",
-        "quantities",
-        "intervals",
-        "recent",
-        "version",
-        "work",
-        "errors",
     },
-    "live": {
-        "addresses",
-        "services",
-        "texts",
-        "node",
-        "effects",
-        "frames",
-        "search",
-        "work",
-        "errors",
+    "live": {"search", "effects", "node", "protocols", "text", "work", "errors"},
+    "drivers": {
+        *("networks", "live", "search", "reporting", "node"),
+        *("protocols", "text", "work", "errors"),
     },
-    "bitcoind": {
-        "reporting",
-        "networks",
-        "live",
-        "node",
-        "addresses",
-        "texts",
-        "work",
-        "errors",
-    },  # drivers of other nodes
-    "client": {"networks", "live", "search", "node", "addresses", "services", "work", "errors"},
-    FACADE: {"client", "live", "search", "version", "work", "errors"},  # client and live lazily
+    FACADE: {"drivers", "live", "search", "version", "work", "errors"},  # drivers and live lazily
 }
 BELOW = set(MAY_IMPORT)
 MAY_IMPORT |= {"web": BELOW, "fleets": BELOW | {"web"}}
 MAY_IMPORT |= {"cli": BELOW | {"web", "fleets"}, "faces": BELOW | {"cli"}, "__main__": {"cli"}}
 MAY_IMPORT |= {"samples": BELOW | {"cli"}}
 
-CORES = {"core", "node", "frames", "sessions", "networks", "chain", "work"}
+PARTS = {
+    **{each: each for each in ("cli", "fleets", "web", "scenarios")},
+    "plan": "scenarios",
+    **dict.fromkeys(("bitcoind", "ledgers", "submitting"), "drivers"),
+}
+"""The areas of these files and folders in the folder of a network, or in `study/`.
+
+All others in the folder of a network are its cores: the area `networks`.
+"""
+
+SIDEWAYS = {("nonsuch.networks.pool.cli.miner", "contest")}
+"""`nonsuch miner` also plays in a contest."""
+
+CORES = {"core", "node", "protocols", "networks", "chain", "work"}
 OUTSIDE_WORLD = {
     *("asyncio", "concurrent", "multiprocessing", "selectors", "signal", "socket", "socketserver"),
     *("sqlite3", "ssl", "subprocess", "threading", "time"),
@@ -134,16 +99,24 @@ def _imported_names(module: str, source: str, is_package: bool) -> Iterator[str]
 
 
 def area_of(name: str) -> str:
-    """The area that a name of ours is in: its second part, or the facade."""
+    """The area of a name of ours: its second part, that of a network's part, or the facade."""
+    if owner := owner_of(name):
+        part = name.partition(f".{owner}.")[2].partition(".")[0]
+        return PARTS.get(part, name.split(".")[1])
     # `from nonsuch import Target` names no area; neither does `import nonsuch`.
     area = name.split(".")[1] if "." in name else FACADE
+    area = {"client": "drivers", "bitcoind": "drivers"}.get(area, area)
     is_object = name.count(".") == 1 and area not in MAY_IMPORT
     return FACADE if is_object else area
 
 
-def network_of(name: str) -> str:
-    """The network that a module is in; an empty text for nonsuch/networks/__init__.py."""
-    return ".".join(name.split(".")[2:3])
+def owner_of(name: str) -> str:
+    """The network that a name is in, or "study"; an empty text for all other names."""
+    match name.split("."):
+        case ["nonsuch", "networks", owner, *_] | ["nonsuch", "study" as owner, *_]:
+            return owner
+        case _:
+            return ""
 
 
 def is_ours(name: str) -> bool:
@@ -169,7 +142,9 @@ def forbidden_ours(module: str, home: str, name: str) -> str:
     area = area_of(name)
     if module == "nonsuch.work.ranges":
         return "work/ranges.py imports nothing of ours"
-    if area == home == "networks" and network_of(name) != network_of(module):
+    ours, theirs = owner_of(module), owner_of(name)
+    is_sideways = "study" not in (ours, theirs) and ours and theirs and ours != theirs
+    if is_sideways and (module, theirs) not in SIDEWAYS:
         return "networks never import each other; what they share moves down"
     if area != home and area not in MAY_IMPORT[home]:
         return f"{home} may not import {area}"
@@ -278,11 +253,15 @@ def test_importing_the_public_names_does_not_import_asyncio() -> None:
         ("nonsuch.networks.race.node", "from nonsuch.networks import pool", "networks never"),
         ("nonsuch.work.ranges", "from nonsuch.errors import LocalError", "nothing of ours"),
         ("nonsuch.work.ranges", "from .target import Target", "nothing of ours"),
-        ("nonsuch.frames", "from nonsuch.node import Event", "frames may not import node"),
+        (
+            "nonsuch.protocols.frames",
+            "from nonsuch.node import Event",
+            "protocols may not import node",
+        ),
         ("nonsuch.node", "import asyncio.streams", "a core leaves"),
         ("nonsuch.chain.block", "from time import monotonic", "a core leaves"),
         ("nonsuch.networks.pool.pool", "import socket", "a core leaves"),
-        ("nonsuch.cli.bench", "from llvmlite import ir", "only nonsuch.search"),
+        ("nonsuch.cli.commands.bench", "from llvmlite import ir", "only nonsuch.search"),
         ("nonsuch.live.searching", "import wgpu", "only nonsuch.search"),
         ("nonsuch.cli", "import nonsuch.nowhere.thing", "may not import nowhere"),
         ("nonsuch.nowhere.thing", "", "no rule for the area 'nowhere'"),

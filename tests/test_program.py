@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from nonsuch.cli.commands import _LISTS
-from nonsuch.program import COMMANDS, PROGRAM_VARIABLE, as_typed, program, program_elsewhere
+from nonsuch.text.program import COMMANDS, PROGRAM_VARIABLE, as_typed, program, program_elsewhere
 
 PYTHON = Path(sys.executable)
 FOLDER = PYTHON.parent

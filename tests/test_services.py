@@ -6,7 +6,6 @@ import random
 
 import pytest
 
-from nonsuch import services
 from nonsuch.errors import RemoteProtocolError
 from nonsuch.networks.coordinator.coordinator import Coordinator
 from nonsuch.networks.coordinator.settings import CoordinatorSettings
@@ -19,7 +18,8 @@ from nonsuch.networks.race.messages import ACCEPTED
 from nonsuch.networks.race.messages import Hello as NodeHello
 from nonsuch.networks.race.wire import KeeperWire
 from nonsuch.node import Connected, Send, Started
-from nonsuch.services import Service
+from nonsuch.protocols import services
+from nonsuch.protocols.services import Service
 
 EARLIER = b"\x00\x00\x00>\x92\xa7refused\xd93no message: Expected `bytes`, got `str` - at `$[2]`"
 """What a peer of an earlier version says to a pool's client."""

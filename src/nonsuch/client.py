@@ -15,8 +15,6 @@ import socket
 import ssl
 from collections.abc import Callable
 
-from nonsuch import services
-from nonsuch.addresses import Place, read_place
 from nonsuch.errors import LocalError, check_text
 from nonsuch.live.driver import Node
 from nonsuch.live.solving import check_progress
@@ -33,8 +31,10 @@ from nonsuch.networks.pool.messages import (
 )
 from nonsuch.networks.pool.wire import PoolWire
 from nonsuch.node import FIRST_CONTACT_SECONDS
+from nonsuch.protocols import services
 from nonsuch.search.searcher import Progress, check_range
 from nonsuch.search.solve import Question, first_question, lowest_question, whole_nonce
+from nonsuch.text.addresses import Place, read_place
 from nonsuch.work.goals import First
 from nonsuch.work.puzzle import Proof, Puzzle
 from nonsuch.work.shares import UNSEARCHED_ODDS, expected_lower, expected_shares

@@ -16,7 +16,7 @@ from typing import Annotated, NamedTuple, get_args, get_origin, get_type_hints
 import msgspec
 
 from nonsuch.errors import LocalError
-from nonsuch.quantities import check_bounds
+from nonsuch.text.quantities import check_bounds
 
 
 class Setting(NamedTuple):

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 import nonsuch
-from nonsuch.cli.files import SAMPLES
+from nonsuch.cli.commands.files import SAMPLES
 
 FOLDER = Path(nonsuch.__file__).parent / "samples"
 UNIT = "nonsuch-pool.service"

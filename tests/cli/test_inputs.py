@@ -15,7 +15,7 @@ from nonsuch import LocalError
 from nonsuch.cli import inputs, main, parameters
 from nonsuch.cli.commands import app
 from nonsuch.cli.inputs import read_message
-from nonsuch.quantities import parse_decimal, parse_number
+from nonsuch.text.quantities import parse_decimal, parse_number
 
 if TYPE_CHECKING:
     from tests.cli.conftest import Run

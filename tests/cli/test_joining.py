@@ -13,8 +13,8 @@ from typer.main import get_command
 
 from nonsuch.cli.commands import app
 from nonsuch.cli.joining import invitation
-from nonsuch.live.interfaces import Own
-from nonsuch.tokens import key_of
+from nonsuch.live.sockets.interfaces import Own
+from nonsuch.protocols.tokens import key_of
 
 HERE = [Own("192.168.1.20", "eth0")]
 
@@ -39,7 +39,7 @@ def told(
 @pytest.fixture(autouse=True)
 def _outside(monkeypatch: pytest.MonkeyPatch) -> None:
     """Neither in a container nor with a token in the environment."""
-    monkeypatch.setattr("nonsuch.live.interfaces.CONTAINER_MARKS", ())
+    monkeypatch.setattr("nonsuch.live.sockets.interfaces.CONTAINER_MARKS", ())
     monkeypatch.delenv("NONSUCH_TOKEN", raising=False)
 
 
@@ -104,7 +104,7 @@ def test_a_race_on_this_machine_gets_a_transaction_at_all_its_ports() -> None:
 
 
 def test_a_container_must_publish_its_port(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("nonsuch.live.interfaces.CONTAINER_MARKS", (Path("/"),))
+    monkeypatch.setattr("nonsuch.live.sockets.interfaces.CONTAINER_MARKS", (Path("/"),))
     assert "this is a container: publish port 7270, and give" in told(7270, "pool")[-1]
 
 

@@ -6,11 +6,10 @@ from pathlib import Path
 
 import pytest
 
-from nonsuch.cli import journal
-from nonsuch.cli.commands import run
+from nonsuch.cli.commands import journal, run
 from nonsuch.cli.serving import journal_path, open_journal
-from nonsuch.live.backups import Contents
 from nonsuch.live.journal import Journal
+from nonsuch.live.journal.backups import Contents
 from nonsuch.networks.coordinator import records as coordinator
 from nonsuch.networks.coordinator.header import Header
 from nonsuch.networks.gossip import messages as gossip

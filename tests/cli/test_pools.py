@@ -7,7 +7,7 @@ import pytest
 
 from nonsuch import PRESETS
 from nonsuch.cli import status, submit
-from nonsuch.cli.questions import Subject, Wanted
+from nonsuch.cli.puzzles import Subject, Wanted
 from nonsuch.cli.serving import is_news
 from nonsuch.networks.pool import facts
 from nonsuch.networks.pool.messages import Answer

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from nonsuch.cli import simulate
+from nonsuch.cli.commands import simulate
 
 if TYPE_CHECKING:
     from tests.cli.conftest import Run

@@ -58,16 +58,28 @@ def test_a_small_search_needs_no_network_and_no_progress_bar():
 
 
 NODE_COMMANDS = (
-    *("pool", "miner", "gossip", "peer", "race", "racenode", "coordinator", "contest"),
-    *("bitcoin", "bitcoinpool", "bitcoinminer", "up"),
+    "pool",
+    "miner",
+    "gossip",
+    "peer",
+    "race",
+    "coordinator",
+    "contest",
+    "bitcoin",
+    "up",
 )
 
 
 def test_nodes_log_into_a_pipe_without_rich_and_without_a_dashboard():
     story = f"""
-import {", ".join(f"nonsuch.cli.{each}" for each in NODE_COMMANDS)}
+import typer.main
 import nonsuch.fleets.processes
-from nonsuch.cli import facts, logs, terminal
+from nonsuch.cli import commands, facts, logs, terminal
+
+for name in {NODE_COMMANDS}:
+    command = typer.main.get_command(commands.app()).commands[name]
+    for below in {{"race": ["node"], "bitcoin": ["pool", "miner"]}}.get(name, []):
+        command.commands[below]
 
 logs.fact_logger(json=False)(facts.Listening("127.0.0.1:1"))
 terminal.errors.print("a notice", dim=True)

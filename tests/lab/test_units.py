@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from nonsuch.cli.files import SAMPLES
+from nonsuch.cli.commands.files import SAMPLES
 from tests.cli.conftest import run_here
 from tests.lab.test_pool import READ, TOKEN
 from tests.needs import lacks

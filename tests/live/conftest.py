@@ -11,7 +11,8 @@ from pathlib import Path
 
 import pytest
 
-from nonsuch.live import connections, dialling, driver, listening, tcp, udp
+from nonsuch.live import driver, tcp, udp
+from nonsuch.live.sockets import connections, dialling, listening
 from tests.live.datagrams import LINUX
 from tests.live.nodes import LONG_SECONDS, Watched
 

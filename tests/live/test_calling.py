@@ -14,9 +14,10 @@ from contextlib import asynccontextmanager
 import pytest
 
 from nonsuch.errors import LocalError
-from nonsuch.live import calling, connections, dialling, listening, tcp
-from nonsuch.live.calling import Address, Found, connected
+from nonsuch.live import tcp
 from nonsuch.live.driver import Node
+from nonsuch.live.sockets import connecting, connections, dialling, listening
+from nonsuch.live.sockets.connecting import Address, Found, connected
 from nonsuch.live.tcp import Network
 from nonsuch.networks.coordinator.wire import HeaderWire
 from nonsuch.networks.pool.messages import Hello, Welcome
@@ -138,7 +139,7 @@ async def test_an_address_that_does_not_answer_is_tried_again_until_it_does(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     """The system itself would repeat its packets after ever longer pauses."""
-    monkeypatch.setattr(calling, "AGAIN_SECONDS", 0.05)
+    monkeypatch.setattr(connecting, "AGAIN_SECONDS", 0.05)
     before = len(asyncio.all_tasks())
     with socket.create_server((HOST, 0), backlog=0) as deaf:
         deaf.setblocking(False)

@@ -11,8 +11,9 @@ import socket
 import pytest
 
 from nonsuch.errors import RemoteProtocolError
-from nonsuch.live import connections, tcp
+from nonsuch.live import tcp
 from nonsuch.live.driver import Node
+from nonsuch.live.sockets import connections
 from nonsuch.live.tcp import Listener
 from nonsuch.networks.peer.dialects.pickle import PickleServerWire
 from nonsuch.networks.peer.dialects.text import TextServerWire

@@ -13,11 +13,10 @@ from pathlib import Path
 import pytest
 
 from nonsuch.errors import LocalError
-from nonsuch.live import earlier
 from nonsuch.live import journal as journals
-from nonsuch.live.backups import back_up, mend, restore
 from nonsuch.live.databases import log_of
-from nonsuch.live.journal import Journal, JournalDamaged, JournalUsed
+from nonsuch.live.journal import Journal, JournalDamaged, JournalUsed, sqlite_format
+from nonsuch.live.journal.backups import back_up, mend, restore
 from nonsuch.networks.pool.records import Life, decode_record, encode_record
 from nonsuch.node import Persist
 
@@ -248,14 +247,16 @@ def test_a_journal_that_was_copied_without_its_log_is_told_from_an_empty_one(old
     assert f"they are in {old.name}-wal, which is missing beside it: copy both" in caplog.text
 
 
-@pytest.mark.parametrize("changes", [1, earlier.TRIES])
+@pytest.mark.parametrize("changes", [1, sqlite_format.TRIES])
 def test_a_log_that_begins_anew_while_it_is_copied_is_copied_again(
     old, expected, monkeypatch, changes
 ):
     heads = iter(range(2 * changes))
-    beginning = earlier._beginning
-    monkeypatch.setattr(earlier, "_beginning", lambda log: next(heads, None) or beginning(log))
-    if changes == earlier.TRIES:
+    beginning = sqlite_format._beginning
+    monkeypatch.setattr(
+        sqlite_format, "_beginning", lambda log: next(heads, None) or beginning(log)
+    )
+    if changes == sqlite_format.TRIES:
         with pytest.raises(LocalError, match="changes faster than it can be copied: stop its node"):
             opened(old)
     assert contents(old) == expected

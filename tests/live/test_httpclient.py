@@ -6,9 +6,9 @@ import asyncio
 
 import pytest
 
-from nonsuch.addresses import read_url
 from nonsuch.errors import RemoteProtocolError
 from nonsuch.live.httpclient import HttpClient, Reply
+from nonsuch.text.addresses import read_url
 
 PORTS = {"http": 80, "https": 443}
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from nonsuch.live.interfaces import Own, own_addresses, own_name_advice, ranked
+from nonsuch.live.sockets.interfaces import Own, own_addresses, own_name_advice, ranked
 
 WIFI, CABLE = Own("10.20.3.4", "wlan0"), Own("192.168.1.20", "eth0")
 LOOPBACK, DOCKER = Own("127.0.0.1", "lo"), Own("172.17.0.1", "docker0")

@@ -16,7 +16,7 @@ from hypothesis import strategies as st
 
 from nonsuch.errors import LocalError
 from nonsuch.live.journal import Journal
-from nonsuch.live.lines import FORMAT, first_line
+from nonsuch.live.journal.lines import FORMAT, first_line
 from nonsuch.node import Persist
 from tests.live.disks import FullDisk
 

@@ -13,10 +13,10 @@ from pathlib import Path
 import pytest
 
 from nonsuch.errors import LocalError
-from nonsuch.live import journalfile
-from nonsuch.live.backups import back_up, mend
 from nonsuch.live.journal import Journal, JournalDamaged, JournalUsed
-from nonsuch.live.journalfile import JournalChanged
+from nonsuch.live.journal import file as journalfile
+from nonsuch.live.journal.backups import back_up, mend
+from nonsuch.live.journal.file import JournalChanged
 from nonsuch.node import Persist
 
 

@@ -12,8 +12,8 @@ from collections.abc import AsyncIterator
 
 import pytest
 
-from nonsuch.live import relays as relays_module
-from nonsuch.live.relays import Relays
+from nonsuch.live.sockets import relays as relays_module
+from nonsuch.live.sockets.relays import Relays
 
 SECONDS = 20.0
 """For what happens at once."""

@@ -19,8 +19,9 @@ import pytest
 from nonsuch.bitcoind.interface import NodeWrong
 from nonsuch.bitcoind.rpc import RpcNode
 from nonsuch.errors import LocalError
-from nonsuch.live import listening, tcp
+from nonsuch.live import tcp
 from nonsuch.live.driver import Node
+from nonsuch.live.sockets import listening
 from nonsuch.live.tcp import Address, Connection
 from nonsuch.node import (
     Close,
@@ -34,7 +35,7 @@ from nonsuch.node import (
     Send,
     Started,
 )
-from nonsuch.services import TLS_ALERT
+from nonsuch.protocols.services import TLS_ALERT
 from tests.live.nodes import (
     HOST,
     LONG_SECONDS,

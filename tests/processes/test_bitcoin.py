@@ -8,7 +8,7 @@ import signal
 
 import pytest
 
-from nonsuch.addresses import PORT_MAX
+from nonsuch.text.addresses import PORT_MAX
 from tests.cli.conftest import run_here
 from tests.ports import free_port, taken
 from tests.processes.conftest import Network, Process

@@ -14,9 +14,9 @@ import pytest
 
 import nonsuch
 from nonsuch import Hex, LocalError, Puzzle, Target, client
-from nonsuch.frames import framed
 from nonsuch.networks.pool.messages import Answer
-from nonsuch.tokens import key_of
+from nonsuch.protocols.frames import framed
+from nonsuch.protocols.tokens import key_of
 from tests.cli.conftest import run_here
 from tests.ports import free_port
 from tests.processes.conftest import EVENT_SECONDS, Network

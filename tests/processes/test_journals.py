@@ -6,7 +6,7 @@ from importlib.util import find_spec
 
 import pytest
 
-from nonsuch.live.backups import back_up
+from nonsuch.live.journal.backups import back_up
 from tests.ports import free_port
 
 NODES = {

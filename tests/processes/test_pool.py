@@ -23,7 +23,7 @@ import nonsuch
 from nonsuch.networks.pool.messages import Refused, Welcome
 from nonsuch.networks.pool.statistics import PoolStatistics
 from nonsuch.networks.pool.wire import PoolWire
-from nonsuch.tokens import key_of
+from nonsuch.protocols.tokens import key_of
 from tests.ports import free_port
 
 if TYPE_CHECKING:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from nonsuch.cli.simulate import NETWORKS
+from nonsuch.cli.commands.simulate import NETWORKS
 from nonsuch.sim.world import Ranks, World
 
 

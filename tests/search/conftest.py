@@ -9,7 +9,8 @@ from collections.abc import Iterator
 import pytest
 
 from nonsuch.errors import KernelUnavailable
-from nonsuch.search import backends, gpuprocess, gpus
+from nonsuch.search import backends, gpus
+from nonsuch.search.gpu import process as gpuprocess
 from tests.threads import finish_loading
 
 

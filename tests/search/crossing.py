@@ -1,6 +1,6 @@
 """Code for other kinds of machines than this one, to be inspected, or run in an emulator."""
 
-from nonsuch.search import native
+from nonsuch.search.generators import native
 
 
 def cross_compile(ir, triple, processor):

@@ -12,7 +12,6 @@ import pytest
 
 from nonsuch import solve
 from nonsuch.errors import KernelUnavailable, LocalError
-from nonsuch.search import native
 from nonsuch.search.backends import (
     BACKENDS,
     FEATURES_VARIABLE,
@@ -24,9 +23,10 @@ from nonsuch.search.backends import (
     host_processor,
 )
 from nonsuch.search.cache import CACHE_VARIABLE, cache_folder, read_cache, write_cache
-from nonsuch.search.lanes import lanes_module
-from nonsuch.search.layout import Layout
-from nonsuch.search.shaext import shaext_module
+from nonsuch.search.generators import native
+from nonsuch.search.generators.lanes import lanes_module
+from nonsuch.search.generators.layout import Layout
+from nonsuch.search.generators.shaext import shaext_module
 from tests.search.crossing import cross_assembly, cross_compile
 
 TEXT = Layout(1, (6, 7), double=False, last_word=False)
@@ -218,7 +218,7 @@ def folder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 SCAN = """
 from nonsuch import presets
 from nonsuch.search.halt import Halt
-from nonsuch.search.layout import Field
+from nonsuch.search.generators.layout import Field
 from nonsuch.search.scanners import KernelScanner
 puzzle = presets.plain(b"Your transaction data")
 for width, start in ((6, 100_000), (7, 1_000_000)):  # Each has code of its own.

@@ -19,10 +19,10 @@ import pytest
 
 from nonsuch import Hex, Puzzle, Raw, presets
 from nonsuch.errors import KernelUnavailable
-from nonsuch.search import native
 from nonsuch.search.backends import BACKENDS, Backend
-from nonsuch.search.frame import FUNCTION_NAME, Job
-from nonsuch.search.layout import ROW_WORDS, Field, offset_of, word_of
+from nonsuch.search.generators import native
+from nonsuch.search.generators.frame import FUNCTION_NAME, Job
+from nonsuch.search.generators.layout import ROW_WORDS, Field, offset_of, word_of
 from nonsuch.search.ready import after_prefix
 from tests.search.crossing import cross_compile
 

@@ -23,8 +23,10 @@ import pytest
 
 from nonsuch import Lowest, presets
 from nonsuch.errors import KernelUnavailable
-from nonsuch.search import gpuprocess, gpus, webgpu
-from nonsuch.search.gpuprocess import DriverFailed, GpuProcess
+from nonsuch.search import gpus
+from nonsuch.search.gpu import process as gpuprocess
+from nonsuch.search.gpu import webgpu
+from nonsuch.search.gpu.process import DriverFailed, GpuProcess
 from nonsuch.search.searcher import Searcher, search
 from tests.endings import await_end
 from tests.needs import lacks
@@ -152,7 +154,7 @@ def process() -> Iterator[GpuProcess]:
 PARENT = """
 import os, signal, sys, threading, time
 from functools import partial
-from nonsuch.search.gpuprocess import GpuProcess
+from nonsuch.search.gpu.process import GpuProcess
 process = GpuProcess(2)
 number = process.ask(os.getpid, 60)
 threading.Thread(target=process.ask, args=(partial(time.sleep, 1000), 1000), daemon=True).start()
@@ -223,7 +225,7 @@ def run_python(code: str) -> str:
 CROWDED = """
 import os, resource
 from nonsuch.errors import KernelUnavailable
-from nonsuch.search import gpuprocess
+from nonsuch.search.gpu import process as gpuprocess
 import multiprocessing.connection
 _soft, most = resource.getrlimit(resource.RLIMIT_NOFILE)
 unused = os.dup(0)
@@ -245,6 +247,6 @@ def test_a_program_without_room_for_open_files_searches_without_a_gpu() -> None:
 def test_a_short_search_starts_no_process() -> None:
     shown = run_python(
         "import nonsuch, sys; nonsuch.solve('short', 3_000_000);"
-        "print('nonsuch.search.gpuprocess' in sys.modules, 'multiprocessing' in sys.modules)"
+        "print('nonsuch.search.gpu.process' in sys.modules, 'multiprocessing' in sys.modules)"
     )
     assert shown == "True False\n"

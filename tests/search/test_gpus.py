@@ -35,12 +35,13 @@ from nonsuch import (
 )
 from nonsuch.cli.commands import run
 from nonsuch.errors import KernelUnavailable
-from nonsuch.search import gpuprocess, webgpu
 from nonsuch.search.engines.opening import chosen_gpus, open_engine
-from nonsuch.search.gpujobs import JobSize
-from nonsuch.search.gpuprocess import DriverFailed
+from nonsuch.search.generators.layout import Field, nonces_of
+from nonsuch.search.gpu import process as gpuprocess
+from nonsuch.search.gpu import webgpu
+from nonsuch.search.gpu.jobs import JobSize
+from nonsuch.search.gpu.process import DriverFailed
 from nonsuch.search.gpus import Gpu, Gpus, GpuScanner, choose, chosen_adapters, gpus_of
-from nonsuch.search.layout import Field, nonces_of
 from nonsuch.search.ready import CodeLoader
 from nonsuch.search.searcher import Searcher, search
 from nonsuch.work.goals import Goal

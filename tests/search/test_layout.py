@@ -5,8 +5,14 @@ from hypothesis import assume, given
 from hypothesis import strategies as st
 
 from nonsuch.errors import KernelUnavailable
-from nonsuch.search.layout import BLOCKS_MAX, ROW_WORDS, Field, nonces_of
-from nonsuch.search.sha256 import BLOCK_SIZE, INITIAL_STATE, compress_words, midstate, pad
+from nonsuch.search.generators.layout import BLOCKS_MAX, ROW_WORDS, Field, nonces_of
+from nonsuch.search.generators.sha256 import (
+    BLOCK_SIZE,
+    INITIAL_STATE,
+    compress_words,
+    midstate,
+    pad,
+)
 from nonsuch.work import presets
 from nonsuch.work.nonce import Decimal, Hex, Raw
 from nonsuch.work.puzzle import Puzzle

@@ -9,7 +9,7 @@ import pytest
 
 from nonsuch import First, Halt, Lowest, Puzzle, Shares, Target, presets
 from nonsuch.search.backends import Kernel, available_backends, compiled, host_processor
-from nonsuch.search.layout import Field
+from nonsuch.search.generators.layout import Field
 from nonsuch.search.scanners import KernelScanner
 from nonsuch.search.searcher import Searcher
 from tests.search.test_searcher import NEVER, run

@@ -8,22 +8,11 @@ from hypothesis import HealthCheck, assume, given, settings
 from hypothesis import strategies as st
 
 from nonsuch.errors import KernelUnavailable
-from nonsuch.search.backends import (
-    NO_FEATURES,
-    available_backends,
-    compiled,
-    host_processor,
-)
+from nonsuch.search.backends import NO_FEATURES, available_backends, compiled, host_processor
+from nonsuch.search.generators.layout import Field, nonces_of
 from nonsuch.search.halt import Halt
-from nonsuch.search.layout import Field, nonces_of
 from nonsuch.search.ready import general_code
-from nonsuch.search.scanners import (
-    NO_LIMIT,
-    GeneralScanner,
-    HashlibScanner,
-    KernelScanner,
-    Scanner,
-)
+from nonsuch.search.scanners import NO_LIMIT, GeneralScanner, HashlibScanner, KernelScanner, Scanner
 from nonsuch.work import presets
 from nonsuch.work.nonce import Decimal, Hex, Raw
 from nonsuch.work.puzzle import Puzzle

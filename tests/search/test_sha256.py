@@ -8,7 +8,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from nonsuch.search.sha256 import (
+from nonsuch.search.generators.sha256 import (
     INITIAL_STATE,
     ROUND_CONSTANTS,
     WORD_MASK,

@@ -10,8 +10,9 @@ import pytest
 from nonsuch.errors import KernelUnavailable
 from nonsuch.networks.bitcoin.merkle import merkle_root
 from nonsuch.networks.bitcoin.stratum import BRANCHES_MAX
-from nonsuch.search import backends, native
-from nonsuch.search.sha256 import pad
+from nonsuch.search import backends
+from nonsuch.search.generators import native
+from nonsuch.search.generators.sha256 import pad
 from nonsuch.search.sharehash import ShareHasher, generated_hash, share_module
 from nonsuch.work.puzzle import sha256d
 from tests.search.crossing import cross_compile

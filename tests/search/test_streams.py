@@ -5,10 +5,10 @@ import itertools
 import pytest
 
 from nonsuch import Puzzle, Raw, presets
-from nonsuch.search import native, streams
 from nonsuch.search.backends import Kernel, compiled, host_processor
+from nonsuch.search.generators import native, streams
+from nonsuch.search.generators.layout import Field, Layout, word_of
 from nonsuch.search.halt import Halt
-from nonsuch.search.layout import Field, Layout, word_of
 from nonsuch.search.scanners import NO_LIMIT, KernelScanner
 from tests.search.crossing import cross_compile
 

@@ -9,7 +9,7 @@ import pytest
 from nonsuch import First, Halt, LocalError, Lowest, Puzzle, Shares, Target, presets, search
 from nonsuch.networks.pool.messages import PuzzleForm
 from nonsuch.search.backends import Kernel, compiled, host_processor
-from nonsuch.search.layout import Field, Layout
+from nonsuch.search.generators.layout import Field, Layout
 from nonsuch.search.scanners import NO_LIMIT, HashlibScanner, KernelScanner, in_turn
 from nonsuch.search.searcher import Searcher
 from nonsuch.work.nonce import Versions

@@ -9,10 +9,11 @@ from statistics import correlation
 
 import pytest
 
-from nonsuch.study import run, steadiness
+from nonsuch.study import run
 from nonsuch.study.experiment import Point, Ratio
 from nonsuch.study.experiments.difficulty import Difficulty
-from nonsuch.study.rulechain import Found, Hoppers, RuleChain
+from nonsuch.study.retargeting import steadiness
+from nonsuch.study.retargeting.chain import Found, Hoppers, RuleChain
 from nonsuch.study.statistics import distance, estimate
 
 BITCOIN_CASH = {"hoppers": 5.0, "threshold": 1.3, "margin": 0.05}

@@ -11,7 +11,7 @@ import runpy
 
 import pytest
 
-from nonsuch.intervals import NORMAL_95
+from nonsuch.basics.intervals import NORMAL_95
 from nonsuch.study.experiments import EXPERIMENTS
 from nonsuch.study.finding import find
 from nonsuch.study.statistics import Estimate, distance

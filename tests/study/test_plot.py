@@ -9,10 +9,10 @@ import pytest
 import nonsuch.study
 from nonsuch import LocalError
 from nonsuch.study import Measure, Point, Theory
-from nonsuch.study.graph import across_of
-from nonsuch.study.plot import svg_text
+from nonsuch.study.plots.file import svg_text
+from nonsuch.study.plots.graph import across_of
+from nonsuch.study.plots.scales import labels, scale_for
 from nonsuch.study.running import play
-from nonsuch.study.scales import labels, scale_for
 from nonsuch.study.values import Given, points_of
 from nonsuch.study.workers import Job
 from tests.study.coin import Coin

@@ -11,7 +11,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from nonsuch.errors import LocalError
-from nonsuch.study.rules import RULES, Digishield, Lwma, Sma, rule
+from nonsuch.study.retargeting.rules import RULES, Digishield, Lwma, Sma, rule
 from nonsuch.work.target import Target
 
 DATA = Path(__file__).parents[1] / "data"

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from nonsuch.program import PROGRAM_VARIABLE
+from nonsuch.text.program import PROGRAM_VARIABLE
 from nonsuch.web.guard import Access
 from nonsuch.web.static import PAGE
 from tests.web.served import served

@@ -8,7 +8,7 @@ from typing import TypeVar
 import msgspec
 import pytest
 
-from nonsuch.intervals import wilson
+from nonsuch.basics.intervals import wilson
 from nonsuch.networks.coordinator import facts as coordinator
 from nonsuch.networks.gossip import facts as gossip
 from nonsuch.networks.peer import facts as peer

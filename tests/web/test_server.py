@@ -18,7 +18,7 @@ import httpx2
 import pytest
 
 from nonsuch.errors import LocalError
-from nonsuch.tokens import key_of
+from nonsuch.protocols.tokens import key_of
 from nonsuch.web import feed as feed_module
 from nonsuch.web import guard as guard_module
 from nonsuch.web import listener as listener_module

@@ -17,7 +17,7 @@ from zlib import crc32
 from nonsuch.errors import LocalError
 from nonsuch.live.files import sync
 from nonsuch.live.journal import Journal, JournalDamaged
-from nonsuch.live.lines import is_begun
+from nonsuch.live.journal.lines import is_begun
 from nonsuch.live.locks import try_to_hold
 from nonsuch.node import Persist
 

@@ -19,7 +19,6 @@ from urllib.parse import unquote
 import msgspec
 from msgspec import Meta, Raw
 
-from nonsuch.addresses import read_url
 from nonsuch.bitcoind.interface import (
     ASKED_MAX,
     METHODS,
@@ -42,7 +41,8 @@ from nonsuch.networks.bitcoin.template import (
     timed,
     unknown_rule,
 )
-from nonsuch.texts import decode_text
+from nonsuch.text.addresses import read_url
+from nonsuch.text.encodings import decode_text
 from nonsuch.work.puzzle import sha256d
 
 CONNECT_SECONDS = 5.0

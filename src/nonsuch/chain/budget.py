@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Hashable
 
-from nonsuch.recent import Recent
+from nonsuch.basics.recent import Recent
 
 __all__ = ["Budget", "ErrorBudget", "Reports"]
 

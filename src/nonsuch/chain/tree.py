@@ -31,11 +31,11 @@ from typing import Generic, NamedTuple, TypeAlias, TypeVar
 
 import msgspec
 
+from nonsuch.basics.recent import Recent
 from nonsuch.chain.block import Block
 from nonsuch.chain.orphans import ORPHAN_LIMITS, OrphanLimits, OrphanPool
 from nonsuch.chain.validation import InvalidBlock
 from nonsuch.errors import LocalError, shown
-from nonsuch.recent import Recent
 
 __all__ = [
     "EVICTED_MAX",

@@ -12,14 +12,15 @@ from pathlib import Path
 from typing import NamedTuple
 from urllib.parse import parse_qs
 
-from nonsuch import LocalError, services
-from nonsuch.addresses import MINING_PAGE, THIS_MACHINE, Place, is_loopback, read_place
+from nonsuch import LocalError
 from nonsuch.cli.terminal import errors, printable
 from nonsuch.errors import check_text
-from nonsuch.live.interfaces import Resolve, own_name_advice, resolved
+from nonsuch.live.sockets.interfaces import Resolve, own_name_advice, resolved
 from nonsuch.live.tcp import Address, Wire, reason_of
-from nonsuch.texts import decode_text
-from nonsuch.tokens import bare
+from nonsuch.protocols import services
+from nonsuch.protocols.tokens import bare
+from nonsuch.text.addresses import MINING_PAGE, THIS_MACHINE, Place, is_loopback, read_place
+from nonsuch.text.encodings import decode_text
 
 POOL_PORT = services.POOL.port
 """The default port of a pool."""

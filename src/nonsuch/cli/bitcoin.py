@@ -15,8 +15,6 @@ from typing import Annotated
 import typer
 from msgspec import Struct
 
-from nonsuch import services
-from nonsuch.addresses import Place
 from nonsuch.bitcoind.embedded import EmbeddedNode
 from nonsuch.bitcoind.kept import POOL_JOURNAL
 from nonsuch.bitcoind.payments import PAYMENTS_MAX
@@ -27,12 +25,7 @@ from nonsuch.cli.bitcoinpool import SETTINGS, MinerPort, run_pool
 from nonsuch.cli.facts import Stopped
 from nonsuch.cli.logs import Logger, fact_logger
 from nonsuch.cli.options import flag, option
-from nonsuch.cli.serving import (
-    connections_possible,
-    new_rng,
-    open_journal,
-    origin_seconds,
-)
+from nonsuch.cli.serving import connections_possible, new_rng, open_journal, origin_seconds
 from nonsuch.cli.watching import Page, Watching, dashboard_token
 from nonsuch.live.children import Child, Children
 from nonsuch.live.driver import Node
@@ -43,6 +36,8 @@ from nonsuch.networks.bitcoin.pool import Pool
 from nonsuch.networks.bitcoin.pool_facts import MinerJoined, MinerLeft
 from nonsuch.networks.bitcoin.pool_settings import CONNECTIONS_MAX, PoolSettings
 from nonsuch.node import Backoff
+from nonsuch.protocols import services
+from nonsuch.text.addresses import Place
 
 OWN_MINER = "built-in"
 """The user name of the miner that --miner starts."""

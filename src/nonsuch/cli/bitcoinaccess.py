@@ -20,9 +20,10 @@ from nonsuch.cli import EXIT_NO
 from nonsuch.cli.access import read_token
 from nonsuch.cli.logs import Logger
 from nonsuch.cli.options import option
-from nonsuch.cli.terminal import format_count, output, printable
+from nonsuch.cli.terminal import output, printable
 from nonsuch.live.run import run_until_signal
 from nonsuch.networks.bitcoin.template import about_coins, bitcoins
+from nonsuch.text.words import format_count
 
 PASSWORD_VARIABLE = "NONSUCH_NODE_PASSWORD"  # the name of the variable, not a secret
 

@@ -8,7 +8,7 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Annotated
 
-from nonsuch import LocalError, services
+from nonsuch import LocalError
 from nonsuch.bitcoind.interface import NodeUnusable
 from nonsuch.bitcoind.rpc import RpcNode
 from nonsuch.bitcoind.transactions import read_block
@@ -16,8 +16,8 @@ from nonsuch.cli import EXIT_NO, options
 from nonsuch.cli.bitcoinaccess import CookieFile, NodeUrl, PasswordFile, node_at
 from nonsuch.cli.bitcoinpool import journal_names
 from nonsuch.cli.serving import journal_path
-from nonsuch.cli.terminal import format_count, output, printable
-from nonsuch.live.backups import back_up
+from nonsuch.cli.terminal import output, printable
+from nonsuch.live.journal.backups import back_up
 from nonsuch.networks.bitcoin.address import shown_address
 from nonsuch.networks.bitcoin.pool_records import BlockKept, decode_record
 from nonsuch.networks.bitcoin.share_audit import (
@@ -27,6 +27,8 @@ from nonsuch.networks.bitcoin.share_audit import (
     unexplained_blocks,
 )
 from nonsuch.networks.bitcoin.template import about_coins, bitcoins
+from nonsuch.protocols import services
+from nonsuch.text.words import format_count
 
 PARENT = slice(4, 36)
 """Where a header has the hash of the previous block."""

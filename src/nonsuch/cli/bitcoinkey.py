@@ -17,7 +17,6 @@ from pathlib import Path
 from typing import Annotated
 
 from nonsuch import reporting
-from nonsuch.addresses import ANY_ADDRESS, THIS_MACHINE, is_loopback
 from nonsuch.cli.access import read_token
 from nonsuch.cli.joining import is_for_people
 from nonsuch.cli.logs import Logger
@@ -26,12 +25,13 @@ from nonsuch.cli.terminal import errors
 from nonsuch.errors import LocalError
 from nonsuch.live.driver import Node
 from nonsuch.live.files import private_folder, state_folder, write_private_once
-from nonsuch.live.interfaces import own_addresses
+from nonsuch.live.sockets.interfaces import own_addresses
 from nonsuch.live.tcp import Listener
 from nonsuch.networks.bitcoin.stratum import PoolWire
 from nonsuch.networks.bitcoin.stratum2 import keys
 from nonsuch.networks.bitcoin.stratum2.channels import UNREAD_BYTES_MAX
 from nonsuch.node import Wire
+from nonsuch.text.addresses import ANY_ADDRESS, THIS_MACHINE, is_loopback
 
 FILE_NAME = "stratum2.key"
 

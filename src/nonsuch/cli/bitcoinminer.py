@@ -11,8 +11,7 @@ from typing import Annotated
 
 import typer
 
-from nonsuch import __version__, reporting, services
-from nonsuch.addresses import Place
+from nonsuch import __version__, reporting
 from nonsuch.cli import options
 from nonsuch.cli.access import client_tls, parse_address
 from nonsuch.cli.logs import fact_logger
@@ -26,7 +25,7 @@ from nonsuch.cli.serving import (
     tell_capacity,
     tell_time,
 )
-from nonsuch.cli.terminal import format_count, format_rate, live_line
+from nonsuch.cli.terminal import live_line
 from nonsuch.errors import LocalError, check_text
 from nonsuch.live.tcp import Address
 from nonsuch.networks.bitcoin.miner import Miner
@@ -36,8 +35,11 @@ from nonsuch.networks.bitcoin.payout import check_user
 from nonsuch.networks.bitcoin.stratum import MinerWire
 from nonsuch.networks.bitcoin.stratum2.keys import MISSING, SCHEME, PoolAddress, read_key
 from nonsuch.node import Wire
+from nonsuch.protocols import services
 from nonsuch.search.backends import shares_words
 from nonsuch.search.engines.opening import GPU
+from nonsuch.text.addresses import Place
+from nonsuch.text.words import format_count, format_rate
 
 _SCHEMES = {"stratum+tcp": False, "stratum+tcps": True, "stratum+ssl": True, "stratum+tls": True}
 """How pools write their addresses, and which of these mean TLS."""

@@ -8,7 +8,6 @@ from typing import Annotated
 
 import msgspec
 
-from nonsuch import services
 from nonsuch.bitcoind.following import follow
 from nonsuch.bitcoind.interface import BitcoinNode
 from nonsuch.bitcoind.spares import SparedNode
@@ -32,7 +31,7 @@ from nonsuch.cli.serving import (
     show,
     tell_time,
 )
-from nonsuch.cli.terminal import format_count, format_rate, live_line
+from nonsuch.cli.terminal import live_line
 from nonsuch.cli.watching import Page, Watching, dashboard_token
 from nonsuch.live.children import has_parent
 from nonsuch.live.driver import Node
@@ -45,8 +44,9 @@ from nonsuch.networks.bitcoin.pool import Pool
 from nonsuch.networks.bitcoin.pool_settings import LEAST_DIFFICULTY, PoolSettings
 from nonsuch.networks.bitcoin.pool_statistics import PoolStatistics
 from nonsuch.node import LOCAL, Received
+from nonsuch.protocols import services
 from nonsuch.search.sharehash import generated_hash
-from nonsuch.web.pictures.sentences import plural
+from nonsuch.text.words import format_count, format_rate, plural
 
 SETTINGS = options.options_of(PoolSettings(chain="regtest"))
 

@@ -10,8 +10,6 @@ from typing import Annotated
 import msgspec
 import typer
 
-from nonsuch import services
-from nonsuch.addresses import own_host
 from nonsuch.cli import options
 from nonsuch.cli.contestmarks import JOURNAL, MarksFiles
 from nonsuch.cli.contestpage import contest_page
@@ -39,7 +37,9 @@ from nonsuch.networks.contest.marks import MINE
 from nonsuch.networks.contest.people import Person
 from nonsuch.networks.contest.player import ContestPlayer
 from nonsuch.networks.contest.settings import ContestSettings
+from nonsuch.protocols import services
 from nonsuch.reporting import Fact
+from nonsuch.text.addresses import own_host
 from nonsuch.work.namechain import BLOCK_CHARACTERS_MAX, ZERO_BITS
 
 SETTINGS = options.options_of(ContestSettings())

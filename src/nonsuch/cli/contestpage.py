@@ -9,7 +9,6 @@ import sys
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from nonsuch.addresses import Place, own_host
 from nonsuch.cli.access import read_token
 from nonsuch.cli.dashboards import new_token
 from nonsuch.cli.lines import read_lines
@@ -24,6 +23,7 @@ from nonsuch.networks.contest import controls
 from nonsuch.networks.contest.contest import Contest
 from nonsuch.networks.contest.lines import PlayerWire
 from nonsuch.node import LOCAL, Received
+from nonsuch.text.addresses import Place, own_host
 from nonsuch.web.fleet import Fleet
 from nonsuch.web.reports import BLOCKS_MAX, BlockSeen, ChainSeen
 from nonsuch.web.rows import About, Direction

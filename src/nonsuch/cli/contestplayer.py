@@ -2,14 +2,15 @@
 
 from __future__ import annotations
 
-from nonsuch.addresses import Place
 from nonsuch.cli.logs import Logger
 from nonsuch.cli.serving import Service, new_rng, show
-from nonsuch.cli.terminal import format_count, live_line
+from nonsuch.cli.terminal import live_line
 from nonsuch.live.tcp import Address
 from nonsuch.networks.contest.lines import PlayerWire
 from nonsuch.networks.contest.player import ContestPlayer
 from nonsuch.search.engines.engine import Engine
+from nonsuch.text.addresses import Place
+from nonsuch.text.words import format_count
 
 AGENT = "nonsuch"
 

@@ -8,8 +8,6 @@ from typing import TYPE_CHECKING, Annotated, cast
 
 import msgspec
 
-from nonsuch import services
-from nonsuch.addresses import Place, host_of, own_host
 from nonsuch.cli import options
 from nonsuch.cli.access import check_strangers, parse_address
 from nonsuch.cli.inputs import chosen_target
@@ -27,14 +25,7 @@ from nonsuch.cli.serving import (
     show,
     tell_time,
 )
-from nonsuch.cli.terminal import (
-    format_count,
-    format_duration,
-    format_rate,
-    is_shown_live,
-    live_line,
-    live_picture,
-)
+from nonsuch.cli.terminal import is_shown_live, live_line, live_picture
 from nonsuch.cli.watching import Page, Watching, dashboard_token
 from nonsuch.live.children import Child, Children
 from nonsuch.live.driver import Node
@@ -43,14 +34,12 @@ from nonsuch.networks.coordinator import facts, records
 from nonsuch.networks.coordinator.agent import Agent
 from nonsuch.networks.coordinator.coordinator import Coordinator
 from nonsuch.networks.coordinator.header import STOCK_TARGET
-from nonsuch.networks.coordinator.settings import (
-    AgentSettings,
-    CoordinatorSettings,
-    RetargetName,
-)
+from nonsuch.networks.coordinator.settings import AgentSettings, CoordinatorSettings, RetargetName
 from nonsuch.networks.coordinator.statistics import CoordinatorStatistics
 from nonsuch.networks.coordinator.wire import HeaderWire
-from nonsuch.web.pictures.sentences import plural
+from nonsuch.protocols import services
+from nonsuch.text.addresses import Place, host_of, own_host
+from nonsuch.text.words import format_count, format_duration, format_rate, plural
 from nonsuch.web.reports import NodeSeen, NodesSeen
 
 if TYPE_CHECKING:

@@ -11,7 +11,6 @@ from typing import TYPE_CHECKING, Annotated
 
 import msgspec
 
-from nonsuch.addresses import ANY_ADDRESS, Place, is_loopback
 from nonsuch.cli import options
 from nonsuch.cli.access import parse_address
 from nonsuch.cli.joining import address_remarks
@@ -19,7 +18,8 @@ from nonsuch.cli.logs import add_nonce_text
 from nonsuch.cli.options import flag, option
 from nonsuch.cli.parameters import running
 from nonsuch.cli.terminal import errors, output, print_json, printable
-from nonsuch.live.interfaces import own_addresses, own_name_advice
+from nonsuch.live.sockets.interfaces import own_addresses, own_name_advice
+from nonsuch.text.addresses import ANY_ADDRESS, Place, is_loopback
 from nonsuch.web.guard import DASHBOARD_PORT, Access
 from nonsuch.web.listener import listen
 

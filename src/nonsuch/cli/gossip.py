@@ -14,7 +14,6 @@ from typing import Annotated
 import typer
 
 from nonsuch import LocalError
-from nonsuch.addresses import ANY_ADDRESS, Place, host_of, is_loopback
 from nonsuch.cli import options
 from nonsuch.cli.access import GOSSIP_PORT, check_reach, parse_address
 from nonsuch.cli.facts import CallersRefused
@@ -23,7 +22,7 @@ from nonsuch.cli.lines import read_lines
 from nonsuch.cli.logs import Logger, fact_logger
 from nonsuch.cli.options import argument, flag, option
 from nonsuch.cli.serving import Job, Service, new_rng, open_journal, opened_engine, show
-from nonsuch.cli.terminal import errors, format_count, live_line, live_picture
+from nonsuch.cli.terminal import errors, live_line, live_picture
 from nonsuch.cli.watching import ChainView, Page, Watching, dashboard_token
 from nonsuch.errors import check_text
 from nonsuch.live.driver import Node
@@ -35,7 +34,8 @@ from nonsuch.networks.gossip.miner import Miner
 from nonsuch.networks.gossip.settings import FIRST_NONCE_MAX, GossipSettings
 from nonsuch.networks.gossip.wire import PARENT_FIELD, GossipLines, GossipWire
 from nonsuch.node import LOCAL, Received
-from nonsuch.web.pictures.sentences import plural
+from nonsuch.text.addresses import ANY_ADDRESS, Place, host_of, is_loopback
+from nonsuch.text.words import format_count, plural
 from nonsuch.web.reports import NodeSeen, NodesSeen
 from nonsuch.work.presets import GOSSIP_TARGET
 

@@ -11,8 +11,8 @@ from typing import BinaryIO
 
 from nonsuch import LocalError, Target
 from nonsuch.errors import shown
-from nonsuch.quantities import check_bounds, parse_number
-from nonsuch.texts import decode_text
+from nonsuch.text.encodings import decode_text
+from nonsuch.text.quantities import check_bounds, parse_number
 
 MESSAGE_BYTES_MAX = 64 * 2**20
 """A larger file is more likely the wrong file than a message."""

@@ -17,16 +17,16 @@ from typing import NamedTuple
 
 import typer
 
-from nonsuch import services
-from nonsuch.addresses import ANY_ADDRESS, Place, is_loopback
 from nonsuch.cli.access import TOKEN_VARIABLE, parse_address, read_token
 from nonsuch.cli.options import is_typed, option_of
 from nonsuch.cli.parameters import WITHOUT_VALUE, running
 from nonsuch.cli.terminal import errors, printable
 from nonsuch.live.children import has_parent
-from nonsuch.live.interfaces import Own, in_container, own_addresses, own_name_advice
-from nonsuch.program import program, program_elsewhere
-from nonsuch.tokens import key_of
+from nonsuch.live.sockets.interfaces import Own, in_container, own_addresses, own_name_advice
+from nonsuch.protocols import services
+from nonsuch.protocols.tokens import key_of
+from nonsuch.text.addresses import ANY_ADDRESS, Place, is_loopback
+from nonsuch.text.program import program, program_elsewhere
 
 WITH_TOKEN = "--host 0.0.0.0 --token-file FILE lets"
 WITHOUT_TOKEN = "--host 0.0.0.0 --insecure lets"

@@ -21,7 +21,7 @@ from contextlib import suppress
 from functools import partial
 
 from nonsuch import LocalError
-from nonsuch.texts import declared_encoding
+from nonsuch.text.encodings import declared_encoding
 
 LINE_BYTES_MAX = 2**16
 """Longer lines are cut into pieces of this size."""

@@ -9,7 +9,7 @@ from typing import Annotated
 
 import msgspec
 
-from nonsuch import KernelUnavailable, services
+from nonsuch import KernelUnavailable
 from nonsuch.cli import options
 from nonsuch.cli.access import POOL_PORT, Access
 from nonsuch.cli.contestplayer import play_contest
@@ -25,16 +25,18 @@ from nonsuch.cli.serving import (
     show,
     tell_capacity,
 )
-from nonsuch.cli.terminal import format_count, format_rate, format_silence, live_line
+from nonsuch.cli.terminal import format_silence, live_line
 from nonsuch.errors import check_text
-from nonsuch.live.dialling import OtherService
+from nonsuch.live.sockets.dialling import OtherService
 from nonsuch.networks.pool import facts
 from nonsuch.networks.pool.liteminer import LiteMinerMinerWire
 from nonsuch.networks.pool.messages import WORKERS_MAX, Hello
 from nonsuch.networks.pool.miner import Miner
 from nonsuch.networks.pool.wire import PoolWire
+from nonsuch.protocols import services
 from nonsuch.search.backends import calibration
 from nonsuch.search.engines.opening import THREADS
+from nonsuch.text.words import format_count, format_rate
 
 RATE_SHARDS = 8
 """Number of latest shards from which the displayed rate is computed."""

@@ -13,10 +13,10 @@ from pathlib import Path
 from typing import NamedTuple
 
 from nonsuch import LocalError
-from nonsuch.addresses import Place
 from nonsuch.cli.access import PEER_PORT, parse_address
 from nonsuch.networks.peer.settings import NEIGHBOURS_MAX
-from nonsuch.texts import read_text
+from nonsuch.text.addresses import Place
+from nonsuch.text.encodings import read_text
 
 CONFIG_BYTES_MAX = 2**16
 NUMBER_DIGITS_MAX = 18

@@ -17,9 +17,9 @@ import re
 import msgspec
 
 from nonsuch.cli.bitcoinaccess import NodeAwaited
-from nonsuch.cli.terminal import format_count
 from nonsuch.networks.bitcoin import pool_facts as facts
 from nonsuch.networks.bitcoin.template import about_coins, bitcoins
+from nonsuch.text.words import format_count
 from nonsuch.web.pictures.bitcoin import shown_difficulty, shown_worker
 
 HELD_SECONDS = 60.0

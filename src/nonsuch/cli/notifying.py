@@ -21,7 +21,7 @@ from nonsuch.live.notifying import Receiver, Sender
 from nonsuch.live.receivers import CommandReceiver, WebReceiver
 from nonsuch.networks.bitcoin.pool_facts import NodeReached
 from nonsuch.reporting import Fact
-from nonsuch.web.pictures.sentences import plural
+from nonsuch.text.words import plural
 
 URL_VARIABLE = "NONSUCH_NOTIFY"
 

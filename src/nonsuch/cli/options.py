@@ -14,8 +14,8 @@ from typing import TYPE_CHECKING, Annotated, TypeVar, cast
 import typer
 
 from nonsuch import LocalError
-from nonsuch.addresses import PORT_MAX, checked_host
-from nonsuch.program import program
+from nonsuch.text.addresses import PORT_MAX, checked_host
+from nonsuch.text.program import program
 from nonsuch.work.presets import PRESETS
 
 if TYPE_CHECKING:

@@ -20,7 +20,7 @@ from typer.core import TyperCommand
 from nonsuch import LocalError
 from nonsuch.cli.inputs import check_threads
 from nonsuch.cli.options import option_of, refuse_stray
-from nonsuch.quantities import check_bounds, parse_decimal, parse_number
+from nonsuch.text.quantities import check_bounds, parse_decimal, parse_number
 
 running: ContextVar[typer.Context] = ContextVar("running")
 """The command that runs, with its parameters."""

@@ -11,7 +11,6 @@ from typing import Annotated
 import msgspec
 
 from nonsuch import LocalError
-from nonsuch.addresses import Place
 from nonsuch.cli import EXIT_NO, EXIT_SIGNAL, options
 from nonsuch.cli.access import PEER_PORT, check_strangers, parse_address
 from nonsuch.cli.inputs import chosen_target
@@ -54,6 +53,7 @@ from nonsuch.networks.peer.peer import Peer
 from nonsuch.networks.peer.settings import PEER_TARGET, PeerSettings
 from nonsuch.networks.peer.wire import PeerWire
 from nonsuch.node import FIRST_CONTACT_SECONDS, LOCAL, Received, Wire
+from nonsuch.text.addresses import Place
 from nonsuch.web.fleet import Fleet
 from nonsuch.web.reports import NodeSeen, NodesSeen
 from nonsuch.web.rows import About

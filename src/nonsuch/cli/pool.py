@@ -12,7 +12,6 @@ from secrets import token_hex
 from typing import TYPE_CHECKING, Annotated
 
 from nonsuch import LocalError
-from nonsuch.addresses import Place, is_loopback
 from nonsuch.cli import options
 from nonsuch.cli.access import (
     POOL_PORT,
@@ -34,7 +33,7 @@ from nonsuch.cli.serving import (
     serve_metrics,
     show,
 )
-from nonsuch.cli.terminal import format_miners, format_part, format_rate, live_line
+from nonsuch.cli.terminal import format_miners, live_line
 from nonsuch.cli.watching import Page, Watching, check_dashboard
 from nonsuch.live.tcp import Address, Listener
 from nonsuch.networks.pool import facts, records
@@ -46,8 +45,9 @@ from nonsuch.networks.pool.settings import PoolSettings
 from nonsuch.networks.pool.statistics import PoolStatistics
 from nonsuch.networks.pool.wire import PoolWire
 from nonsuch.search.rehash import best_rehash
+from nonsuch.text.addresses import Place, is_loopback
+from nonsuch.text.words import format_part, format_rate, plural
 from nonsuch.web.fleet import Fleet
-from nonsuch.web.pictures.sentences import plural
 from nonsuch.web.rows import About
 
 if TYPE_CHECKING:

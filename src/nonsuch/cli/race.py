@@ -9,7 +9,6 @@ from typing import Annotated
 import msgspec
 
 from nonsuch import LocalError
-from nonsuch.addresses import PORT_MAX
 from nonsuch.cli import EXIT_BAD_INPUT, options
 from nonsuch.cli.access import RACE_PORT, check_strangers
 from nonsuch.cli.joining import invite
@@ -19,6 +18,7 @@ from nonsuch.cli.terminal import output, print_json, printable
 from nonsuch.live.children import Child, Children
 from nonsuch.live.run import run_until_signal
 from nonsuch.networks.race.settings import RaceSettings
+from nonsuch.text.addresses import PORT_MAX
 from nonsuch.web.observations import LINE, observed_line
 
 NODES_MAX = 16

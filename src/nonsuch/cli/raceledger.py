@@ -21,7 +21,7 @@ from nonsuch.live.files import write_common
 from nonsuch.live.ledgers import open_ledger
 from nonsuch.live.ledgers.entries import Entry
 from nonsuch.networks.race.ledger import Ledger, has_own_hash
-from nonsuch.web.pictures.sentences import plural
+from nonsuch.text.words import plural
 
 TEXT_CHARACTERS_SHOWN = 40
 HASH_DIGITS_SHOWN = 12

@@ -14,8 +14,7 @@ from typing import Annotated
 
 import msgspec
 
-from nonsuch import LocalError, services
-from nonsuch.addresses import Place
+from nonsuch import LocalError
 from nonsuch.cli import options
 from nonsuch.cli.access import (
     check_exposure,
@@ -52,8 +51,10 @@ from nonsuch.networks.race.link import KEEPER
 from nonsuch.networks.race.node import RaceNode
 from nonsuch.networks.race.settings import KeeperSettings, RaceSettings
 from nonsuch.networks.race.wire import KeeperWire, TextWire
+from nonsuch.protocols import services
 from nonsuch.search.engines.opening import THREADS
-from nonsuch.web.pictures.sentences import plural
+from nonsuch.text.addresses import Place
+from nonsuch.text.words import plural
 
 KEEPER_PORT = services.KEEPER.port
 

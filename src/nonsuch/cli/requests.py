@@ -16,7 +16,7 @@ import re
 import msgspec
 
 from nonsuch import LocalError
-from nonsuch.cli.terminal import format_count, format_duration, printable
+from nonsuch.cli.terminal import printable
 from nonsuch.errors import RemoteProtocolError
 from nonsuch.networks.peer import messages
 from nonsuch.networks.peer.block import (
@@ -29,7 +29,7 @@ from nonsuch.networks.peer.block import (
 from nonsuch.networks.peer.client import Answer
 from nonsuch.networks.peer.dialects import messages as dialect
 from nonsuch.networks.peer.statistics import PeerStatistics
-from nonsuch.web.pictures.sentences import plural
+from nonsuch.text.words import format_count, format_duration, plural
 
 WORDS = "tx SENDER CONTENT · pb [HEIGHT] · hb · gp · up [TEMPLATE] NONCE · cc"
 DIALECT_WORDS = "tx SENDER CONTENT · pb · hb · gp · up NONCE · cc"

@@ -18,7 +18,6 @@ from typing import TYPE_CHECKING, Protocol, TypeVar
 
 import msgspec
 
-from nonsuch.addresses import Place
 from nonsuch.cli.access import parse_address
 from nonsuch.cli.facts import ConnectionsLimited, Listening, MetricsServed, Stopped
 from nonsuch.cli.joining import invite
@@ -37,6 +36,7 @@ from nonsuch.search.engines.engine import Engine
 from nonsuch.search.engines.local import ThreadEngine
 from nonsuch.search.engines.opening import open_engine
 from nonsuch.search.engines.spread import REVIEW_SECONDS
+from nonsuch.text.addresses import Place
 
 if TYPE_CHECKING:
     from nonsuch.cli.watching import Watching

@@ -10,27 +10,19 @@ import msgspec
 from msgspec.structs import asdict
 
 from nonsuch import LocalError
-from nonsuch.addresses import Place
 from nonsuch.cli import EXIT_NO, options
 from nonsuch.cli.access import POOL_PORT, Access
 from nonsuch.cli.logs import add_nonce_text
 from nonsuch.cli.options import argument, flag
 from nonsuch.cli.submit import ask_pool
-from nonsuch.cli.terminal import (
-    format_count,
-    format_duration,
-    format_miners,
-    format_part,
-    format_rate,
-    output,
-    print_result,
-    printable,
-)
+from nonsuch.cli.terminal import format_miners, output, print_result, printable
 from nonsuch.errors import check_text
 from nonsuch.networks.pool import facts
 from nonsuch.networks.pool.messages import Ask, JobId, Watch, Withdraw
 from nonsuch.networks.pool.statistics import PoolStatistics
 from nonsuch.node import FIRST_CONTACT_SECONDS
+from nonsuch.text.addresses import Place
+from nonsuch.text.words import format_count, format_duration, format_part, format_rate
 
 if TYPE_CHECKING:
     from rich.table import Table

@@ -21,22 +21,10 @@ from nonsuch.cli.studyasked import Plan, planned, planned_paper, single_point, s
 from nonsuch.cli.studyoutput import Outputs, study_report
 from nonsuch.cli.studypapers import paper_report
 from nonsuch.cli.studyserving import StudyPage
-from nonsuch.cli.studytables import (
-    checks_table,
-    description_of,
-    history_table,
-    names_table,
-)
-from nonsuch.cli.terminal import (
-    errors,
-    format_duration,
-    output,
-    print_result,
-    progress_display,
-)
+from nonsuch.cli.studytables import checks_table, description_of, history_table, names_table
+from nonsuch.cli.terminal import errors, output, print_result, progress_display
 from nonsuch.live.files import state_folder
 from nonsuch.live.run import run_until_signal
-from nonsuch.program import program
 from nonsuch.study.code import code_hash, program_text
 from nonsuch.study.finding import built_in
 from nonsuch.study.keeping import Kept, kept_path
@@ -48,8 +36,9 @@ from nonsuch.study.values import Given
 from nonsuch.study.verify import OFF, is_wrong
 from nonsuch.study.verify import verify as verify_all
 from nonsuch.study.workers import Job
+from nonsuch.text.program import program
+from nonsuch.text.words import format_duration, plural
 from nonsuch.web.guard import Access
-from nonsuch.web.pictures.sentences import plural
 
 HISTORY_MAX = (SEED_MAX + 1) * SEED_STRIDE - 1
 

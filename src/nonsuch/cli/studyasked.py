@@ -10,7 +10,6 @@ from typing import NamedTuple
 from nonsuch import LocalError
 from nonsuch.cli.options import option_of
 from nonsuch.cli.studytables import parameters_table
-from nonsuch.program import NAME
 from nonsuch.study.experiment import Experiment, Parameter, Value
 from nonsuch.study.files import Statement, is_statement, read_statement
 from nonsuch.study.finding import find
@@ -19,6 +18,7 @@ from nonsuch.study.running import SEED_MAX, SEED_STRIDE
 from nonsuch.study.table import check_columns
 from nonsuch.study.values import Given, check_name, points_of, values_of, varied
 from nonsuch.study.workers import Job
+from nonsuch.text.program import NAME
 
 OWN_OPTIONS = (
     *("precision", "seed", "processes", "out", "plot", "json", "verify", "quick", "help"),

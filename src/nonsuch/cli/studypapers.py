@@ -15,10 +15,10 @@ from nonsuch.cli.studytables import (
     parameters_of,
     titled,
 )
-from nonsuch.cli.terminal import format_count
 from nonsuch.study.paper import Comparison, Number, Paper, Part, compared, paper_rows
 from nonsuch.study.table import Result
 from nonsuch.study.values import value_text
+from nonsuch.text.words import format_count
 
 DECIMALS = 5
 """Of a formula, if the paper has no number whose digits it could have."""

@@ -14,7 +14,6 @@ from typing import TYPE_CHECKING, TypeVar
 
 from nonsuch.cli.options import option_of
 from nonsuch.cli.studytables import cells_of
-from nonsuch.program import program
 from nonsuch.search.engines.loop import Loop
 from nonsuch.study.experiment import Experiment, Point, Run
 from nonsuch.study.files import is_statement
@@ -22,6 +21,7 @@ from nonsuch.study.running import Progress
 from nonsuch.study.table import Result
 from nonsuch.study.values import chosen
 from nonsuch.study.workers import Job
+from nonsuch.text.program import program
 
 if TYPE_CHECKING:
     from nonsuch.cli.dashboards import Dashboards

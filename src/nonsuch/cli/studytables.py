@@ -8,14 +8,14 @@ from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 
 from nonsuch.cli.options import option_of
-from nonsuch.cli.terminal import format_count
 from nonsuch.study.experiment import Experiment, Measure, Parameter, Point, Theory, Value
 from nonsuch.study.history import History
 from nonsuch.study.statistics import Estimate
 from nonsuch.study.table import Entry, Result, entries_of, note_of
 from nonsuch.study.values import chosen, value_text, varied
 from nonsuch.study.verify import is_wrong
-from nonsuch.texts import escape_controls
+from nonsuch.text.encodings import escape_controls
+from nonsuch.text.words import format_count
 
 HELP_WIDTH = 78
 OPTION_WIDTH = 22

@@ -7,7 +7,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from html.entities import html5
 
 from nonsuch.cli.studytables import Table, has_words
-from nonsuch.texts import escape_controls
+from nonsuch.text.encodings import escape_controls
 
 _GREEK = (
     *("alpha", "beta", "gamma", "delta", "epsilon", "zeta", "eta", "theta", "iota", "kappa"),

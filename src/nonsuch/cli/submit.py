@@ -12,23 +12,13 @@ from typing import Annotated
 import msgspec
 
 from nonsuch import First, LocalError, Proof
-from nonsuch.addresses import Place
 from nonsuch.cli import EXIT_NO, EXIT_SIGNAL, options
 from nonsuch.cli.access import Access
 from nonsuch.cli.inputs import MessageMissing
 from nonsuch.cli.options import flag
 from nonsuch.cli.person import own_name, own_person
-from nonsuch.cli.questions import Subject, Task, Wanted, expected_work
-from nonsuch.cli.terminal import (
-    errors,
-    format_count,
-    format_duration,
-    format_rate,
-    job_progress,
-    output,
-    print_result,
-    printable,
-)
+from nonsuch.cli.puzzles import Subject, Task, Wanted, expected_work
+from nonsuch.cli.terminal import errors, job_progress, output, print_result, printable
 from nonsuch.client import check_answered, doubt_of, request_of
 from nonsuch.live.driver import Node
 from nonsuch.live.run import run
@@ -36,16 +26,13 @@ from nonsuch.live.tcp import Wire
 from nonsuch.networks.pool import facts
 from nonsuch.networks.pool.client import Client, Wish
 from nonsuch.networks.pool.liteminer import LiteMinerClientWire
-from nonsuch.networks.pool.messages import (
-    Answer,
-    Hello,
-    Submit,
-    target_of,
-)
+from nonsuch.networks.pool.messages import Answer, Hello, Submit, target_of
 from nonsuch.networks.pool.wire import PoolWire
 from nonsuch.node import FIRST_CONTACT_SECONDS
-from nonsuch.program import program
 from nonsuch.search.solve import Question
+from nonsuch.text.addresses import Place
+from nonsuch.text.program import program
+from nonsuch.text.words import format_count, format_duration, format_rate
 from nonsuch.work.presets import liteminer as liteminer_puzzle
 
 LOOK_SECONDS = 0.5

@@ -10,14 +10,13 @@ import asyncio
 from collections import Counter
 from collections.abc import Callable
 
-from nonsuch.cli.terminal import format_count, format_duration, format_part, format_rate
+from nonsuch.text.words import format_count, format_duration, format_part, format_rate, plural
 from nonsuch.web.picture import Picture
 from nonsuch.web.pictures.bitcoin import BitcoinPart
 from nonsuch.web.pictures.chain import ChainPart
 from nonsuch.web.pictures.coordinator import CoordinatorPart
 from nonsuch.web.pictures.pool import PoolPart
 from nonsuch.web.pictures.race import RacePart
-from nonsuch.web.pictures.sentences import plural
 from nonsuch.web.rows import Job
 from nonsuch.web.tables import TOTALS
 

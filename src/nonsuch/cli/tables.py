@@ -17,7 +17,7 @@ from typing import NamedTuple
 
 from nonsuch import LocalError
 from nonsuch.cli.terminal import errors, printable
-from nonsuch.texts import read_text
+from nonsuch.text.encodings import read_text
 
 FILE_BYTES_MAX = 2**20
 """A larger file is not a list that people keep: this one has some ten thousand rows."""

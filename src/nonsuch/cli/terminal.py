@@ -17,7 +17,8 @@ from contextlib import ExitStack, contextmanager
 from functools import cached_property
 from typing import TYPE_CHECKING
 
-from nonsuch.texts import escape_controls, json_escapes
+from nonsuch.text.encodings import escape_controls, json_escapes
+from nonsuch.text.words import format_count, format_duration, format_part, format_rate
 
 if TYPE_CHECKING:
     from rich.console import Console, RenderableType
@@ -37,8 +38,6 @@ MARGIN_WIDTH = len("^C")
 
 _FORCING = {"FORCE_COLOR", "TTY_COMPATIBLE"}
 """Variables by which `rich` takes a file or a pipe for a terminal."""
-
-_RATE_UNITS = ((1e9, "GH/s"), (1e6, "MH/s"), (1e3, "kH/s"))
 
 
 class Stream:
@@ -146,42 +145,6 @@ def _escaped(error: UnicodeError) -> tuple[str, int]:
 def printable(text: str, keep: str = "") -> str:
     """Replace control characters but those in `keep`: a peer's text must not move the cursor."""
     return "".join(c if c.isprintable() or c in keep else "·" for c in text)
-
-
-def format_rate(hashes_per_second: float) -> str:
-    """A hash rate with its unit: `53.1 MH/s`."""
-    for size, unit in _RATE_UNITS:
-        if hashes_per_second >= size:
-            return f"{hashes_per_second / size:.1f} {unit}"
-    return f"{hashes_per_second:.0f} H/s"
-
-
-def format_count(count: int) -> str:
-    """A whole number with commas between thousands: `1,000,000`."""
-    return f"{count:,}"
-
-
-def format_part(done: int, total: int, decimals: int = 1) -> str:
-    """How much is done: `99.9%`. It is rounded down, so that only the whole is 100%."""
-    steps = 10 ** (2 + decimals)
-    return f"{steps * done // max(1, total) / steps:.{decimals}%}"
-
-
-def format_duration(seconds: float) -> str:
-    """A duration: `0.3 s`, `4 min 10 s`, `3 h 20 min`, `1 day`, `2,000 years`.
-
-    A larger unit begins where the smaller one would be rounded up to it: never `60.0 s`.
-    """
-    if seconds < 59.95:
-        return f"{seconds:.1f} s"
-    if seconds < 3599.5:
-        return "{} min {} s".format(*divmod(round(seconds), 60))
-    if seconds < 86400 - 30:
-        return "{} h {} min".format(*divmod(round(seconds / 60), 60))
-    if seconds < 86400 * 729.5:
-        days = round(seconds / 86400)
-        return f"{days} day{'' if days == 1 else 's'}"
-    return f"{seconds / (86400 * 365.25):,.0f} years"
 
 
 def format_silence(seconds: float) -> str:

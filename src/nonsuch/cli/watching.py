@@ -18,7 +18,6 @@ from typing import TYPE_CHECKING, NamedTuple, TypeVar
 from msgspec import structs
 
 from nonsuch import LocalError
-from nonsuch.addresses import PORT_MAX, THIS_MACHINE, Place, is_loopback, own_host
 from nonsuch.chain.block import Block
 from nonsuch.chain.tree import BlockTree
 from nonsuch.cli.access import read_token
@@ -26,8 +25,9 @@ from nonsuch.cli.joining import typed_elsewhere
 from nonsuch.cli.logs import Logger
 from nonsuch.cli.terminal import errors, printable
 from nonsuch.live.driver import Node
-from nonsuch.quantities import check_bounds, parse_number
 from nonsuch.reporting import Fact
+from nonsuch.text.addresses import PORT_MAX, THIS_MACHINE, Place, is_loopback, own_host
+from nonsuch.text.quantities import check_bounds, parse_number
 from nonsuch.web.fleet import Fleet, ProcessStarted
 from nonsuch.web.observations import observed_fact
 from nonsuch.web.rows import About, Network, Role

@@ -27,7 +27,6 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from typing import TypeVar
 
-from nonsuch.addresses import Place, checked_host
 from nonsuch.chain.orphans import OrphanLimits
 from nonsuch.chain.tree import BlockTree, Entry, Invalid, Orphaned, branch
 from nonsuch.chain.validation import InvalidBlock, check_genesis, check_work
@@ -44,6 +43,7 @@ from nonsuch.networks.gossip.settings import FIRST_NONCE_MAX, GossipSettings
 from nonsuch.networks.gossip.wire import PARENT_FIELD, GossipWire
 from nonsuch.node import LOCAL, Received
 from nonsuch.search.searcher import search
+from nonsuch.text.addresses import Place, checked_host
 from nonsuch.work.goals import First
 from nonsuch.work.presets import GOSSIP_TARGET, gossip
 from nonsuch.work.target import Target

@@ -21,17 +21,17 @@ import msgspec
 
 from nonsuch.errors import LocalError
 from nonsuch.fleets.clients import job_for
-from nonsuch.fleets.passed import REPORT_SECONDS, Passed
+from nonsuch.fleets.message_counts import REPORT_SECONDS, Passed
 from nonsuch.fleets.payments import SENDER, Payment
 from nonsuch.networks.pool.messages import Submit
 from nonsuch.networks.race.facts import RaceWon
 from nonsuch.scenarios.plans import Member, Members
+from nonsuch.text.words import plural
 from nonsuch.web import fleet
 from nonsuch.web.feed import Feed
 from nonsuch.web.fleet import Fleet, UnknownNode, Unsupported
 from nonsuch.web.observations import Observation, event_name, observed_fact
 from nonsuch.web.picture import Picture
-from nonsuch.web.pictures.sentences import plural
 from nonsuch.web.recording import Recorder
 from nonsuch.web.rows import About, Role
 

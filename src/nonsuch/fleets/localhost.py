@@ -16,15 +16,15 @@ from zlib import crc32
 
 import msgspec
 
-from nonsuch.addresses import PORT_MAX
+from nonsuch.basics.recent import Recent
 from nonsuch.errors import KernelUnavailable, LocalError
-from nonsuch.fleets.passed import Passed
+from nonsuch.fleets.message_counts import Passed
 from nonsuch.live.files import write_private
-from nonsuch.live.ports import REUSE, bound
-from nonsuch.live.relays import Relays
-from nonsuch.recent import Recent
+from nonsuch.live.sockets.ports import REUSE, bound
+from nonsuch.live.sockets.relays import Relays
 from nonsuch.search.backends import calibration
 from nonsuch.search.machine import default_threads
+from nonsuch.text.addresses import PORT_MAX
 from nonsuch.web.fleet import Unsupported
 from nonsuch.work.target import Target
 

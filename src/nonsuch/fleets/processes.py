@@ -27,8 +27,8 @@ from nonsuch.live.tcp import Address
 from nonsuch.networks.pool.messages import Submit
 from nonsuch.networks.pool.wire import PoolWire
 from nonsuch.networks.race.messages import ACCEPTED
-from nonsuch.program import program
 from nonsuch.scenarios.plans import Member, Members, Network
+from nonsuch.text.program import program
 from nonsuch.web.observations import LINE, Observation, observed_fact, observed_line
 from nonsuch.web.rows import About
 

@@ -18,7 +18,7 @@ from nonsuch.errors import LocalError
 from nonsuch.fleets.clients import job_for
 from nonsuch.fleets.controlled import RACE_SECONDS_MAX, Controlled, Meanwhile
 from nonsuch.fleets.machines import Machines, less_often
-from nonsuch.fleets.passed import Passed
+from nonsuch.fleets.message_counts import Passed
 from nonsuch.fleets.payments import Payment, payment
 from nonsuch.fleets.simulated_bitcoin import BitcoinMachines
 from nonsuch.networks.gossip.facts import GenesisSeen
@@ -32,9 +32,9 @@ from nonsuch.scenarios.plans import ORIGIN_SECONDS, PLANS, Member, Members, Netw
 from nonsuch.scenarios.race_client import Client as RaceClient
 from nonsuch.sim.network import LAN, Conditions
 from nonsuch.sim.world import Ranks, Told, World
+from nonsuch.text.words import plural
 from nonsuch.web.fleet import ProcessReady
 from nonsuch.web.observations import Observation, observed_fact
-from nonsuch.web.pictures.sentences import plural
 from nonsuch.web.rows import About
 
 NODES_MAX = 1_000

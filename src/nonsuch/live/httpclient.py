@@ -14,9 +14,9 @@ from urllib.parse import quote
 
 import h11
 
-from nonsuch.addresses import Place, Url
 from nonsuch.errors import RemoteProtocolError
-from nonsuch.live.calling import connected, resolved
+from nonsuch.live.sockets.connecting import connected, resolved
+from nonsuch.text.addresses import Place, Url
 
 READ_BYTES = 2**18
 

@@ -14,7 +14,7 @@ from starlette.types import ASGIApp
 from uvicorn.protocols.http.h11_impl import H11Protocol
 from uvicorn.server import ServerState
 
-from nonsuch.live.listening import opened
+from nonsuch.live.sockets.listening import opened
 
 CONNECTIONS_MAX = 100
 """Programs for mining use one to ten, and a Prometheus one. If there are more, the server closes

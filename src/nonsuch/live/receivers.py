@@ -19,11 +19,11 @@ from urllib.parse import unquote
 
 import msgspec
 
-from nonsuch.addresses import read_url
 from nonsuch.errors import RemoteProtocolError
 from nonsuch.live.httpclient import USUAL_PORTS, HttpClient, Reply
 from nonsuch.live.notifying import Answer
 from nonsuch.live.tcp import reason_of
+from nonsuch.text.addresses import read_url
 
 ANSWER_SECONDS = 20.0
 """How long a receiver may take."""

@@ -22,13 +22,13 @@ import time
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 
-from nonsuch import services
 from nonsuch.errors import LocalError, RemoteProtocolError
-from nonsuch.live.calling import Address, Resolve, resolved
-from nonsuch.live.connections import WRITE_BYTES_MAX, Connection, Read, Waiting, reason_of
-from nonsuch.live.dialling import Calls
-from nonsuch.live.listening import Listener, Listeners
+from nonsuch.live.sockets.connecting import Address, Resolve, resolved
+from nonsuch.live.sockets.connections import WRITE_BYTES_MAX, Connection, Read, Waiting, reason_of
+from nonsuch.live.sockets.dialling import Calls
+from nonsuch.live.sockets.listening import Listener, Listeners
 from nonsuch.node import Connected, Disconnected, Erred, Event, HalfClosable, Received, Wire
+from nonsuch.protocols import services
 
 __all__ = [
     "STOPPING",

@@ -33,8 +33,8 @@ from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
 
 from nonsuch.errors import LocalError, RemoteProtocolError
-from nonsuch.live.interfaces import SockAddress, look_up
-from nonsuch.live.ports import bound
+from nonsuch.live.sockets.interfaces import SockAddress, look_up
+from nonsuch.live.sockets.ports import bound
 from nonsuch.live.tcp import reason_of
 from nonsuch.node import (
     DATAGRAM_BYTES_MAX,

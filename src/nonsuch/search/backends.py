@@ -26,14 +26,14 @@ from typing import NamedTuple
 import msgspec
 
 from nonsuch.errors import KernelUnavailable, LocalError
-from nonsuch.search import native
-from nonsuch.search.assembly import LANES
 from nonsuch.search.cache import read_cache, write_cache
-from nonsuch.search.frame import Job
-from nonsuch.search.lanes import lanes_module
-from nonsuch.search.layout import Layout, aligned_words
-from nonsuch.search.shaext import shaext_module
-from nonsuch.search.streams import streams_module
+from nonsuch.search.generators import native
+from nonsuch.search.generators.assembly import LANES
+from nonsuch.search.generators.frame import Job
+from nonsuch.search.generators.lanes import lanes_module
+from nonsuch.search.generators.layout import Layout, aligned_words
+from nonsuch.search.generators.shaext import shaext_module
+from nonsuch.search.generators.streams import streams_module
 
 FEATURES_VARIABLE = "NONSUCH_CPU_FEATURES"
 NO_FEATURES = "none"

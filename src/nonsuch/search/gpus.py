@@ -6,7 +6,7 @@ as long as those of other threads, some hundredths of a second, so every GPU and
 gets work by its measured rate. A job takes at most 50 ms (`JobSize`), so a desktop stays smooth.
 
 **No search waits for a GPU.** It is opened, and its code compiled, once enough nonces were searched
-without it (`ready.py`). Its driver runs in a process of its own (`gpuprocess.py`). A search thread
+without it (`ready.py`). Its driver runs in a process of its own (`gpu/process.py`). A search thread
 waits for its answer, but not after it was halted, and not for ever. A program that ends does not
 wait: it ends the process.
 
@@ -29,8 +29,10 @@ from functools import partial
 from typing import TypeVar
 
 from nonsuch.errors import KernelUnavailable, LocalError
-from nonsuch.search import webgpu
-from nonsuch.search.gpujobs import (
+from nonsuch.search.generators.layout import WORD_BITS, Field, Layout, word_of
+from nonsuch.search.generators.wgsl import Shape, wgsl_source
+from nonsuch.search.gpu import webgpu
+from nonsuch.search.gpu.jobs import (
     CHUNKS_MAX,
     Check,
     JobSize,
@@ -39,12 +41,10 @@ from nonsuch.search.gpujobs import (
     reserve,
     workgroups,
 )
-from nonsuch.search.gpuprocess import DriverFailed, GpuProcess, ProcessGpu, Program
+from nonsuch.search.gpu.process import DriverFailed, GpuProcess, ProcessGpu, Program
 from nonsuch.search.halt import Halt
-from nonsuch.search.layout import WORD_BITS, Field, Layout, word_of
 from nonsuch.search.ready import CodeLoader, after_prefix
 from nonsuch.search.scanners import Limit, Scanner
-from nonsuch.search.wgsl import Shape, wgsl_source
 
 STREAMS = 2
 """Search threads for each GPU. One more would only wait longer."""

@@ -13,8 +13,8 @@ import threading
 from collections.abc import Callable, Hashable
 from typing import Generic, TypeVar
 
+from nonsuch.basics.recent import Recent
 from nonsuch.errors import KernelUnavailable, LocalError
-from nonsuch.recent import Recent
 from nonsuch.search.backends import (
     COMPILED_MAX,
     FEATURES_VARIABLE,
@@ -22,10 +22,10 @@ from nonsuch.search.backends import (
     best_kernel,
     calibration,
 )
-from nonsuch.search.general import GeneralCode
-from nonsuch.search.layout import Layout
+from nonsuch.search.generators.general import GeneralCode
+from nonsuch.search.generators.layout import Layout
+from nonsuch.search.generators.sha256 import State, midstate
 from nonsuch.search.machine import start_if_allowed
-from nonsuch.search.sha256 import State, midstate
 from nonsuch.work.puzzle import BLOCK_SIZE
 
 CODE_WORTH_NONCES = 150_000

@@ -1,8 +1,8 @@
 """Shares rehashed by generated code: which of some nonces have the lowest and the highest rank.
 
 A pool hashes every share that it is shown, 32 a result, and with `hashlib` that is the better part
-of what a result costs. Here the nonces of a result go to one function (`general.py`), which hashes
-eight nonces side by side and compares their ranks.
+of what a result costs. Here the nonces of a result go to one function (`generators/general.py`),
+which hashes eight nonces side by side and compares their ranks.
 
 What it says is a hint: the best of a job is hashed by `hashlib` before the pool tells it, and so is
 all that a miner says before the pool accuses it of a lie.
@@ -13,9 +13,9 @@ from __future__ import annotations
 import functools
 from collections.abc import Sequence
 
+from nonsuch.basics.recent import Recent
 from nonsuch.errors import KernelUnavailable
-from nonsuch.recent import Recent
-from nonsuch.search.general import GeneralCode, PreparedPuzzle
+from nonsuch.search.generators.general import GeneralCode, PreparedPuzzle
 from nonsuch.work.puzzle import Puzzle
 from nonsuch.work.shares import Extremes, Rehash, hashed_extremes
 

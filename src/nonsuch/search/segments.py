@@ -13,8 +13,8 @@ from collections.abc import Iterator
 from dataclasses import dataclass, replace
 
 from nonsuch.errors import KernelUnavailable
-from nonsuch.search.general import GeneralCode
-from nonsuch.search.layout import Field, Layout, width_at
+from nonsuch.search.generators.general import GeneralCode
+from nonsuch.search.generators.layout import Field, Layout, width_at
 from nonsuch.search.ready import CODE_WORTH_NONCES
 from nonsuch.work.puzzle import Puzzle
 

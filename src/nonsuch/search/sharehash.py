@@ -2,7 +2,7 @@
 
 With eleven Merkle branches, a share takes 26 hashes. A call of `hashlib` takes several times as
 long as the hashing itself. This code does all of them with the processor's SHA-256 instructions
-(`shaext.py`). Each hash needs the one before it, so nothing runs side by side.
+(`generators/shaext.py`). Each hash needs the one before it, so nothing runs side by side.
 
     void sha256(u8 *digest, u8 *message, i64 blocks)
 
@@ -23,10 +23,10 @@ import functools
 from collections.abc import Callable, Sequence
 
 from nonsuch.errors import KernelUnavailable
-from nonsuch.search import native
 from nonsuch.search.backends import feature_groups, host_processor
-from nonsuch.search.sha256 import INITIAL_STATE, pad
-from nonsuch.search.shaext import VECTOR, block_code, vector_of
+from nonsuch.search.generators import native
+from nonsuch.search.generators.sha256 import INITIAL_STATE, pad
+from nonsuch.search.generators.shaext import VECTOR, block_code, vector_of
 from nonsuch.work.presets import BITCOIN_HEADER_SIZE
 from nonsuch.work.puzzle import BLOCK_SIZE, DIGEST_SIZE, sha256d
 

@@ -19,6 +19,7 @@ from heapq import heappop, heappush
 from itertools import count
 from typing import NamedTuple
 
+from nonsuch.basics.recent import Recent
 from nonsuch.errors import LocalError
 from nonsuch.node import (
     Cancel,
@@ -35,7 +36,6 @@ from nonsuch.node import (
     Started,
     Tick,
 )
-from nonsuch.recent import Recent
 
 __all__ = ["Fault", "SealedWorld"]
 

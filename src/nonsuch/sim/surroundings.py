@@ -7,8 +7,8 @@ from bisect import bisect_left
 from collections.abc import Callable
 from typing import Protocol
 
+from nonsuch.basics.recent import Recent
 from nonsuch.node import Event
-from nonsuch.recent import Recent
 from nonsuch.work.puzzle import Puzzle
 from nonsuch.work.target import Target
 

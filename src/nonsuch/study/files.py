@@ -17,7 +17,7 @@ from nonsuch.errors import LocalError
 from nonsuch.study.experiment import Experiment
 from nonsuch.study.finding import find
 from nonsuch.study.values import Given, check_name
-from nonsuch.texts import read_text
+from nonsuch.text.encodings import read_text
 
 FILE_BYTES_MAX = 2**20
 """A larger file is not a statement of a study."""

@@ -15,8 +15,8 @@ from decimal import Decimal
 from typing import NamedTuple
 
 from nonsuch.errors import LocalError, check_text
-from nonsuch.quantities import check_bounds, parse_number, parse_quantity, unit_in
 from nonsuch.study.experiment import Experiment, Parameter, Point, Value
+from nonsuch.text.quantities import check_bounds, parse_number, parse_quantity, unit_in
 
 POINTS_MAX = 10_000
 """Ten runs of a second for each of them take a day on one processor."""

@@ -23,9 +23,9 @@ from prometheus_client.exposition import CONTENT_TYPE_LATEST
 from pydantic import AfterValidator, ConfigDict, Field
 from starlette.exceptions import HTTPException
 
-from nonsuch.addresses import is_loopback
 from nonsuch.errors import LocalError
-from nonsuch.program import program, program_elsewhere
+from nonsuch.text.addresses import is_loopback
+from nonsuch.text.program import program, program_elsewhere
 from nonsuch.web import rows
 from nonsuch.web.counts import metrics_text
 from nonsuch.web.feed import Feed, TooManyClients

@@ -44,10 +44,10 @@ from starlette.requests import Request
 from starlette.responses import HTMLResponse, JSONResponse, Response
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
-from nonsuch import tokens
-from nonsuch.addresses import ANY_ADDRESS, is_loopback
 from nonsuch.errors import LocalError
-from nonsuch.live.interfaces import own_name_advice
+from nonsuch.live.sockets.interfaces import own_name_advice
+from nonsuch.protocols import tokens
+from nonsuch.text.addresses import ANY_ADDRESS, is_loopback
 
 DASHBOARD_PORT = 8000
 """The dashboard's default port. If it is taken, the next free one is used."""

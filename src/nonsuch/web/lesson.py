@@ -14,7 +14,7 @@ from fastapi import FastAPI
 from starlette.requests import Request
 from starlette.responses import Response
 
-from nonsuch.search.javascript import block_source
+from nonsuch.search.generators.javascript import block_source
 from nonsuch.web.static import TYPES, File, Page
 
 LANGUAGES_MAX = 16

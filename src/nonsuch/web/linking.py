@@ -14,8 +14,8 @@ from fastapi import FastAPI
 from fastapi.responses import Response
 from starlette.requests import Request
 
-from nonsuch.addresses import MINING_PAGE
 from nonsuch.errors import LocalError
+from nonsuch.text.addresses import MINING_PAGE
 from nonsuch.web.fleet import Unsupported
 from nonsuch.web.guard import Access, host_name
 from nonsuch.web.mining.invitation import Invitation, link_to, qr_code

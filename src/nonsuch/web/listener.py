@@ -5,10 +5,10 @@ from __future__ import annotations
 import errno
 import socket
 
-from nonsuch.addresses import PORT_MAX
 from nonsuch.errors import LocalError
-from nonsuch.live.listening import for_both
-from nonsuch.live.ports import REUSE, bound
+from nonsuch.live.sockets.listening import for_both
+from nonsuch.live.sockets.ports import REUSE, bound
+from nonsuch.text.addresses import PORT_MAX
 
 PORTS_TRIED_MAX = 50
 """Ports to try after one that is taken."""

@@ -23,7 +23,7 @@ from starlette.types import ASGIApp
 from nonsuch.errors import LocalError
 from nonsuch.live.httpserver import HttpServer
 from nonsuch.reporting import Counter, Gauge, Measured
-from nonsuch.texts import escape_controls
+from nonsuch.text.encodings import escape_controls
 
 Labels = str | tuple[str, ...]
 

@@ -30,7 +30,7 @@ import msgspec
 
 from nonsuch.errors import LocalError
 from nonsuch.live.files import create_private, private_folder, sync
-from nonsuch.texts import declared_encoding
+from nonsuch.text.encodings import declared_encoding
 from nonsuch.web.observations import FACT_CHARACTERS_MAX, Observation
 from nonsuch.web.rows import Network
 from nonsuch.web.unpacking import Unpacked

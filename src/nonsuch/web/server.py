@@ -18,8 +18,8 @@ import uvicorn
 from uvicorn.protocols.http.h11_impl import H11Protocol
 from uvicorn.server import ServerState
 
-from nonsuch.addresses import Place
 from nonsuch.live.run import open_files_max
+from nonsuch.text.addresses import Place
 from nonsuch.web.api import Dashboard
 from nonsuch.web.guard import DASHBOARD_PORT
 from nonsuch.web.listener import BACKLOG, listen

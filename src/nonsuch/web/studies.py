@@ -15,8 +15,8 @@ import msgspec
 
 from nonsuch.errors import LocalError
 from nonsuch.study.experiment import Experiment, Point, Run, failure
-from nonsuch.study.graph import title_of
 from nonsuch.study.history import History, play_history, why_no_history
+from nonsuch.study.plots.graph import title_of
 from nonsuch.study.running import seed_of
 from nonsuch.study.workers import Job
 from nonsuch.web import rows

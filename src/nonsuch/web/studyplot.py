@@ -1,6 +1,6 @@
 """The plot of a study as rows for the page, while the study is still being played.
 
-`nonsuch.study.graph` decides about axes and lines, for files and for the page.
+`nonsuch.study.plots.graph` decides about axes and lines, for files and for the page.
 """
 
 from __future__ import annotations
@@ -8,8 +8,8 @@ from __future__ import annotations
 import time
 from collections.abc import Callable, Sequence
 
-from nonsuch.study import graph
 from nonsuch.study.experiment import Measure, Run
+from nonsuch.study.plots import graph
 from nonsuch.study.table import Entry, Result, best_estimate, theories_of
 from nonsuch.study.values import chosen, varied
 from nonsuch.study.workers import Job

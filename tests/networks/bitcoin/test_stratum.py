@@ -16,7 +16,6 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from fuzz.stratum import HOST, AnyPoolWire, fuzz_one, inputs
-from nonsuch import services
 from nonsuch.errors import RemoteProtocolError
 from nonsuch.networks.bitcoin.difficulty import DIFFICULTY_MAX, DIFFICULTY_MIN
 from nonsuch.networks.bitcoin.messages import (
@@ -54,6 +53,7 @@ from nonsuch.networks.bitcoin.stratum import (
     MinerWire,
     PoolWire,
 )
+from nonsuch.protocols import services
 
 ROOT = Path(__file__).parents[3]
 DATA = json.loads((ROOT / "tests" / "data" / "stratum.json").read_text())

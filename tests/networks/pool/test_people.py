@@ -12,7 +12,7 @@ from nonsuch.networks.pool.messages import Ended, Hello, Watch, Welcome, Withdra
 from nonsuch.networks.pool.miner import Miner
 from nonsuch.networks.pool.settings import PoolSettings
 from nonsuch.node import Connected, Disconnected, Received, Send, Started
-from nonsuch.tokens import key_of
+from nonsuch.protocols.tokens import key_of
 from tests.networks.pool.table import Seat, Table, submit
 
 TOKEN = "blue-horse-7"

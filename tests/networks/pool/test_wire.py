@@ -17,7 +17,6 @@ from hypothesis import strategies as st
 
 from fuzz.wire import fuzz_one, inputs
 from nonsuch.errors import LocalError, RemoteProtocolError
-from nonsuch.frames import LENGTH_BYTES
 from nonsuch.networks.pool.messages import (
     COUNT_MAX,
     LEASE_SECONDS_ASKED_MAX,
@@ -62,12 +61,8 @@ from nonsuch.networks.pool.records import (
 )
 from nonsuch.networks.pool.settings import PoolSettings
 from nonsuch.networks.pool.statistics import JobStatistics, MinerStatistics
-from nonsuch.networks.pool.wire import (
-    FRAME_BYTES_MAX,
-    HELLO_BYTES_MAX,
-    MINER_BYTES_MAX,
-    PoolWire,
-)
+from nonsuch.networks.pool.wire import FRAME_BYTES_MAX, HELLO_BYTES_MAX, MINER_BYTES_MAX, PoolWire
+from nonsuch.protocols.frames import LENGTH_BYTES
 from nonsuch.work.nonce import Decimal, Hex, NonceEncoding, Raw, SquareDifference
 from nonsuch.work.puzzle import Puzzle
 from nonsuch.work.shares import SHARES_MAX

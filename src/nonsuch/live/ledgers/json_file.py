@@ -21,7 +21,7 @@ from nonsuch.live.files import Version, sync, sync_folder, version_of
 from nonsuch.live.ledgers.entries import BLANKS, Entries, Entry, parse_entries
 from nonsuch.live.ledgers.ledger_file import LedgerDamaged, LedgerFile, Stamp
 from nonsuch.live.locks import try_to_hold
-from nonsuch.texts import declared_encoding, decode_text
+from nonsuch.text.encodings import declared_encoding, decode_text
 
 INDENT = 4
 

@@ -17,12 +17,12 @@ from typing import ClassVar
 import msgspec
 
 from nonsuch import core
+from nonsuch.basics.recent import Recent
 from nonsuch.networks.bitcoin import messages
 from nonsuch.networks.bitcoin.jobs import EXTRANONCE1_BYTES, Work
 from nonsuch.networks.bitcoin.payout import Payee
 from nonsuch.networks.bitcoin.pool_statistics import MinerStatistics
 from nonsuch.networks.bitcoin.vardiff import Vardiff
-from nonsuch.recent import Recent
 from nonsuch.work.target import Target
 
 MINER = "miner"

@@ -15,6 +15,7 @@ from __future__ import annotations
 
 import random
 
+from nonsuch.basics.recent import Recent
 from nonsuch.core import BaseCore
 from nonsuch.errors import LocalError
 from nonsuch.networks.bitcoin.block import Job, offered_version
@@ -25,7 +26,6 @@ from nonsuch.networks.bitcoin.pool_settings import PoolSettings
 from nonsuch.networks.bitcoin.share_window import ShareWindow
 from nonsuch.networks.bitcoin.split import Split
 from nonsuch.networks.bitcoin.template import Template
-from nonsuch.recent import Recent
 
 EXTRANONCE1_BYTES = 4
 EXTRANONCE2_BYTES = 8

@@ -15,8 +15,8 @@ from typing import TypeAlias
 
 import msgspec
 
-from nonsuch.frames import record_codec
 from nonsuch.networks.bitcoin.node import Result
+from nonsuch.protocols.frames import record_codec
 
 WORKERS_SUBJECT = "workers"
 MARK_SUBJECT = "mark"

@@ -13,6 +13,7 @@ from collections.abc import Iterable, Mapping
 
 import msgspec
 
+from nonsuch.basics.recent import Recent
 from nonsuch.networks.bitcoin.address import shown_address
 from nonsuch.networks.bitcoin.channel import Channel
 from nonsuch.networks.bitcoin.difficulty import HASHES
@@ -30,7 +31,6 @@ from nonsuch.networks.bitcoin.pool_statistics import (
 )
 from nonsuch.networks.bitcoin.share_window import ShareWindow
 from nonsuch.networks.bitcoin.workers import Worker, Workers
-from nonsuch.recent import Recent
 
 WORKERS_SHOWN_MAX = 100
 """Workers in one report: those with the latest shares."""

@@ -17,7 +17,7 @@ from collections.abc import Iterable
 from functools import partial
 
 from nonsuch import core
-from nonsuch.addresses import host_of
+from nonsuch.basics.recent import Recent
 from nonsuch.chain.budget import Budget
 from nonsuch.core import Server
 from nonsuch.networks.contest import controls, facts
@@ -44,7 +44,7 @@ from nonsuch.networks.contest.settings import ContestSettings
 from nonsuch.networks.contest.statistics import ContestStatistics
 from nonsuch.networks.contest.tasks import Tasks
 from nonsuch.node import Connected, Started
-from nonsuch.recent import Recent
+from nonsuch.text.addresses import host_of
 
 SLOW_SECONDS = 1.0
 """How long an answer to lines beyond the limit may wait."""

@@ -39,7 +39,7 @@ from nonsuch.networks.contest.messages import (
     Welcome,
     Work,
 )
-from nonsuch.services import CONTEST
+from nonsuch.protocols.services import CONTEST
 
 LINE_BYTES_MAX = 1000
 """Longest line of a player. A block has some hundred bytes."""

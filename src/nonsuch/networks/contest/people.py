@@ -14,12 +14,12 @@ from hmac import compare_digest
 
 import msgspec
 
+from nonsuch.basics.recent import Recent
 from nonsuch.chain.budget import Budget
 from nonsuch.networks.contest.blocks import Refusal
 from nonsuch.networks.contest.lines import shown
 from nonsuch.networks.contest.records import Enrolled
 from nonsuch.networks.contest.settings import ContestSettings
-from nonsuch.recent import Recent
 
 NAME_CHARACTERS_MAX = 64
 WORD_CHARACTERS_MAX = 24

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import msgspec
 
-from nonsuch.frames import record_codec
+from nonsuch.protocols.frames import record_codec
 
 PEOPLE_SUBJECT = "people"
 ANSWERS_SUBJECT = "answers"

@@ -7,15 +7,8 @@ from collections.abc import Mapping
 
 import msgspec
 
-from nonsuch.intervals import NORMAL_95
-from nonsuch.networks.contest.marks import (
-    ATTACK,
-    TASKS,
-    Marks,
-    Standing,
-    points_text,
-    ranking,
-)
+from nonsuch.basics.intervals import NORMAL_95
+from nonsuch.networks.contest.marks import ATTACK, TASKS, Marks, Standing, points_text, ranking
 from nonsuch.networks.contest.messages import Standings
 from nonsuch.networks.contest.people import People, Player
 from nonsuch.networks.contest.statistics import ContestStatistics, PersonStatistics, Presence

@@ -29,7 +29,6 @@ import math
 
 import msgspec
 
-from nonsuch.addresses import host_of
 from nonsuch.chain.budget import REPORTS_BURST, REPORTS_RATE, Budget
 from nonsuch.core import BaseCore
 from nonsuch.errors import LocalError
@@ -38,6 +37,7 @@ from nonsuch.networks.gossip.relay import Peer, Relay
 from nonsuch.networks.gossip.wire import GossipLines
 from nonsuch.node import Backoff, Connected, Dial, Disconnected
 from nonsuch.reporting import Fact
+from nonsuch.text.addresses import host_of
 
 PEERS_MAX = 1024
 """Configured peers."""

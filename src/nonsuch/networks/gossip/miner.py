@@ -19,6 +19,7 @@ import math
 from collections.abc import Iterable, Iterator
 from typing import NamedTuple, TypeAlias
 
+from nonsuch.basics.recent import Recent
 from nonsuch.chain.budget import Budget
 from nonsuch.chain.mempool import Mempool, TransactionRefused
 from nonsuch.chain.orphans import OrphanLimits
@@ -66,7 +67,6 @@ from nonsuch.node import (
     Started,
     Stopping,
 )
-from nonsuch.recent import Recent
 from nonsuch.work.goals import First
 from nonsuch.work.presets import gossip
 

@@ -48,12 +48,12 @@ from functools import partial
 
 import msgspec
 
+from nonsuch.basics.recent import Recent
 from nonsuch.chain.budget import Budget
 from nonsuch.chain.tree import BlockTree, Entry, branch
 from nonsuch.core import BaseCore
 from nonsuch.networks.gossip.messages import Block
 from nonsuch.node import LOCAL
-from nonsuch.recent import Recent
 
 BATCH_BLOCKS = 32
 BATCH_BYTES = 2**16

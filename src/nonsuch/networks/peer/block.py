@@ -28,9 +28,9 @@ from typing import Annotated
 import msgspec
 from msgspec import Meta
 
+from nonsuch.basics.recent import Recent
 from nonsuch.chain.validation import InvalidBlock, check_root, merkle_root
 from nonsuch.errors import LocalError
-from nonsuch.recent import Recent
 from nonsuch.work.nonce import Raw
 from nonsuch.work.puzzle import Puzzle
 from nonsuch.work.target import Target

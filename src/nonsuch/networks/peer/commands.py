@@ -11,7 +11,6 @@ from __future__ import annotations
 
 import msgspec
 
-from nonsuch.addresses import is_loopback
 from nonsuch.chain.mempool import TransactionKnown, TransactionRefused
 from nonsuch.networks.peer import facts, messages
 from nonsuch.networks.peer.block import MICROSECONDS, Block, Transaction
@@ -21,6 +20,7 @@ from nonsuch.networks.peer.links import QUESTIONS_BURST, QUESTIONS_RATE, State
 from nonsuch.networks.peer.mining import Mining
 from nonsuch.networks.peer.relay import Relay
 from nonsuch.networks.peer.rules import WrongTransaction
+from nonsuch.text.addresses import is_loopback
 
 TOO_FAST = (
     "too many requests: wait a second, and send this request again"

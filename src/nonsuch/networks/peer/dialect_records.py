@@ -10,8 +10,8 @@ import hashlib
 
 import msgspec
 
-from nonsuch.frames import record_codec
 from nonsuch.networks.peer.dialects.messages import Block, Entry, Number
+from nonsuch.protocols.frames import record_codec
 
 PROOF_SUBJECT = "proof"
 

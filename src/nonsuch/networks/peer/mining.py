@@ -8,6 +8,7 @@ other's work.
 
 from __future__ import annotations
 
+from nonsuch.basics.recent import Recent
 from nonsuch.chain.tree import Extended
 from nonsuch.chain.validation import InvalidBlock
 from nonsuch.errors import LocalError, shown
@@ -17,7 +18,6 @@ from nonsuch.networks.peer.links import State
 from nonsuch.networks.peer.relay import Relay
 from nonsuch.networks.peer.rules import check_header
 from nonsuch.node import Cancel, Search, Searched
-from nonsuch.recent import Recent
 from nonsuch.work.goals import First
 
 TEMPLATES_MAX = 64

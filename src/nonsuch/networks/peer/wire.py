@@ -1,4 +1,4 @@
-"""The peer's own wire: the frames of `frames.py`, with a limit for the length of a frame.
+"""The peer's own wire: the frames of `protocols/frames.py`, with a limit for the length of a frame.
 
 The end that was called may send long answers. The end that has called may only send short messages;
 after a peer's hello it may send long ones too, but a client never needs to.
@@ -8,10 +8,10 @@ from __future__ import annotations
 
 import msgspec
 
-from nonsuch.frames import FrameWire, framed
 from nonsuch.networks.peer.encoded import EncodedOnce
 from nonsuch.networks.peer.messages import Hello, Message
-from nonsuch.services import PEER
+from nonsuch.protocols.frames import FrameWire, framed
+from nonsuch.protocols.services import PEER
 
 CLIENT_BYTES_MAX = 4096
 """Four times the length of a hello or a transaction with the longest texts."""

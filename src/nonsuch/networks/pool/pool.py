@@ -51,7 +51,7 @@ from nonsuch.networks.pool.state import State
 from nonsuch.networks.pool.statistics import MinerStatistics, PoolStatistics
 from nonsuch.networks.pool.trust import Trust
 from nonsuch.node import Cancel, Connected, Search, Searched, Started
-from nonsuch.tokens import right_of
+from nonsuch.protocols.tokens import right_of
 from nonsuch.work.shares import Rehash, hashed_extremes
 
 ASK_WORDS = 32

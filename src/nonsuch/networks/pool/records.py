@@ -13,8 +13,8 @@ from collections.abc import Iterable
 
 import msgspec
 
-from nonsuch.frames import record_codec
 from nonsuch.networks.pool.messages import COUNT_MAX, Answer, PuzzleForm, Status
+from nonsuch.protocols.frames import record_codec
 from nonsuch.work.ranges import RangeSet
 
 

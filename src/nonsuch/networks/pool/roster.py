@@ -2,8 +2,8 @@
 
 A miner that is silent for too long stays in the list, but its rate and its slots do not count.
 
-**Names.** A miner chooses its own name, and a whole class may choose the same: `nonsuch.people`
-numbers them. Facts, statistics and dashboards use these names.
+**Names.** A miner chooses its own name, and a whole class may choose the same:
+`nonsuch.basics.names` numbers them. Facts, statistics and dashboards use these names.
 """
 
 from __future__ import annotations
@@ -14,7 +14,8 @@ from itertools import chain, islice
 
 import msgspec
 
-from nonsuch.addresses import host_of
+from nonsuch.basics.names import Names
+from nonsuch.basics.recent import Recent
 from nonsuch.chain.budget import Budget
 from nonsuch.core import Session
 from nonsuch.errors import RemoteError
@@ -23,9 +24,8 @@ from nonsuch.networks.pool.liteminer import LITEMINER
 from nonsuch.networks.pool.messages import PUZZLE_VERSION, Capacity, Hello
 from nonsuch.networks.pool.profiles import LeaseRecord, MinerRecord
 from nonsuch.networks.pool.speed import Speed
-from nonsuch.people import Names
-from nonsuch.recent import Recent
-from nonsuch.tokens import Right
+from nonsuch.protocols.tokens import Right
+from nonsuch.text.addresses import host_of
 
 WORDS_MAX = 512
 """Messages other than results that a peer may send a second, and at once. One beat a second is

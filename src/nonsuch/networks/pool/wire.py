@@ -1,4 +1,4 @@
-"""The pool's own wire: the frames of `frames.py`, with a limit for the length of a frame.
+"""The pool's own wire: the frames of `protocols/frames.py`, with a limit for the length of a frame.
 
 A miner's messages are small; only a client's carry a puzzle. Before its hello a peer may send at
 most `HELLO_BYTES_MAX`, so a thousand unknown peers that each announce a long frame cost four
@@ -9,9 +9,9 @@ from __future__ import annotations
 
 import msgspec
 
-from nonsuch.frames import FrameWire
 from nonsuch.networks.pool.messages import MESSAGE_BYTES_MAX, Capacity, Hello, Message, leases_max
-from nonsuch.services import POOL
+from nonsuch.protocols.frames import FrameWire
+from nonsuch.protocols.services import POOL
 
 HELLO_BYTES_MAX = 4096
 """Four times the length of a hello with the longest token and name."""

@@ -34,7 +34,7 @@ from nonsuch.networks.race import facts
 from nonsuch.networks.race.link import State
 from nonsuch.networks.race.messages import ACCEPTED, TRANSACTION_BYTES_MAX, Reply
 from nonsuch.networks.race.races import Races
-from nonsuch.texts import decode_text
+from nonsuch.text.encodings import decode_text
 
 PAUSE_SECONDS = 0.2
 """Pause that ends a transaction after a newline, with which people and `echo` end a text."""

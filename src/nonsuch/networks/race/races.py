@@ -2,7 +2,7 @@
 
 The races for one text run one after the other, in the order of their numbers. Races for different
 texts are independent. The queue contains texts, not races, so a text that arrived a thousand times
-does not delay the others. `texts.py` has the state of each text.
+does not delay the others. `text/encodings.py` has the state of each text.
 
 **What is on disk when.** An arrival is on disk before its client gets the reply. A claim is on disk
 before it is sent: after a crash the node sends the same claim again, and not a new one that would

@@ -9,10 +9,10 @@ from __future__ import annotations
 import msgspec
 
 from nonsuch.errors import RemoteProtocolError
-from nonsuch.frames import FrameWire
 from nonsuch.networks.race import messages
 from nonsuch.networks.race.messages import End, Fragment, Hello, Message, Reply
-from nonsuch.services import KEEPER
+from nonsuch.protocols.frames import FrameWire
+from nonsuch.protocols.services import KEEPER
 
 REPLY_BYTES_MAX = 4096
 """Longest reply of a node, which is one line."""

@@ -31,8 +31,8 @@ from distributed import Future as DaskFuture
 from distributed.client import ClosedClientError, FutureCancelledError
 from distributed.scheduler import KilledWorker
 
+from nonsuch.basics.recent import Recent
 from nonsuch.errors import LocalError
-from nonsuch.recent import Recent
 from nonsuch.search.engines import dask_clusters
 from nonsuch.search.engines.dask_clusters import CLOSE_SECONDS, INSTALL, Connect, Size
 from nonsuch.search.engines.engine import HALTED_MAX, SLOTS_MAX, halt_here, job_of

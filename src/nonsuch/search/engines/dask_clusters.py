@@ -27,12 +27,12 @@ from distributed.security import Security
 from distributed.utils import get_mp_context
 from distributed.versions import VersionMismatchWarning
 
-from nonsuch.addresses import is_loopback, read_url
 from nonsuch.errors import LocalError
 from nonsuch.search.engines.engine import Piece, perform
 from nonsuch.search.engines.loop import Loop
 from nonsuch.search.interpreters import safe_path
 from nonsuch.search.machine import default_threads
+from nonsuch.text.addresses import is_loopback, read_url
 from nonsuch.work import presets
 from nonsuch.work.goals import Lowest
 

@@ -20,8 +20,8 @@ from contextlib import nullcontext
 from typing import NamedTuple, ParamSpec, Protocol, TypeVar, runtime_checkable
 from weakref import WeakValueDictionary
 
+from nonsuch.basics.recent import Recent
 from nonsuch.errors import LocalError
-from nonsuch.recent import Recent
 from nonsuch.search.halt import Halt
 from nonsuch.search.interpreters import safe_path
 from nonsuch.search.machine import refusals_told

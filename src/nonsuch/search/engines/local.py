@@ -27,8 +27,8 @@ from concurrent.futures import Executor, Future, InvalidStateError, ThreadPoolEx
 from dataclasses import dataclass, field
 from typing import NamedTuple, ParamSpec, TypeVar, cast
 
+from nonsuch.basics.recent import Recent
 from nonsuch.errors import LocalError
-from nonsuch.recent import Recent
 from nonsuch.search.engines import worker
 from nonsuch.search.engines.engine import HALTED_MAX, job_of
 from nonsuch.search.engines.reopening import LOSSES_MAX

@@ -16,11 +16,12 @@ from __future__ import annotations
 import math
 from collections.abc import Mapping
 
-from nonsuch.study import ruletheory, steadiness
 from nonsuch.study.experiment import Experiment, Measure, Parameter, Point, Ratio, Run, Theory
 from nonsuch.study.plan import stream
-from nonsuch.study.rulechain import PERIOD, SPACING, Hoppers, RuleChain
-from nonsuch.study.rules import RULES
+from nonsuch.study.retargeting import steadiness
+from nonsuch.study.retargeting import theory as ruletheory
+from nonsuch.study.retargeting.chain import PERIOD, SPACING, Hoppers, RuleChain
+from nonsuch.study.retargeting.rules import RULES
 
 STEADY_PERIODS = 10
 AFTER_PERIODS = 6

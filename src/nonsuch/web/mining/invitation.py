@@ -6,7 +6,7 @@ import io
 
 import msgspec
 
-from nonsuch.addresses import MINING_PAGE, is_loopback
+from nonsuch.text.addresses import MINING_PAGE, is_loopback
 from nonsuch.web.guard import Access, host_name
 
 BORDER_MODULES = 4

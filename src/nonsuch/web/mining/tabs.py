@@ -19,6 +19,7 @@ from typing import Protocol, TypeVar
 
 import msgspec
 
+from nonsuch.basics.recent import Recent
 from nonsuch.errors import LocalError
 from nonsuch.live.driver import Node
 from nonsuch.live.tcp import Address
@@ -26,7 +27,6 @@ from nonsuch.networks.pool import facts
 from nonsuch.networks.pool.messages import Hello
 from nonsuch.networks.pool.miner import Miner
 from nonsuch.node import LOCAL, Capacity, Core, Received
-from nonsuch.recent import Recent
 from nonsuch.web.feed import Client, Feed, TooManyClients, as_event
 from nonsuch.web.fleet import UnknownNode
 from nonsuch.web.mining.engine import TabEngine, can_search

@@ -23,10 +23,11 @@ from nonsuch.networks.bitcoin.pool_statistics import (
 from nonsuch.networks.bitcoin.report import SHARED_SHOWN_MAX
 from nonsuch.networks.bitcoin.template import SATOSHIS
 from nonsuch.networks.bitcoin.workers import WEEKS_MAX
+from nonsuch.text.words import plural
 from nonsuch.web import rows
 from nonsuch.web.observations import Observation
 from nonsuch.web.pictures.board import RATE_SECONDS_MAX, Board, Part, Rates
-from nonsuch.web.pictures.sentences import Again, general, plural
+from nonsuch.web.pictures.sentences import Again, general
 from nonsuch.web.reports import SEEN_MAX, NodeSeen, NodesSeen
 from nonsuch.web.tables import TOTALS, Single, Table
 

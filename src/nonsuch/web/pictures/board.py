@@ -20,14 +20,15 @@ from typing import ClassVar, get_type_hints
 
 import msgspec
 
-from nonsuch.intervals import wilson
-from nonsuch.people import Names
-from nonsuch.recent import Recent
+from nonsuch.basics.intervals import wilson
+from nonsuch.basics.names import Names
+from nonsuch.basics.recent import Recent
 from nonsuch.reporting import Fact
+from nonsuch.text.words import plural
 from nonsuch.web import fleet, reports
 from nonsuch.web.observations import Observation, event_name
 from nonsuch.web.pictures.links import TRAVELS_MAX, Links
-from nonsuch.web.pictures.sentences import Again, Sentences, Words, general, plural
+from nonsuch.web.pictures.sentences import Again, Sentences, Words, general
 from nonsuch.web.rows import (
     GONE,
     About,

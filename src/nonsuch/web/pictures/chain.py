@@ -18,12 +18,13 @@ from collections import Counter
 
 import msgspec
 
+from nonsuch.basics.recent import Recent
 from nonsuch.networks.gossip import facts as gossip
 from nonsuch.networks.peer import facts as peer
-from nonsuch.recent import Recent
+from nonsuch.text.words import plural
 from nonsuch.web.observations import Observation
 from nonsuch.web.pictures.board import Board, Part
-from nonsuch.web.pictures.sentences import general, plural
+from nonsuch.web.pictures.sentences import general
 from nonsuch.web.rows import GONE, Block, BlockTotals, NodeState, Reorg, TravelKind
 from nonsuch.web.tables import Single, Table
 

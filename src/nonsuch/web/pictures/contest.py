@@ -11,9 +11,9 @@ import math
 from nonsuch.networks.contest import facts
 from nonsuch.networks.contest.marks import ATTACK
 from nonsuch.networks.contest.statistics import ContestStatistics, PersonStatistics
+from nonsuch.text.words import plural
 from nonsuch.web.observations import Observation
 from nonsuch.web.pictures.board import Board, Part
-from nonsuch.web.pictures.sentences import plural
 from nonsuch.web.reports import BLOCKS_MAX, ChainSeen
 from nonsuch.web.rows import Block, ContestTotals, Person
 from nonsuch.web.tables import TOTALS, Single, Table

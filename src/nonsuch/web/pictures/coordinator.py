@@ -9,12 +9,13 @@ agent has the name of its host, without the port of its connection.
 
 from __future__ import annotations
 
-from nonsuch.addresses import host_of
+from nonsuch.basics.recent import Recent
 from nonsuch.networks.coordinator import facts
-from nonsuch.recent import Recent
+from nonsuch.text.addresses import host_of
+from nonsuch.text.words import plural
 from nonsuch.web.observations import Observation
 from nonsuch.web.pictures.board import Board, Part
-from nonsuch.web.pictures.sentences import general, plural
+from nonsuch.web.pictures.sentences import general
 from nonsuch.web.rows import Agent, Round, RoundTotals
 from nonsuch.web.tables import Single, Table, whole
 

@@ -14,15 +14,16 @@ from __future__ import annotations
 import math
 from collections import deque
 
+from nonsuch.basics.recent import Recent
 from nonsuch.errors import LocalError
 from nonsuch.networks.pool import facts
 from nonsuch.networks.pool.statistics import PoolStatistics
-from nonsuch.recent import Recent
+from nonsuch.text.words import plural
 from nonsuch.web import rows
 from nonsuch.web.observations import Observation
 from nonsuch.web.pictures.board import Board, Part, Rates
 from nonsuch.web.pictures.job import DONE_RANGES_MAX, Searched, WatchedJob
-from nonsuch.web.pictures.sentences import Again, general, plural
+from nonsuch.web.pictures.sentences import Again, general
 from nonsuch.web.pictures.spans import SPANS_MAX
 from nonsuch.web.tables import TOTALS, Table, whole
 from nonsuch.work.presets import PRESETS

@@ -12,12 +12,13 @@ from collections import deque
 
 import msgspec
 
+from nonsuch.basics.recent import Recent
 from nonsuch.networks.race import facts
 from nonsuch.networks.race.ledger import Entry
-from nonsuch.recent import Recent
+from nonsuch.text.words import plural
 from nonsuch.web.observations import Observation
 from nonsuch.web.pictures.board import Board, Part
-from nonsuch.web.pictures.sentences import Again, plural
+from nonsuch.web.pictures.sentences import Again
 from nonsuch.web.rows import Lane, LaneState, Race, RaceTotals
 from nonsuch.web.tables import Single, Table, whole
 

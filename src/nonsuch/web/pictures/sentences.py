@@ -23,7 +23,8 @@ from typing import NamedTuple
 
 import msgspec
 
-from nonsuch.recent import Recent
+from nonsuch.basics.recent import Recent
+from nonsuch.text.words import plural
 from nonsuch.web.rows import Kind, Told
 from nonsuch.web.tables import Table
 
@@ -61,11 +62,6 @@ _NUMBER = re.compile(r"\b[0-9a-fA-F]*[0-9][0-9a-fA-F.,:]*")
 
 
 _VERBS_OF_SEVERAL = {"was": "were", "has": "have", "is": "are"}
-
-
-def plural(count: int, noun: str) -> str:
-    """`1 lease`, `2 leases`."""
-    return f"{count:,} {noun}{'' if count == 1 else 's'}"
 
 
 def shortened(text: str) -> str:

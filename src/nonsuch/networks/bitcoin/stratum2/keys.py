@@ -12,9 +12,9 @@ from collections.abc import Callable
 
 import msgspec
 
-from nonsuch.addresses import Place
 from nonsuch.errors import LocalError
 from nonsuch.networks.bitcoin.base58 import from_base58check, to_base58check
+from nonsuch.text.addresses import Place
 
 SCHEME = "stratum2+tcp"
 

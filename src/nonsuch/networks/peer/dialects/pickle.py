@@ -33,7 +33,7 @@ from nonsuch.networks.peer.dialects.records import (
 )
 from nonsuch.networks.peer.dialects.wires import ClientWire, DialectWire
 from nonsuch.networks.peer.encoded import EncodedOnce
-from nonsuch.services import PEER
+from nonsuch.protocols.services import PEER
 
 PICKLE = "pickle"
 

@@ -28,14 +28,10 @@ from collections.abc import Iterator
 
 from nonsuch.errors import RemoteProtocolError
 from nonsuch.networks.peer.dialects import messages
-from nonsuch.networks.peer.dialects.records import (
-    VALUES_MAX,
-    chain_of_text,
-    json_chain_text,
-)
+from nonsuch.networks.peer.dialects.records import VALUES_MAX, chain_of_text, json_chain_text
 from nonsuch.networks.peer.dialects.wires import ClientWire, DialectWire
 from nonsuch.networks.peer.encoded import EncodedOnce
-from nonsuch.services import PEER
+from nonsuch.protocols.services import PEER
 
 TEXT = "text"
 

@@ -23,10 +23,10 @@ from __future__ import annotations
 import hashlib
 from collections import deque
 
-from nonsuch import services
 from nonsuch.errors import RemoteProtocolError
 from nonsuch.networks.pool import messages
 from nonsuch.networks.pool.liteminer.gob import MESSAGE_BYTES_MAX, Decoder, Encoder, Kind, Message
+from nonsuch.protocols import services
 from nonsuch.work.presets import liteminer
 from nonsuch.work.puzzle import Puzzle
 

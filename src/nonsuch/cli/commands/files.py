@@ -1,0 +1,126 @@
+"""`nonsuch files`: write a script, a unit or a manifest that the documentation names."""
+
+from __future__ import annotations
+
+import contextlib
+import difflib
+import os
+import re
+import shlex
+import sys
+from importlib import resources
+from pathlib import Path
+from typing import Annotated, NamedTuple
+
+from nonsuch import LocalError
+from nonsuch.cli.options import argument, flag, option
+from nonsuch.cli.terminal import output, printable
+from nonsuch.live.files import write_common
+from nonsuch.text.program import program
+
+
+class Sample(NamedTuple):
+    """A file of `samples/`. If it `is_program`, it is written so that a shell can start it."""
+
+    summary: str
+    is_program: bool = False
+
+
+SAMPLES = {
+    "liar.py": Sample("A miner that hides half of its shares", True),
+    "rewrite_history.py": Sample("An attack on a chain whose proofs commit to nothing", True),
+    "majority.py": Sample("An attacker with many processors, simulated", True),
+    "form.py": Sample("A form that asks for a proof, and what the proof costs", True),
+    "pool_client.py": Sample("A program that submits a job to a pool", True),
+    "own_node.py": Sample("A server and a client of your own", True),
+    "own_scenario.py": Sample("A simulation of your own", True),
+    "patient.py": Sample("An attack of your own, for a study"),
+    "nonsuch-pool.service": Sample("A pool as a service of systemd"),
+    "nonsuch-bitcoin.service": Sample("A Bitcoin pool as a service of systemd"),
+    "nonsuch-alarms.yaml": Sample("Alerting rules for Prometheus"),
+    "kubernetes.yaml": Sample("A Dask cluster and its miner, for Kubernetes"),
+}
+
+SIMILARITY_MIN = 0.75
+"""`from` is this similar to `form`, and `miner` is less similar to `liar`."""
+
+FIRST_LINE_BYTES_MAX = 255
+"""Linux reads this much of a script's first line; macOS reads more."""
+
+
+def files(
+    name: Annotated[
+        str | None, argument("NAME", "File to write; without it, a list of all")
+    ] = None,
+    to: Annotated[Path, option("FOLDER", "Folder for the file", usual="this folder")] = Path(),
+    force: Annotated[bool, flag("Permission to replace a changed file", "--force")] = False,
+) -> int:
+    """A script names the Python of this installation in its first line, so `./NAME` runs it.
+
+    Example: nonsuch files form.py
+    """
+    if name is None:
+        _list()
+        return 0
+    sample, path = _sample(name), to / name
+    first_line = _first_line() if sample.is_program else b""
+    _write(path, first_line + (resources.files("nonsuch") / "samples" / name).read_bytes(), force)
+    told = f"wrote {path}"
+    if sample.is_program:
+        is_executable = bool(first_line) and _made_executable(path)
+        start = [os.path.join(os.curdir, path)] if is_executable else [sys.executable, str(path)]  # noqa: PTH118
+        told += f"; to run it: {shlex.join(start)}"
+    output.print(printable(told))
+    return 0
+
+
+def _list() -> None:
+    width = max(map(len, SAMPLES))
+    lines = [f"{name:<{width}}  {each.summary}" for name, each in SAMPLES.items()]
+    output.print("\n".join([*lines, "", f"`{program()} files NAME` writes one into this folder."]))
+
+
+def _sample(name: str) -> Sample:
+    if name in SAMPLES:
+        return SAMPLES[name]
+    stems = {Path(each).stem: each for each in SAMPLES}
+    similar = difflib.get_close_matches(Path(name).stem, stems, n=1, cutoff=SIMILARITY_MIN)
+    guess = f" (did you mean {stems[similar[0]]}?)" if similar else ""
+    raise LocalError(f"unknown file {name!r}{guess}; nonsuch files lists all names")
+
+
+def _first_line() -> bytes:
+    """The line that has this Python run a script; empty if no such line can name it.
+
+    pipx and uv install into environments whose Python is not on the PATH.
+    """
+    python = os.fsencode(sys.executable)
+    if b" " in python:
+        # The system would end the path at a space. `env -S` reads `\_` in quotes as a space.
+        escaped = re.sub(rb'([\\"$#])', rb"\\\1", python).replace(b" ", rb"\_")
+        python = b'/usr/bin/env -S "%s"' % escaped
+    line = b"#!%s\n" % python
+    fits = len(line) <= FIRST_LINE_BYTES_MAX and sys.executable.isprintable()
+    return line if fits and os.name == "posix" else b""
+
+
+def _write(path: Path, data: bytes, force: bool) -> None:
+    try:
+        if not path.parent.is_dir():
+            raise LocalError(f"--to needs a folder that exists, not {str(path.parent)!r}")
+        # People edit these files.
+        if not force and path.exists() and not (path.is_file() and path.read_bytes() == data):
+            raise LocalError(
+                f"{path} exists and differs; --force replaces it, and --to names another folder"
+            )
+        write_common(path, data)
+    except OSError as error:
+        raise LocalError(f"cannot write {path}: {error.strerror or error}") from error
+
+
+def _made_executable(path: Path) -> bool:
+    """Let all users that may read a file run it. False if its file system does not allow that."""
+    with contextlib.suppress(OSError):
+        mode = path.stat().st_mode
+        path.chmod(mode | (mode & 0o444) >> 2)
+    return os.access(path, os.X_OK)

@@ -1,0 +1,141 @@
+"""`nonsuch replay` and `nonsuch learn`: a recording or a first lesson, in a browser."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Awaitable, Callable
+from pathlib import Path
+from typing import TYPE_CHECKING, Annotated
+
+import typer
+
+from nonsuch import LocalError
+from nonsuch.cli import options
+from nonsuch.cli.access import read_token
+from nonsuch.cli.dashboards import (
+    HEADLESS_USELESS,
+    Aliases,
+    DashboardPort,
+    Dashboards,
+    Headless,
+    Host,
+    Say,
+    observed,
+)
+from nonsuch.cli.options import argument, option
+from nonsuch.live.run import run_until_signal
+from nonsuch.text.words import format_count, format_duration
+from nonsuch.web.guard import Access
+
+if TYPE_CHECKING:
+    from nonsuch.web.feed import Feed
+    from nonsuch.web.fleet import Fleet
+    from nonsuch.web.recording import Recording
+
+
+def replay(
+    context: typer.Context,
+    file: Annotated[Path, argument("FILE", "Recording from `up --record` or from a dashboard")],
+    speed: Annotated[float, option("N", "Speed, as a multiple of real time")] = 1.0,
+    port: DashboardPort = None,
+    host: Host = "127.0.0.1",
+    alias: Aliases = None,
+    token_file: options.OwnTokenFile = None,
+    headless: Headless = False,
+    json: options.JsonLines = False,
+) -> int:
+    """The dashboard shows any moment of the recording, at any speed, forward and back.
+
+    Ctrl-C stops it.
+
+    Example: nonsuch replay recording.nonsuch --speed 10
+    """
+    from nonsuch.web.recording import read_recording  # These import much.
+    from nonsuch.web.replay import SPEED_MAX, SPEED_MIN
+
+    if not SPEED_MIN <= speed <= SPEED_MAX:
+        raise LocalError(f"--speed must be between {SPEED_MIN:g} and {SPEED_MAX:g}, not {speed:g}")
+    say = Say(json=json)
+    recording = read_recording(file)
+    duration = format_duration(recording.end - recording.begin)
+    count = format_count(len(recording))
+    say(f"{file}: {recording.header.title or recording.header.network}")
+    say(f"{count} observations in {duration}")
+    if recording.damage:
+        say(recording.damage)
+    if headless:
+        options.refuse_useless(context, HEADLESS_USELESS)
+        run_until_signal(lambda: _play(recording, speed, json=json))
+    else:
+        access = Access(host, tuple(alias or ()), read_token(token_file))
+        dashboards = Dashboards(access, port, say)
+        run_until_signal(lambda: _show(recording, speed, dashboards, say))
+    return 0
+
+
+async def _play(recording: Recording, speed: float, *, json: bool) -> None:
+    """Print each observation at its time."""
+    hear = observed(recording.header.network, json=json)
+    clock = asyncio.get_running_loop().time
+    begin = clock()
+    for number in range(len(recording)):
+        due = begin + (recording.times[number] - recording.begin) / speed
+        wait = due - clock()
+        if wait > 0:
+            await asyncio.sleep(wait)
+        hear(recording[number])
+
+
+async def _show(recording: Recording, speed: float, dashboards: Dashboards, say: Say) -> None:
+    from nonsuch.web.replay import Replay
+
+    player = Replay(recording, speed=speed)
+    await _serve(dashboards, player.feed, player, say, player.run)
+
+
+async def _serve(
+    dashboards: Dashboards,
+    feed: Feed,
+    fleet: Fleet,
+    say: Say,
+    run: Callable[[], Awaitable[object]],
+) -> None:
+    """Serve a dashboard until `run` ends."""
+    served = await dashboards.serve(feed, fleet)
+    say("Ctrl-C stops it")
+    try:
+        await run()
+    finally:
+        await served.close()
+
+
+def learn(
+    port: DashboardPort = None,
+    host: Host = "127.0.0.1",
+    alias: Aliases = None,
+    token_file: options.OwnTokenFile = None,
+) -> int:
+    """Pages about proof of work: why, a hash, a nonce, a chain, and peers that agree on one chain.
+
+    It needs no network and no previous knowledge. The dashboards of other commands have it too.
+    With --host 0.0.0.0, a class opens it on its own devices: the page has a QR code. Ctrl-C stops
+    it.
+
+    Example: nonsuch learn
+    """
+    token = read_token(token_file)
+    access = Access(host, tuple(alias or ()), token, is_open=not token)
+    run_until_signal(lambda: _teach(access, port, Say(json=False)))
+    return 0
+
+
+async def _teach(access: Access, port: int | None, say: Say) -> None:
+    from nonsuch.web.feed import Feed  # These import much.
+    from nonsuch.web.fleet import Fleet
+    from nonsuch.web.picture import Picture
+    from nonsuch.web.rows import About
+    from nonsuch.web.static import LESSON
+
+    nothing = About("pool", title="The first lesson")
+    dashboards = Dashboards(access, port, say, name="lesson", first=LESSON)
+    await _serve(dashboards, Feed(Picture(nothing)), Fleet(nothing), say, asyncio.Event().wait)

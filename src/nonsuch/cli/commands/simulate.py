@@ -1,0 +1,130 @@
+"""`nonsuch simulate`: test whole networks in virtual time, one for each seed."""
+
+from __future__ import annotations
+
+import functools
+from collections.abc import Callable, Iterator
+from concurrent.futures import ProcessPoolExecutor
+from typing import Annotated
+
+import msgspec
+from rich.progress import Progress
+
+from nonsuch import LocalError
+from nonsuch.cli import options
+from nonsuch.cli.inputs import check_processes
+from nonsuch.cli.options import option
+from nonsuch.cli.terminal import errors, output, print_json
+from nonsuch.scenarios import (
+    bitcoin,
+    coordinator,
+    gossip,
+    gossip_gaps,
+    gossip_mixed,
+    peer,
+    peer_mixed,
+    pool,
+    race,
+    relay,
+)
+from nonsuch.scenarios.base import BaseStory
+from nonsuch.search.interpreters import safe_path
+from nonsuch.search.machine import default_threads
+from nonsuch.sim.world import Ranks
+from nonsuch.text.program import as_typed
+from nonsuch.text.words import format_count
+
+EXIT_BROKEN = 1
+SEEDS_MAX = 10**9
+CHUNK_SEEDS = 20
+"""Seeds that a process runs before it reports. They share the hashes that they compute."""
+
+NETWORKS: dict[str, Callable[[int, Ranks], BaseStory]] = {
+    "pool": pool.play,
+    "relay": relay.play,
+    "race": lambda seed, _ranks: race.play(seed),
+    "peer": lambda seed, _ranks: peer.play(seed),
+    "peer-published": lambda seed, _ranks: peer_mixed.play(seed),
+    "gossip": lambda seed, _ranks: gossip.play(seed),
+    "gossip-published": lambda seed, _ranks: gossip_mixed.play(seed),
+    "gossip-gaps": lambda seed, _ranks: gossip_gaps.play(seed),
+    "coordinator": lambda seed, _ranks: coordinator.play(seed),
+    "bitcoin": lambda seed, _ranks: bitcoin.play(seed),
+}
+
+
+def simulate(
+    network: Annotated[str, option("NAME", ", ".join(NETWORKS))] = "pool",
+    seeds: Annotated[
+        int, option("N", "Number of seeds", "--seeds", "-n", least=1, most=SEEDS_MAX)
+    ] = 100,
+    first: Annotated[int, option("SEED", "First seed", least=0, most=SEEDS_MAX)] = 0,
+    processes: options.Processes = None,
+    json: options.Json = False,
+) -> int:
+    """Each seed is a network that runs for about a minute of virtual time.
+
+    Machines crash, connections break, and some nodes lie. The nodes run the same code as the other
+    commands. At the end the answers of a pool must be those of a plain search, a race must have one
+    winner, a Stratum pool must not have lost a share or a block, and the nodes of the other
+    networks must agree on one chain. The exit code is 1 if a seed fails. The failing seeds are
+    printed, and fail again in the same way.
+
+    Example: nonsuch simulate --network pool --seeds 1000
+    """
+    if network not in NETWORKS:
+        raise LocalError(f"there is no network {network!r}; choose from {', '.join(NETWORKS)}")
+    check_processes(processes)
+    workers = processes or default_threads()
+    broken: dict[int, str] = {}
+    events, virtual = 0, 0.0
+    with Progress(
+        console=errors.console, transient=True, disable=not errors.console.is_terminal
+    ) as progress:
+        bar = progress.add_task("seeds", total=seeds)
+        for seed, result in _played(network, range(first, first + seeds), workers):
+            progress.advance(bar)
+            if isinstance(result, str):
+                broken[seed] = result
+                errors.print(as_typed(f"nonsuch: seed {seed}: {result}"))
+            else:
+                events += result.events
+                virtual += result.seconds
+    if json:
+        report = {"seeds": seeds, "broken": sorted(broken), "events": events, "seconds": virtual}
+        print_json(msgspec.json.encode(report).decode())
+    else:
+        output.print(f"seeds    {format_count(seeds)} played, {len(broken)} broken")
+        output.print(f"events   {format_count(events)} in {virtual / 3600:.1f} virtual hours")
+        if broken:
+            output.print(f"broken   {', '.join(map(str, sorted(broken)))}")
+    return EXIT_BROKEN if broken else 0
+
+
+def _played(network: str, seeds: range, workers: int) -> Iterator[tuple[int, BaseStory | str]]:
+    if workers == 1 or len(seeds) <= CHUNK_SEEDS:
+        yield from _play_chunk(network, seeds)
+        return
+    chunks = [seeds[start : start + CHUNK_SEEDS] for start in range(0, len(seeds), CHUNK_SEEDS)]
+    play_chunk = functools.partial(_play_chunk, network)
+    with safe_path(), ProcessPoolExecutor(workers) as executor:
+        try:
+            for results in executor.map(play_chunk, chunks):
+                yield from results
+        except BaseException:
+            executor.shutdown(cancel_futures=True)
+            raise
+
+
+def _play_chunk(network: str, seeds: range) -> list[tuple[int, BaseStory | str]]:
+    ranks = Ranks()
+    return [(seed, _play(network, seed, ranks)) for seed in seeds]
+
+
+def _play(network: str, seed: int, ranks: Ranks) -> BaseStory | str:
+    """Run a seed. Returns the story, or the text of the error: any exception is a finding."""
+    try:
+        return NETWORKS[network](seed, ranks)
+    except Exception as error:  # noqa: BLE001
+        notes = "\n".join(getattr(error, "__notes__", ()))
+        return f"{type(error).__name__}: {error}\n{notes}"

@@ -1,0 +1,329 @@
+"""`nonsuch up`: run a network on this machine, or simulate one, with a dashboard."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import os
+import random
+import secrets
+import shlex
+from collections.abc import Callable, Iterator
+from importlib import import_module
+from pathlib import Path
+from typing import TYPE_CHECKING, Annotated, NamedTuple
+
+import msgspec
+import typer
+
+from nonsuch import LocalError
+from nonsuch.cli import importing, options
+from nonsuch.cli.access import (
+    GOSSIP_PORT,
+    PEER_PORT,
+    POOL_PORT,
+    RACE_PORT,
+    TOKEN_VARIABLE,
+    read_token,
+)
+from nonsuch.cli.dashboards import (
+    HEADLESS_USELESS,
+    Aliases,
+    DashboardPort,
+    Dashboards,
+    Headless,
+    Host,
+    Say,
+    new_token,
+    observed,
+)
+from nonsuch.cli.options import flag, option
+from nonsuch.live.run import run_until_signal
+from nonsuch.protocols import services
+from nonsuch.search.gpus import chosen_adapters
+from nonsuch.search.machine import default_threads
+from nonsuch.text.program import program
+from nonsuch.text.words import format_rate
+from nonsuch.web.guard import Access
+
+if TYPE_CHECKING:
+    from nonsuch.fleets.controlled import Controlled
+    from nonsuch.scenarios.plans import Network
+    from nonsuch.web.mining import Mining
+    from nonsuch.web.observations import Observation
+    from nonsuch.web.server import Serving
+
+    Hear = Callable[[Observation], None] | None
+
+
+class _Start(NamedTuple):
+    """How a network starts by default: its first port, and `nodes`; None is one per processor."""
+
+    port: int
+    nodes: int | None = None
+
+
+NETWORKS: dict[Network, _Start] = {
+    "pool": _Start(POOL_PORT),
+    "gossip": _Start(GOSSIP_PORT, nodes=4),
+    "peer": _Start(PEER_PORT, nodes=4),
+    "race": _Start(RACE_PORT, nodes=3),
+    "coordinator": _Start(services.COORDINATOR.port),
+    "bitcoin": _Start(services.STRATUM.port),
+}
+
+SIMULATED_NODES = 50
+SEED_BITS = 32
+NODES_SHOWN = 20
+
+READ_ONLY = "it only shows the network; --control lets it change it too"
+
+REAL = "only a simulation (--sim) uses it"
+SIMULATED = {
+    "data": "a simulation keeps nothing on disk",
+    "threads": "simulated machines have a hash rate instead",
+    "device": "simulated machines have a hash rate instead",
+}
+"""Options without effect in a simulation, and the reasons."""
+
+
+def up(
+    context: typer.Context,
+    network: Annotated[str, option("NAME", f"Kind of network: {', '.join(NETWORKS)}")] = "pool",
+    nodes: Annotated[
+        int | None,
+        option(
+            "N", "Number of miners, peers or agents", usual="3, 4 or one per processor", least=1
+        ),
+    ] = None,
+    threads: options.NodeThreads = 1,
+    device: Annotated[
+        str | None, option("GPU", "GPU that the miners share: name or number", usual="none")
+    ] = None,
+    control: Annotated[
+        bool,
+        flag("Dashboard that can stop nodes, cut links and submit jobs", "--control/--no-control"),
+    ] = False,
+    traffic: Annotated[
+        bool, flag("Automatic jobs or transactions", "--traffic/--no-traffic")
+    ] = True,
+    data: Annotated[
+        Path | None,
+        option(
+            "FOLDER",
+            "Folder that keeps journals and ledgers for the next time",
+            usual="a temporary folder",
+        ),
+    ] = None,
+    record: Annotated[
+        Path | None, option("FILE", "File for a recording, which `replay` shows")
+    ] = None,
+    sim: Annotated[bool, flag("Simulation in virtual time instead of processes", "--sim")] = False,
+    speed: Annotated[
+        float, option("N", "Speed of virtual time, as a multiple of real time")
+    ] = 10.0,
+    seed: Annotated[int | None, option("N", "Seed of the simulation", usual="random")] = None,
+    port: DashboardPort = None,
+    host: Host = "127.0.0.1",
+    alias: Aliases = None,
+    token_file: options.OwnTokenFile = None,
+    headless: Headless = False,
+    json: options.JsonLines = False,
+) -> int:
+    """By default this is a pool with one miner per processor.
+
+    Open the address of the dashboard, which the command prints, in a browser. Ctrl-C stops all
+    processes, and removes their files unless --data names a folder for them.
+
+    Example: nonsuch up --network race --control
+    """
+    kind = _network(network)
+    token = read_token(token_file)
+    options.refuse_useless(context, _useless(kind, headless=headless, sim=sim))
+    say = Say(json=json)
+    hear = _lines(kind, json=json, sim=sim) if headless or json else _deaths(say)
+    dashboards = None
+    if not headless:
+        access = Access(host, tuple(alias or ()), token or new_token(host), control)
+        dashboards = Dashboards(access, port, say, makes_token=not token)
+    # Recordings from the dashboard never go to the temporary folder.
+    recordings = Path.cwd() if data is None else data
+
+    def simulation() -> Controlled:
+        from nonsuch.fleets.simulated import SimulatedFleet
+
+        return SimulatedFleet(
+            kind,
+            SIMULATED_NODES if nodes is None else nodes,
+            seed=secrets.randbits(SEED_BITS) if seed is None else seed,
+            speed=speed,
+            recordings=recordings,
+            control=control,
+            traffic=traffic,
+            hear=hear,
+        )
+
+    def processes() -> Controlled:
+        from nonsuch.fleets.localhost import LocalHost
+        from nonsuch.fleets.processes import ProcessFleet
+
+        count = _checked_nodes(kind, nodes, device)
+        # The nodes inherit the variable. Other users could read the token on a command line.
+        os.environ[TOKEN_VARIABLE] = token
+        local = LocalHost(
+            folder,
+            NETWORKS[kind].port,
+            threads=threads,
+            device=device,
+            control=control,
+            rng=random.Random(secrets.randbits(64)),
+            datagrams=kind == "gossip",
+            token_variable=TOKEN_VARIABLE,
+            name_callers=kind == "coordinator",
+        )
+        return ProcessFleet(kind, count, local, recordings=recordings, traffic=traffic, hear=hear)
+
+    with (
+        contextlib.nullcontext(recordings) if sim else _folder(data, say) as folder,
+        # Before any node starts, because the port can be in use.
+        contextlib.nullcontext() if dashboards is None else dashboards.port_taken(),
+    ):
+        make = simulation if sim else processes
+        run_until_signal(lambda: _watch(make, record, dashboards, say, token))
+    return 0
+
+
+def _useless(network: Network, *, headless: bool, sim: bool) -> dict[str, str]:
+    """Options without effect for this network, and the reasons."""
+    useless = dict(SIMULATED if sim else dict.fromkeys(("speed", "seed"), REAL))
+    if network != "pool":
+        useless.setdefault("device", "only the miners of a pool can share a GPU")
+    if headless:
+        useless |= HEADLESS_USELESS
+        if network == "pool" and not sim:
+            del useless["token_file"]  # The pool uses the token too.
+    return useless
+
+
+def _lines(network: Network, *, json: bool, sim: bool) -> Hear:
+    """A function that prints what happens."""
+    from nonsuch.scenarios.plans import PLANS
+
+    block = PLANS[network].block
+    return observed(network, json=json, block_seconds=block.virtual if sim else block.real)
+
+
+def _deaths(say: Say) -> Hear:
+    """A function that prints which processes ended by themselves; the dashboard shows the rest."""
+    from nonsuch.web.fleet import ProcessEnded
+    from nonsuch.web.observations import event_name
+
+    ended = event_name(ProcessEnded)
+
+    def tell(observation: Observation) -> None:
+        if observation.fact == ended:
+            fact = msgspec.convert(observation.values, ProcessEnded)
+            say(f"{fact.name} ended by itself: {fact.why}")
+
+    return tell
+
+
+def _checked_nodes(network: Network, nodes: int | None, device: str | None) -> int:
+    """The number of processes. Raises `LocalError` if this machine cannot run them."""
+    from nonsuch.fleets.processes import NODES_MAX
+
+    nodes = nodes or NETWORKS[network].nodes or default_threads()
+    if nodes > NODES_MAX:
+        raise LocalError(
+            f"{nodes} processes are too many for one machine: use at most {NODES_MAX}, or --sim"
+        )
+    if network == "bitcoin":
+        _check_kernel()
+    if device is not None:
+        chosen_adapters(device)  # A wrong name would end every miner.
+    return nodes
+
+
+def _check_kernel() -> None:
+    """Raise `LocalError` if there is no Bitcoin node to start. A child's message would be cut."""
+    from nonsuch.bitcoind.regtest import kernel
+
+    try:
+        kernel()
+    except LocalError as error:
+        raise LocalError(f"{error}; nonsuch up --sim needs no node") from None
+
+
+@contextlib.contextmanager
+def _folder(data: Path | None, say: Say) -> Iterator[Path]:
+    """The folder for journals and ledgers."""
+    from nonsuch.live.folders import kept_folder, temporary_folder
+
+    with temporary_folder() if data is None else kept_folder(data) as folder:
+        kept = "removed at the end; --data FOLDER keeps it" if data is None else "kept"
+        say(f"data       {folder}, which is {kept}")
+        yield folder
+
+
+async def _watch(
+    make: Callable[[], Controlled],
+    record: Path | None,
+    dashboards: Dashboards | None,
+    say: Say,
+    token: str,
+) -> None:
+    """Run a fleet and its dashboard until this is cancelled; then stop both."""
+    with importing():
+        fleet = make()
+    served: Serving | None = None
+
+    async def open_dashboard() -> None:
+        nonlocal served
+        if dashboards is not None:
+            with importing():  # This takes about as long as the first node needs to start.
+                import_module("nonsuch.web.server")
+            served = await dashboards.open(fleet.feed, fleet, _mining(fleet, token))
+
+    try:
+        if record is not None:
+            fleet.record_to(record)
+        say(fleet.about().title)
+        await fleet.start(open_dashboard)  # This can take seconds.
+        _tell_nodes(fleet, say)
+        if dashboards is not None and served is not None:
+            dashboards.tell(served, *([] if fleet.about().control else [READ_ONLY]))
+        say("Ctrl-C stops it")
+        await fleet.run()
+    finally:
+        closing = [fleet.close()] + ([] if served is None else [served.close()])
+        await asyncio.gather(*closing)
+        for path in fleet.recordings:
+            say(f"recorded   {path}: {program()} replay {shlex.quote(str(path))}")
+
+
+def _mining(fleet: Controlled, token: str) -> Mining | None:
+    """What lets the pages of the dashboard mine; None if there is no real pool."""
+    from nonsuch.fleets.processes import ProcessFleet
+    from nonsuch.web.mining import Mining
+
+    pool = fleet.pool if isinstance(fleet, ProcessFleet) else None
+    return None if pool is None else Mining(pool, token, fleet.observe)
+
+
+def _tell_nodes(fleet: Controlled, say: Say) -> None:
+    """Print the nodes and their addresses."""
+    width = max(len(member.name) for member in fleet.members)
+    for member in fleet.members[:NODES_SHOWN]:
+        rate = f"about {format_rate(member.rate)}" if member.rate else ""
+        say(f"  {member.name:{width}}  {member.address or rate}".rstrip())
+    if len(fleet.members) > NODES_SHOWN:
+        say(f"  and {len(fleet.members) - NODES_SHOWN} more")
+    for remark in fleet.remarks:
+        say(remark)
+
+
+def _network(name: str) -> Network:
+    found = next((each for each in NETWORKS if each == name), None)
+    if found is None:
+        raise LocalError(f"there is no network {name!r}: choose from {', '.join(NETWORKS)}")
+    return found

@@ -1,0 +1,272 @@
+"""The journal of a core: a text file that grows at its end (`lines.py` describes the text).
+
+When a commit returns, it is on disk, whatever happens to the process or the power. That takes
+milliseconds, in which a thread waits and the event loop does not; records that come meanwhile share
+the next commit. A journal is locked: a second node on the same file gets an error. `file.py`
+writes the open file, and notices if another program moves or changes it.
+
+A node never continues from a damaged journal, because it could give a wrong answer: it says what is
+wrong and what to do. A journal of an earlier release is converted when it is opened
+(`sqlite_format.py`).
+"""
+
+from __future__ import annotations
+
+import contextlib
+import logging
+import os
+from collections.abc import Callable, Iterable, Iterator
+from pathlib import Path
+from shlex import quote
+from typing import BinaryIO
+
+from nonsuch.errors import LocalError
+from nonsuch.live.databases import free_name, log_of, put_aside
+from nonsuch.live.files import private_folder, sync_folder
+from nonsuch.live.journal import sqlite_format
+from nonsuch.live.journal.file import JournalChanged, JournalFile, locked, replacing, why_not, write
+from nonsuch.live.journal.lines import Damaged, Entry, Reader, Unreadable, is_begun, quoted
+from nonsuch.live.locks import NO_LOCKS
+from nonsuch.node import Persist
+
+CHECK_SECONDS = 0.25
+"""Time between two checks that a journal's path still names its file, if nothing is written."""
+
+DECODING_ERRORS = (ValueError, TypeError, RecursionError)
+"""What a function that decodes records raises for invalid ones."""
+
+_log = logging.getLogger("nonsuch")
+
+
+class JournalUsed(LocalError):
+    """Another process has the journal open."""
+
+
+class JournalWithoutLocks(LocalError):
+    """The file system of the journal has no file locks."""
+
+
+class JournalDamaged(LocalError):
+    """The contents of a journal have changed since they were written: `why` says where."""
+
+    def __init__(
+        self, why: str, path: Path, way_out: str = "move it away to start with an empty one"
+    ) -> None:
+        restore = f"restore a copy (nonsuch journal restore COPY {quote(str(path))})"
+        super().__init__(f"{why}; {restore}, or {way_out}")
+        self.why = why
+
+
+class Journal:
+    """An open journal. Its methods are called by one thread at a time.
+
+    `encode` and `decode` turn a record into bytes and back. `owner` names the kind of node that
+    writes the journal; without it, the journal of any node opens. Raises `LocalError` if the file
+    cannot be opened, is damaged, is not a journal or belongs to another kind of node, and
+    `JournalUsed` if another process uses it.
+    """
+
+    def __init__(
+        self,
+        path: Path,
+        encode: Callable[[object], bytes],
+        decode: Callable[[bytes], object],
+        owner: str = "",
+    ) -> None:
+        self.path = path
+        self._encode = encode
+        self._decode = decode
+        self._place = Path(os.path.realpath(path))
+        self._was_cut = False
+        with self._refusals():
+            private_folder(self._place.parent)
+            self._check_place()
+            self._convert(owner)
+            file = locked(self._place)
+            try:
+                self.owner = self._begin(file, owner)
+                self._file = JournalFile(path, file, self.owner)
+            except BaseException:
+                file.close()
+                raise
+
+    @property
+    def was_cut(self) -> bool:
+        """Whether the file ended in the middle of a commit when it was read."""
+        return self._was_cut or self._file.was_cut
+
+    @contextlib.contextmanager
+    def _refusals(self) -> Iterator[None]:
+        """Say which journal cannot be opened, why, and what to do."""
+        cannot = f"cannot use the journal {self.path}"
+        try:
+            yield
+        except sqlite_format.LogDamaged as error:
+            raise self._damaged(f"{cannot}: {error}, and later commits are lost") from None
+        except Damaged as error:
+            raise JournalDamaged(f"{cannot}: {error}", self.path) from None
+        except Unreadable as error:
+            raise LocalError(f"{cannot}: {error}") from None
+        except BlockingIOError:
+            why = "another process uses it; stop that one, or name another file"
+            raise JournalUsed(f"{cannot}: {why}") from None
+        except OSError as error:
+            kind = JournalWithoutLocks if error.strerror == NO_LOCKS else LocalError
+            raise kind(f"{cannot}: {why_not(error)}") from None
+
+    def _damaged(self, why: str) -> JournalDamaged:
+        mend = f"nonsuch journal mend {quote(str(self.path))}"
+        return JournalDamaged(why, self.path, f"keep the commits before the damage ({mend})")
+
+    def _check_place(self) -> None:
+        if not self._place.exists():
+            return
+        if not self._place.is_file():
+            kind = "a folder" if self._place.is_dir() else "not a regular file"
+            raise LocalError(f"cannot use the journal {self.path}: it is {kind}")
+        if not all(os.access(place, os.W_OK) for place in (self._place, self._place.parent)):
+            raise PermissionError
+        if not self._place.stat().st_size:
+            self._tell_empty("was an empty file")
+
+    def _tell_empty(self, why: str) -> None:
+        _log.warning(
+            f"the journal {self.path} {why}, and this node starts without records. If it had some,"
+            " stop the node and restore a copy"
+            f" (nonsuch journal restore COPY {quote(str(self.path))})"
+        )
+
+    def _convert(self, owner: str) -> None:
+        """Write a journal of an earlier release in today's format, if this node understands it."""
+        if not sqlite_format.is_earlier(self._place):
+            return
+        folder = self._place.parent
+        with (
+            sqlite_format.unused(self._place) as old,
+            sqlite_format.merged(self._place, old, folder) as (copy, found),
+        ):
+            self._check_owner(found.owner, owner)
+            entries = [
+                Entry(entry.subject, self._renewed(entry, number, found.owner or owner))
+                for number, entry in enumerate(found.entries, 1)
+            ]
+            kept = free_name(self._place)
+            copy.rename(kept)
+            sync_folder(folder)
+            with replacing(self._place) as file:
+                write(file, found.owner or owner, entries)
+            file.close()
+            sync_folder(folder)
+            log_of(self._place).unlink(missing_ok=True)  # The copy contains it.
+        _log.warning(
+            f"the journal {self.path} was converted to this release's format; earlier releases can"
+            f" open the copy {kept.name} beside it"
+        )
+
+    def _renewed(self, entry: Entry, number: int, owner: str) -> bytes:
+        """The record as this release encodes it."""
+        try:
+            return self._encode(self._decode(entry.record or b""))
+        except DECODING_ERRORS as error:
+            raise self._misread(error, f"record {number}", owner) from None
+
+    def _check_owner(self, found: str, owner: str) -> None:
+        if owner and found not in ("", owner):
+            raise LocalError(
+                f"{self.path} is the journal of a {found}, and this node is a {owner}:"
+                " name another file"
+            )
+
+    def _begin(self, file: BinaryIO, owner: str) -> str:
+        """Read the first line, or write it in a new file. Returns the kind of node in it."""
+        is_empty = not os.fstat(file.fileno()).st_size
+        self._keep_log_apart(is_empty=is_empty)
+        if not is_begun(file):
+            if not is_empty:
+                self._was_cut = True
+                self._tell_empty("ended in its first line")
+            file.truncate(0)
+            write(file, owner, ())
+            sync_folder(self._place.parent)
+        found = Reader(file).owner
+        self._check_owner(found, owner)
+        return found
+
+    def _keep_log_apart(self, *, is_empty: bool) -> None:
+        """Rename the log of an earlier release's journal, which was here before this file."""
+        log = log_of(self._place)
+        if not log.exists():
+            return
+        if is_empty and log.stat().st_size:
+            raise JournalDamaged(
+                f"cannot use the journal {self.path}: it is empty, and the log of an earlier"
+                " release beside it is not",
+                self.path,
+                f"move {log} away to start with an empty one",
+            )
+        aside = put_aside(self._place, log.name.removeprefix(self._place.name))
+        _log.warning(f"{log} belongs to an earlier journal, and was renamed to {aside}")
+
+    def read(self) -> tuple[object, ...]:
+        """All records, in the order in which they were persisted.
+
+        Raises `LocalError` if one cannot be read: a pool must not forget a job.
+        """
+        with self._failures("read"):
+            decode, kept = self._decode, self._file.read()
+        records: list[object] = []
+        try:
+            for _, _, record in kept:
+                records.append(decode(record))
+        except DECODING_ERRORS as error:
+            raise self._misread(error, f"line {kept[len(records)][0]}", self.owner) from None
+        return tuple(records)
+
+    def _misread(self, error: Exception, place: str, owner: str) -> LocalError:
+        why = f"the journal {self.path} is damaged in {place}: {error}"
+        why += f", or it is not the journal of a {owner}" if owner else ""
+        return JournalDamaged(why, self.path)
+
+    def commit(self, effects: Iterable[Persist]) -> None:
+        """Write these records to the disk; if the machine fails, either all are there or none.
+
+        Raises `LocalError` if that is impossible, for example on a full disk, and what `check`
+        raises.
+        """
+        encode = self._encode
+        entries = [
+            Entry(
+                quoted(effect.subject),
+                None if effect.record is None else encode(effect.record),
+                effect.replaces,
+            )
+            for effect in effects
+            if effect.replaces or effect.record is not None
+        ]
+        with self._failures("write"):
+            self._file.append(entries)
+
+    def check(self) -> None:
+        """Write the journal at its path again, if another program has moved or replaced it.
+
+        Call it every `CHECK_SECONDS`: until then, a kill loses a file that was deleted, and a
+        second node can start. Raises `JournalChanged` if the node must stop.
+        """
+        with self._failures("write"):
+            self._file.check()
+
+    def close(self) -> None:
+        """Close and unlock the file, after a last `check`."""
+        with self._failures("write"):
+            self._file.close()
+
+    @contextlib.contextmanager
+    def _failures(self, verb: str) -> Iterator[None]:
+        try:
+            yield
+        except Damaged as error:
+            raise self._damaged(f"the journal {self.path} is damaged: {error}") from None
+        except JournalChanged:
+            raise
+        except (OSError, ValueError) as error:
+            raise LocalError(f"cannot {verb} the journal {self.path}: {why_not(error)}") from None

@@ -1,0 +1,218 @@
+"""Journals of earlier releases: SQLite databases, each with a log beside it while its node ran.
+
+They are only read here, so that a `Journal` can write them in today's format. A database is copied
+with its log, and SQLite merges the two copies into one file, which people can keep.
+`live/databases.py` checks that the log belongs to the database.
+
+SQLite applies a log up to the first frame whose checksums do not fit, and silently drops the rest.
+That is right for a commit that was interrupted, and wrong if a byte has changed on the disk. So a
+log is damaged if a commit ends behind the frames that SQLite has used, if frames are not in their
+places, or if its head has changed.
+
+Consecutive records of one subject share a row, each after its length. Format 1 had only the table
+`records`. Format 2 has a checksum for each row, and a table `journal`: the kind of node, how many
+rows there are, and the sum of their numbers.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import logging
+import os
+import shutil
+import sqlite3
+import tempfile
+from collections.abc import Iterator
+from pathlib import Path
+from typing import BinaryIO, NamedTuple
+from zlib import crc32
+
+from nonsuch.errors import LocalError
+from nonsuch.live.databases import (
+    alone,
+    frames,
+    has_damaged_log,
+    has_moved_frames,
+    keep_apart,
+    log_beginning,
+    log_of,
+    put_stray_log_aside,
+)
+from nonsuch.live.files import create_private, sync
+from nonsuch.live.journal.lines import Damaged, Entry, Unreadable, quoted
+
+BEGINNING = b"SQLite format 3\0"
+APPLICATION_ID = 0x6E6F6E73  # "nons"
+FORMAT_MAX = 2
+LENGTH_BYTES = 4
+
+_log = logging.getLogger("nonsuch")
+
+TRIES = 20
+"""How many times to try if a new log begins during each copy. A busy pool's log lasts 0.5 s."""
+
+
+class LogDamaged(LocalError):
+    """A log has changed on the disk, and SQLite would silently leave out commits."""
+
+
+class Found(NamedTuple):
+    """What a journal has, and which kind of node wrote it; empty if it does not say."""
+
+    owner: str
+    entries: list[Entry]
+
+
+def is_earlier(journal: Path) -> bool:
+    """Whether an earlier release, or another program, has made this file with SQLite."""
+    if not journal.is_file():
+        return False
+    with journal.open("rb") as file:
+        return file.read(len(BEGINNING)) == BEGINNING
+
+
+@contextlib.contextmanager
+def unused(journal: Path) -> Iterator[BinaryIO]:
+    """Lock a journal while it is converted. Raises `BlockingIOError` if a node uses it."""
+    keep_apart(journal, APPLICATION_ID)
+    with alone(journal) as file:
+        # Another process may have converted it meanwhile.
+        if file is None or not os.path.samestat(os.fstat(file.fileno()), journal.stat()):
+            raise BlockingIOError
+        yield file
+
+
+@contextlib.contextmanager
+def merged(
+    journal: Path, file: BinaryIO, folder: Path, *, mends: bool = False
+) -> Iterator[tuple[Path, Found]]:
+    """A journal and its log as one new file in `folder`, and what it has.
+
+    `file` is the open journal. With `mends`, a log may be damaged: SQLite uses it up to the damage.
+    """
+    with tempfile.TemporaryDirectory(prefix=f".{journal.name}.", dir=folder) as temporary:
+        new = Path(temporary) / "journal"
+        try:
+            is_whole = _copy(file, log_of(journal), new)
+            if not is_whole and not mends:
+                raise LogDamaged("the log beside it has changed")
+            with contextlib.closing(sqlite3.connect(new)) as database:
+                found = _read(database)
+            if is_whole and mends:
+                raise LocalError(f"the journal {journal} is not damaged: there is nothing to mend")
+            if not found.entries and not log_of(journal).exists():
+                _log.warning(
+                    f"the journal {journal} has no records. If it had some, they are in"
+                    f" {log_of(journal).name}, which is missing beside it: copy both files again"
+                )
+        except (sqlite3.Error, ValueError, TypeError) as error:
+            if isinstance(error, LocalError):
+                raise
+            raise Damaged(f"its pages are damaged: {error}") from None
+        with new.open("r+b") as whole:
+            sync(whole.fileno())
+        yield new, found
+
+
+def _copy(file: BinaryIO, log: Path, new: Path) -> bool:
+    """Copy a journal with its log, as they were at one moment. Returns whether the log is whole.
+
+    A log can also look damaged because a node wrote while it was copied. Another try shows which it
+    is.
+    """
+    is_damaged = False
+    for _ in range(TRIES):
+        before = _beginning(log)
+        for each in (new, log_of(new)):
+            each.unlink(missing_ok=True)
+        file.seek(0)
+        with create_private(new) as copy:
+            shutil.copyfileobj(file, copy)
+        with contextlib.suppress(FileNotFoundError):  # A journal whose node has stopped has none.
+            shutil.copyfile(log, log_of(new))
+        if _beginning(log) == before:
+            put_stray_log_aside(new, APPLICATION_ID)
+            is_damaged = _loses_commits(new)
+            if not is_damaged:
+                return True
+    if not is_damaged:
+        raise Unreadable("it changes faster than it can be copied: stop its node first")
+    return False
+
+
+def _loses_commits(journal: Path) -> bool:
+    """Have SQLite merge the log. Returns whether it has left out commits."""
+    if not log_of(journal).exists():
+        return False
+    if has_damaged_log(journal):
+        return True
+    with log_of(journal).open("rb") as log:
+        numbered = enumerate(frames(log), 1)
+        ends = [number for number, frame in numbered if frame is not None and frame.is_end]
+        if ends and has_moved_frames(log):
+            return True
+    with contextlib.closing(sqlite3.connect(journal)) as database:
+        _, used, _ = database.execute("PRAGMA wal_checkpoint").fetchone()
+    return bool(ends) and ends[-1] > used
+
+
+def _beginning(log: Path) -> bytes:
+    try:
+        with log.open("rb") as file:
+            return log_beginning(file)
+    except FileNotFoundError:
+        return b""
+
+
+def _read(database: sqlite3.Connection) -> Found:
+    tables = {name for (name,) in database.execute("SELECT name FROM sqlite_master")}
+    if tables and _number(database, "PRAGMA application_id") != APPLICATION_ID:
+        raise Unreadable("this database was not made by nonsuch")
+    version = _number(database, "PRAGMA user_version")
+    if (version == FORMAT_MAX) != ("journal" in tables):
+        raise Damaged("its first page has changed")
+    if database.execute("PRAGMA quick_check(1)").fetchone() != ("ok",):
+        raise Damaged("its pages contradict each other")
+    if "records" not in tables:
+        return Found("", [])
+    owner = _owner(database) if version == FORMAT_MAX else ""
+    return Found(owner, list(_entries(database, has_seals=version == FORMAT_MAX)))
+
+
+def _number(database: sqlite3.Connection, query: str) -> int:
+    (number,) = database.execute(query).fetchone()
+    assert isinstance(number, int)
+    return number
+
+
+def _owner(database: sqlite3.Connection) -> str:
+    for owner, seal in database.execute("SELECT owner, seal FROM journal"):
+        if isinstance(owner, str) and crc32(owner.encode()) == seal:
+            return owner
+    raise Damaged("the name of its owner has changed")
+
+
+def _entries(database: sqlite3.Connection, *, has_seals: bool) -> Iterator[Entry]:
+    count = total = 0
+    seal_column = "seal" if has_seals else "0"
+    rows = f"SELECT sequence, subject, body, {seal_column} FROM records ORDER BY sequence"
+    for sequence, subject, body, seal in database.execute(rows):
+        if has_seals and crc32(body, crc32(f"{sequence} {subject}".encode())) != seal:
+            raise Damaged(f"row {sequence} has changed")
+        count, total = count + 1, total + sequence
+        for record in _unpacked(body):
+            yield Entry(quoted(subject), record)
+    if has_seals:
+        expected = database.execute("SELECT count, total FROM journal").fetchone()
+        if expected != (count, total):
+            raise Damaged(f"it should have {expected[0]} rows, and has {count}")
+
+
+def _unpacked(row: bytes) -> Iterator[bytes]:
+    position, end = 0, len(row)
+    while position < end:
+        begin = position + LENGTH_BYTES
+        position = begin + int.from_bytes(row[position:begin], "big")
+        if position > end:
+            raise Damaged("a row ends in the middle of a record")
+        yield row[begin:position]

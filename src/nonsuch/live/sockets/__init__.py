@@ -1,0 +1,1 @@
+"""What TCP and UDP need of the system: ports, addresses, calls, connections and relays."""

@@ -1,0 +1,182 @@
+"""The addresses of this machine, and those of names.
+
+A machine has an address for each network that it is in: Wi-Fi, cable, a VPN, and bridges to its own
+containers. Another machine can use only an address of a network that both are in. Which one that is
+cannot be known here, so `own_addresses` gives them all, the most likely first.
+
+Debian and Ubuntu give a machine's own name the address 127.0.1.1. So a node that listens on this
+name hears its own machine only, and `own_name_advice` says so.
+
+If a name service does not answer, its question blocks a thread for half a minute. An event loop has
+few threads, shares them, and waits for them at the end of the program. So `look_up` gives each
+question a thread of its own, which ends with the program.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import re
+import socket
+import sys
+import threading
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from ipaddress import ip_address
+from pathlib import Path
+from typing import NamedTuple
+
+from nonsuch.text.addresses import ANY_ADDRESS, is_loopback, is_number
+
+try:
+    import fcntl
+except ImportError:  # Windows, where no node runs
+    fcntl = None  # type: ignore[assignment]
+
+ELSEWHERE = {socket.AF_INET: "192.0.2.1", socket.AF_INET6: "2001:db8::1"}
+"""Addresses that no machine has (RFC 5737, RFC 3849), to ask for the route to other machines."""
+
+CONTAINER_MARKS = (Path("/.dockerenv"), Path("/run/.containerenv"))
+"""Files that exist in containers of Docker and Podman."""
+
+_GET_ADDRESS = {"linux": 0x8915, "darwin": 0xC0206921}
+"""The request SIOCGIFADDR, by system: an interface's IPv4 address. Python has no name for it."""
+
+_REQUEST_BYTES = 40
+"""The size of `struct ifreq` on Linux; other systems need less."""
+
+_NAME_BYTES_MAX = 15
+_ADDRESS_BYTES = slice(20, 24)
+"""Where an IPv4 address is in `struct ifreq`: after the name, the family and the port."""
+
+_INTERNAL = re.compile(r"docker|br-[0-9a-f]{12}$|virbr|podman|cni|lxc|lxd|vboxnet|vmnet")
+"""Names of the bridges to containers and virtual machines of this machine."""
+
+Resolve = Callable[[str], Sequence[str]]
+"""Returns the addresses of a host name; none if it is not known."""
+
+
+SockAddress = tuple[str, int] | tuple[str, int, int, int] | tuple[int, bytes]
+
+
+class Own(NamedTuple):
+    """An address of this machine, and the interface that has it, if it is known."""
+
+    address: str
+    interface: str = ""
+
+
+def own_addresses(host: str = "0.0.0.0") -> list[Own]:
+    """The addresses at which other machines may reach what listens on `host`, the likeliest first.
+
+    `host` is 0.0.0.0 or ::. An IPv6 address is only given if there is no IPv4 address.
+    """
+    found = ranked(_of_interfaces(), _towards_others(socket.AF_INET))
+    if found or host == "0.0.0.0":
+        return found
+    return ranked((), _towards_others(socket.AF_INET6))
+
+
+def ranked(found: Iterable[Own], main: str) -> list[Own]:
+    """Put `main` first, from which this machine sends to other networks, and link-local ones last.
+
+    Without loopback addresses, and without bridges to this machine's own containers.
+    """
+    known = {each.address: each for each in found}
+    first = [known.pop(main, Own(main))] if main else []
+    others = (
+        each
+        for each in known.values()
+        if not is_loopback(each.address) and not _INTERNAL.match(each.interface)
+    )
+    return [*first, *sorted(others, key=lambda each: ip_address(each.address).is_link_local)]
+
+
+def _of_interfaces() -> Iterator[Own]:
+    """The IPv4 address of each interface; none if the system does not tell them."""
+    request = _GET_ADDRESS.get(sys.platform)
+    if request is None:
+        return
+    with contextlib.suppress(OSError), socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as probe:
+        for name in _interface_names():
+            asked = name.encode()[:_NAME_BYTES_MAX].ljust(_REQUEST_BYTES, b"\0")
+            with contextlib.suppress(OSError):  # This interface has no IPv4 address.
+                answer = fcntl.ioctl(probe, request, asked)
+                yield Own(socket.inet_ntoa(answer[_ADDRESS_BYTES]), name)
+
+
+def _interface_names() -> list[str]:
+    try:
+        return [name for _number, name in socket.if_nameindex()]
+    except OSError:  # On Linux that needs a netlink socket, which our units for systemd forbid.
+        table = Path("/proc/self/net/dev").read_text(errors="replace")
+        return re.findall(r"^ *(\S+):", table, re.MULTILINE)
+
+
+def _towards_others(family: socket.AddressFamily) -> str:
+    """The address that this machine uses towards others; empty if it has no route to them.
+
+    Connecting a UDP socket only asks the system for the route; nothing is sent.
+    """
+    try:
+        with socket.socket(family, socket.SOCK_DGRAM) as probe:
+            probe.connect((ELSEWHERE[family], 9))
+            return str(probe.getsockname()[0])
+    except OSError:
+        return ""
+
+
+def in_container() -> bool:
+    """Whether this machine is a container, whose ports must be published."""
+    return any(mark.exists() for mark in CONTAINER_MARKS)
+
+
+# Names.
+
+
+def resolved(host: str) -> Sequence[str]:
+    """The addresses of a host name; none if no name service knows it."""
+    try:
+        found = socket.getaddrinfo(host, None, type=socket.SOCK_STREAM)
+    except (OSError, UnicodeError):
+        return ()
+    return [str(address[0]) for *_, address in found]
+
+
+def own_name_advice(host: str, resolve: Resolve = resolved) -> str:
+    """What to type in place of a name at which only this machine can reach what listens there.
+
+    Empty for every other name, for an address, and for `localhost`.
+    """
+    if host in ANY_ADDRESS or is_loopback(host):
+        return ""
+    addresses = resolve(host)
+    if not addresses or not all(map(is_loopback, addresses)):
+        return ""
+    better = " or ".join([*(each.address for each in own_addresses()[:1]), "0.0.0.0"])
+    return (
+        f"{host} is {addresses[0]} on this machine, and other machines cannot reach that: type"
+        f" {better} in place of {host}"
+    )
+
+
+async def look_up(host: str, port: int, family: int) -> list[SockAddress]:
+    """The addresses of a name, for datagrams; empty if no name service knows it."""
+    if is_number(host):
+        return []
+    loop = asyncio.get_running_loop()
+    answer: asyncio.Future[list[SockAddress]] = loop.create_future()
+
+    def settle(addresses: list[SockAddress]) -> None:
+        if not answer.done():
+            answer.set_result(addresses)
+
+    def ask() -> None:
+        try:
+            found = socket.getaddrinfo(host, port, family, socket.SOCK_DGRAM)
+        except (OSError, ValueError):
+            found = []
+        with contextlib.suppress(RuntimeError):  # The loop is closed: the answer comes too late.
+            loop.call_soon_threadsafe(settle, [address for *_, address in found])
+
+    threading.Thread(target=ask, name="nonsuch-names", daemon=True).start()
+    return await answer

@@ -1,0 +1,241 @@
+"""Ports where peers connect, and the TLS handshakes there.
+
+The core, which limits its peers, hears of a peer only after the TLS handshake. So handshakes need a
+limit of their own, and event loops have none. Therefore a connection is first accepted without TLS,
+and then given to the loop again for its handshake if there is room.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import errno
+import functools
+import logging
+import os
+import socket
+import ssl
+import sys
+from collections.abc import Callable
+from contextlib import suppress
+from dataclasses import dataclass
+from typing import NamedTuple, cast
+
+from nonsuch.errors import LocalError
+from nonsuch.live.sockets.connecting import checked_port
+from nonsuch.live.sockets.connections import (
+    DIAL_SECONDS,
+    WRITE_BYTES_MAX,
+    Connection,
+    ConnectionHandler,
+    is_plain,
+    reason_of,
+)
+from nonsuch.live.sockets.ports import REUSE, bound, when_free
+from nonsuch.node import Wire
+from nonsuch.protocols import services
+from nonsuch.text.addresses import Place, unmapped
+
+BACKLOG = 4096
+"""Connections that the system keeps until they are accepted: thousands may come at once."""
+
+HANDSHAKES_MAX = 256
+"""TLS handshakes at once: 75 MB, because asyncio's loop holds 295 KB for each. An honest handshake
+takes two round trips. If a caller comes while this limit is reached, the oldest handshake is closed
+if it has lasted for `HANDSHAKE_SECONDS`; otherwise the new caller is closed, and may try again."""
+
+HANDSHAKE_SECONDS = 1.0
+"""How long a handshake may last while other callers wait for its place."""
+
+HOSTS_TOLD_MAX = 100
+"""How many hosts that call without TLS are named in the log."""
+
+AIRPLAY_PORTS = (5000, 7000)
+"""Ports that macOS itself uses, unless its AirPlay receiver is turned off."""
+
+_log = logging.getLogger("nonsuch")
+
+
+@dataclass(frozen=True, slots=True)
+class Listener:
+    """An address where peers connect. With port 0 the system chooses a free one.
+
+    The host `::` stands for all IPv6 and IPv4 addresses of this machine.
+
+    `write_bytes_max` is what one peer may leave unread; it must exceed the longest message.
+    """
+
+    host: str
+    port: int
+    wire: Callable[[], Wire]
+    tls: ssl.SSLContext | None = None
+    write_bytes_max: int = WRITE_BYTES_MAX
+
+
+class Newcomer(asyncio.Protocol):
+    """A connection to a listener with TLS, before its handshake begins or it is refused."""
+
+    def __init__(self, listeners: Listeners, listener: Listener) -> None:
+        self._listeners = listeners
+        self._listener = listener
+
+    def connection_made(self, transport: asyncio.BaseTransport) -> None:
+        """Begin the handshake: no bytes were read yet."""
+        self._listeners.shake_hands(transport.get_extra_info("socket"), self._listener)
+        # A handshake uses a duplicate of the socket. Without one, this closes the connection.
+        cast(asyncio.Transport, transport).abort()
+
+
+class _Handshake(NamedTuple):
+    """A handshake that `began` at this time of the loop."""
+
+    own: socket.socket
+    began: float
+
+    def end(self) -> None:
+        """Shut the socket down. Cancelling the task could leave it open for ten seconds."""
+        with suppress(OSError):  # The caller may be gone already.
+            self.own.shutdown(socket.SHUT_RDWR)
+
+
+class Listeners:
+    """All ports of a node. `handler` gets the connections, after their TLS handshakes."""
+
+    def __init__(self, handler: ConnectionHandler) -> None:
+        self._handler = handler
+        self._servers: list[asyncio.Server] = []
+        self._handshakes: dict[asyncio.Task[None], _Handshake] = {}
+        self._ending: set[asyncio.Task[None]] = set()
+        self._hosts_told: set[str] = set()
+        self._closing = False
+
+    @property
+    def addresses(self) -> list[tuple[str, int]]:
+        """Host and port of each listening socket."""
+        names = (each.getsockname() for server in self._servers for each in server.sockets)
+        return [(name[0], name[1]) for name in names]
+
+    async def close(self) -> set[asyncio.Task[None]]:
+        """Let no more peers in, and return the handshakes that are still to end.
+
+        asyncio never closes a connection that it accepted just before its server closed. So its
+        loop stops accepting, and gets a turn to finish, before the servers close.
+        """
+        self._closing = True
+        for server in self._servers:
+            for each in server.sockets:
+                with suppress(NotImplementedError):  # The loop of Windows has no readers.
+                    asyncio.get_running_loop().remove_reader(each)
+        await asyncio.sleep(0)
+        for server in self._servers:
+            server.close()
+        for handshake in self._handshakes.values():
+            handshake.end()
+        return {*self._handshakes, *self._ending}
+
+    async def listen(self, listener: Listener) -> None:
+        """Let peers in. Raises `LocalError` if the port is not available."""
+        coming: Callable[[], asyncio.Protocol] = (
+            functools.partial(Newcomer, self, listener)
+            if listener.tls
+            else functools.partial(_coming, self._handler, listener)
+        )
+        try:
+            server = await opened(coming, listener.host, checked_port(listener.port))
+        except (OSError, OverflowError, UnicodeError) as error:
+            where = Place(listener.host, listener.port)
+            why = reason_of(error) + _hint(error, listener.port)
+            raise LocalError(f"cannot listen on {where}: {why}") from None
+        self._servers.append(server)
+
+    def shake_hands(self, raw: socket.socket, listener: Listener) -> None:
+        """Begin the handshake on a duplicate of this socket, if there is room for one more."""
+        if self._closing:
+            return
+        with suppress(OSError):  # This process has too many open files.
+            own = socket.fromfd(raw.fileno(), raw.family, raw.type)
+            if not self._make_room():
+                own.close()
+                return
+            task = asyncio.create_task(self._shake_hands(own, listener))
+            self._handshakes[task] = _Handshake(own, asyncio.get_running_loop().time())
+            task.add_done_callback(self._shaken)
+
+    def _make_room(self) -> bool:
+        """Whether one more handshake may begin. The oldest may be closed for it."""
+        if len(self._handshakes) < HANDSHAKES_MAX:
+            return True
+        task, oldest = next(iter(self._handshakes.items()))
+        if asyncio.get_running_loop().time() < oldest.began + HANDSHAKE_SECONDS:
+            return False
+        del self._handshakes[task]
+        self._ending.add(task)
+        oldest.end()
+        return True
+
+    def _shaken(self, task: asyncio.Task[None]) -> None:
+        self._handshakes.pop(task, None)
+        self._ending.discard(task)
+
+    async def _shake_hands(self, own: socket.socket, listener: Listener) -> None:
+        try:
+            again = own.dup()  # For the alert below: the loop closes `own`.
+        except OSError:
+            own.close()
+            return
+        with again, suppress(OSError):  # The core has not heard of this caller yet.
+            try:
+                await asyncio.get_running_loop().connect_accepted_socket(
+                    functools.partial(_coming, self._handler, listener),
+                    own,
+                    ssl=listener.tls,
+                    ssl_handshake_timeout=DIAL_SECONDS,
+                )
+            except ssl.SSLError as error:
+                if is_plain(error):
+                    again.send(services.TLS_ALERT)
+                    self._tell_plain(unmapped(again.getpeername()[0]))
+
+    def _tell_plain(self, host: str) -> None:
+        """Log that this host calls without TLS, once for each host."""
+        if host not in self._hosts_told and len(self._hosts_told) < HOSTS_TOLD_MAX:
+            self._hosts_told.add(host)
+            advice = "switch TLS on there (--tls or --tls-ca)"
+            _log.warning(f"refused {host}, which calls without TLS: {advice}")
+
+
+async def opened(coming: Callable[[], asyncio.Protocol], host: str, port: int) -> asyncio.Server:
+    """Listen at this address. Raises `OSError` if the port is not available.
+
+    Waits for a port that the system keeps after its program has ended.
+    """
+    loop = asyncio.get_running_loop()
+
+    async def listen() -> asyncio.Server:
+        if host == "::":
+            return await loop.create_server(coming, sock=for_both(port), backlog=BACKLOG)
+        server = await loop.create_server(coming, host, port, backlog=BACKLOG)
+        if not server.sockets:  # Event loops skip an address whose socket the system refuses.
+            server.close()
+            raise OSError(errno.EAFNOSUPPORT, os.strerror(errno.EAFNOSUPPORT))
+        return server
+
+    return await when_free(port, listen)
+
+
+def for_both(port: int) -> socket.socket:
+    """A socket that takes IPv6 and IPv4 calls. Event loops would make one for IPv6 alone."""
+    both = (socket.IPPROTO_IPV6, socket.IPV6_V6ONLY, 0)
+    return bound(socket.AF_INET6, socket.SOCK_STREAM, ("::", port), REUSE, both)
+
+
+def _coming(handler: ConnectionHandler, listener: Listener) -> Connection:
+    return Connection(handler, listener.wire(), write_bytes_max=listener.write_bytes_max)
+
+
+def _hint(error: BaseException, port: int) -> str:
+    """What to do about a port that is not available."""
+    if not isinstance(error, OSError) or error.errno != errno.EADDRINUSE:
+        return ""
+    if sys.platform == "darwin" and port in AIRPLAY_PORTS:
+        return " by AirPlay; choose another port, or turn off AirPlay Receiver in System Settings"
+    return "; choose another port, or end the program that listens there"

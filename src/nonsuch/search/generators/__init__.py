@@ -1,0 +1,1 @@
+"""Generated code: SHA-256 traced for a layout, and written for processors, GPUs and browsers."""

@@ -1,0 +1,45 @@
+"""The operations of the traced graph, as languages with the operators of C write them."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from nonsuch.search.generators.sha256 import ROTATIONS
+
+_SIGNS = {"add": "+", "xor": "^", "and": "&"}
+
+
+def expression(operation: str, operands: Sequence[str], right: str, unit: str = "") -> str:
+    """An operation on words without sign, as a text.
+
+    `right` is the operator that shifts to the right and fills up with zeros, and `unit` what
+    follows the number of bits.
+    """
+    if operation in ROTATIONS:
+        return _sigma(operation, operands[0], right, unit)
+    if operation == "swap":
+        return _swapped(operands[0], right, unit)
+    if operation == "choose":
+        e, f, g = operands
+        return f"{g} ^ ({e} & ({f} ^ {g}))"
+    if operation == "majority":
+        a, b, c = operands
+        return f"({a} & {b}) | ({c} & ({a} | {b}))"
+    first, second = operands
+    return f"{first} {_SIGNS[operation]} {second}"
+
+
+def _swapped(word: str, right: str, unit: str) -> str:
+    outer = f"({word} << 24{unit}) | ({word} {right} 24{unit})"
+    second = f"({word} & 0xff00{unit}) << 8{unit}"
+    third = f"({word} {right} 8{unit}) & 0xff00{unit}"
+    return f"{outer} | ({second}) | ({third})"
+
+
+def _sigma(name: str, word: str, right: str, unit: str) -> str:
+    def rotated(count: int) -> str:
+        return f"(({word} {right} {count}{unit}) | ({word} << {32 - count}{unit}))"
+
+    first, second, third = ROTATIONS[name]
+    tail = rotated(third) if name.startswith("big") else f"({word} {right} {third}{unit})"
+    return f"{rotated(first)} ^ {rotated(second)} ^ {tail}"

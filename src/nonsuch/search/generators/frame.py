@@ -1,0 +1,174 @@
+"""The loops around the hashing, as LLVM IR, and the record through which Python drives them.
+
+Every back end emits two pieces of straight-line code: what is done once a row, and what is done for
+each batch of lanes. This file wraps them into one function:
+
+    i32 scan(Job *job)
+
+    for each row from job.row to job.row_stop:
+        add the row's digits to the message
+        <uniform code>
+        for each batch of lanes from job.lane to lane_stop:
+            <varying code>
+            if some lane's word <= job.limit: note row and lane in the job, return 1
+        if *job.halt: note the row, return 0
+    return 0
+
+So a scan returns at the first batch that holds a candidate, and calling it again after moving
+`job.lane` past that batch resumes it. The halt flag is read once a row, some 2,000 hashes, which
+takes well under a millisecond on any back end. Nothing here is told whether a candidate is any
+good: Python rehashes it.
+"""
+
+from __future__ import annotations
+
+import ctypes
+from collections.abc import Sequence
+from typing import ClassVar
+
+from nonsuch.search.generators.layout import BLOCKS_MAX, ROW_WORDS, TABLE_WORDS
+from nonsuch.search.generators.sha256 import BLOCK_WORDS
+from nonsuch.work.nonce import VERSION_COUNT
+
+FUNCTION_NAME = "scan"
+
+
+class Job(ctypes.Structure):
+    """One thread's place in its search; generated code reads and writes it by these offsets."""
+
+    _fields_: ClassVar = [
+        ("state", ctypes.c_uint32 * (8 * VERSION_COUNT)),
+        # Spare words at the end: a row's last, absent word may lie past the message.
+        ("message", ctypes.c_uint32 * (BLOCK_WORDS * BLOCKS_MAX + ROW_WORDS)),
+        ("row_base", ctypes.c_uint32 * ROW_WORDS),
+        ("limit", ctypes.c_uint32),
+        ("offset", ctypes.c_uint32),
+        ("row_word", ctypes.c_uint64),
+        ("row", ctypes.c_uint64),
+        ("row_stop", ctypes.c_uint64),
+        ("lane", ctypes.c_uint64),
+        ("lane_stop", ctypes.c_uint64),
+        ("rows", ctypes.c_void_p),
+        ("low", ctypes.c_void_p * TABLE_WORDS),
+        ("halt", ctypes.c_void_p),
+    ]
+
+
+def job_address(name: str, field: str, index: int = 0, size: int = 4) -> str:
+    """An instruction that names the address of element `index` of a field of the job."""
+    offset = getattr(Job, field).offset + index * size
+    return f"{name} = getelementptr i8, ptr %job, i64 {offset}"
+
+
+def _load(name: str, field: str, kind: str = "i64", index: int = 0) -> list[str]:
+    """Instructions that load an element of the job into `name`."""
+    size = 4 if kind == "i32" else 8
+    address = job_address(f"{name}.at", field, index, size)
+    return [address, f"{name} = load {kind}, ptr {name}.at, align {size}"]
+
+
+def _store(field: str, value: str, tag: str) -> list[str]:
+    address = f"%{field}.{tag}.at"
+    return [job_address(address, field), f"store i64 {value}, ptr {address}, align 8"]
+
+
+def _row_digits() -> list[str]:
+    """message[row_word + k] = row_base[k] + rows[row][k], for each k."""
+    lines = [
+        job_address("%message.at", "message"),
+        f"%row.first = mul i64 %row, {ROW_WORDS}",
+        "%row.at = getelementptr i32, ptr %rows, i64 %row.first",
+    ]
+    for k in range(ROW_WORDS):
+        lines += [
+            *_load(f"%base{k}", "row_base", "i32", k),
+            f"%digits{k}.at = getelementptr i32, ptr %row.at, i64 {k}",
+            f"%digits{k} = load i32, ptr %digits{k}.at, align 4",
+            f"%sum{k} = add i32 %base{k}, %digits{k}",
+            f"%index{k} = add i64 %row_word, {k}",
+            f"%sum{k}.at = getelementptr i32, ptr %message.at, i64 %index{k}",
+            f"store i32 %sum{k}, ptr %sum{k}.at, align 4",
+        ]
+    return lines
+
+
+def frame(
+    *,
+    uniform: Sequence[str],
+    varying: Sequence[str],
+    candidate: str,
+    batch: int,
+    lag: int = 0,
+    entry: Sequence[str] = (),
+    attributes: str = "",
+    declarations: Sequence[str] = (),
+) -> str:
+    """The whole module.
+
+    `uniform` may read `%job`; `varying` may also read the lane index `%lane`, the table addresses
+    `%low0` and `%low1` and the 32-bit `%limit`, and sets the i1 named by `candidate`. Only
+    `varying` may branch. `batch` is how many lanes one pass of it covers.
+
+    With `lag`, a pass only begins its batch, and `candidate` is about the batch that was begun
+    `lag` passes earlier. Each row then has `lag` more passes. `entry` runs once, before the loops.
+    """
+    lines = [
+        *declarations,
+        f"define i32 @{FUNCTION_NAME}(ptr %job) #0 {{",
+        "entry:",
+        *entry,
+        *_load("%limit", "limit", "i32"),
+        *_load("%row_word", "row_word"),
+        *_load("%row.begin", "row"),
+        *_load("%row_stop", "row_stop"),
+        *_load("%lane.begin", "lane"),
+        *_load("%lane_stop", "lane_stop"),
+        *_load("%rows", "rows", "ptr"),
+        *_load("%low0", "low", "ptr", 0),
+        *_load("%low1", "low", "ptr", 1),
+        *_load("%halt", "halt", "ptr"),
+        f"%pass_stop = add i64 %lane_stop, {lag * batch}",
+        "%any = icmp ult i64 %row.begin, %row_stop",
+        "br i1 %any, label %next_row, label %none",
+        "none:",
+        "ret i32 0",
+        "next_row:",
+        "%row = phi i64 [ %row.begin, %entry ], [ %row.after, %row_done ]",
+        "%lane.first = phi i64 [ %lane.begin, %entry ], [ 0, %row_done ]",
+        *_row_digits(),
+        *uniform,
+        "%row_is_open = icmp ult i64 %lane.first, %lane_stop",
+        "br i1 %row_is_open, label %next_batch, label %row_done",
+        "next_batch:",
+        "%lane = phi i64 [ %lane.first, %next_row ], [ %lane.after, %batch_done ]",
+        *varying,
+        f"br i1 {candidate}, label %low, label %batch_done, !prof !0",
+        "low:",
+        f"%lane.hit = sub i64 %lane, {lag * batch}",
+        "%was_begun = icmp sge i64 %lane.hit, %lane.first",
+        "br i1 %was_begun, label %hit, label %batch_done",
+        "batch_done:",
+        f"%lane.after = add i64 %lane, {batch}",
+        "%more_lanes = icmp ult i64 %lane.after, %pass_stop",
+        "br i1 %more_lanes, label %next_batch, label %row_done, !prof !1",
+        "row_done:",
+        "%row.after = add i64 %row, 1",
+        "%halted = load volatile i32, ptr %halt, align 4",
+        "%running = icmp eq i32 %halted, 0",
+        "%more_rows = icmp ult i64 %row.after, %row_stop",
+        "%onward = and i1 %running, %more_rows",
+        "br i1 %onward, label %next_row, label %over",
+        "over:",
+        *_store("row", "%row.after", "over"),
+        *_store("lane", "0", "over"),
+        "ret i32 0",
+        "hit:",
+        *_store("row", "%row", "hit"),
+        *_store("lane", "%lane.hit", "hit"),
+        "ret i32 1",
+        "}",
+        f"attributes #0 = {{ nounwind {attributes} }}",
+        '!0 = !{!"branch_weights", i32 1, i32 100000}',
+        '!1 = !{!"branch_weights", i32 100000, i32 1}',
+    ]
+    return "\n".join(lines) + "\n"

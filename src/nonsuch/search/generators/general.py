@@ -1,0 +1,529 @@
+"""One compiled module that hashes the nonces of any puzzle, eight side by side.
+
+The kernels are generated for one layout of a message each, and are the fastest. This code reads the
+message's layout from a *plan* instead, so that it is compiled once for all puzzles: a search takes
+it for nonces of few digits, for messages that no kernel is generated for, and until a kernel is
+there; a pool rehashes shares with it. It takes a tenth of the time of `hashlib`, of which each call
+hashes one message and takes three times as long as the hashing itself.
+
+    i64 extremes(Plan *plan, u64 *nonces, i64 count)
+
+    if the nonces do not ascend: return -1
+    for each eight nonces:
+        message = the prepared words, with the digits of the nonces added
+        state = the prefix's; compress each block; where the hash is double, compress the digest
+        for each nonce: rank, as a number of 256 bits; is it lower, or higher, than any before?
+    note the lowest and the highest rank in the plan
+    return the place of the lowest; of equal ones the first
+
+    i64 candidate(Plan *plan, u64 first, i64 count, u32 limit)
+
+    hash `count` nonces from `first` on in the same way
+    return the place of the first whose leading word is <= limit; `count` if there is none
+
+    void midstate(u32 *state, u8 *blocks, i64 count)
+
+    compress `count` blocks, one after another, into the state
+
+What it says is a hint, as all that generated code says: `hashlib` hashes a nonce again before a
+search returns it, and before a pool accuses a miner. A check before the first use and the tests
+must show that it misses none.
+"""
+
+from __future__ import annotations
+
+import ctypes
+import functools
+import struct
+from array import array
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
+from typing import ClassVar
+
+from nonsuch.errors import KernelUnavailable
+from nonsuch.search.backends import host_processor
+from nonsuch.search.generators import native
+from nonsuch.search.generators.lanes import block_function, vector_attributes, vector_declarations
+from nonsuch.search.generators.layout import (
+    BINARY,
+    DECIMAL,
+    HEX,
+    HEX_LETTER_GAP,
+    WORD_SIZE,
+    nonces_of,
+    offset_of,
+    padded_end,
+    radix_of,
+    word_of,
+)
+from nonsuch.search.generators.sha256 import BLOCK_WORDS, INITIAL_STATE, State, pad, words_of
+from nonsuch.work.nonce import Hex, Positional, Raw
+from nonsuch.work.puzzle import BLOCK_SIZE, DIGEST_BITS, DIGEST_SIZE, Puzzle
+from nonsuch.work.shares import Extremes, hashed_extremes
+
+LANES = 8
+"""What vectors of 256 bits hold. Where they are shorter, LLVM takes two."""
+
+SUFFIX_BYTES_MAX = 2**16
+"""As many as a pool accepts. Each thread holds them once for each lane: half a megabyte."""
+
+PREFIXES_KEPT_MAX = 16
+"""Prefixes whose midstate is remembered: a miner has leases of some jobs in turn."""
+
+_STATE_WORDS = 8
+_ALIGNMENT = 64
+_BASES = DECIMAL.base, HEX.base, BINARY.base
+_PROBES = (
+    Puzzle(b"decimal", origin=3**161),
+    Puzzle(b"hex", Hex(8)),
+    Puzzle(b"binary", Raw(8, "little"), b"", "sha256d", "little"),
+)
+_PROBED = range(10**9, 10**9 + 20)
+
+
+class Plan(ctypes.Structure):
+    """A puzzle with nonces of one width, as generated code reads it by these offsets.
+
+    Words are in vectors of `LANES`, but for those of `template`; the last three are scratch.
+    """
+
+    _fields_: ClassVar = [
+        ("mask", ctypes.c_uint64 * 4),
+        ("lowest", ctypes.c_uint64 * 4),
+        ("highest", ctypes.c_uint64 * 4),
+        ("origin", ctypes.c_uint64 * 4),
+        ("offset", ctypes.c_uint64),
+        ("blocks", ctypes.c_uint64),
+        ("double", ctypes.c_uint64),
+        ("little", ctypes.c_uint64),
+        ("word_first", ctypes.c_uint64),
+        ("words", ctypes.c_uint64),
+        ("digits", ctypes.c_uint64),
+        ("digit_at", ctypes.c_uint64),
+        ("digit_step", ctypes.c_int64),
+        ("template", ctypes.c_void_p),
+        ("midstate", ctypes.c_void_p),
+        ("initial", ctypes.c_void_p),
+        ("message", ctypes.c_void_p),
+        ("state", ctypes.c_void_p),
+        ("second", ctypes.c_void_p),
+    ]
+
+
+class PreparedPuzzle:
+    """A plan, its memory, and the nonces that it is for: those of `puzzle` in [start, stop).
+
+    One thread uses it at a time. `after_prefix` is the state after the prefix's whole blocks.
+    """
+
+    def __init__(self, puzzle: Puzzle, width: int, after_prefix: State) -> None:
+        self.puzzle = puzzle
+        self.base = radix_of(puzzle).base
+        nonces = nonces_of(puzzle, width)
+        self.start, self.stop = nonces.start, nonces.stop
+        first = len(puzzle.prefix) % BLOCK_SIZE
+        message = padded_end(puzzle, width)
+        self._memory = self._laid_out(after_prefix, words_of(message))
+        rising = isinstance(puzzle.nonce, Raw) and puzzle.nonce.order == "little"
+        last = first + width - 1
+        words = range(first // 4, last // 4 + 1)
+        self._plan = Plan(
+            offset=offset_of(puzzle),
+            blocks=len(message) // BLOCK_SIZE,
+            double=puzzle.hash == "sha256d",
+            little=puzzle.order == "little",
+            word_first=words.start,
+            words=len(words),
+            digits=width,
+            digit_at=first if rising else last,
+            digit_step=1 if rising else -1,
+            **self._addresses,
+        )
+        ranked = (1 << puzzle.rank_bits) - 1 << DIGEST_BITS - puzzle.rank_bits
+        self._plan.mask[:] = _quarters(ranked)
+        self._plan.origin[:] = _quarters(puzzle.origin)
+        self.address = ctypes.addressof(self._plan)
+        memory = memoryview(self._plan).cast("B")
+        starts = Plan.lowest.offset, Plan.highest.offset
+        self.lowest, self.highest = (memory[start : start + DIGEST_SIZE] for start in starts)
+
+    def _laid_out(self, after_prefix: State, words: Sequence[int]) -> array[int]:
+        # What is read as vectors comes first, so that it is aligned.
+        parts = {
+            "midstate": _spread(after_prefix),
+            "initial": _INITIAL,
+            "message": _spread(words),
+            "second": _SECOND,
+            "state": _STATE,
+            "template": _packed(words),
+        }
+        content = b"".join(parts.values())
+        # Not `aligned_words`: a new page takes as long as thirty hashes by `hashlib`.
+        memory = array("B", bytes(len(content) + _ALIGNMENT))
+        at = memory.buffer_info()[0] + -memory.buffer_info()[0] % _ALIGNMENT
+        ctypes.memmove(at, content, len(content))
+        self._addresses = {}
+        for name, part in parts.items():
+            self._addresses[name] = at
+            at += len(part)
+        return memory
+
+
+def _quarters(number: int) -> tuple[int, ...]:
+    """A number of 256 bits as four of 64 bits, the lowest first."""
+    return struct.unpack("<4Q", number.to_bytes(DIGEST_SIZE, "little"))
+
+
+def _packed(words: Sequence[int]) -> bytes:
+    """As the processor has them in memory."""
+    return struct.pack(f"={len(words)}I", *words)
+
+
+def _spread(words: Sequence[int]) -> bytes:
+    """Each word in all lanes of a vector."""
+    packed = _packed(words)
+    return b"".join(
+        [packed[at : at + WORD_SIZE] * LANES for at in range(0, len(packed), WORD_SIZE)]
+    )
+
+
+_INITIAL = _spread(INITIAL_STATE)
+_STATE = _spread((0,) * _STATE_WORDS)
+_SECOND = _STATE + _spread(words_of(pad(DIGEST_SIZE)))
+
+
+class GeneralCode:
+    """The functions of the module. Raises `KernelUnavailable` if this machine cannot run them."""
+
+    def __init__(self) -> None:
+        integer, pointer = ctypes.c_int64, ctypes.c_void_p
+        # So short that the interpreter is not let go.
+        extremes = ctypes.PYFUNCTYPE(integer, pointer, pointer, integer)
+        candidate = ctypes.CFUNCTYPE(integer, pointer, ctypes.c_uint64, integer, ctypes.c_uint32)
+        prototypes = {"midstate": ctypes.CFUNCTYPE(None, pointer, ctypes.c_char_p, integer)}
+        for base in _BASES:
+            prototypes |= {f"extremes{base}": extremes, f"candidate{base}": candidate}
+        functions = native.compile_functions(general_module(), host_processor(), prototypes)
+        self._functions = functions
+        # Of the object, not of the class, so that it is forgotten with the code.
+        self.after_prefix = functools.lru_cache(PREFIXES_KEPT_MAX)(self._after_prefix)
+        self._check()
+
+    @staticmethod
+    def serves(puzzle: Puzzle) -> bool:
+        """Whether the code can hash this puzzle's messages."""
+        return isinstance(puzzle.nonce, Positional) and len(puzzle.suffix) <= SUFFIX_BYTES_MAX
+
+    def prepared(self, puzzle: Puzzle, nonce: int) -> PreparedPuzzle:
+        """What the other functions need to hash nonces as wide as this one, of a puzzle served."""
+        width = len(puzzle.nonce.encode(nonce))
+        return PreparedPuzzle(puzzle, width, self.after_prefix(puzzle.prefix))
+
+    def extremes(self, plan: PreparedPuzzle, nonces: Sequence[int]) -> Extremes | None:
+        """As `hashed_extremes` says them, of nonces that lie between the plan's first and last."""
+        try:
+            numbers = array("Q", nonces)
+        except OverflowError:
+            return None  # No nonce between the first and the last is as large as that.
+        function = self._functions[f"extremes{plan.base}"]
+        place = function(plan.address, numbers.buffer_info()[0], len(numbers))
+        if place < 0:
+            return None
+        lowest = int.from_bytes(plan.lowest, "little")
+        return (lowest, nonces[place]), int.from_bytes(plan.highest, "little")
+
+    def candidate(self, plan: PreparedPuzzle, nonces: range, limit: int) -> int | None:
+        """The first of these nonces, all the plan's, whose leading word is not above the limit."""
+        function = self._functions[f"candidate{plan.base}"]
+        place = function(plan.address, nonces.start, len(nonces), limit)
+        return nonces[place] if place < len(nonces) else None
+
+    def _after_prefix(self, prefix: bytes) -> State:
+        """The midstate after the prefix's whole blocks."""
+        state = (ctypes.c_uint32 * _STATE_WORDS)(*INITIAL_STATE)
+        self._functions["midstate"](ctypes.addressof(state), prefix, len(prefix) // BLOCK_SIZE)
+        return tuple(state)
+
+    def _check(self) -> None:
+        """See that it hashes as `hashlib` does, before anything depends on it."""
+        for probe in _PROBES:
+            plan = self.prepared(probe, _PROBED.start)
+            expected = hashed_extremes(probe, _PROBED)
+            assert expected is not None
+            (_, nonce), _ = expected
+            found = self.candidate(plan, _PROBED, word_of(probe, probe.digest(nonce)))
+            if self.extremes(plan, _PROBED) != expected or found != nonce:
+                raise KernelUnavailable("the generated code does not hash as hashlib does")
+
+
+# Generated code.
+
+
+class _Code:
+    """Lines of one function, with loops that may stand in one another."""
+
+    def __init__(self) -> None:
+        self.lines: list[str] = []
+        self._label = "entry"
+        self._count = 0
+
+    def set(self, text: str) -> str:
+        """A new value."""
+        self._count += 1
+        self.lines.append(f"%c{self._count} = {text}")
+        return f"%c{self._count}"
+
+    def load(self, kind: str, at: str, align: int = 8) -> str:
+        """What is there."""
+        return self.set(f"load {kind}, ptr {at}, align {align}")
+
+    def store(self, kind: str, value: str, at: str, align: int = 8) -> None:
+        """Put it there."""
+        self.lines.append(f"store {kind} {value}, ptr {at}, align {align}")
+
+    def element(self, kind: str, base: str, index: str) -> str:
+        """The address of an element."""
+        return self.set(f"getelementptr {kind}, ptr {base}, i64 {index}")
+
+    def address(self, name: str) -> str:
+        """Where in the plan that stands."""
+        return self.set(f"getelementptr i8, ptr %plan, i64 {getattr(Plan, name).offset}")
+
+    def field(self, name: str, kind: str = "i64") -> str:
+        """What the plan says."""
+        return self.load(kind, self.address(name))
+
+    def return_if(self, condition: str, value: str) -> None:
+        """Leave the function with this value, from inside any loop."""
+        self._count += 1
+        name = f"r{self._count}"
+        self.lines += [f"br i1 {condition}, label %{name}, label %{name}.not"]
+        self.lines += [f"{name}:", f"ret i64 {value}", f"{name}.not:"]
+        self._label = f"{name}.not"
+
+    @contextmanager
+    def loop(self, stop: str, step: int = 1) -> Iterator[str]:
+        """What is written inside is done with an index from 0 to `stop`."""
+        self._count += 1
+        name, before = f"l{self._count}", self._label
+        self.lines += [f"br label %{name}", f"{name}:"]
+        place = len(self.lines)
+        self.lines += [
+            "",
+            f"%{name}.more = icmp ult i64 %{name}.index, {stop}",
+            f"br i1 %{name}.more, label %{name}.body, label %{name}.done",
+            f"{name}.body:",
+        ]
+        self._label = f"{name}.body"
+        yield f"%{name}.index"
+        self.lines[place] = (
+            f"%{name}.index = phi i64 [ 0, %{before} ], [ %{name}.next, %{self._label} ]"
+        )
+        self.lines += [
+            f"%{name}.next = add i64 %{name}.index, {step}",
+            f"br label %{name}",
+            f"{name}.done:",
+        ]
+        self._label = f"{name}.done"
+
+    def function(self, head: str, result: str) -> list[str]:
+        """The whole function, with what it returns at its end."""
+        return [f"define {head} #0 {{", "entry:", *self.lines, f"ret {result}", "}"]
+
+
+def general_module() -> str:
+    """LLVM IR of the module, with a function for each kind of digits."""
+    lines = [
+        *vector_declarations(LANES, ternary=False),
+        *vector_declarations(1, ternary=False),
+        "declare i32 @llvm.bswap.i32(i32)",
+        "declare i8 @llvm.cttz.i8(i8, i1)",
+        "declare i256 @llvm.bswap.i256(i256)",
+        "declare i64 @llvm.umin.i64(i64, i64)",
+        "declare void @llvm.memcpy.p0.p0.i64(ptr, ptr, i64, i1)",
+        *block_function("compress", LANES),
+        *block_function("compress_one", 1),
+        *_midstate_function(),
+        *(line for base in _BASES for line in _extremes_function(base)),
+        *(line for base in _BASES for line in _candidate_function(base)),
+        f"attributes #0 = {{ nounwind {vector_attributes(LANES)} }}",
+    ]
+    return "\n".join(lines) + "\n"
+
+
+def _extremes_function(base: int) -> list[str]:
+    """For nonces with digits of this base: 10 or 16 in ASCII, or 256."""
+    code = _Code()
+    code.lines.append("%rest = alloca i64, align 8")
+    code.lines.append("%place = alloca i64, align 8")
+    code.store("i256", "-1", code.address("lowest"))
+    code.store("i256", "0", code.address("highest"))
+    code.store("i64", "0", "%place")
+    with code.loop("%count", LANES) as first:
+        _write_messages(
+            code, base, first, lambda at: code.load("i64", code.element("i64", "%nonces", at))
+        )
+        _hash(code)
+        _compare(code, first)
+    _ascend(code)
+    place = code.load("i64", "%place")
+    head = f"i64 @extremes{base}(ptr %plan, ptr %nonces, i64 %count)"
+    return code.function(head, f"i64 {place}")
+
+
+def _midstate_function() -> list[str]:
+    """One block after another: of one message, no two can be hashed side by side."""
+    code = _Code()
+    code.lines.append(f"%words = alloca [{BLOCK_WORDS} x i32], align 64")
+    with code.loop("%count") as block:
+        at = code.element(f"[{BLOCK_WORDS} x i32]", "%blocks", block)
+        for word in range(BLOCK_WORDS):
+            value = code.load("i32", code.element("i32", at, str(word)), 1)
+            value = code.set(f"call i32 @llvm.bswap.i32(i32 {value})")
+            code.store("i32", value, code.element("i32", "%words", str(word)), 4)
+        code.lines.append("call void @compress_one(ptr %state, ptr %words)")
+    return code.function("void @midstate(ptr %state, ptr %blocks, i64 %count)", "void")
+
+
+def _candidate_function(base: int) -> list[str]:
+    """For nonces one after another, as a search has them."""
+    code = _Code()
+    code.lines.append("%rest = alloca i64, align 8")
+    with code.loop("%count", LANES) as first:
+        _write_messages(code, base, first, lambda place: code.set(f"add i64 %first, {place}"))
+        _hash(code)
+        found = _flags(code)
+        place = code.set(f"call i8 @llvm.cttz.i8(i8 {found}, i1 false)")
+        place = code.set(f"add i64 {first}, {code.set(f'zext i8 {place} to i64')}")
+        code.return_if(code.set(f"icmp ne i8 {found}, 0"), place)
+    head = f"i64 @candidate{base}(ptr %plan, i64 %first, i64 %count, i32 %limit)"
+    return code.function(head, "i64 %count")
+
+
+def _flags(code: _Code) -> str:
+    """Eight bits: of which nonces the leading word is not above the limit."""
+    vector = f"<{LANES} x i32>"
+    little = code.set(f"icmp ne i64 {code.field('little')}, 0")
+    last = code.set(f"select i1 {little}, i64 {_STATE_WORDS - 1}, i64 0")
+    word = code.load(vector, code.element(vector, code.field("state", "ptr"), last), 32)
+    swapped = code.set(f"call {vector} @llvm.bswap.v{LANES}i32({vector} {word})")
+    word = code.set(f"select i1 {little}, {vector} {swapped}, {vector} {word}")
+    offset = _in_all_lanes(code, code.set(f"trunc i64 {code.field('offset')} to i32"))
+    word = code.set(f"add {vector} {word}, {offset}")
+    flags = code.set(f"icmp ule {vector} {word}, {_in_all_lanes(code, '%limit')}")
+    return code.set(f"bitcast <{LANES} x i1> {flags} to i{LANES}")
+
+
+def _in_all_lanes(code: _Code, word: str) -> str:
+    vector = f"<{LANES} x i32>"
+    first = code.set(f"insertelement {vector} poison, i32 {word}, i32 0")
+    return code.set(f"shufflevector {vector} {first}, {vector} poison, {vector} zeroinitializer")
+
+
+def _write_messages(code: _Code, base: int, first: str, nonce_at: Callable[[str], str]) -> None:
+    """The template with the digits of the nonces from `first` on; of the last one again, and again.
+
+    `nonce_at` writes how the nonce at a place is found.
+
+    Digits of different places do not meet, so they are added to their words.
+    """
+    message, template = code.field("message", "ptr"), code.field("template", "ptr")
+    last = code.set("sub i64 %count, 1")
+    begin = code.field("word_first")
+    with code.loop(str(LANES)) as lane:
+        ahead = code.set(f"add i64 {first}, {lane}")
+        index = code.set(f"call i64 @llvm.umin.i64(i64 {ahead}, i64 {last})")
+        code.store("i64", nonce_at(index), "%rest")
+        with code.loop(code.field("words")) as offset:
+            word = code.set(f"add i64 {begin}, {offset}")
+            prepared = code.load("i32", code.element("i32", template, word), 4)
+            code.store("i32", prepared, _lane_of(code, message, word, lane), 4)
+        with code.loop(code.field("digits")) as digit:
+            _add_digit(code, base, message, lane, digit)
+
+
+def _add_digit(code: _Code, base: int, message: str, lane: str, digit: str) -> None:
+    """Write the lowest digit of the rest of the nonce to its place in the message."""
+    rest = code.load("i64", "%rest")
+    quotient = code.set(f"udiv i64 {rest}, {base}")
+    code.store("i64", quotient, "%rest")
+    value = code.set(f"sub i64 {rest}, {code.set(f'mul i64 {quotient}, {base}')}")
+    if base == HEX.base:
+        is_letter = code.set(f"icmp ugt i64 {value}, 9")
+        gap = code.set(f"select i1 {is_letter}, i64 {HEX_LETTER_GAP}, i64 0")
+        value = code.set(f"add i64 {value}, {gap}")
+    steps = code.set(f"mul i64 {digit}, {code.field('digit_step')}")
+    at = code.set(f"add i64 {code.field('digit_at')}, {steps}")
+    place = code.set(f"and i64 {at}, 3")
+    shift = code.set(f"shl i64 {code.set(f'sub i64 3, {place}')}, 3")
+    shifted = code.set(f"trunc i64 {code.set(f'shl i64 {value}, {shift}')} to i32")
+    word = _lane_of(code, message, code.set(f"lshr i64 {at}, 2"), lane)
+    code.store("i32", code.set(f"add i32 {code.load('i32', word, 4)}, {shifted}"), word, 4)
+
+
+def _lane_of(code: _Code, vectors: str, index: str, lane: str) -> str:
+    """The address of one nonce's word of a vector."""
+    vector = code.element(f"<{LANES} x i32>", vectors, index)
+    return code.element("i32", vector, lane)
+
+
+def _hash(code: _Code) -> None:
+    """The state becomes the digests."""
+    state, message = code.field("state", "ptr"), code.field("message", "ptr")
+    _copy(code, state, code.field("midstate", "ptr"))
+    with code.loop(code.field("blocks")) as block:
+        words = code.set(f"mul i64 {block}, {BLOCK_WORDS}")
+        vector = code.element(f"<{LANES} x i32>", message, words)
+        code.lines.append(f"call void @compress(ptr {state}, ptr {vector})")
+    with code.loop(code.field("double")):
+        second = code.field("second", "ptr")
+        _copy(code, second, state)
+        _copy(code, state, code.field("initial", "ptr"))
+        code.lines.append(f"call void @compress(ptr {state}, ptr {second})")
+
+
+def _copy(code: _Code, to: str, of: str) -> None:
+    size = _STATE_WORDS * LANES * ctypes.sizeof(ctypes.c_uint32)
+    code.lines.append(
+        f"call void @llvm.memcpy.p0.p0.i64(ptr align 32 {to}, ptr align 32 {of}, i64 {size},"
+        " i1 false)"
+    )
+
+
+def _compare(code: _Code, first: str) -> None:
+    """Hold each digest against the lowest and the highest before it."""
+    state = code.field("state", "ptr")
+    mask, origin = code.field("mask", "i256"), code.field("origin", "i256")
+    little = code.set(f"icmp ne i64 {code.field('little')}, 0")
+    left = code.set(f"sub i64 %count, {first}")
+    with code.loop(code.set(f"call i64 @llvm.umin.i64(i64 {left}, i64 {LANES})")) as lane:
+        rank = "0"
+        for word in range(_STATE_WORDS):
+            part = code.load("i32", _lane_of(code, state, str(word), lane), 4)
+            rank = code.set(f"shl i256 {rank}, 32")
+            rank = code.set(f"or i256 {rank}, {code.set(f'zext i32 {part} to i256')}")
+        swapped = code.set(f"call i256 @llvm.bswap.i256(i256 {rank})")
+        rank = code.set(f"select i1 {little}, i256 {swapped}, i256 {rank}")
+        rank = code.set(f"and i256 {rank}, {mask}")
+        rank = code.set(f"sub i256 {rank}, {origin}")
+        for name, comparison in (("lowest", "ult"), ("highest", "ugt")):
+            at = code.address(name)
+            before = code.load("i256", at)
+            beyond = code.set(f"icmp {comparison} i256 {rank}, {before}")
+            code.store("i256", code.set(f"select i1 {beyond}, i256 {rank}, i256 {before}"), at)
+            if name == "lowest":
+                index = code.set(f"add i64 {first}, {lane}")
+                place = code.load("i64", "%place")
+                code.store(
+                    "i64", code.set(f"select i1 {beyond}, i64 {index}, i64 {place}"), "%place"
+                )
+
+
+def _ascend(code: _Code) -> None:
+    """Nonces that do not ascend have no best."""
+    with code.loop(code.set("sub i64 %count, 1")) as index:
+        at = code.element("i64", "%nonces", index)
+        this, following = code.load("i64", at), code.load("i64", code.element("i64", at, "1"))
+        rises = code.set(f"icmp ult i64 {this}, {following}")
+        place = code.load("i64", "%place")
+        code.store("i64", code.set(f"select i1 {rises}, i64 {place}, i64 -1"), "%place")

@@ -1,0 +1,140 @@
+"""The traced graph as JavaScript, for browsers that cannot run WebAssembly with vectors.
+
+The script defines `scan` as the WebAssembly module does (`simd128.py`), with the same words in
+memory, but for one nonce at a time. Its first argument is the memory.
+
+Browsers do not optimise very long functions. So a long graph is cut into steps, each of which calls
+the next, and what a step needs of earlier ones is kept in memory as well.
+
+`block_source` is for pages that hash any text, such as the first lesson.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from nonsuch.search.generators.expressions import expression
+from nonsuch.search.generators.layout import Layout
+from nonsuch.search.generators.sha256 import (
+    INITIAL_STATE,
+    Kind,
+    Node,
+    Operand,
+    Reference,
+    trace_block,
+)
+from nonsuch.search.generators.simd128 import KEPT_WORD, input_word
+
+STEP_NODES_MAX = 1_200
+"""A block has some 1,000. Chromium optimises functions of up to 60 KiB of its byte code, which is
+that of 1,600 nodes."""
+
+_STATE_AFTER_WORD = 24
+"""Where `compress` writes the new state: behind the state and the block that it reads."""
+
+_ONE_BLOCK = Layout(blocks=1, vary=(), double=False, last_word=False)
+
+
+def javascript_source(layout: Layout) -> str:
+    """The script for this layout."""
+    return _Script(layout).text()
+
+
+def block_source() -> str:
+    """A script that defines `compress(words)` for one block of any message, and `initialState`.
+
+    Words 0 to 7 are the state before the block, 8 to 23 the block, 24 to 31 the state after it.
+    """
+    graph, outputs = trace_block()
+    values = [(index, graph.nodes[index]) for index in graph.live(*outputs)]
+    return "\n".join(
+        [
+            '"use strict";',
+            f"self.initialState = {[*INITIAL_STATE]};",
+            "self.compress = (words) => {",
+            *(f"const v{index} = {_expression(node, _ONE_BLOCK)};" for index, node in values),
+            *(
+                f"words[{_STATE_AFTER_WORD + index}] = {_name(output)};"
+                for index, output in enumerate(outputs)
+            ),
+            "};\n",
+        ]
+    )
+
+
+class _Script:
+    """Writes `scan`, and a function for each step after the first."""
+
+    def __init__(self, layout: Layout) -> None:
+        graph, self._output = layout.traced()
+        self._layout = layout
+        self._nodes = graph.nodes
+        live = graph.live(self._output)
+        self._uniform = [index for index in live if graph.nodes[index].kind is Kind.UNIFORM]
+        varying = [index for index in live if graph.nodes[index].kind is Kind.VARYING]
+        starts = range(0, len(varying), STEP_NODES_MAX)
+        self._steps = [varying[start : start + STEP_NODES_MAX] for start in starts]
+        kept = sorted({node for step in self._steps[1:] for node in self._needed(step)})
+        self._places = {node: KEPT_WORD + place for place, node in enumerate(kept)}
+
+    def text(self) -> str:
+        """The whole script. Its names are in a block, so that another script may have the same."""
+        return "\n".join(
+            [
+                '"use strict";',
+                "{",
+                *(line for number in range(1, len(self._steps)) for line in self._function(number)),
+                "self.scan = (words, lane, stop, limit) => {",
+                *self._values(self._uniform),
+                "for (; lane < stop; lane++) {",
+                *self._values(self._steps[0]),
+                f"if ({self._result(0)} <= limit) break;",
+                "}",
+                "return lane;",
+                "};",
+                "}\n",
+            ]
+        )
+
+    def _function(self, number: int) -> list[str]:
+        step = self._steps[number]
+        return [
+            f"const step{number} = (words, lane) => {{",
+            *(f"const v{node} = words[{self._places[node]}];" for node in self._needed(step)),
+            *self._values(step),
+            f"return {self._result(number)};",
+            "};",
+        ]
+
+    def _needed(self, step: Sequence[int]) -> list[int]:
+        """The nodes of earlier steps that this one uses."""
+        operands = (operand for index in step for operand in self._nodes[index].operands)
+        used = {operand.node for operand in operands if isinstance(operand, Reference)}
+        return sorted(used.difference(step))
+
+    def _values(self, step: Sequence[int]) -> list[str]:
+        """Compute these nodes, and keep those that later steps need."""
+        return [
+            *(f"const v{node} = {_expression(self._nodes[node], self._layout)};" for node in step),
+            *(f"words[{self._places[node]}] = v{node};" for node in step if node in self._places),
+        ]
+
+    def _result(self, number: int) -> str:
+        """What the limit is compared with, as a number that is not negative."""
+        if number < len(self._steps) - 1:
+            return f"step{number + 1}(words, lane)"
+        return f"({_name(self._output)} >>> 0)"
+
+
+def _expression(node: Node, layout: Layout) -> str:
+    operands = [_name(operand) for operand in node.operands]
+    if not operands:
+        lane = " + lane" if node.operation.startswith("low ") else ""
+        return f"words[{input_word(node.operation, layout)}{lane}]"
+    text = expression(node.operation, operands, ">>>")
+    return f"{text} | 0" if node.operation == "add" else text
+
+
+def _name(operand: Operand) -> str:
+    """Literals are signed, as the results of the operators are."""
+    return str(operand - (operand >> 31 << 32)) if isinstance(operand, int) else f"v{operand.node}"

@@ -1,0 +1,316 @@
+"""Where a nonce's digits fall in the words that SHA-256 reads.
+
+A nonce moves through three loops, from the inside out:
+
+    lane   the low digits, taken from a table that the kernel adds to the message: 2,000 nonces
+    row    the digits above them, taken from a second table once a row: 5,000 rows
+    chunk  everything above: ten million nonces, for which Python lays out the message anew
+
+Writing a nonce in parts works because positional digits add without carries, byte by byte:
+
+    encode(n) = encode(chunk start)
+              + digits of (row start - chunk start)
+              + digits of (n - row start)
+
+as long as no digit place overflows. A row is 2,000 nonces, not 1,000 or 10,000, for three reasons
+that pull apart: 2,000 divides by 8 and 16 lanes without a rest; the work done once a row is then
+below a percent; and its table is 8 KB a word, so that it lies in every first-level cache *with* the
+kernel's own spilled registers. (10,000 entries are 40 KB, the size of the whole cache: measured
+rates then depend on where the tables happen to lie.) The place of the thousands is shared: a lane
+adds 0 or 1 to it, a row 0, 2, 4, 6 or 8. Binary nonces do the same with rows of 2,048.
+Hex digits cannot share a place, since "a" does not follow "9" in ASCII: their rows have 4,096.
+
+A `Field` is one width of nonce in one puzzle: decimal nonces of nine digits, or the four bytes of a
+header. Its `layout` is all that code generation depends on; two fields with equal layouts share
+compiled code, whatever their messages say.
+"""
+
+from __future__ import annotations
+
+import ctypes
+import functools
+import mmap
+from dataclasses import dataclass
+
+from nonsuch.errors import KernelUnavailable
+from nonsuch.search.generators.sha256 import (
+    BLOCK_WORDS,
+    WORD_MASK,
+    Graph,
+    Reference,
+    State,
+    midstate,
+    pad,
+    trace,
+    words_of,
+)
+from nonsuch.work.nonce import Decimal, Hex, Positional, Raw
+from nonsuch.work.puzzle import BLOCK_SIZE, DIGEST_BITS, Puzzle
+
+WORD_SIZE = 4
+WORD_BITS = 8 * WORD_SIZE
+
+BLOCKS_MAX = 8
+"""Blocks that one kernel hashes for each nonce: enough for a suffix of 430 to 490 bytes.
+
+Compile time grows with each (up to 0.2 s). The general code searches a longer suffix.
+"""
+
+HEX_LETTER_GAP = ord("a") - ord("9") - 1
+"""What a hex digit above 9 adds to the character "0", beside its value."""
+
+ROW_WORDS = 2
+"""A row's digits are at most four adjacent bytes, which touch at most two words."""
+
+TABLE_WORDS = 2
+"""So do a lane's."""
+
+BATCH_MAX = 64
+"""The widest batch of any back end: tables are longer by it, as the last batch may overhang."""
+
+Words = ctypes.Array[ctypes.c_uint32]
+
+
+@dataclass(frozen=True, slots=True)
+class Layout:
+    """What code is generated for.
+
+    `blocks` are hashed from a midstate, lanes differ in the message words `vary`, `double` hashes
+    the digest again, and `last_word` looks at the digest's last word, byte-swapped, not its first.
+    With `last_offset` the code adds an offset to that last word. To a first word it always does,
+    since that costs nothing. Each nonce is hashed from `versions` midstates; only `streams.py` has
+    code for more than one.
+    """
+
+    blocks: int
+    vary: tuple[int, ...]
+    double: bool
+    last_word: bool
+    last_offset: bool = False
+    versions: int = 1
+
+    @property
+    def has_offset(self) -> bool:
+        """Whether the code adds an offset (`offset_of`) to the word that it compares."""
+        return self.last_offset or not self.last_word
+
+    def traced(self, *, ternary: bool = False) -> tuple[Graph, Reference]:
+        """Its graph, and the word in it that is compared with the limit."""
+        return trace(
+            self.blocks, self.vary, self.double, self.last_word, ternary, offset=self.has_offset
+        )
+
+
+def offset_of(puzzle: Puzzle) -> int:
+    """What is added to the first 32 bits of a hash: this subtracts those of the origin."""
+    return -(puzzle.origin >> DIGEST_BITS - WORD_BITS) & WORD_MASK
+
+
+def word_of(puzzle: Puzzle, digest: bytes) -> int:
+    """The *leading word* of a digest, which generated code compares with a limit.
+
+    It is the first 32 bits of the rank, or one more: the code does not compute the other bits, from
+    whose subtraction a borrow may come.
+    """
+    first = int.from_bytes(digest, puzzle.order) >> DIGEST_BITS - WORD_BITS
+    return first + offset_of(puzzle) & WORD_MASK
+
+
+@dataclass(frozen=True, slots=True)
+class Radix:
+    """How one kind of digit is spread over lanes, rows and chunks."""
+
+    base: int
+    row: int
+    """Nonces a row."""
+    chunk: int
+    """Nonces a chunk."""
+    lane_places: int
+    """Digit places that lanes touch: the lowest ones."""
+    row_places: tuple[int, int]
+    """Digit places that rows touch, first and past the last; the lanes may share the first."""
+
+    def digit(self, value: int, place: int) -> int:
+        """What the digit of `value` at `place`, 0 being the lowest, adds to a zero digit."""
+        digit = value // int(self.base**place) % self.base
+        return digit + HEX_LETTER_GAP if self is HEX and digit > 9 else digit
+
+
+DECIMAL = Radix(base=10, row=2_000, chunk=10**7, lane_places=4, row_places=(3, 7))
+HEX = Radix(base=16, row=4_096, chunk=2**24, lane_places=3, row_places=(3, 6))
+BINARY = Radix(base=256, row=2_048, chunk=2**24, lane_places=2, row_places=(1, 3))
+
+
+def radix_of(puzzle: Puzzle) -> Radix:
+    """The digits that a puzzle with a positional nonce counts with."""
+    if isinstance(puzzle.nonce, Decimal):
+        return DECIMAL
+    return HEX if isinstance(puzzle.nonce, Hex) else BINARY
+
+
+def padded_end(puzzle: Puzzle, width: int, nonce: int = 0) -> bytes:
+    """The padded preimage after the prefix's whole blocks; the nonce has `width` digits in it."""
+    digits = puzzle.nonce.encode(nonce).rjust(width, b"0")
+    whole = len(puzzle.prefix) - len(puzzle.prefix) % BLOCK_SIZE
+    message = puzzle.prefix[whole:] + digits + puzzle.suffix
+    return message + pad(whole + len(message))
+
+
+@functools.lru_cache(maxsize=256)
+def _table(
+    radix: Radix, first: int, count: int, places: range, offsets: tuple[int, ...]
+) -> tuple[Words, ...]:
+    """Columns of words: column w, entry i holds the digits of `first * i` that fall in word w.
+
+    `offsets[k]` is the byte, counted from the first column, where digit place `places[k]` stands.
+    """
+    columns = tuple(aligned_words(count) for _ in range(max(offsets) // WORD_SIZE + 1))
+    for place, offset in zip(places, offsets, strict=True):
+        column, shift = columns[offset // WORD_SIZE], 8 * (WORD_SIZE - 1 - offset % WORD_SIZE)
+        for entry in range(count):
+            column[entry] += radix.digit(entry * first, place) << shift
+    return columns
+
+
+@functools.lru_cache(maxsize=64)
+def _interleaved(
+    radix: Radix, first: int, count: int, places: range, offsets: tuple[int, ...]
+) -> Words:
+    """The same columns side by side, `ROW_WORDS` of them, missing ones zero."""
+    words = aligned_words(ROW_WORDS * count)
+    for index, column in enumerate(_table(radix, first, count, places, offsets)):
+        words[index::ROW_WORDS] = [*column]
+    return words
+
+
+def aligned_words(count: int) -> Words:
+    """Zeroed words that begin on a page of their own: alignment by intent, not by luck."""
+    return (ctypes.c_uint32 * count).from_buffer(mmap.mmap(-1, WORD_SIZE * count))
+
+
+def nonces_of(puzzle: Puzzle, width: int) -> range:
+    """The nonces whose encoding has this width, in digits or in bytes."""
+    base = radix_of(puzzle).base
+    start = base ** (width - 1) if isinstance(puzzle.nonce, Decimal) and width > 1 else 0
+    return range(start, min(base**width, puzzle.nonce.count))
+
+
+def width_at(puzzle: Puzzle, nonce: int) -> tuple[int, int]:
+    """The width of this nonce's encoding, or 0 without digits, and the first longer nonce."""
+    if isinstance(puzzle.nonce, Decimal):
+        width = len(str(nonce))
+        return width, nonces_of(puzzle, width).stop
+    width = len(puzzle.nonce.encode(0)) if isinstance(puzzle.nonce, Positional) else 0
+    return width, puzzle.nonce.count
+
+
+@dataclass(frozen=True)
+class Field:
+    """The nonces of one width (digits or bytes) in one puzzle.
+
+    Raises `KernelUnavailable`, with the reason, where no kernel can be generated.
+    """
+
+    puzzle: Puzzle
+    width: int
+
+    def __post_init__(self) -> None:
+        if not isinstance(self.puzzle.nonce, Positional):
+            raise KernelUnavailable(
+                f"a {type(self.puzzle.nonce).__name__} nonce has no digits that a kernel could walk"
+            )
+        if self.width < self.radix.lane_places + 1:
+            raise KernelUnavailable(f"nonces {self.width} wide are too few to be worth a kernel")
+        if self.layout.blocks > BLOCKS_MAX:
+            raise KernelUnavailable(
+                f"the {len(self.puzzle.suffix)} bytes after the nonce make {self.layout.blocks}"
+                f" blocks to hash each time; the kernel is generated for {BLOCKS_MAX} at most"
+            )
+
+    def of(self, version: Puzzle) -> Field:
+        """The same nonces in another version of the puzzle."""
+        return self if version == self.puzzle else Field(version, self.width)
+
+    @functools.cached_property
+    def radix(self) -> Radix:
+        """The digits that this field counts with."""
+        return radix_of(self.puzzle)
+
+    @functools.cached_property
+    def chunk(self) -> int:
+        """Nonces a chunk: less than the radix's where the field is narrow."""
+        return int(min(self.radix.chunk, self.radix.base**self.width))
+
+    @functools.cached_property
+    def layout(self) -> Layout:
+        """The key under which code for this field is compiled."""
+        lane_bytes = self._offsets(range(self.radix.lane_places))
+        words = {offset // WORD_SIZE - self._first_word for offset in lane_bytes}
+        return Layout(
+            blocks=len(padded_end(self.puzzle, self.width)) // BLOCK_SIZE - self._first_block,
+            vary=tuple(sorted(words)),
+            double=self.puzzle.hash == "sha256d",
+            last_word=self.puzzle.order == "little",
+            last_offset=self.puzzle.order == "little" and offset_of(self.puzzle) != 0,
+        )
+
+    @functools.cached_property
+    def lane_table(self) -> tuple[Words, ...]:
+        """For each word of `layout.vary`, what each lane of a row adds to it. Shared, read-only."""
+        places = range(self.radix.lane_places)
+        return _table(self.radix, 1, self.radix.row + BATCH_MAX, places, self._relative(places))
+
+    @functools.cached_property
+    def row_table(self) -> Words:
+        """`ROW_WORDS` words for each row of a chunk, to be added from word `row_word` on."""
+        rows, places = self.chunk // self.radix.row, self._row_places
+        return _interleaved(self.radix, self.radix.row, rows, places, self._relative(places))
+
+    @property
+    def row_word(self) -> int:
+        """The first message word that rows change."""
+        return min(self._offsets(self._row_places)) // WORD_SIZE - self._first_word
+
+    @property
+    def digit_bytes(self) -> tuple[int, ...]:
+        """Which bytes of the message lanes and rows change, that of the lowest digit first."""
+        start = WORD_SIZE * self._first_word
+        return tuple(offset - start for offset in self._offsets(range(self._row_places.stop)))
+
+    def chunk_state(self, start: int, after_prefix: State) -> tuple[State, tuple[int, ...]]:
+        """The midstate and the message words of the chunk that begins at nonce `start`.
+
+        `after_prefix` is the state after the prefix's whole blocks.
+        """
+        message, body = padded_end(self.puzzle, self.width, start), BLOCK_SIZE * self._first_block
+        return midstate(message[:body], after_prefix), words_of(message[body:])
+
+    # Places are counted from the end of the prefix's whole blocks, however long it is. There are
+    # blocks that only the high digits of a chunk reach, and from `_first_block` on the blocks that
+    # the kernel hashes.
+
+    @functools.cached_property
+    def _first_block(self) -> int:
+        return min(self._offsets(range(self._row_places.stop))) // BLOCK_SIZE
+
+    @property
+    def _first_word(self) -> int:
+        return BLOCK_WORDS * self._first_block
+
+    @property
+    def _row_places(self) -> range:
+        first, stop = self.radix.row_places
+        return range(first, min(stop, self.width))
+
+    def _offsets(self, places: range) -> tuple[int, ...]:
+        """Where the digits of these places stand, in bytes."""
+        start = len(self.puzzle.prefix) % BLOCK_SIZE
+        if isinstance(self.puzzle.nonce, Raw) and self.puzzle.nonce.order == "little":
+            return tuple(start + place for place in places)
+        return tuple(start + self.width - 1 - place for place in places)
+
+    def _relative(self, places: range) -> tuple[int, ...]:
+        """The same bytes, counted from the first word that any of them touches."""
+        offsets = self._offsets(places)
+        base = min(offsets) // WORD_SIZE * WORD_SIZE
+        return tuple(offset - base for offset in offsets)

@@ -1,0 +1,199 @@
+"""LLVM IR to a function in memory, by llvmlite: the only file that imports it, when called.
+
+A layout is compiled to an object once; the object is kept on disk and loaded again by the next
+process. (Measured: compiling takes 0.02 to 0.6 s of processor time a layout, loading 5 ms.)
+"""
+
+from __future__ import annotations
+
+import ctypes
+import functools
+import mmap
+import os
+import platform
+import sys
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Protocol, TypeVar
+
+from nonsuch.errors import KernelUnavailable
+from nonsuch.search.cache import read_cache, write_cache
+from nonsuch.search.generators.frame import FUNCTION_NAME, Job
+
+if TYPE_CHECKING:
+    from types import ModuleType
+
+OPTIONS = {"opt": 2, "reloc": "pic", "codemodel": "small"}
+"""How LLVM compiles the code."""
+
+_EMPTY_MODULE = ""
+
+_AT_HWCAP = 16
+_HWCAP_BITS = {"neon": 1 << 1, "sha2": 1 << 5 | 1 << 6}
+"""Linux's elf.h, and its asm/hwcap.h for arm64; LLVM's `sha2` is SHA-1 and SHA-256."""
+
+
+@dataclass(frozen=True, slots=True)
+class Processor:
+    """What code is generated for: LLVM's name for the model, and features as `+avx2,-avx512f`."""
+
+    model: str
+    features: str
+
+
+Scan = Callable[[object], int]
+"""Takes `ctypes.byref(job)` and lets go of the interpreter; 1 at a candidate, else 0."""
+
+F = TypeVar("F")
+
+_SCAN_PROTOTYPE = ctypes.CFUNCTYPE(ctypes.c_int32, ctypes.POINTER(Job))
+
+
+def architecture() -> str:
+    """The host's architecture as LLVM spells it: "x86_64", "aarch64" …"""
+    machine = platform.machine().lower()
+    return {"amd64": "x86_64", "arm64": "aarch64"}.get(machine, machine)
+
+
+@functools.cache
+def compiler_version() -> str:
+    """llvmlite's and LLVM's versions. Raises `KernelUnavailable` where there is no llvmlite."""
+    binding = _binding()
+    import llvmlite
+
+    llvm = ".".join(map(str, binding.llvm_version_info))
+    return f"llvmlite {llvmlite.__version__}, LLVM {llvm}"
+
+
+@functools.cache
+def host_model() -> str:
+    """LLVM's name for the host's processor. Raises `KernelUnavailable`."""
+    binding = _binding()
+    return str(binding.get_host_cpu_name()) if _llvm_sees_processor() else "generic"
+
+
+@functools.cache
+def host_features() -> Mapping[str, bool]:
+    """LLVM's names of features, and whether the host's processor has each.
+
+    Raises `KernelUnavailable`.
+    """
+    binding = _binding()
+    found = binding.get_host_cpu_features() if _llvm_sees_processor() else {}
+    known = {str(name): bool(has) for name, has in found.items()}
+    if _is_arm64_linux():
+        getauxval = ctypes.CDLL(None).getauxval
+        getauxval.argtypes, getauxval.restype = (ctypes.c_ulong,), ctypes.c_ulong
+        known |= arm64_features(getauxval(_AT_HWCAP))
+    return known
+
+
+def _llvm_sees_processor() -> bool:
+    """False if LLVM would only complain on standard error.
+
+    On arm64 it reads /proc/cpuinfo, which a service may not see (`ProcSubset=pid`).
+    """
+    return not _is_arm64_linux() or os.access("/proc/cpuinfo", os.R_OK)
+
+
+def _is_arm64_linux() -> bool:
+    return sys.platform == "linux" and architecture() == "aarch64" and sys.maxsize > 2**32
+
+
+def arm64_features(capabilities: int) -> dict[str, bool]:
+    """What an arm64 processor has, from the word in which Linux tells each process."""
+    return {name: capabilities & bits == bits for name, bits in _HWCAP_BITS.items()}
+
+
+@functools.cache
+def _binding() -> ModuleType:
+    _check_executable()
+    try:
+        from llvmlite import binding
+    except (ImportError, OSError) as error:
+        raise KernelUnavailable(f"llvmlite cannot be imported: {error}") from error
+    try:
+        binding.initialize_native_target()
+        binding.initialize_native_asmprinter()
+        binding.initialize_native_asmparser()
+    except RuntimeError as error:
+        raise KernelUnavailable(f"LLVM has no code generator for this machine: {error}") from error
+    return binding  # type: ignore[no-any-return]
+
+
+def _check_executable() -> None:
+    """Raise `KernelUnavailable` where code that was written cannot be run.
+
+    systemd's MemoryDenyWriteExecute, SELinux and others forbid it; LLVM does not look whether it
+    was allowed to, and crashes. So this does with one page what LLVM does with all.
+    """
+    if not hasattr(mmap, "PROT_EXEC"):
+        return
+    page = mmap.mmap(-1, mmap.PAGESIZE, prot=mmap.PROT_READ | mmap.PROT_WRITE)
+    address = ctypes.addressof(ctypes.c_char.from_buffer(page))
+    protect = ctypes.CDLL(None, use_errno=True).mprotect
+    protect.argtypes = (ctypes.c_void_p, ctypes.c_size_t, ctypes.c_int)
+    if protect(address, mmap.PAGESIZE, mmap.PROT_READ | mmap.PROT_EXEC):
+        reason = os.strerror(ctypes.get_errno())
+        raise KernelUnavailable(
+            f"this process may not make memory executable (MemoryDenyWriteExecute?): {reason}"
+        )
+
+
+def compile_module(ir: str, processor: Processor) -> Scan:
+    """The module's `scan`, compiled for this processor, or loaded if that was done before."""
+    return compile_functions(ir, processor, {FUNCTION_NAME: _SCAN_PROTOTYPE})[FUNCTION_NAME]
+
+
+def compile_functions(
+    ir: str, processor: Processor, prototypes: Mapping[str, Callable[[int], F]]
+) -> dict[str, F]:
+    """Functions of the module by name, likewise. Each prototype is a function type of `ctypes`."""
+    binding = _binding()
+    engine = binding.create_mcjit_compiler(
+        binding.parse_assembly(_EMPTY_MODULE), _host_machine(processor)
+    )
+    engine.add_object_file(binding.ObjectFileRef.from_data(_object(ir, processor)))
+    engine.finalize_object()
+    functions = {}
+    for name, prototype in prototypes.items():
+        function = functions[name] = prototype(engine.get_function_address(name))
+        # The engine owns the code and must live as long as this does.
+        function.engine = engine  # type: ignore[attr-defined]
+    return functions
+
+
+def _object(ir: str, processor: Processor) -> bytes:
+    """The code of a module, from disk if it is there."""
+    system = _binding().get_default_triple()  # Machines that share a home folder may differ in it.
+    key = repr((ir, processor, compiler_version(), system))
+    code = read_cache("code", key)
+    if code is None:
+        try:
+            code = emit_object(ir, processor)
+        except RuntimeError as error:
+            raise KernelUnavailable(f"LLVM cannot generate the code: {error}") from error
+        write_cache("code", key, code)
+    return code
+
+
+def emit_object(ir: str, processor: Processor) -> bytes:
+    """Compile a module for a processor of the host's architecture."""
+    binding = _binding()
+    module = binding.parse_assembly(ir)
+    module.verify()
+    return _host_machine(processor).emit_object(module)
+
+
+class _TargetMachine(Protocol):
+    """The part of llvmlite's class that is used; llvmlite ships no types."""
+
+    def emit_object(self, module: object) -> bytes: ...
+
+
+def _host_machine(processor: Processor) -> _TargetMachine:
+    target = _binding().Target.from_default_triple()
+    machine: _TargetMachine = target.create_target_machine(
+        cpu=processor.model, features=processor.features, jit=True, **OPTIONS
+    )
+    return machine

@@ -1,0 +1,357 @@
+"""The same scan with the processor's own SHA-256 instructions: x86 SHA-NI, arm64 SHA2.
+
+One such instruction performs two rounds (x86) or half the work of four (arm64) on the state of one
+nonce; a vector register holds four words of the state or of the message. A round cannot start
+before the last one has ended, so a single nonce leaves the unit idle most of the time: `streams`
+independent nonces are hashed side by side. Two to four are best; for more there are too few
+registers.
+
+On arm64, with 32 registers, the streams take turns after each instruction. On x86, with sixteen,
+each stream has four rounds before the next has its turn: the compiler then needs fewer
+instructions, because fewer values wait in memory. The message words of these rounds were computed
+one turn earlier, so no round waits for them.
+
+There is no graph here: the instructions are too large to fold. What is uniform over a row still
+leaves the loop, group of four words by group of four words: a nonce in words 6 and 7 leaves the
+first six rounds, and the sums of uniform words with their round constants, outside.
+
+An x86 processor with AVX2 has a faster loop, `streams.py`, unless it is slow at mixing the two.
+
+Sources: Intel, "SHA Extensions" (2013); Arm Architecture Reference Manual, SHA256H, SHA256H2,
+SHA256SU0, SHA256SU1.
+"""
+
+from __future__ import annotations
+
+from abc import ABC, abstractmethod
+from collections.abc import Mapping, Sequence
+from typing import ClassVar, NamedTuple
+
+from nonsuch.search.generators.frame import frame, job_address
+from nonsuch.search.generators.layout import Layout
+from nonsuch.search.generators.sha256 import BLOCK_WORDS, INITIAL_STATE, ROUND_CONSTANTS, pad
+
+VECTOR = "<4 x i32>"
+_GROUP = 4
+_GROUPS = 16
+"""Groups of four rounds in a block."""
+
+
+class _Value(NamedTuple):
+    """A vector by name. A varying one exists once a stream, its name ending in its number."""
+
+    name: str
+    varies: bool = False
+
+
+class _State(NamedTuple):
+    """The eight working words in two registers, arranged as the instruction set wants them."""
+
+    first: _Value
+    second: _Value
+
+
+class _Emitter:
+    """Writes each operation before the loop if no operand varies, else once for each stream.
+
+    With `long_turns`, what the streams do stands side by side only from `end_turn` to `end_turn`.
+    """
+
+    def __init__(self, streams: int, *, long_turns: bool) -> None:
+        self.streams = range(streams)
+        self._long_turns = long_turns
+        self._turns: list[list[str]] = [[] for _ in self.streams]
+        self.uniform: list[str] = []
+        self.varying = [f"%lane_{stream} = add i64 %lane, {stream}" for stream in self.streams]
+        self._count = 0
+
+    def emit(self, template: str, *operands: _Value) -> _Value:
+        """One instruction; `{0}`, `{1}` … in the template stand for the operands' names."""
+        self._count += 1
+        result = _Value(f"%q{self._count}", any(operand.varies for operand in operands))
+        if not result.varies:
+            names = (operand.name for operand in operands)
+            self.uniform.append(f"{result.name} = {template.format(*names)}")
+            return result
+        for stream in self.streams:
+            names = (f"{o.name}_{stream}" if o.varies else o.name for o in operands)
+            self._turns[stream].append(f"{result.name}_{stream} = {template.format(*names)}")
+        if not self._long_turns:
+            self.end_turn()
+        return result
+
+    def end_turn(self) -> None:
+        """Write what the streams have done since the last time, one stream after the other."""
+        for turn in self._turns:
+            self.varying += turn
+            turn.clear()
+
+    def add(self, left: _Value, right: _Value) -> _Value:
+        return self.emit(f"add {VECTOR} {{0}}, {{1}}", left, right)
+
+    def shuffle(self, left: _Value, right: _Value, *lanes: int) -> _Value:
+        mask = ", ".join(f"i32 {lane}" for lane in lanes)
+        text = f"shufflevector {VECTOR} {{0}}, {VECTOR} {{1}}, <4 x i32> <{mask}>"
+        return self.emit(text, left, right)
+
+    def call(self, function: str, *operands: _Value) -> _Value:
+        arguments = ", ".join(f"{VECTOR} {{{index}}}" for index in range(len(operands)))
+        return self.emit(f"call {VECTOR} @{function}({arguments})", *operands)
+
+    def insert(self, word: _Value, lane: int) -> _Value:
+        """A vector that is zero but for one lane."""
+        return self.emit(f"insertelement {VECTOR} zeroinitializer, i32 {{0}}, i32 {lane}", word)
+
+    def load_uniform(self, source: str, index: int, kind: str = VECTOR) -> _Value:
+        """Four adjacent words of the job, or one `i32`: the same for a whole row."""
+        self._count += 1
+        at = _Value(f"%q{self._count}")
+        self.uniform.append(job_address(at.name, source, index))
+        return self.emit(f"load {kind}, ptr {{0}}, align 4", at)
+
+    def load_low(self, column: int) -> _Value:
+        """What this stream's lane adds to the column's word."""
+        lane = _Value("%lane", varies=True)
+        at = self.emit(f"getelementptr i32, ptr %low{column}, i64 {{0}}", lane)
+        return self.emit("load i32, ptr {0}, align 4", at)
+
+
+def vector_of(words: Sequence[int]) -> str:
+    """A constant vector in LLVM IR."""
+    return "<" + ", ".join(f"i32 {word}" for word in words) + ">"
+
+
+def _constant(words: Sequence[int]) -> _Value:
+    return _Value(vector_of(words))
+
+
+class _InstructionSet(ABC):
+    """What differs between the two: how a state lies in registers, what performs four rounds."""
+
+    long_turns: ClassVar[bool]
+    """Whether there are too few registers for streams that take turns after each instruction."""
+    prefix: ClassVar[str]
+    arity: ClassVar[Mapping[str, int]]
+    """How many vectors each instruction takes, by what follows the prefix in its name."""
+
+    def declarations(self) -> list[str]:
+        """Of all instructions."""
+        return [
+            f"declare {VECTOR} @{self.prefix}{name}({', '.join([VECTOR] * count)})"
+            for name, count in self.arity.items()
+        ]
+
+    def load(self, emit: _Emitter, state: _State) -> _State:
+        """From words a b c d, e f g h to the arrangement of the rounds."""
+        return state
+
+    def store(self, emit: _Emitter, state: _State) -> _State:
+        """And back."""
+        return state
+
+    @abstractmethod
+    def rounds(self, emit: _Emitter, state: _State, sums: _Value, early: _Value | None) -> _State:
+        """Four rounds. `sums` is message plus constants; `early` equals it in its first two words
+        and, where those do not vary, lets two rounds leave the loop."""
+
+    @abstractmethod
+    def schedule(self, emit: _Emitter, group: Sequence[_Value]) -> _Value:
+        """The next four message words from the last sixteen."""
+
+
+class _X86(_InstructionSet):
+    """SHA-NI keeps a, b, e, f in one register and c, d, g, h in the other, highest word first."""
+
+    long_turns = True
+    prefix = "llvm.x86.sha256"
+    arity: ClassVar = {"rnds2": 3, "msg1": 2, "msg2": 2}
+
+    def load(self, emit: _Emitter, state: _State) -> _State:
+        abcd, efgh = state
+        return _State(emit.shuffle(abcd, efgh, 5, 4, 1, 0), emit.shuffle(abcd, efgh, 7, 6, 3, 2))
+
+    def store(self, emit: _Emitter, state: _State) -> _State:
+        abef, cdgh = state
+        return _State(emit.shuffle(abef, cdgh, 3, 2, 7, 6), emit.shuffle(abef, cdgh, 1, 0, 5, 4))
+
+    def two_rounds(self, emit: _Emitter, state: _State, sums: _Value) -> _State:
+        """Two rounds: the old a, b, e, f are the new c, d, g, h."""
+        abef, cdgh = state
+        return _State(emit.call(self.prefix + "rnds2", cdgh, abef, sums), abef)
+
+    def rounds(self, emit: _Emitter, state: _State, sums: _Value, early: _Value | None) -> _State:
+        state = self.two_rounds(emit, state, early or sums)
+        return self.two_rounds(emit, state, emit.shuffle(sums, sums, 2, 3, 2, 3))
+
+    def schedule(self, emit: _Emitter, group: Sequence[_Value]) -> _Value:
+        w0, w4, w8, w12 = group
+        partial = emit.call(self.prefix + "msg1", w0, w4)
+        partial = emit.add(partial, emit.shuffle(w8, w12, 1, 2, 3, 4))
+        return emit.call(self.prefix + "msg2", partial, w12)
+
+
+class _Arm64(_InstructionSet):
+    """SHA2 takes the words in their natural order."""
+
+    long_turns = False
+    prefix = "llvm.aarch64.crypto.sha256"
+    arity: ClassVar = {"h": 3, "h2": 3, "su0": 2, "su1": 3}
+
+    def rounds(self, emit: _Emitter, state: _State, sums: _Value, early: _Value | None) -> _State:
+        abcd, efgh = state
+        return _State(
+            emit.call(self.prefix + "h", abcd, efgh, sums),
+            emit.call(self.prefix + "h2", efgh, abcd, sums),
+        )
+
+    def schedule(self, emit: _Emitter, group: Sequence[_Value]) -> _Value:
+        w0, w4, w8, w12 = group
+        partial = emit.call(self.prefix + "su0", w0, w4)
+        return emit.call(self.prefix + "su1", partial, w8, w12)
+
+
+_INSTRUCTION_SETS: dict[str, _InstructionSet] = {"x86_64": _X86(), "aarch64": _Arm64()}
+
+
+def shaext_module(layout: Layout, streams: int, architecture: str) -> str:
+    """LLVM IR of `scan` for this layout, `streams` nonces a batch, on "x86_64" or "aarch64"."""
+    emitter, candidate = _emit(layout, streams, architecture)
+    return frame(
+        uniform=emitter.uniform,
+        varying=emitter.varying,
+        candidate=candidate,
+        batch=streams,
+        declarations=[
+            *_INSTRUCTION_SETS[architecture].declarations(),
+            "declare i32 @llvm.bswap.i32(i32)",
+        ],
+    )
+
+
+class Block(NamedTuple):
+    """LLVM IR of one block of one message, the names of its new state, and what the IR calls."""
+
+    lines: list[str]
+    state: list[str]
+    declarations: list[str]
+
+
+def block_code(architecture: str, state: Sequence[str], message: Sequence[str]) -> Block:
+    """One block, from the names of the two vectors of a state and the four of a message."""
+    instructions = _INSTRUCTION_SETS[architecture]
+    emitter = _Emitter(0, long_turns=instructions.long_turns)
+    start, words = _State(*map(_Value, state)), [*map(_Value, message)]
+    result = _compress(emitter, instructions, start, words, {}, None)
+    return Block(emitter.uniform, [each.name for each in result], instructions.declarations())
+
+
+def _emit(layout: Layout, streams: int, architecture: str) -> tuple[_Emitter, str]:
+    instructions = _INSTRUCTION_SETS[architecture]
+    emitter = _Emitter(streams, long_turns=instructions.long_turns)
+    state = _State(emitter.load_uniform("state", 0), emitter.load_uniform("state", _GROUP))
+    for block in range(layout.blocks):
+        final = block == layout.blocks - 1 and not layout.double
+        message, early = _message(emitter, layout, block)
+        state = _compress(emitter, instructions, state, message, early, layout if final else None)
+    if layout.double:
+        padding = [int.from_bytes(pad(32)[i : i + 4], "big") for i in range(0, 32, 4)]
+        message = [*state, _constant(padding[:4]), _constant(padding[4:])]
+        start = _State(_constant(INITIAL_STATE[:4]), _constant(INITIAL_STATE[4:]))
+        state = _compress(emitter, instructions, start, message, {}, layout)
+    return emitter, _compare(emitter, layout, state)
+
+
+def _message(
+    emitter: _Emitter, layout: Layout, block: int
+) -> tuple[list[_Value], dict[int, _Value]]:
+    """The block's groups of words, and the uniform parts of those whose first half is uniform."""
+    message: list[_Value] = []
+    early: dict[int, _Value] = {}
+    for group in range(BLOCK_WORDS // _GROUP):
+        first = BLOCK_WORDS * block + _GROUP * group
+        base = words = emitter.load_uniform("message", first)
+        varying = [word for word in layout.vary if first <= word < first + _GROUP]
+        for word in varying:
+            low = emitter.load_low(layout.vary.index(word))
+            words = emitter.add(words, emitter.insert(low, word - first))
+        message.append(words)
+        if varying and min(varying) >= first + _GROUP // 2:
+            early[group] = base
+    return message, early
+
+
+def _compress(
+    emitter: _Emitter,
+    instructions: _InstructionSet,
+    state: _State,
+    message: Sequence[_Value],
+    early: dict[int, _Value],
+    final: Layout | None,
+) -> _State:
+    """One block. Of the `final` one, only the word that its layout compares is meaningful."""
+    last_word = final is not None and final.last_word
+    constants = [_constants(group) for group in range(_GROUPS)]
+    if final is not None and not last_word:
+        # The constant of the last round is a term of the first word, so the loop adds nothing more.
+        offset = emitter.insert(emitter.load_uniform("offset", 0, "i32"), _GROUP - 1)
+        constants[-1] = emitter.add(constants[-1], offset)
+    start = working = instructions.load(emitter, state)
+    schedule = list(message)
+    sums: list[_Value] = []
+    for group in range(_GROUPS):
+        while len(sums) <= min(group + instructions.long_turns, _GROUPS - 1):
+            sums.append(_next_sum(emitter, instructions, schedule, constants, len(sums), early))
+        if last_word and group == _GROUPS - 1 and isinstance(instructions, _X86):
+            return _last_word(
+                emitter, instructions.two_rounds(emitter, working, sums[group]), state
+            )
+        first_half = emitter.add(early[group], constants[group]) if group in early else None
+        working = instructions.rounds(emitter, working, sums[group], first_half)
+        emitter.end_turn()
+    pairs = zip(working, start, strict=True)
+    return instructions.store(emitter, _State(*(emitter.add(new, old) for new, old in pairs)))
+
+
+def _next_sum(
+    emitter: _Emitter,
+    instructions: _InstructionSet,
+    schedule: list[_Value],
+    constants: Sequence[_Value],
+    group: int,
+    early: Mapping[int, _Value],
+) -> _Value:
+    """The message words of a group of rounds plus their constants. Extends the schedule."""
+    if group >= len(schedule):
+        # Of the second group only the first word is read, which may be uniform.
+        w0, w4, w8, w12 = schedule[-4:]
+        schedule.append(instructions.schedule(emitter, (w0, early.get(group - 3, w4), w8, w12)))
+    total = emitter.add(schedule[group], constants[group])
+    emitter.end_turn()
+    return total
+
+
+def _constants(group: int) -> _Value:
+    return _constant(ROUND_CONSTANTS[_GROUP * group : _GROUP * (group + 1)])
+
+
+def _last_word(emitter: _Emitter, working: _State, start: _State) -> _State:
+    """After 62 rounds f is the e of round 61, and two rounds later would be h."""
+    abef, _ = working
+    h = emitter.shuffle(abef, abef, 0, 0, 0, 0)
+    return _State(start.first, emitter.add(h, start.second))
+
+
+def _compare(emitter: _Emitter, layout: Layout, state: _State) -> str:
+    vector, lane = (state.second, 3) if layout.last_word else (state.first, 0)
+    word = emitter.emit(f"extractelement {VECTOR} {{0}}, i32 {lane}", vector)
+    if layout.last_word:
+        word = emitter.emit("call i32 @llvm.bswap.i32(i32 {0})", word)
+    if layout.last_offset:
+        word = emitter.emit("add i32 {0}, {1}", word, emitter.load_uniform("offset", 0, "i32"))
+    low = emitter.emit("icmp ule i32 {0}, %limit", word)
+    emitter.end_turn()
+    total = f"{low.name}_0"
+    for stream in emitter.streams[1:]:
+        emitter.varying.append(f"%any_{stream} = or i1 {total}, {low.name}_{stream}")
+        total = f"%any_{stream}"
+    return total

@@ -1,0 +1,246 @@
+"""The traced graph as a WebAssembly module, for browsers: four nonces side by side.
+
+A browser compiles WebAssembly for its own processor, so one module serves phones and computers. Its
+vectors have 128 bits ("simd128"). The instructions are written here, without LLVM, so that a server
+needs no llvmlite for them. Chromium's code from them is a fifth faster than from LLVM's, since it
+keeps their order. The module exports its memory and one function:
+
+    scan(lane, stop, limit) -> lane
+
+    <uniform code>
+    while lane < stop:
+        <varying code for four lanes>
+        if some lane's word <= limit: return the first such lane
+        lane += 4
+    return lane
+
+A result below `stop` is a candidate. The caller (`web/page/mine/worker.js`) goes through the rows,
+and puts these 32-bit words into memory:
+
+    0      the midstate
+    8      the message, with the digits of the row
+    4095   the offset, which is added to a leading word
+    4096   what each lane adds to the first message word of `layout.vary`
+    8192   the same for the second
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+
+from nonsuch.search.generators.layout import WORD_SIZE, Layout
+from nonsuch.search.generators.sha256 import ROTATIONS, Graph, Kind, Node, Operand, Reference
+
+_FIRST_WORDS = {"state": 0, "message": 8, "offset": 4095}
+_TABLE_WORDS = 4096
+"""Words from one table of lanes to the next."""
+KEPT_WORD = 3 * _TABLE_WORDS
+"""From here on, a script keeps what its steps tell each other."""
+
+_LANES = 4
+
+# Numbers of the WebAssembly specification, version 2.0, chapter "Binary Format".
+_HEADER = b"\0asm\1\0\0\0"
+_TYPES, _FUNCTIONS, _MEMORIES, _EXPORTS, _CODE = 1, 3, 5, 7, 10
+_I32, _V128 = b"\x7f", b"\x7b"
+_FUNCTION_TYPE, _FUNCTION, _MEMORY = b"\x60", b"\0", b"\2"
+_ONE_PAGE = b"\1\1\1"
+"""64 KiB, and never more."""
+
+_BLOCK, _LOOP, _IF, _END, _RETURN = b"\x02\x40", b"\x03\x40", b"\x04\x40", b"\x0b", b"\x0f"
+_REPEAT, _LEAVE_IF = b"\x0c\0", b"\x0d\1"
+_GET, _SET, _TEE, _CONSTANT = b"\x20", b"\x21", b"\x22", b"\x41"
+_AT_LEAST, _TRAILING_ZEROS, _ADD, _SHIFT_LEFT = b"\x4f", b"\x68", b"\x6a", b"\x74"
+
+_LANE, _STOP, _LIMIT, _FOUND = (bytes([number]) for number in range(4))
+"""The first locals: the three arguments, and a mask of lanes."""
+_SCALARS = 4
+
+
+def _number(value: int) -> bytes:
+    """LEB128: seven bits a byte, the lowest first."""
+    encoded = bytearray()
+    while value > 0x7F:
+        encoded.append(value & 0x7F | 0x80)
+        value >>= 7
+    return bytes([*encoded, value])
+
+
+def _vector(opcode: int) -> bytes:
+    return b"\xfd" + _number(opcode)
+
+
+_LOAD, _LOAD_SPREAD, _VECTOR_CONSTANT = _vector(0x00), _vector(0x09), _vector(0x0C)
+_SPREAD, _SELECT, _NOT_ABOVE, _MASK = _vector(0x11), _vector(0x52), _vector(0x3E), _vector(0xA4)
+_LEFT, _RIGHT, _XOR, _OR = _vector(0xAB), _vector(0xAD), _vector(0x51), _vector(0x50)
+_OPERATIONS = {"add": _vector(0xAE), "xor": _XOR, "and": _vector(0x4E)}
+_SHUFFLE = _vector(0x0D)
+_SWAPPED = bytes(4 * lane + 3 - byte for lane in range(_LANES) for byte in range(4))
+"""The places of the bytes of four words, each word the other way round."""
+
+
+def input_word(name: str, layout: Layout) -> int:
+    """Where in memory an input of the graph lies; for `low`, where its table begins."""
+    source, index = name.split()
+    if source == "low":
+        return _TABLE_WORDS * (1 + layout.vary.index(int(index)))
+    return _FIRST_WORDS[source] + int(index)
+
+
+def simd128_module(layout: Layout) -> bytes:
+    """The module for this layout."""
+    graph, output = layout.traced()
+    arguments = _list([_I32, _I32, _I32])
+    exports = [_text("memory") + _MEMORY + b"\0", _text("scan") + _FUNCTION + b"\0"]
+    return _HEADER + b"".join(
+        [
+            _section(_TYPES, [_FUNCTION_TYPE + arguments + _list([_I32])]),
+            _section(_FUNCTIONS, [b"\0"]),
+            _section(_MEMORIES, [_ONE_PAGE]),
+            _section(_EXPORTS, exports),
+            _section(_CODE, [_sized(_Scan(layout, graph, output).body())]),
+        ]
+    )
+
+
+def _section(number: int, entries: Sequence[bytes]) -> bytes:
+    return bytes([number]) + _sized(_list(entries))
+
+
+def _sized(content: bytes) -> bytes:
+    return _number(len(content)) + content
+
+
+def _list(entries: Sequence[bytes]) -> bytes:
+    return _number(len(entries)) + b"".join(entries)
+
+
+def _text(text: str) -> bytes:
+    return _sized(text.encode())
+
+
+class _Scan:
+    """Writes the function. A value has a local from its node to the last node that needs it."""
+
+    def __init__(self, layout: Layout, graph: Graph, output: Reference) -> None:
+        self._layout = layout
+        self._nodes = graph.nodes
+        self._output = output
+        live = graph.live(output)
+        self._uniform = [index for index in live if graph.nodes[index].kind is Kind.UNIFORM]
+        self._varying = [index for index in live if graph.nodes[index].kind is Kind.VARYING]
+        self._last_use = {
+            operand: index
+            for index in (*self._uniform, *self._varying)
+            for operand in graph.nodes[index].operands
+        }
+        self._code = bytearray()
+        self._locals: dict[Operand, bytes] = {}
+        self._free: list[bytes] = []
+        self._locals_count = _SCALARS
+
+    def body(self) -> bytes:
+        """The types of the locals, and the instructions."""
+        limit = self._new_local()
+        self._write(_GET, _LIMIT, _SPREAD, _SET, limit)
+        self._emit_all(self._uniform)
+        self._set_constants()
+        self._write(_BLOCK, _LOOP, _GET, _LANE, _GET, _STOP, _AT_LEAST, _LEAVE_IF)
+        self._emit_all(self._varying)
+        self._compare(limit)
+        self._write(_GET, _LANE, _CONSTANT, bytes([_LANES]), _ADD, _SET, _LANE, _REPEAT)
+        self._write(_END, _END, _GET, _LANE, _END)
+        vectors = _number(self._locals_count - _SCALARS) + _V128
+        return _list([b"\1" + _I32, vectors]) + self._code
+
+    def _set_constants(self) -> None:
+        """Put the constants of the loop into locals: it takes a twelfth less time then."""
+        operands = (operand for index in self._varying for operand in self._nodes[index].operands)
+        for constant in dict.fromkeys(each for each in operands if isinstance(each, int)):
+            self._push(constant)
+            self._locals[constant] = self._new_local()
+            self._write(_SET, self._locals[constant])
+
+    def _write(self, *parts: bytes) -> None:
+        self._code += b"".join(parts)
+
+    def _emit_all(self, indices: Iterable[int]) -> None:
+        for index in indices:
+            node = self._nodes[index]
+            if node.operands:
+                self._operate(node)
+            else:
+                self._load(node)
+            self._release(index, node)
+            result = self._free.pop() if self._free else self._new_local()
+            self._locals[Reference(node.kind, index)] = result
+            self._write(_SET, result)
+
+    def _release(self, index: int, node: Node) -> None:
+        """Let later nodes have the locals that this one is the last to need.
+
+        The loop needs those of uniform nodes and constants again.
+        """
+        for operand in dict.fromkeys(node.operands):
+            is_kept = isinstance(operand, int) or operand.kind is not node.kind
+            if not is_kept and self._last_use[operand] == index:
+                self._free.append(self._locals[operand])
+
+    def _new_local(self) -> bytes:
+        self._locals_count += 1
+        return _number(self._locals_count - 1)
+
+    def _load(self, node: Node) -> None:
+        address = _number(WORD_SIZE * input_word(node.operation, self._layout))
+        if node.kind is Kind.UNIFORM:
+            self._write(_CONSTANT, b"\0", _LOAD_SPREAD, b"\2", address)
+        else:
+            self._write(_GET, _LANE, _CONSTANT, b"\2", _SHIFT_LEFT, _LOAD, b"\2", address)
+
+    def _operate(self, node: Node) -> None:
+        if node.operation in ROTATIONS:
+            self._sigma(node.operation, node.operands[0])
+        elif node.operation == "swap":
+            self._push(*node.operands, *node.operands)
+            self._write(_SHUFFLE, _SWAPPED)
+        elif node.operation == "choose":
+            e, f, g = node.operands
+            self._push(f, g, e)
+            self._write(_SELECT)
+        else:
+            self._push(*node.operands)
+            self._write(_OPERATIONS[node.operation])
+
+    def _sigma(self, name: str, word: Operand) -> None:
+        first, second, third = ROTATIONS[name]
+        self._rotate(word, first)
+        self._rotate(word, second)
+        self._write(_XOR)
+        if name.startswith("big"):
+            self._rotate(word, third)
+        else:
+            self._shift(word, _RIGHT, third)
+        self._write(_XOR)
+
+    def _rotate(self, word: Operand, count: int) -> None:
+        self._shift(word, _RIGHT, count)
+        self._shift(word, _LEFT, 32 - count)
+        self._write(_OR)
+
+    def _shift(self, word: Operand, direction: bytes, count: int) -> None:
+        self._push(word)
+        self._write(_CONSTANT, bytes([count]), direction)
+
+    def _push(self, *operands: Operand) -> None:
+        for operand in operands:
+            if operand in self._locals:
+                self._write(_GET, self._locals[operand])
+            else:
+                assert isinstance(operand, int), "a node that was not written yet"
+                self._write(_VECTOR_CONSTANT, _LANES * operand.to_bytes(WORD_SIZE, "little"))
+
+    def _compare(self, limit: bytes) -> None:
+        """Return the first lane whose word is not above the limit, if there is one."""
+        self._push(self._output)
+        self._write(_GET, limit, _NOT_ABOVE, _MASK, _TEE, _FOUND, _IF)
+        self._write(_GET, _LANE, _GET, _FOUND, _TRAILING_ZEROS, _ADD, _RETURN, _END)

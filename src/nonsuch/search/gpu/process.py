@@ -1,0 +1,299 @@
+"""A GPU whose driver runs in a process of its own (`worker.py`).
+
+A driver, or the library that calls it, may end its process: that of wgpu does so if the GPU is
+lost, as after a reset, or when a laptop sleeps. Here this is one more way in which a call fails. A
+driver may also never return. Then the process is ended, and the call fails too.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import itertools
+import math
+import os
+import pickle
+import queue
+import signal
+import socket
+import subprocess
+import threading
+import time
+from collections import deque
+from collections.abc import Callable, Sequence
+from functools import partial
+from typing import TYPE_CHECKING, TypeVar, cast
+
+from nonsuch.errors import KernelUnavailable, LocalError
+from nonsuch.search.gpu import webgpu, worker
+from nonsuch.search.halt import Halt
+from nonsuch.search.machine import refusal, refusals_told
+from nonsuch.search.workers import END_SECONDS, end_worker, start_worker
+
+if TYPE_CHECKING:
+    from multiprocessing.connection import Connection
+
+ANSWER_SECONDS_MAX = 10.0
+"""A GPU that takes this long for a job of some hundredths of a second hangs, or is much too busy.
+Systems reset a GPU that hangs after 2 to 10 seconds."""
+
+COMPILE_SECONDS_MAX = 120.0
+"""The same for opening it and for compiling code."""
+
+HALT_SECONDS = 0.02
+"""How often a thread that waits for a GPU looks at its halt flag."""
+
+WATCH_SECONDS = 0.5
+"""How often the time of all calls is checked."""
+
+WRITTEN_BYTES_MAX = 2**14
+"""How much is kept of what a driver writes to standard error: three times a panic of wgpu."""
+
+CAUSE_LENGTH_MAX = 200
+
+T = TypeVar("T")
+
+
+class DriverFailed(Exception):
+    """A driver has raised an error, has ended its process or does not answer."""
+
+
+class _Channel:
+    """A connection to the worker, for one call at a time."""
+
+    def __init__(self, connection: Connection[bytes, bytes]) -> None:
+        self.connection = connection
+        self.unanswered = 0
+        """Calls whose answers have not come. More than one if a thread was halted."""
+        self.seconds_max = math.inf
+        self.deadline = math.inf
+
+    def close(self) -> None:
+        """End the connection, also for a thread that waits for an answer or to send a call."""
+        with (
+            contextlib.suppress(OSError),
+            socket.fromfd(self.connection.fileno(), socket.AF_UNIX, socket.SOCK_STREAM) as ours,
+        ):
+            ours.shutdown(socket.SHUT_RDWR)
+
+    def ask(self, call: worker.Call, seconds_max: float, halt: Halt) -> bytes | None:
+        """The answer, or None once `halt` is set. Raises `EOFError` or `OSError`."""
+        self.seconds_max, self.deadline = seconds_max, time.monotonic() + seconds_max
+        self.unanswered += 1
+        self.connection.send_bytes(pickle.dumps(call))
+        answer = b""
+        while self.unanswered:
+            while not self.connection.poll(HALT_SECONDS):
+                if halt:
+                    return None
+            answer = self.connection.recv_bytes()
+            self.unanswered -= 1
+        return answer
+
+
+class GpuProcess:
+    """A process that can call the drivers of GPUs, `calls_max` calls at the same time.
+
+    Raises `LocalError` if the package wgpu is missing, or if the system starts no more processes.
+    """
+
+    def __init__(self, calls_max: int = 1) -> None:
+        webgpu.check_installed()
+        self._process, self._channels = _started(calls_max)
+        self._free: queue.SimpleQueue[_Channel] = queue.SimpleQueue()
+        for channel in self._channels:
+            self._free.put(channel)
+        self._unused: deque[int] = deque()
+        self._written = b""
+        self._why_we_ended_it = ""
+        self._watcher = threading.Thread(target=self._watch, name="nonsuch-gpu", daemon=True)
+        try:
+            with refusals_told():
+                self._watcher.start()
+        except LocalError:
+            self.end()
+            raise
+        os.register_at_fork(after_in_child=self._leave_to_parent)
+
+    def ask(self, call: Callable[[], T], seconds_max: float) -> T:
+        """Have a function of `worker.py` called there. Raises `DriverFailed`.
+
+        If the answer takes longer than `seconds_max`, the process is ended.
+        """
+        return cast(T, self.ask_unless(Halt(), call, seconds_max))
+
+    def ask_unless(self, halt: Halt, call: Callable[[], T], seconds_max: float) -> T | None:
+        """The same, but None once `halt` is set."""
+        channel = self._free_channel(halt)
+        if channel is None:
+            return None
+        try:
+            answer = channel.ask(worker.Call(call, self._taken_unused()), seconds_max, halt)
+        except (EOFError, OSError):
+            raise DriverFailed(self._why_ended()) from None
+        finally:
+            channel.deadline = math.inf
+            self._free.put(channel)
+        if answer is None:
+            return None
+        reply: worker.Reply = pickle.loads(answer)
+        if reply.failure is not None:
+            raise DriverFailed(reply.failure)
+        return cast(T, reply.result)
+
+    def _free_channel(self, halt: Halt) -> _Channel | None:
+        """Several searches may use a GPU: wait for the others, at most until `halt` is set."""
+        while not halt:
+            with contextlib.suppress(queue.Empty):
+                return self._free.get(timeout=HALT_SECONDS)
+        return None
+
+    def forget(self, number: int) -> None:
+        """With the next call, free what the worker has under this number."""
+        self._unused.append(number)
+
+    def _taken_unused(self) -> list[int]:
+        numbers: list[int] = []
+        with contextlib.suppress(IndexError):  # Another thread may take them too.
+            while self._unused:
+                numbers.append(self._unused.popleft())
+        return numbers
+
+    def end(self, reason: str = "its process was ended") -> None:
+        """End the process, whatever it does. All calls fail. Any thread may call this."""
+        self._why_we_ended_it = self._why_we_ended_it or reason
+        for channel in self._channels:
+            channel.close()  # The system cannot end a process while a driver holds it.
+        end_worker(self._process)
+
+    def _watch(self) -> None:
+        """Read what drivers write, and end the process if a call takes too long."""
+        assert self._process.stderr is not None
+        with self._process.stderr as stream:
+            while self._read_or_wait(stream.fileno()):
+                for channel in self._channels:
+                    if time.monotonic() > channel.deadline:
+                        self.end(f"no answer for {channel.seconds_max:g} s")
+
+    def _read_or_wait(self, descriptor: int) -> bool:
+        """Keep what the process writes within `WATCH_SECONDS`. False once it has ended."""
+        from multiprocessing.connection import wait
+
+        if not wait([descriptor], WATCH_SECONDS):
+            return True
+        if part := os.read(descriptor, WRITTEN_BYTES_MAX):
+            self._written = (self._written + part)[-WRITTEN_BYTES_MAX:]
+            return True
+        with contextlib.suppress(subprocess.TimeoutExpired):  # A driver may close its output.
+            self._process.wait(WATCH_SECONDS)
+        return self._process.returncode is None
+
+    def _why_ended(self) -> str:
+        if self._why_we_ended_it:
+            return self._why_we_ended_it
+        with contextlib.suppress(subprocess.TimeoutExpired):
+            self._process.wait(END_SECONDS)
+        self._watcher.join(END_SECONDS)
+        status = self._process.returncode
+        if status is None:
+            return "its driver has closed the connection"
+        if status == -signal.SIGKILL:
+            return "its process was killed, perhaps for lack of memory"
+        how = f"exit status {status}" if status >= 0 else signal.Signals(-status).name
+        written = self._written.decode(errors="replace").strip()
+        cause = worker.cause_in(written) or written.rpartition("\n")[2][:CAUSE_LENGTH_MAX]
+        return f"its driver has ended with {how}{f' ({cause})' if cause else ''}"
+
+    def _leave_to_parent(self) -> None:
+        """In a process that was forked: close the pipe whose end tells the worker of our end."""
+        assert self._process.stdin is not None
+        self._process.stdin.close()
+
+
+def _started(calls_max: int) -> tuple[subprocess.Popen[bytes], list[_Channel]]:
+    from multiprocessing.connection import Pipe  # Only a search on a GPU needs it.
+
+    channels: list[_Channel] = []
+    theirs: list[Connection[bytes, bytes]] = []
+    try:
+        for _ in range(calls_max):
+            our_end, their_end = Pipe()
+            channels.append(_Channel(our_end))
+            theirs.append(their_end)
+        descriptors = [each.fileno() for each in theirs]
+        process = start_worker(
+            worker.__name__,
+            *map(str, descriptors),
+            pass_fds=descriptors,
+            stderr=subprocess.PIPE,
+        )
+    except BlockingIOError:  # The limit on threads holds for processes too.
+        raise refusal() from None
+    except OSError as error:
+        raise KernelUnavailable(f"cannot start a process: {error.strerror}") from None
+    finally:
+        for each in theirs:
+            each.close()
+    return process, channels
+
+
+class ProcessGpu:
+    """A GPU, called in a process of its own. All methods raise `DriverFailed`."""
+
+    def __init__(self, process: GpuProcess, adapter: webgpu.Adapter) -> None:
+        self._process = process
+        self._adapter = adapter
+
+    def open(self) -> None:
+        """Open the GPU."""
+        self._process.ask(partial(worker.open_device, self._adapter), COMPILE_SECONDS_MAX)
+
+    def program(self, source: str) -> Program:
+        """Compile a shader."""
+        program = Program(self._process)
+        compile_it = partial(worker.compile_shader, program.number, source)
+        self._process.ask(compile_it, COMPILE_SECONDS_MAX)
+        return program
+
+    def end(self) -> None:
+        """End the process, whatever it does."""
+        self._process.end()
+
+
+_numbers = itertools.count()
+
+
+class _Held:
+    """Something that the worker has under a number, until this object is deleted."""
+
+    def __init__(self, process: GpuProcess) -> None:
+        self._process = process
+        self.number = next(_numbers)
+
+    def __del__(self) -> None:
+        self._process.forget(self.number)
+
+
+class Program(_Held):
+    """A compiled shader."""
+
+    def dispatch(
+        self, job_bytes: int, tables: Sequence[bytes], found_bytes: int, halt: Halt
+    ) -> Dispatch:
+        """Reserve the buffers of the shader. They cannot be used if `halt` is set meanwhile."""
+        made = Dispatch(self._process)
+        sizes = job_bytes, tables, found_bytes
+        call = partial(worker.reserve, made.number, self.number, *sizes)
+        self._process.ask_unless(halt, call, ANSWER_SECONDS_MAX)
+        return made
+
+
+class Dispatch(_Held):
+    """A shader with its buffers."""
+
+    def run(self, job: bytes, groups: tuple[int, int], halt: Halt) -> bytes | None:
+        """Run the workgroups of these two dimensions on a job.
+
+        Returns what was found, or None once `halt` is set.
+        """
+        call = partial(worker.run, self.number, job, groups)
+        return self._process.ask_unless(halt, call, ANSWER_SECONDS_MAX)

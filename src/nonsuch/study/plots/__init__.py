@@ -1,0 +1,1 @@
+"""The plot of a study: what it shows, its axes, and its file."""

@@ -1,0 +1,256 @@
+"""The plot of a study as a file: measured values with their intervals, and the line of theory.
+
+It is plain SVG: light for paper, and dark in a browser that is dark.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from html import escape
+from typing import NamedTuple
+
+from nonsuch.errors import LocalError
+from nonsuch.study.experiment import Measure, Parameter, Value
+from nonsuch.study.plots.graph import (
+    MARKERS,
+    Frame,
+    Line,
+    Series,
+    across_of,
+    frame_of,
+    name_across,
+    series_of,
+    theory_along,
+    theory_parts,
+    ticks_across,
+    ticks_up,
+    title_of,
+)
+from nonsuch.study.table import Entry, Result, entries_of
+from nonsuch.study.values import value_text
+from nonsuch.text.encodings import escape_controls
+
+WIDTH = 640
+PANEL_HEIGHT = 300
+TOP, BOTTOM = 40, 46
+"""Room above and below the axes of a panel: for the title of the measure, and for the values."""
+
+TITLE_HEIGHT = 20
+LEGEND_HEIGHT = 26
+ORIGIN_HEIGHT = 18
+LEFT = 62
+FONTS = "system-ui, -apple-system, Segoe UI, Roboto, Noto Sans, Helvetica, Arial, sans-serif"
+LETTER_WIDTH = 7.0
+"""Width of an average letter of the 12 px font."""
+
+LABEL_HEIGHT = 15
+LABEL_LETTERS_MAX = 26
+LIGHT = ("#007cd3", "#df7500", "#2f7d63", "#6f1a00", "#894b52", "#0a3e6e", "#5642ae", "#6e7890")
+DARK = ("#4b93f0", "#ffcb31", "#a4fce7", "#e07a2a", "#c38b94", "#4bd0ff", "#9aaeff", "#a3a9b4")
+"""The colours of the dashboard, with a contrast of at least 3 : 1 to the background."""
+
+
+class _Panel(NamedTuple):
+    """The plot of one measure, and where it is on the page."""
+
+    frame: Frame
+    right: float
+    top: float
+
+    def x(self, value: Value) -> float:
+        """The horizontal place of a value."""
+        return LEFT + self.frame.part(value) * (self.right - LEFT)
+
+    def y(self, value: float) -> float:
+        """The vertical place of a value."""
+        height = PANEL_HEIGHT - TOP - BOTTOM
+        return self.top + TOP + (1 - self.frame.y_scale.place(value)) * height
+
+
+def svg_text(results: Sequence[Result]) -> str:
+    """Draw a panel for each measure."""
+    experiment = results[0].experiment
+    entries = list(entries_of(results))
+    across = across_of(experiment, [result.point for result in results])
+    body: list[str] = []
+    top = float(TITLE_HEIGHT)
+    for measure in experiment.measures:
+        known = [each for each in entries if each.measure == measure and each.best is not None]
+        if known:
+            body += _drawn(measure, across, series_of(known, across), top)
+            top += PANEL_HEIGHT
+    if not body:
+        raise LocalError("there is nothing to plot: no run had a value")
+    height = top + LEGEND_HEIGHT + ORIGIN_HEIGHT
+    origin = _text(WIDTH - 8, height - 8, results[0].origin, "q", "end")
+    return "\n".join([*_head(results, height), *body, *_legend(entries, top), origin, "</svg>"])
+
+
+# The parts of a panel.
+
+
+def _drawn(
+    measure: Measure, across: Parameter, series: Sequence[Series], top: float
+) -> Iterator[str]:
+    theories = {each.number: list(theory_along(each, across)) for each in series}
+    letters = max(min(len(each.name), LABEL_LETTERS_MAX) for each in series)
+    right = WIDTH - 22 - letters * LETTER_WIDTH
+    panel = _Panel(frame_of(across, series, theories), right, top)
+    yield _text(8, top + TOP - 16, title_of(measure), "b")
+    yield from _axes(panel)
+    for each in series:
+        yield from _lines(theories[each.number], panel, each.number)
+        yield from _marks(each, panel)
+    yield from _names(series, panel)
+
+
+def _axes(panel: _Panel) -> Iterator[str]:
+    frame, right = panel.frame, panel.right
+    bottom = panel.top + PANEL_HEIGHT - BOTTOM
+    for value, label in ticks_up(frame):
+        y = panel.y(value)
+        yield f'<path class="g" stroke="#e0dfd9" d="M{LEFT},{y:.1f}H{right:.1f}"/>'
+        yield _text(LEFT - 8, y + 4, label, "q", "end")
+    yield f'<path class="a" stroke="#8b8b84" d="M{LEFT},{bottom}H{right:.1f}"/>'
+    for across, label in ticks_across(frame):
+        place = panel.x(across)
+        yield f'<path class="a" stroke="#8b8b84" d="M{place:.1f},{bottom}v5"/>'
+        yield _text(place, bottom + 19, label, "q", "middle")
+    title = name_across(frame.across)
+    yield _text((LEFT + right) / 2, bottom + 37, title, "t", "middle")
+
+
+def _lines(theory: Line, panel: _Panel, number: int) -> Iterator[str]:
+    """The line of theory."""
+    dashes = "" if all(each.bound == "is" for _, each in theory) else ' stroke-dasharray="5 4"'
+    for values in theory_parts(theory):
+        part = [(panel.x(value), panel.y(each)) for value, each in values]
+        if len(part) == 1:  # A value of its own is a short line.
+            (x, y) = part[0]
+            part = [(x - 9, y), (x + 9, y)]
+        path = "L".join(f"{x:.1f},{y:.1f}" for x, y in part)
+        yield (
+            f'<path class="s{number}" fill="none" stroke="{LIGHT[number]}" stroke-width="1.5"'
+            f'{dashes} d="M{path}"/>'
+        )
+
+
+def _marks(series: Series, panel: _Panel) -> Iterator[str]:
+    """The measured values with their intervals."""
+    color = LIGHT[series.number]
+    for entry in series.entries:
+        assert entry.best is not None
+        x = panel.x(entry.result.point[panel.frame.across.name])
+        low, high = panel.y(entry.best.low), panel.y(entry.best.high)
+        yield (
+            f'<path class="s{series.number}" stroke="{color}" stroke-width="1.2"'
+            f' d="M{x:.1f},{low:.1f}V{high:.1f}M{x - 3:.1f},{low:.1f}h6M{x - 3:.1f},{high:.1f}h6"/>'
+        )
+        if entry.best.value <= 0 and panel.frame.y_scale.is_log:
+            continue  # Only the interval has a place on this axis.
+        yield (
+            f'<path class="f{series.number}" fill="{color}" d="{MARKERS[series.number]}"'
+            f' transform="translate({x:.1f},{panel.y(entry.best.value):.1f})"/>'
+        )
+
+
+def _names(series: Sequence[Series], panel: _Panel) -> Iterator[str]:
+    """The name of each series at the right end of its points, moved apart if they are close."""
+    if len(series) < 2:
+        return
+    ends = []
+    for each in series:
+        last = max(
+            each.entries, key=lambda entry: panel.x(entry.result.point[panel.frame.across.name])
+        )
+        assert last.best is not None
+        ends.append((panel.y(last.best.value), each))
+    ends.sort(key=lambda end: end[0])
+    places = _apart(
+        [place for place, _ in ends], panel.top + TOP, panel.top + PANEL_HEIGHT - BOTTOM
+    )
+    for place, (_, each) in zip(places, ends, strict=True):
+        color = LIGHT[each.number]
+        yield (
+            f'<text class="f{each.number}" fill="{color}" x="{panel.right + 10:.1f}"'
+            f' y="{place + 4:.1f}">{_markup(_shortened(each.name))}</text>'
+        )
+
+
+def _shortened(name: str) -> str:
+    """A long name without its middle, because its ends mostly tell the lines apart."""
+    half = LABEL_LETTERS_MAX // 2
+    return name if len(name) <= LABEL_LETTERS_MAX else f"{name[:half]}…{name[1 - half :]}"
+
+
+def _apart(places: Sequence[float], top: float, bottom: float) -> list[float]:
+    """Move sorted places so that labels there do not overlap, and stay between both ends."""
+    moved: list[float] = []
+    for place in places:
+        moved.append(max(place, moved[-1] + LABEL_HEIGHT if moved else top))
+    limit = bottom
+    for index in range(len(moved) - 1, -1, -1):
+        moved[index] = min(moved[index], limit)
+        limit = moved[index] - LABEL_HEIGHT
+    return moved
+
+
+# The page.
+
+
+def _head(results: Sequence[Result], height: float) -> Iterator[str]:
+    experiment, first = results[0].experiment, results[0]
+    yield (
+        f'<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 {WIDTH} {height:.0f}"'
+        f' width="{WIDTH}" height="{height:.0f}" font-size="12"'
+        f' font-family="{FONTS}">'
+    )
+    yield f"<title>{_markup(experiment.question or experiment.name)}</title>"
+    point = ", ".join(f"{name} {value_text(value)}" for name, value in first.point.items())
+    yield f"<desc>{_markup(f'{experiment.name}; {first.origin}; first point: {point}')}</desc>"
+    yield f"<style>{_dark_style()}</style>"
+    yield f'<rect class="p" width="{WIDTH}" height="{height:.0f}" fill="#ffffff"/>'
+    yield _text(8, 20, experiment.question or experiment.name, "h")
+
+
+def _dark_style() -> str:
+    """Colours for a dark browser. Programs that do not know the rule draw the light ones."""
+    rules = [
+        ".p{fill:#14161a}.t,.b,.h{fill:#e8e9ec}.q{fill:#a3a9b4}.g{stroke:#31363f}.a{stroke:#737b88}"
+    ]
+    for number, color in enumerate(DARK):
+        rules.append(f".s{number}{{stroke:{color}}}.f{number}{{fill:{color}}}")
+    return f"@media (prefers-color-scheme:dark){{{''.join(rules)}}}"
+
+
+def _legend(entries: Sequence[Entry], top: float) -> Iterator[str]:
+    y = top + 10
+    yield f'<path class="a" stroke="#8b8b84" d="M{LEFT + 8},{y - 6}v12m-3,0h6m-6,-12h6"/>'
+    yield f'<path class="q" fill="#5b5f66" d="{MARKERS[0]}" transform="translate({LEFT + 8},{y})"/>'
+    has_luck = any(entry.corrected is not None for entry in entries)
+    name = "measured, with its 95 % interval" + (", corrected for luck" if has_luck else "")
+    yield _text(LEFT + 20, y + 4, name, "q")
+    theories = [each.theory for each in entries if each.theory is not None and each.theory.holds]
+    if not theories:
+        return
+    x = LEFT + 44 + len(name) * 6.4
+    bounds = {each.bound for each in theories} - {"is"}
+    dashes = ' stroke-dasharray="5 4"' if bounds else ""
+    yield f'<path class="a" stroke="#8b8b84" stroke-width="1.5"{dashes} d="M{x:.0f},{y}h22"/>'
+    yield _text(x + 28, y + 4, f"theory{''.join(f' ({each})' for each in sorted(bounds))}", "q")
+
+
+FILLS = {"q": "#5b5f66", "h": "#1d2025", "b": "#1d2025", "t": "#1d2025"}
+WEIGHTS = {"h": ' font-weight="600" font-size="13"', "b": ' font-weight="600"'}
+
+
+def _text(x: float, y: float, text: str, kind: str, anchor: str = "start") -> str:
+    return (
+        f'<text class="{kind}" fill="{FILLS[kind]}" x="{x:.1f}" y="{y:.1f}"'
+        f' text-anchor="{anchor}"{WEIGHTS.get(kind, "")}>{_markup(text)}</text>'
+    )
+
+
+def _markup(text: str) -> str:
+    """A text in XML, where most control characters are invalid even as entities."""
+    return escape(escape_controls(text))

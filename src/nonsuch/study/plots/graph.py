@@ -1,0 +1,197 @@
+"""What a plot of a study shows: its axes, its lines, and theory along them.
+
+The parameter with the most values is the horizontal axis. Each combination of the others is a line
+with a colour and a marker. `file.py` draws this as a file, and the dashboard on its page.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from typing import NamedTuple, TypeAlias
+
+from nonsuch.errors import LocalError
+from nonsuch.study.experiment import Experiment, Measure, Parameter, Point, Theory, Value
+from nonsuch.study.plots.scales import Scale, labels, scale_for
+from nonsuch.study.table import Entry, theories_of
+from nonsuch.study.values import value_text, varied
+
+THEORY_POINTS = 81
+"""Enough for a smooth line on paper."""
+
+MARKERS = (
+    "M-3.5,0a3.5,3.5 0 1,0 7,0a3.5,3.5 0 1,0 -7,0z",
+    "M-3.2,-3.2h6.4v6.4h-6.4z",
+    "M0,-4.4L4,3H-4z",
+    "M0,-4.6L4.6,0L0,4.6L-4.6,0z",
+    "M0,4.4L4,-3H-4z",
+    "M-4,-1.4h2.6v-2.6h2.8v2.6h2.6v2.8h-2.6v2.6h-2.8v-2.6h-2.6z",
+    "M-1.6,-4.4h3.2v8.8h-3.2z",
+    "M-4.4,-1.6h8.8v3.2h-8.8z",
+)
+"""Differences of shape remain on a grey printer."""
+
+SERIES_MAX = len(MARKERS)
+
+BELOW_MEASURED = 10
+"""The axis shows theory down to this part of the least measured value above 0."""
+
+Line: TypeAlias = Sequence[tuple[Value, Theory]]
+"""What theory says at some values of the horizontal axis."""
+
+
+class Series(NamedTuple):
+    """The points that differ only in the parameter of the horizontal axis."""
+
+    name: str
+    number: int
+    entries: Sequence[Entry]
+
+
+class Frame(NamedTuple):
+    """The axes of the plot of one measure."""
+
+    across: Parameter
+    words: Sequence[Value]
+    """The values of the horizontal axis if they are words, which have no scale."""
+    x_scale: Scale
+    y_scale: Scale
+
+    def part(self, value: Value) -> float:
+        """How far along the horizontal axis a value is: 0.0 at its beginning, 1.0 at its end."""
+        return self.x_scale.place(self.words.index(value) if isinstance(value, str) else value)
+
+
+def across_of(experiment: Experiment, points: Sequence[Point]) -> Parameter:
+    """The parameter with the most values; of equals, the first."""
+    if not experiment.parameters:
+        raise LocalError(f"{experiment.name} has no parameters, and so no plot")
+    return max(experiment.parameters, key=lambda each: len({point[each.name] for point in points}))
+
+
+def check_lines(points: Sequence[Point], across: Parameter) -> Sequence[str]:
+    """The parameters that tell lines apart. Raises `LocalError` if there are too many lines."""
+    names = [name for name in varied(points) if name != across.name]
+    lines = {name_of(point, names) for point in points}
+    if len(lines) > SERIES_MAX:
+        raise LocalError(
+            f"a plot has room for {SERIES_MAX} lines, not for {len(lines)}: give"
+            f" {' and '.join(names)} fewer values"
+        )
+    return names
+
+
+def series_of(entries: Sequence[Entry], across: Parameter) -> list[Series]:
+    """The entries of a measure by their line. Raises `LocalError` if there are too many lines."""
+    names = check_lines([each.result.point for each in entries], across)
+    groups: dict[str, list[Entry]] = {}
+    for each in entries:
+        name = name_of(each.result.point, names)
+        groups.setdefault(name, []).append(each)
+    return [Series(name, number, group) for number, (name, group) in enumerate(groups.items())]
+
+
+def name_of(point: Point, names: Sequence[str]) -> str:
+    """Some parameters of a point: `attacker 0.3, gamma 0.5`."""
+    return ", ".join(f"{name.replace('_', ' ')} {value_text(point[name])}" for name in names)
+
+
+def frame_of(
+    across: Parameter,
+    series: Sequence[Series],
+    theories: Mapping[int, Line],
+) -> Frame:
+    """The axes for some values and their theory."""
+    entries = [entry for each in series for entry in each.entries]
+    values = list(dict.fromkeys(entry.result.point[across.name] for entry in entries))
+    numbers = [each for each in values if not isinstance(each, str)]
+    words = [] if numbers else values
+    x_scale = scale_for(numbers) if numbers else Scale(-0.5, len(words) - 0.5)
+    expected = [theory.value for line in theories.values() for _, theory in line if theory.holds]
+    heights = _heights(entries, expected)
+    return Frame(across, words, x_scale, scale_for(heights, from_zero=True))
+
+
+def _heights(entries: Sequence[Entry], expected: Sequence[float]) -> list[float]:
+    """The values that the vertical axis must have room for.
+
+    Theory may give a chance of 1e-27, and a measured 0 has a narrow interval above it. An axis that
+    goes down to there would have no room for the other values.
+    """
+    heights = []
+    for best in (entry.best for entry in entries if entry.best is not None):
+        heights += [best.value, best.high] if best.value else [0.0]
+        heights += [best.low] if best.low > 0 or best.value < 0 else []
+    least = min((each for each in heights if each > 0), default=0.0) / BELOW_MEASURED
+    return [*heights, *(each for each in expected if not 0 < each < least)]
+
+
+def name_across(across: Parameter) -> str:
+    """The title of the horizontal axis."""
+    name, meaning = across.name.replace("_", " "), across.help
+    meaning = meaning.partition("; 0:")[0]  # What 0 means as an option is not on the axis.
+    if name not in meaning.lower():
+        meaning = f"{name}: {meaning[:1].lower()}{meaning[1:]}"
+    return _title(meaning, across.unit)
+
+
+def ticks_up(frame: Frame) -> list[tuple[float, str]]:
+    """The values that are written beside the vertical axis, and their text."""
+    ticks = frame.y_scale.ticks()
+    return list(zip(ticks, labels(ticks), strict=True))
+
+
+def ticks_across(frame: Frame) -> list[tuple[Value, str]]:
+    """The values that are written below the horizontal axis, and their text."""
+    if frame.words:
+        return [(each, str(each)) for each in frame.words]
+    whole = isinstance(frame.across.usual[0], int)
+    ticks = frame.x_scale.ticks(whole=whole)
+    return list(zip(ticks, labels(ticks), strict=True))
+
+
+def theory_along(series: Series, across: Parameter) -> Iterator[tuple[Value, Theory]]:
+    """What theory says along the horizontal axis, and at the measured points."""
+    experiment, measure = series.entries[0].result.experiment, series.entries[0].measure
+    point = series.entries[0].result.point
+    for value in _theory_places([each.result.point[across.name] for each in series.entries]):
+        moved = Point({**point, across.name: value})
+        try:
+            experiment.check(moved)
+            theory = theories_of(experiment, moved).get(measure.name)
+        except LocalError:  # The experiment refuses this point.
+            continue
+        if theory is not None:
+            yield value, theory
+
+
+def _theory_places(values: Sequence[Value]) -> list[Value]:
+    numbers = [each for each in values if not isinstance(each, str)]
+    if len(set(numbers)) < 2:
+        return list(values)
+    low, high = min(numbers), max(numbers)
+    scale = Scale(low, high, is_log=scale_for(numbers).is_log)
+    between: list[float] = scale.between(THEORY_POINTS)[1:-1]
+    if all(isinstance(each, int) for each in numbers):
+        between = [round(each) for each in between]
+    return sorted({*numbers, *between})
+
+
+def theory_parts(theory: Line) -> list[list[tuple[Value, float]]]:
+    """The parts of the line of theory, with a gap where theory does not hold."""
+    parts: list[list[tuple[Value, float]]] = [[]]
+    for value, each in theory:
+        if each.holds:
+            parts[-1].append((value, each.value))
+        if not each.holds or isinstance(value, str):
+            parts.append([])
+    return [part for part in parts if part]
+
+
+def title_of(measure: Measure) -> str:
+    """The title of the vertical axis."""
+    return _title(measure.help or measure.name, measure.unit)
+
+
+def _title(name: str, unit: str) -> str:
+    is_told = unit in ("", "share") or unit.lower() in name.lower().split()
+    return name if is_told else f"{name}, {unit}"
