@@ -9,7 +9,7 @@ from collections import deque
 from collections.abc import Callable, Iterable
 from itertools import islice
 
-from nonsuch.node import Effect, Persist, Send
+from nonsuch.node import Advanced, Cancel, Effect, Event, Persist, Searched, Send
 
 
 class EffectQueue:
@@ -21,11 +21,12 @@ class EffectQueue:
     `waiting` are the effects that wait for the disk.
     """
 
-    __slots__ = ("_adding", "_carry_out", "_committing", "_keeps", "waiting")
+    __slots__ = ("_adding", "_cancelled", "_carry_out", "_committing", "_keeps", "waiting")
 
     def __init__(self, carry_out: Callable[[Effect], None], *, keeps: bool) -> None:
         self.waiting: deque[Effect] = deque()
         self._adding: deque[Effect] = deque()
+        self._cancelled: set[int] = set()
         self._carry_out = carry_out
         self._keeps = keeps
         self._committing = 0
@@ -43,8 +44,14 @@ class EffectQueue:
             must_wait = waiting or (keeps and isinstance(effect, Persist))
             if must_wait and not (isinstance(effect, Send) and effect.at_once):
                 waiting.append(effect)
+                if isinstance(effect, Cancel):
+                    self._cancelled.add(effect.task)
             else:
                 carry_out(effect)
+
+    def is_cancelled(self, event: Event) -> bool:
+        """Whether this is an event of a search whose `Cancel` waits. The driver must drop it."""
+        return isinstance(event, (Searched, Advanced)) and event.task in self._cancelled
 
     def begin_commit(self) -> list[Persist]:
         """The records to write now. Empty if there are none, or if others are being written."""
@@ -71,9 +78,12 @@ class EffectQueue:
         self._committing = 0
         while waiting and not isinstance(waiting[0], Persist):
             carry_out(waiting.popleft())
+        if self._cancelled:
+            self._cancelled = {effect.task for effect in waiting if isinstance(effect, Cancel)}
 
     def clear(self) -> None:
         """Discard all effects, since the core has ended."""
         self._adding.clear()
+        self._cancelled.clear()
         self.waiting.clear()
         self._committing = 0

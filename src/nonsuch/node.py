@@ -230,7 +230,7 @@ class Search(msgspec.Struct, frozen=True):
 
 
 class Cancel(msgspec.Struct, frozen=True):
-    """Stop a search. It causes no more events."""
+    """Stop a search. It causes no more events, also while this effect waits for the disk."""
 
     task: int
 

@@ -14,18 +14,23 @@ from nonsuch.live import driver
 from nonsuch.live.journal import Journal
 from nonsuch.node import (
     LOCAL,
+    Cancel,
     Effect,
     Event,
     Finish,
     Persist,
     Received,
+    Search,
+    Searched,
     Send,
     Started,
     Stopping,
     Tick,
 )
+from nonsuch.work.goals import Lowest
 from tests.live.nodes import (
     LONG_SECONDS,
+    PUZZLE,
     Scripted,
     Watched,
     decode,
@@ -317,3 +322,26 @@ async def test_what_is_restored_and_cannot_be_kept_ends_the_node_before_anybody_
     with pytest.raises(LocalError, match="the disk is full"):
         await node.run()
     assert not core.ready.is_set()
+
+
+async def test_a_search_ends_without_a_word_while_its_cancel_waits_for_the_disk(
+    tmp_path: Path,
+) -> None:
+    def search(event: Event, _now: float) -> list[Effect]:
+        if not isinstance(event, Received):
+            return []
+        # The short search begins first, and ends long before the other one.
+        short, long = (
+            Search(1, PUZZLE, range(1), Lowest()),
+            Search(2, PUZZLE, range(10**5), Lowest()),
+        )
+        return [short, long, Persist("slow", 1), Cancel(1)]
+
+    core, journal = Scripted(search), Watched(tmp_path / "node.db")
+    async with running(node_of(core, journal=journal)) as node:
+        journal.gate.clear()
+        node.deliver([Received(0, "search")])
+        first = await core.heard(Searched)
+        journal.gate.set()
+    assert core.of(Searched) == [first]
+    assert first.task == 2

@@ -4,12 +4,14 @@ from __future__ import annotations
 
 import random
 from collections.abc import Iterator
+from unittest.mock import ANY
 
 import pytest
 
 from nonsuch.node import (
     Advanced,
     Cancel,
+    Persist,
     Search,
     Searched,
     Started,
@@ -213,3 +215,11 @@ def test_nonces_are_hashed_once_however_often_they_are_searched(
     world.run(until=100)
     assert len(searched(core)) == 3
     assert hashed == list(range(-(-2000 // CHUNK_NONCES) * CHUNK_NONCES))
+
+
+def test_a_search_ends_without_a_word_while_its_cancel_waits_for_the_disk() -> None:
+    world, core = searching(Lowest(), range(3000))
+    world.sync_seconds_mean = 100.0
+    order(world, "a", Persist("slow", 1), Cancel(1), Search(2, PUZZLE, range(10), Lowest()))
+    world.run(until=1000)
+    assert core.events == [Started(), Searched(2, 10, ANY)]

@@ -111,7 +111,7 @@ class Node:
         self._network = Network(
             self.deliver, {} if book is None else book, self._datagram_peers, fail=self._fail
         )
-        self._searches = Searches(engine, threads, lambda event: self.deliver((event,)), self._fail)
+        self._searches = Searches(engine, threads, self._deliver_of_search, self._fail)
 
     @property
     def addresses(self) -> list[tuple[str, int]]:
@@ -232,6 +232,10 @@ class Node:
             self._arm()
         except BaseException as error:  # noqa: BLE001  # raised again by `run`
             self._fail(error)
+
+    def _deliver_of_search(self, event: Event) -> None:
+        if not self._effects.is_cancelled(event):
+            self.deliver((event,))
 
     def _hold(self) -> None:
         """Stop reading from peers: their own systems then limit what they send.

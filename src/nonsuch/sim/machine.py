@@ -211,7 +211,7 @@ class Machine:
         """Hand an event to the core, now or after `thaw`."""
         if self.frozen:
             self.backlog.append(partial(self._receive_late, event))
-        elif self.up:
+        elif self.up and not self.effects.is_cancelled(event):
             self.handle(event)
 
     def _receive_late(self, event: Event) -> None:
