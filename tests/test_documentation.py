@@ -37,7 +37,7 @@ PICTURE_BYTES_MAX = 200_000
 SCRIPTS = {
     "form.py": (["--zero-bits", "8", "--seconds", "0.02"], "the same proof again        Refused"),
     "majority.py": (["1"], "Mallory has 70 %: 1 times of 1"),
-    "own_node.py": ([], "customer: the nonce is"),
+    "own_node.py": ([], "customer: Stamped(nonce="),
     "own_scenario.py": ([], "seed 4: nonce 13072 after"),
     "rewrite_history.py": ([], "committed rule: 0 of 10"),
 }

@@ -248,7 +248,10 @@ class Persist(msgspec.Struct, frozen=True):
 
 
 class Emit(msgspec.Struct, frozen=True):
-    """Report a fact to people. Log lines, metrics and displays are made from these facts."""
+    """Report a fact to people. Log lines, metrics and displays are made from these facts.
+
+    A fact should be a `nonsuch.reporting.Fact`. An object without fields is shown as its text.
+    """
 
     fact: object
 

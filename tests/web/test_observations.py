@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+from pathlib import Path
 
 import msgspec
 import pytest
@@ -10,6 +11,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from nonsuch.cli.logs import fact_logger
+from nonsuch.fleets.simulated import SimulatedFleet
 from nonsuch.networks.pool import facts
 from nonsuch.web.observations import (
     FACT_CHARACTERS_MAX,
@@ -82,3 +84,59 @@ def test_no_line_is_an_error(line: str) -> None:
 def test_an_observation_is_written_and_read(values: dict[str, object]) -> None:
     observation = Observation(1.5, "a", "x", values)
     assert msgspec.json.decode(msgspec.json.encode(observation), type=Observation) == observation
+
+
+class Odd(msgspec.Struct):
+    value: object
+
+
+class Mute:
+    def __repr__(self) -> str:
+        raise RuntimeError("no text")
+
+
+def endless() -> list[object]:
+    inner: list[object] = []
+    inner.append(inner)
+    return inner
+
+
+ODD_FACTS = [
+    *("a text", "\udcff", 7, 10**5000, None, b"\xff", [1], {1: 2}, ValueError("bad"), object()),
+    *(Mute(), endless(), Odd(Odd), Odd(Mute()), Odd({b"key": 1}), Odd({(1, 2): 3}), Odd("\udcff")),
+    Odd(10**5000),
+]
+
+
+@pytest.mark.parametrize("as_json", [False, True])
+def test_any_object_is_logged_as_one_line(
+    as_json: bool, capsys: pytest.CaptureFixture[str]
+) -> None:
+    for fact in ODD_FACTS:
+        fact_logger(json=as_json)(fact)
+    lines = "".join(capsys.readouterr()).splitlines()
+    assert len(lines) == len(ODD_FACTS)
+    if as_json:
+        assert observed_line(lines[0], "node", 0.0).values == {"text": "a text"}
+        assert LINE not in {observed_line(line, "node", 0.0).fact for line in lines[:2]}
+    else:
+        assert lines[0].endswith(" str text='a text'")
+
+
+async def test_a_simulated_fleet_goes_on_after_any_fact(tmp_path: Path) -> None:
+    heard: list[bytes] = []
+    fleet = SimulatedFleet(
+        "pool",
+        1,
+        seed=1,
+        speed=50,
+        recordings=tmp_path,
+        control=True,
+        hear=lambda observation: heard.append(msgspec.json.encode(observation)),
+    )
+    await fleet.start()
+    before = len(heard)
+    for fact in ODD_FACTS:
+        fleet.world.tell("miner-1", fact)
+    assert len(heard) == before + len(ODD_FACTS)
+    assert json.loads(heard[before])["values"] == {"text": "a text"}

@@ -14,7 +14,7 @@ from json import JSONEncoder
 
 from nonsuch.cli.terminal import errors, printable
 from nonsuch.reporting import Fact
-from nonsuch.web.observations import MICROSECONDS, event_name, values_of
+from nonsuch.web.observations import MICROSECONDS, event_name, text_of, values_of
 
 Logger = Callable[[object], None]
 
@@ -42,7 +42,10 @@ def fact_logger(*, json: bool, verbose: bool = False, rare: Collection[type[Fact
 
     def tell(fact: object) -> None:
         if verbose or type(fact) in rare or not (isinstance(fact, Fact) and fact.is_frequent):
-            log(fact)
+            try:
+                log(fact)
+            except (TypeError, ValueError):  # For example, JSON has no keys that are bytes.
+                log(text_of(fact))
 
     return tell
 

@@ -68,8 +68,26 @@ Picture = TypeVar("Picture")
 class Service:
     """A node and the jobs beside it. If a job raises, the node and the other jobs stop.
 
-    `started` is called when peers can connect; by default it logs the addresses. `watching` is the
-    dashboard of the node, which hears its facts before the `log`.
+    :param core: The core to run. `run` reads its attribute `failure`, if it has one.
+    :param log: Gets each fact of the core and of the service. `nonsuch.cli.logs.fact_logger` makes
+        such a function.
+    :param jobs: Coroutine functions that get the `Node`. They start when peers can connect, and are
+        cancelled when the node stops. The node goes on if a job returns.
+    :param watching: The node's own dashboard. The facts then go to the logger of `watching`, and
+        `log` gets only the last one, `Stopped`.
+    :param started: Called with the `Node` when peers can connect, before the jobs start. By default
+        the service logs `Listening` for each address.
+    :param listeners: The TCP ports at which peers connect, each with its wire.
+    :param dial: The servers that the core may dial: a mapping from the name in a `Dial` or `Link`
+        to its `Address`, or one `Address`, whose name is "". With one `Address`, the node ends
+        with `LocalError` if the address proves wrong before the server has ever answered.
+    :param datagrams: The node's UDP port, and the peers that it reaches through this port.
+    :param journal: Keeps the records of `Persist`, and returns them in `Started`; see
+        `open_journal`. The service closes it. Without a journal, no record is kept.
+    :param threads: The number of threads for searches without an `engine`; by default as many as
+        `nonsuch.solve` uses.
+    :param engine: Runs the searches. The caller opens and closes it; see `opened_engine`.
+    :param local: Gets each message that the core sends to `LOCAL`. Without it they are dropped.
     """
 
     def __init__(
@@ -108,10 +126,14 @@ class Service:
         )
 
     def run(self, *, crowd: bool = False, refused: str = "") -> int:
-        """Run until a signal, or until the core ends, and return the exit code.
+        """Run until a signal comes or the core finishes, and return the exit code 0.
 
-        For `crowd` see `live.run`. If another node has refused this one, the core's `failure` has
-        the reason: raises `LocalError`, which begins with the text `refused`.
+        Raises what the core, a job, the journal or a listener raises.
+
+        :param crowd: Whether thousands of TCP peers may connect. The node then runs on uvloop, if
+            that is installed. It must have no `datagrams`, and its jobs must start no processes.
+        :param refused: The beginning of the `LocalError` that is raised if the core ends with a
+            `failure`: the reason why another node has refused this one.
         """
         self._invites = True
         run(self._make, self._do_jobs, crowd=crowd)
@@ -121,7 +143,7 @@ class Service:
         return 0
 
     async def run_beside(self, _node: Node) -> None:
-        """Run as a job of another node."""
+        """Run as a job of another service, until that one stops."""
         await _side_by_side(self._make().run(), self._do_jobs())
 
     def _tell_addresses(self, node: Node) -> None:

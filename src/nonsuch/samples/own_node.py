@@ -8,6 +8,7 @@ import random
 import nonsuch
 from nonsuch.core import Caller, Link, Server, Session
 from nonsuch.node import Connected, Search, Searched
+from nonsuch.reporting import Fact
 from nonsuch.sim.world import World
 
 
@@ -30,18 +31,21 @@ class Stamper(Server[Session]):
         self.send(self.askers.pop(event.task), event.nonces[0])
 
 
+class Stamped(Fact, frozen=True):
+    nonce: str
+
+
 class Customer(Caller):
     def __init__(self, rng: random.Random) -> None:
         super().__init__()
-        self.link = Link(self, rng, reached="reached {} at attempt {}".format, lost=str)
+        self.link = Link(self, rng)
 
     def on_connected(self, event: Connected) -> None:
         super().on_connected(event)
-        self.link.welcomed()
         self.link.send("Hello, world")
 
     def take(self, message: object) -> None:
-        self.emit(f"the nonce is {message}")
+        self.emit(Stamped(str(message)))
         self.finish()
 
 

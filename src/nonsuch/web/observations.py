@@ -4,12 +4,13 @@ A dashboard knows nothing but its stream of observations. The picture is compute
 recording stores them, and a replay reads them again. They have two sources, with the same form:
 processes write their facts as JSON lines (`nonsuch.cli.logs`), and simulated nodes give typed
 facts. This module names both: the class of a fact gives the fact's name in words, and its fields
-give the values.
+give the values. A fact without fields, such as a string, has the one value `text`.
 """
 
 from __future__ import annotations
 
 import re
+from contextlib import suppress
 from datetime import datetime
 from functools import lru_cache
 
@@ -58,11 +59,27 @@ def values_of(fact: object, digits: int = MICROSECONDS) -> dict[str, object]:
 
     If that leaves less than two digits of a small number, it keeps three.
     """
-    values: dict[str, object] = msgspec.to_builtins(fact, builtin_types=(bytes,))
     return {
         name: _rounded(value, digits) if isinstance(value, float) else value
-        for name, value in values.items()
+        for name, value in _fields(fact, bytes).items()
     }
+
+
+def _fields(fact: object, *kept: type) -> dict[str, object]:
+    """The fields of any object, in which values of the `kept` types stay as they are."""
+    with suppress(TypeError, ValueError, RecursionError):
+        values = msgspec.to_builtins(fact, builtin_types=kept, enc_hook=text_of)
+        if isinstance(values, dict) and all(isinstance(name, str) for name in values):
+            return values
+    return {"text": text_of(fact)}
+
+
+def text_of(value: object) -> str:
+    """A text for any object, which can be written as UTF-8."""
+    try:
+        return str(value).encode(errors="backslashreplace").decode()
+    except Exception:  # noqa: BLE001  # The class of a user may raise anything.
+        return f"<{type(value).__name__}>"
 
 
 def _rounded(value: float, digits: int) -> float:
@@ -72,7 +89,11 @@ def _rounded(value: float, digits: int) -> float:
 
 def observed_fact(fact: object, node: str, at: float) -> Observation:
     """The observation of a typed fact at `at`."""
-    values: dict[str, object] = msgspec.to_builtins(fact)
+    values = _fields(fact)
+    try:
+        msgspec.json.encode(values)  # Recordings and `--json` need that.
+    except (TypeError, ValueError):
+        values = {"text": text_of(fact)}
     return Observation(round(at, MICROSECONDS), node, event_name(type(fact)), values)
 
 
