@@ -176,6 +176,23 @@ def test_every_arrow_of_the_package_points_down(path: Path) -> None:
     assert not found, "\n".join(found)
 
 
+INSIDES = {
+    "coincurve": "noise.py",
+    "distributed": "dask_clusters.py",
+    "uvicorn": "httpserver.py",
+}
+"""Packages whose modules we import though they are not documented, and the file that does it."""
+
+
+@pytest.mark.parametrize("package", INSIDES)
+def test_one_file_uses_the_insides_of_a_package_whose_version_has_a_bound(package: str) -> None:
+    inside = re.compile(rf"^ *(from|import) {package}\.", re.MULTILINE)
+    users = [path.name for path in MODULES if inside.search(path.read_text(encoding="utf-8"))]
+    assert users == [INSIDES[package]]
+    project = (PACKAGE.parents[1] / "pyproject.toml").read_text(encoding="utf-8")
+    assert re.search(rf'"{package}>=[\d.]+,<', project)
+
+
 AT_START = {"nonsuch.cli": {"nonsuch.cli.commands.run"}}
 """What `main` imports late for another reason: so that Ctrl-C meanwhile prints no traceback."""
 

@@ -15,35 +15,9 @@ from typing import Protocol
 from fastapi import Request
 from fastapi.responses import Response
 from starlette.types import Receive, Scope, Send
-from uvicorn.protocols.http.flow_control import FlowControl
 
+from nonsuch.live.httpserver import Connection
 from nonsuch.web.feed import Client
-
-
-class Connection:
-    """Writes the body of a response directly to its connection, after the head was sent.
-
-    This takes less than half the time of a write through uvicorn.
-    """
-
-    def __init__(self, transport: asyncio.Transport, flow: FlowControl) -> None:
-        self.abort = transport.abort
-        self.drain = flow.drain
-        self.has_chunks = True
-        """Whether the client speaks HTTP/1.1. Otherwise the body ends with the connection."""
-        self._transport = transport
-        self._flow = flow
-
-    @property
-    def is_ready(self) -> bool:
-        """Whether a message can be written now without being queued."""
-        return not (self._flow.write_paused or self._transport.is_closing())
-
-    def write(self, message: bytes) -> None:
-        """Write a part of the body, as a chunk if possible (RFC 9112, section 7.1)."""
-        if self.has_chunks:
-            message = b"%x\r\n%b\r\n" % (len(message), message)
-        self._transport.write(message)
 
 
 class Source(Protocol):
@@ -63,7 +37,7 @@ class Stream(Response):
         self, request: Request, source: Source, join: Callable[[Callable[[], object]], Client]
     ) -> None:
         super().__init__()
-        self._connection: Connection = request.state.connection  # See `nonsuch.web.server`.
+        self._connection: Connection = request.state.connection
         self._connection.has_chunks = request.scope["http_version"] == "1.1"
         self._source = source
         self._client = join(self._connection.abort)

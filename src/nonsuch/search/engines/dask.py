@@ -28,8 +28,7 @@ from concurrent.futures import Executor, Future, InvalidStateError
 from typing import ParamSpec, TypeVar
 
 from distributed import Future as DaskFuture
-from distributed.client import ClosedClientError, FutureCancelledError
-from distributed.scheduler import KilledWorker
+from distributed import KilledWorker
 
 from nonsuch.basics.recent import Recent
 from nonsuch.errors import LocalError
@@ -164,7 +163,7 @@ class _Session(Executor):
             return self.client.submit(
                 *_carried(call), key=key, pure=False, retries=RETRIES, fifo_timeout="0 ms"
             )
-        except ClosedClientError as error:
+        except dask_clusters.ClientClosed as error:
             raise SchedulerLost(str(error)) from None
 
     async def _follow(self, theirs: DaskFuture[T], future: Future[T]) -> None:
@@ -172,7 +171,7 @@ class _Session(Executor):
         with contextlib.suppress(InvalidStateError):  # It was cancelled meanwhile.
             try:
                 result = await self.client.gather(theirs)
-            except FutureCancelledError as error:
+            except dask_clusters.CallCancelled as error:
                 future.set_exception(SchedulerLost(error.reason or "its scheduler is gone"))
             except Exception as error:  # noqa: BLE001  # told where the future is waited for
                 lost = SchedulerLost(str(error) or type(error).__name__)

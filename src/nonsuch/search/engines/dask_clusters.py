@@ -4,6 +4,9 @@
 So connections to other machines are encrypted and both sides show certificates, unless the user
 passes `--insecure`. A cluster on this machine gets a new certificate each time, which only its own
 processes know, because other people may have accounts here.
+
+This file, and no other, uses parts that Dask does not document. pyproject.toml has an upper bound
+for its version.
 """
 
 from __future__ import annotations
@@ -22,8 +25,8 @@ from pathlib import Path
 from typing import NamedTuple, TypeVar
 
 import dask
-from distributed import Client, LocalCluster
-from distributed.security import Security
+from distributed import Client, LocalCluster, Security
+from distributed.client import ClosedClientError, FutureCancelledError
 from distributed.utils import get_mp_context
 from distributed.versions import VersionMismatchWarning
 
@@ -35,6 +38,9 @@ from nonsuch.search.machine import default_threads
 from nonsuch.text.addresses import is_loopback, read_url
 from nonsuch.work import presets
 from nonsuch.work.goals import Lowest
+
+ClientClosed = ClosedClientError
+CallCancelled = FutureCancelledError
 
 SCHEDULER_PORT = 8786
 """The default port of a Dask scheduler."""
