@@ -34,8 +34,8 @@ from pathlib import Path
 from typing import NamedTuple
 
 from nonsuch.fleets.localhost import LocalHost
-from nonsuch.fleets.processes import ProcessFleet
 from nonsuch.networks.pool.facts import Progressed
+from nonsuch.networks.pool.fleets import Processes
 from nonsuch.web import server
 from nonsuch.web.feed import Feed
 from nonsuch.web.observations import Observation, observed_fact
@@ -114,7 +114,7 @@ def read(selector: selectors.BaseSelector, seconds: float) -> int:
 async def serve(miners: int, folder: Path) -> None:
     """Print the dashboard's port, and then each finished shard."""
     host = LocalHost(folder, FIRST_PORT, threads=1, control=False, rng=random.Random())
-    fleet = ProcessFleet("pool", miners, host, recordings=folder, traffic=False, hear=print_shard)
+    fleet = Processes(miners, host, recordings=folder, traffic=False, hear=print_shard)
     serving = await server.serve(server.Dashboard(fleet.feed, fleet), port=0)
     print(serving.port, flush=True)
     over = asyncio.Event()

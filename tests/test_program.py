@@ -8,9 +8,10 @@ import sys
 from pathlib import Path
 
 import pytest
+from typer.main import get_command
 
-from nonsuch.cli.commands import _LISTS
-from nonsuch.text.program import COMMANDS, PROGRAM_VARIABLE, as_typed, program, program_elsewhere
+from nonsuch.cli.commands import app
+from nonsuch.text.program import PROGRAM_VARIABLE, as_typed, program, program_elsewhere
 
 PYTHON = Path(sys.executable)
 FOLDER = PYTHON.parent
@@ -67,6 +68,6 @@ def test_a_path_is_no_command(monkeypatch: pytest.MonkeyPatch) -> None:
     assert as_typed(text) == text
 
 
-def test_all_commands_are_known() -> None:
-    listed = {name for section in _LISTS["nonsuch"].values() for name in section}
-    assert set(COMMANDS) == listed
+@pytest.fixture(autouse=True)
+def _with_commands() -> None:
+    get_command(app())

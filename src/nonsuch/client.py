@@ -17,6 +17,7 @@ from collections.abc import Callable
 
 from nonsuch.errors import LocalError, check_text
 from nonsuch.live.driver import Node
+from nonsuch.live.run import answered_in_time
 from nonsuch.live.solving import check_progress
 from nonsuch.live.tcp import STOPPING, Address
 from nonsuch.networks.pool import facts
@@ -36,12 +37,16 @@ from nonsuch.search.searcher import Progress, check_range
 from nonsuch.search.solve import Question, first_question, lowest_question, whole_nonce
 from nonsuch.text.addresses import Place, read_place
 from nonsuch.work.goals import First
+from nonsuch.work.presets import plain
 from nonsuch.work.puzzle import Proof, Puzzle
 from nonsuch.work.shares import UNSEARCHED_ODDS, expected_lower, expected_shares
 from nonsuch.work.target import Target
 
 JOB_BYTES = 8
 PERSON_BYTES = 16
+
+SHORT_JOB_BYTES = 4
+"""Random bytes in the id of a dashboard's job: eight hex digits are enough for one pool."""
 
 WITHDRAW_SECONDS = 2.0
 """How long a call that is interrupted tries to tell the pool."""
@@ -272,3 +277,34 @@ class _Watcher:
             self._is_told = True
             # A part of the text can be the pool's, and must not move the cursor.
             _log.warning("the pool at %s: %s", self._place, repr(text)[1:-1])
+
+
+# For dashboards and fleets.
+
+
+def job_for(message: str, upto: int) -> Submit:
+    """A job for the lowest hash of nonces 0 to `upto`."""
+    puzzle = plain(message.encode(errors="replace"))
+    return Submit(secrets.token_hex(SHORT_JOB_BYTES), PuzzleForm.of(puzzle), 0, upto, None)
+
+
+async def wait_for_answer(
+    job: Submit, host: str, port: int, token: str, observe: Callable[[object], None]
+) -> None:
+    """Submit a job to a pool and wait for its answer, without a time limit."""
+    core = Client(Hello("client", token=token), job, random.Random(), patient=True)
+    dial = Address(host, port, lambda: PoolWire(accepts_puzzles=True))
+    await Node(core, dial=dial, observe=observe).run()
+
+
+async def submit_job(job: Submit, pool: Address, token: str) -> None:
+    """Give a pool a job, without waiting for its answer.
+
+    Raises `LocalError` if the pool does not take it.
+    """
+    hello = Hello("client", token=token, name="dashboard")
+    core = Client(hello, job, random.Random(), stays=False)
+    async with answered_in_time():
+        await Node(core, dial=pool).run()
+    if core.failure is not None:
+        raise LocalError(core.failure)

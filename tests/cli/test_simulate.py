@@ -14,17 +14,22 @@ if TYPE_CHECKING:
     from tests.cli.conftest import Run
 
 
-def play(seed: int, _ranks: object) -> SimpleNamespace:
+class Play:
     """A network that fails with two seeds."""
-    if seed in (4, 6):
-        error = AssertionError("two winners")
-        error.add_note("repeat it")
-        raise error
-    return SimpleNamespace(events=1000, seconds=1800.0)
+
+    def __init__(self, seed: int) -> None:
+        self.seed = seed
+
+    def run(self) -> SimpleNamespace:
+        if self.seed in (4, 6):
+            error = AssertionError("two winners")
+            error.add_note("repeat it")
+            raise error
+        return SimpleNamespace(events=1000, seconds=1800.0)
 
 
 def test_failing_seeds_are_named(run: Run, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setitem(simulate.NETWORKS, "race", play)
+    monkeypatch.setattr(simulate, "scenario", {"race": Play}.get)
     words = ("simulate", "--network", "race", "--first", "3")
     answer = run(*words, "--seeds", "4")
     assert answer.code == 1

@@ -23,7 +23,7 @@ SLOW = {
         "rich",
         "ssl",
     ),
-    *("uvicorn", "nonsuch.fleets", "nonsuch.live", "nonsuch.networks", "nonsuch.scenarios"),
+    *("uvicorn", "nonsuch.fleets", "nonsuch.live", "nonsuch.core", "nonsuch.scenarios"),
     *("nonsuch.search.searcher", "nonsuch.sim", "nonsuch.web"),
 }
 
@@ -73,7 +73,7 @@ NODE_COMMANDS = (
 def test_nodes_log_into_a_pipe_without_rich_and_without_a_dashboard():
     story = f"""
 import typer.main
-import nonsuch.fleets.processes
+import nonsuch.networks.pool.fleets
 from nonsuch.cli import commands, facts, logs, terminal
 
 for name in {NODE_COMMANDS}:

@@ -8,9 +8,9 @@ from pathlib import Path
 import pytest
 
 from nonsuch.cli.summaries import summary
-from nonsuch.fleets.simulated import SimulatedFleet
 from nonsuch.web.picture import Picture
-from nonsuch.web.rows import About, Network
+from nonsuch.web.rows import About
+from tests.parts import simulated_of
 
 FIRST = {
     "pool": "No job is running; 0 miners are connected.",
@@ -30,9 +30,9 @@ LATER = {
 
 
 @pytest.mark.parametrize("network", FIRST)
-async def test_a_summary_says_what_goes_on(network: Network, tmp_path: Path) -> None:
+async def test_a_summary_says_what_goes_on(network: str, tmp_path: Path) -> None:
     assert summary(Picture(About(network, block_seconds=2.0))) == FIRST[network]
-    fleet = SimulatedFleet(network, 3, seed=1, speed=50, recordings=tmp_path)
+    fleet = simulated_of(network)(3, seed=1, speed=50, recordings=tmp_path)
     await fleet.start()
     fleet.advance(20 if network == "pool" else 200)
     text = summary(fleet.feed.picture)

@@ -18,15 +18,13 @@ from typer.main import get_command
 
 from nonsuch.cli.commands import app
 from nonsuch.errors import LocalError
-from nonsuch.fleets.commands import Commands, NodeProcess, plan_of
-from nonsuch.fleets.liar import Order
 from nonsuch.fleets.localhost import LocalHost
-from nonsuch.scenarios.plans import Members
+from nonsuch.fleets.processes import NodeProcess, Order
 from nonsuch.web.fleet import Unsupported
-from nonsuch.web.rows import Network
+from tests.parts import processes_of
 from tests.ports import free_port
 
-NETWORKS: list[Network] = ["pool", "gossip", "peer", "race", "coordinator", "bitcoin"]
+NETWORKS: list[str] = ["pool", "gossip", "peer", "race", "coordinator", "bitcoin"]
 
 
 def parse(arguments: tuple[str, ...]) -> dict[str, object]:
@@ -40,14 +38,13 @@ def parse(arguments: tuple[str, ...]) -> dict[str, object]:
 
 
 async def processes(
-    network: Network, host: LocalHost, nodes: int = 3, spare: int = 0
+    network: str, host: LocalHost, nodes: int = 3, spare: int = 0
 ) -> list[NodeProcess]:
     """The network as it begins, with `spare` more members, each as it is started."""
-    plan = plan_of(network, control=host.control)
-    coming = Members(plan, nodes, host.rng, spare)
-    commands = Commands(plan, host, nodes)
-    members = [*plan.first, *(coming.next() for _ in range(nodes + spare))]
-    return [await commands.process(member) for member in members]
+    fleet = processes_of(network)(nodes, host, recordings=host.folder)
+    members = await fleet.first_members()
+    members += [await fleet._prepare(fleet._coming.next()) for _ in range(spare)]
+    return [fleet._processes[member.name] for member in members]
 
 
 HOSTS: list[LocalHost] = []
@@ -73,17 +70,17 @@ async def _closing() -> AsyncIterator[None]:
 @pytest.mark.parametrize("control", [False, True])
 @pytest.mark.parametrize("network", NETWORKS)
 async def test_the_command_line_accepts_what_every_member_is_started_with(
-    network: Network, control: bool, tmp_path: Path
+    network: str, control: bool, tmp_path: Path
 ) -> None:
     host = local_host(tmp_path, control=control, datagrams=network == "gossip")
-    made = await processes(network, host, spare=1)
+    made = await processes(network, host, spare=control)
     for process in made:
         assert parse(process.child.arguments)["json"] is True, process
         assert process.child.name == process.member.name
-    plan = plan_of(network, control=control)
+    plan = processes_of(network).plan_on(host)
     roles = [process.member.role for process in made]
     assert roles[: len(plan.first) + 1] == [*(each.role for each in plan.first), plan.role]
-    assert len([each for each in made if each.member.role == plan.role]) == 4
+    assert len([each for each in made if each.member.role == plan.role]) == 3 + control
 
 
 async def test_the_miners_of_a_pool_share_a_gpu_only_if_asked(tmp_path: Path) -> None:
@@ -96,7 +93,7 @@ async def test_the_miners_of_a_pool_share_a_gpu_only_if_asked(tmp_path: Path) ->
 
 @pytest.mark.parametrize("network", NETWORKS)
 async def test_whatever_a_node_keeps_is_in_the_network_s_folder(
-    network: Network, tmp_path: Path
+    network: str, tmp_path: Path
 ) -> None:
     for process in await processes(network, local_host(tmp_path)):
         parsed = parse(process.child.arguments)
@@ -136,7 +133,8 @@ async def test_a_liar_is_told_all_that_the_honest_one_knows(tmp_path: Path) -> N
         assert process.lying is not None
         order = msgspec.json.decode(process.lying.arguments[0], type=Order)
         assert order.name == process.member.name
-        assert f":{order.port}" in " ".join(process.child.arguments)
+        assert all(f":{port}" in " ".join(process.child.arguments) for port in order.ports)
+        assert process.member.address == (f"127.0.0.1:{order.port}" if order.port else "")
 
 
 async def test_a_taken_port_is_passed_over(tmp_path: Path) -> None:

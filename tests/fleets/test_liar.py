@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import random
 
-from nonsuch.fleets.liar import COOLDOWN_SECONDS, Cooldown
 from nonsuch.networks.pool.messages import Hello, Refused
 from nonsuch.networks.pool.miner import Miner
 from nonsuch.node import Connected, Dial, Disconnected, Received, Started, Tick
+from nonsuch.scenarios.cheats import COOLDOWN_SECONDS, Cooldown
 
 
 def test_a_liar_that_was_refused_waits_before_it_calls_again() -> None:

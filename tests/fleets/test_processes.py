@@ -12,13 +12,12 @@ import pytest
 from nonsuch.errors import LocalError
 from nonsuch.fleets import processes
 from nonsuch.fleets.localhost import LocalHost
-from nonsuch.fleets.processes import ProcessFleet
 from nonsuch.networks.race.messages import ACCEPTED
-from nonsuch.scenarios.plans import Network
+from tests.parts import processes_of
 from tests.ports import free_port
 
 
-class Served(ProcessFleet):
+class Served:
     """Its nodes begin without a process, and listen when `listen` says so."""
 
     came: asyncio.Queue[str]
@@ -35,9 +34,13 @@ class Served(ProcessFleet):
             writer.write(ACCEPTED.encode())
             writer.close()
 
-        server = await asyncio.start_server(take, "127.0.0.1", self._host.port(name))
+        server = await asyncio.start_server(take, "127.0.0.1", self.host.port(name))
         self._hear_line(name, json.dumps({"event": "listening", "timestamp": "2026-01-01"}))
         return server
+
+
+def served(network):
+    return type("Served", (Served, processes_of(network)), {})
 
 
 async def test_a_transaction_that_reaches_no_node_is_refused_with_the_reason(
@@ -45,7 +48,7 @@ async def test_a_transaction_that_reaches_no_node_is_refused_with_the_reason(
 ) -> None:
     monkeypatch.setattr(processes, "LISTENING_SECONDS", 0.0)
     host = LocalHost(tmp_path, free_port(), threads=1, control=False, rng=random.Random(1))
-    fleet = Served("race", 1, host, recordings=tmp_path, traffic=False)
+    fleet = served("race")(1, host, recordings=tmp_path, traffic=False)
     await fleet.start()
     with pytest.raises(LocalError, match="no node took the transaction: connection refused"):
         await fleet.transact("a text")
@@ -54,7 +57,7 @@ async def test_a_transaction_that_reaches_no_node_is_refused_with_the_reason(
 
 async def test_no_payment_is_raced_for_before_all_nodes_listen(tmp_path: Path) -> None:
     host = LocalHost(tmp_path, free_port(), threads=1, control=False, rng=random.Random(1))
-    fleet = Served("race", 2, host, recordings=tmp_path)
+    fleet = served("race")(2, host, recordings=tmp_path)
     fleet.came = asyncio.Queue()
     fleet._describe(traffic_seconds=0.01)
     await fleet.start()
@@ -70,7 +73,7 @@ async def test_no_payment_is_raced_for_before_all_nodes_listen(tmp_path: Path) -
 
 async def test_a_transaction_waits_for_nodes_that_have_just_started(tmp_path: Path) -> None:
     host = LocalHost(tmp_path, free_port(), threads=1, control=False, rng=random.Random(1))
-    fleet = Served("race", 2, host, recordings=tmp_path, traffic=False)
+    fleet = served("race")(2, host, recordings=tmp_path, traffic=False)
     fleet.came = asyncio.Queue()
     await fleet.start()
     given = asyncio.ensure_future(fleet.transact("a text"))
@@ -83,11 +86,11 @@ async def test_a_transaction_waits_for_nodes_that_have_just_started(tmp_path: Pa
     ("network", "early"), [("pool", ["pool"]), ("peer", ["peer-1"]), ("gossip", []), ("race", [])]
 )
 async def test_other_work_is_done_while_the_first_node_starts(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, network: Network, early: list[str]
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, network: str, early: list[str]
 ) -> None:
     monkeypatch.setattr(processes, "LISTENING_SECONDS", 0.0)
     host = LocalHost(tmp_path, free_port(), threads=1, control=False, rng=random.Random(1))
-    fleet = Served(network, 2, host, recordings=tmp_path, traffic=False)
+    fleet = served(network)(2, host, recordings=tmp_path, traffic=False)
     begun = []
 
     async def meanwhile() -> None:

@@ -17,9 +17,9 @@ from nonsuch.web import rows
 from nonsuch.web.fleet import UnknownNode, Unsupported
 from nonsuch.web.observations import Observation
 from nonsuch.web.recording import read_recording
-from nonsuch.web.rows import Network
 from nonsuch.work.presets import plain
 from tests.live.disks import create_with_room
+from tests.parts import simulated_of
 
 COMMIT_SECONDS = 0.1
 """A disk of a world takes some milliseconds."""
@@ -67,9 +67,9 @@ class Watched:
         return [job for job in self.table("jobs").values() if isinstance(job, rows.Job)]
 
 
-async def watched(network: Network, nodes: int, folder: Path, *, traffic: bool = True) -> Watched:
-    fleet = SimulatedFleet(
-        network, nodes, seed=1, speed=50, recordings=folder, control=True, traffic=traffic
+async def watched(network: str, nodes: int, folder: Path, *, traffic: bool = True) -> Watched:
+    fleet = simulated_of(network)(
+        nodes, seed=1, speed=50, recordings=folder, control=True, traffic=traffic
     )
     await fleet.start()
     return Watched(fleet)
@@ -223,7 +223,7 @@ async def test_peers_agree_on_transactions(tmp_path: Path) -> None:
     heights = [peers.node(f"peer-{n}").height or 0 for n in (1, 3, 4, 5, 6)]
     assert min(heights) > 3
     assert max(heights) - min(heights) <= 2
-    with pytest.raises(Unsupported, match="takes no jobs"):
+    with pytest.raises(Unsupported, match="cannot take jobs"):
         await peers.fleet.submit("a message", 5)
 
 
@@ -238,7 +238,7 @@ async def test_a_coordinator_survives_its_liars_and_its_death(tmp_path: Path) ->
     before = rounds.node("coordinator").height or 0
     rounds.pass_time(120)
     assert (rounds.node("coordinator").height or 0) > before
-    with pytest.raises(Unsupported, match="only gossip"):
+    with pytest.raises(Unsupported, match="only a network that uses datagrams"):
         await rounds.fleet.lose(0.1)
 
 
@@ -321,13 +321,13 @@ async def test_a_bitcoin_pool_outlives_its_node_and_loses_blocks_to_a_longer_bra
     assert pool.bitcoin().refused
     with pytest.raises(Unsupported, match="bitcoin-node cannot lie"):
         await pool.fleet.lie("bitcoin-node")
-    with pytest.raises(Unsupported, match="only --network bitcoin has one"):
+    with pytest.raises(Unsupported, match="a simulated pool cannot reorganise a chain"):
         await (await watched("pool", 1, tmp_path)).fleet.reorganise()
 
 
 @pytest.mark.parametrize(("network", "role"), [("bitcoin", "miner"), ("peer", "peer")])
 async def test_all_networks_can_have_the_same_number_of_nodes(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, network: Network, role: rows.Role
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, network: str, role: rows.Role
 ) -> None:
     """A pool and its Bitcoin node do not count."""
     monkeypatch.setattr(SimulatedFleet, "nodes_max", 3)
@@ -422,7 +422,7 @@ async def test_a_full_disk_ends_a_recording_and_not_the_network(
 async def test_one_seed_is_one_history(tmp_path: Path) -> None:
     heard: list[list[Observation]] = [[], []]
     for each in heard:
-        fleet = SimulatedFleet("gossip", 6, seed=7, speed=50, recordings=tmp_path, hear=each.append)
+        fleet = simulated_of("gossip")(6, seed=7, speed=50, recordings=tmp_path, hear=each.append)
         await fleet.start()
         for until in range(130):
             fleet.advance(until)
@@ -471,12 +471,12 @@ async def test_what_there_is_not_is_said(tmp_path: Path) -> None:
         await pool.fleet.kill("nobody")
     with pytest.raises(LocalError, match="between 0 and 1"):
         await pool.fleet.lose(2)
-    with pytest.raises(Unsupported, match="takes no transactions"):
+    with pytest.raises(Unsupported, match="cannot take transactions"):
         await pool.fleet.transact("a message")
     with pytest.raises(LocalError, match="1 to 1,000 nodes"):
-        SimulatedFleet("pool", 2000, seed=1, speed=1, recordings=tmp_path)
+        simulated_of("pool")(2000, seed=1, speed=1, recordings=tmp_path)
     with pytest.raises(LocalError, match="--speed"):
-        SimulatedFleet("pool", 2, seed=1, speed=0, recordings=tmp_path)
+        simulated_of("pool")(2, seed=1, speed=0, recordings=tmp_path)
 
 
 async def test_a_simulation_sees_every_message_between_its_nodes(tmp_path: Path) -> None:

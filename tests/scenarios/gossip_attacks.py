@@ -19,10 +19,10 @@ from functools import partial
 from nonsuch.networks.gossip.adoption import ADOPTED_SECONDS
 from nonsuch.networks.gossip.messages import ROOT, Block
 from nonsuch.networks.gossip.miner import Miner
+from nonsuch.networks.gossip.plan import PLAN
 from nonsuch.networks.gossip.settings import GossipSettings
 from nonsuch.node import Received, Started
 from nonsuch.scenarios.gossip_cheats import Follower, mine
-from nonsuch.scenarios.plans import PLANS
 from nonsuch.sim.conditions import LAN
 from nonsuch.sim.world import Ranks, World
 from nonsuch.work.target import Target
@@ -106,14 +106,14 @@ def _one_share(kind: str, honest: int, seed: int, seconds: float, *, adopts: boo
     world.add(
         "attacker",
         lambda: Attacker(kind, genesis, world.new_rng()),
-        **PLANS["gossip"].links(names),
+        **PLAN.links(names),
     )
     for name in names:
         pinned = None if adopts else genesis.id
         settings = GossipSettings(name, TARGET, genesis_hash=pinned)
         peers = ["attacker", *(each for each in names if each != name)]
         rate = (1 - ATTACKER_SHARE) * HASH_RATE / honest
-        links = PLANS["gossip"].links(peers)
+        links = PLAN.links(peers)
         world.add(name, partial(Miner, settings), hash_rate=rate, **links)
     world.run(0)
     for name in names:

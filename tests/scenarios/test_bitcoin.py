@@ -12,7 +12,7 @@ from nonsuch.networks.bitcoin.block import Job
 from nonsuch.networks.bitcoin.coinbase import Coinbase
 from nonsuch.networks.bitcoin.difficulty import REGTEST_BITS
 from nonsuch.networks.bitcoin.node import FoundBlock
-from nonsuch.scenarios.bitcoin import Broken, Story, play
+from nonsuch.scenarios.bitcoin import Broken, Play, Story
 from nonsuch.scenarios.bitcoin_miners import WorkLog
 from nonsuch.scenarios.bitcoin_node import SimulatedNode
 from nonsuch.sim.world import World
@@ -23,7 +23,7 @@ SEEDS = 10
 
 @functools.cache
 def stories() -> list[Story]:
-    return [play(seed) for seed in range(SEEDS)]
+    return [Play(seed).run() for seed in range(SEEDS)]
 
 
 def test_after_all_trouble_the_pool_finds_blocks_and_has_lost_none() -> None:

@@ -8,7 +8,7 @@ import random
 import pytest
 
 from nonsuch.networks.coordinator.header import ROOT, VERSION, Block, Header
-from nonsuch.scenarios.coordinator import Broken, Story, check_chain, play
+from nonsuch.scenarios.coordinator import Broken, Play, Story, check_chain
 from nonsuch.scenarios.coordinator_cheats import CHEATS, solved
 from nonsuch.work.target import Target
 from tests.scenarios.histories import hashes_elsewhere
@@ -19,7 +19,7 @@ EASY = Target.from_work(8)
 
 @functools.cache
 def story(seed: int) -> Story:
-    return play(seed)
+    return Play(seed).run()
 
 
 @pytest.mark.parametrize("first", range(0, SEEDS, 20))
@@ -40,7 +40,7 @@ def test_the_seeds_have_something_to_get_over() -> None:
 
 
 def test_a_seed_is_one_history_on_every_machine() -> None:
-    assert hashes_elsewhere(play, [3]) == [story(3).trace_hash]
+    assert hashes_elsewhere(Play, [3]) == [story(3).trace_hash]
 
 
 # The judge is code too: it must see what it is there to see.

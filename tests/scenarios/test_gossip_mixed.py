@@ -6,7 +6,7 @@ import functools
 
 import pytest
 
-from nonsuch.scenarios.gossip_mixed import Story, play
+from nonsuch.scenarios.gossip_mixed import Play, Story
 from nonsuch.scenarios.peer_shares import Share, is_likely
 from tests.scenarios.gossip_attacks import ATTACKER_SHARE, ATTACKS, share
 
@@ -17,7 +17,7 @@ took a branch without its beginning."""
 
 @functools.cache
 def story(seed: int) -> Story:
-    return play(seed)
+    return Play(seed).run()
 
 
 def test_all_miners_end_on_one_chain_and_find_blocks_as_their_speeds_say() -> None:

@@ -8,10 +8,10 @@ import pytest
 
 from nonsuch.networks.gossip import facts
 from nonsuch.networks.gossip.miner import Miner
+from nonsuch.networks.gossip.plan import PLAN
 from nonsuch.networks.gossip.settings import GossipSettings
 from nonsuch.networks.gossip.wire import GossipWire
 from nonsuch.scenarios.gossip_cheats import mine
-from nonsuch.scenarios.plans import PLANS
 from nonsuch.sim.network import LAN
 from nonsuch.sim.world import World
 from nonsuch.work.target import Target
@@ -32,7 +32,7 @@ class Class:
 
     def add(self, name: str, *peers: str) -> None:
         settings = GossipSettings(name=name, target=TARGET, genesis=name == "ann", calls=True)
-        links = PLANS["gossip"].links(peers)
+        links = PLAN.links(peers)
         self.world.add(name, partial(Miner, settings), hash_rate=40.0, **links)
 
     def miner(self, name: str) -> Miner:
@@ -102,7 +102,7 @@ def test_no_miner_calls_or_sends_to_a_forged_source() -> None:
     """The victim has never said anything; an attacker uses its address."""
     story = Class()
     world = story.world
-    world.add("victim", partial(Miner, GossipSettings(target=TARGET)), **PLANS["gossip"].links(()))
+    world.add("victim", partial(Miner, GossipSettings(target=TARGET)), **PLAN.links(()))
     tip = story.miner("ann").tree.tip
     assert tip is not None
     for number in range(100):

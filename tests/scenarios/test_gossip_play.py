@@ -6,14 +6,7 @@ import functools
 
 import pytest
 
-from nonsuch.scenarios.gossip import (
-    HASH_RATE,
-    MENDED_SECONDS,
-    Story,
-    _Group,
-    play,
-    stale_share,
-)
+from nonsuch.scenarios.gossip import HASH_RATE, MENDED_SECONDS, Play, Story, _Group, stale_share
 from nonsuch.sim.conditions import PERFECT, Conditions
 from nonsuch.sim.world import World
 from tests.scenarios.histories import hashes_elsewhere
@@ -24,7 +17,7 @@ SEEDS = (*range(8), 9, 10, 11, 14)
 
 @functools.cache
 def story(seed: int) -> Story:
-    return play(seed)
+    return Play(seed).run()
 
 
 @pytest.mark.parametrize("first", range(0, len(SEEDS), 6))
@@ -40,7 +33,7 @@ def test_the_seeds_have_something_to_get_over() -> None:
 
 
 def test_a_seed_is_one_history_on_every_machine() -> None:
-    assert hashes_elsewhere(play, [3]) == [story(3).trace_hash]
+    assert hashes_elsewhere(Play, [3]) == [story(3).trace_hash]
 
 
 def test_no_two_seeds_have_a_block_in_common() -> None:

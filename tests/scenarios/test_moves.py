@@ -15,9 +15,10 @@ from nonsuch.networks.pool.miner import Miner
 from nonsuch.networks.pool.pool import Pool
 from nonsuch.networks.pool.settings import PoolSettings
 from nonsuch.node import Core
-from nonsuch.scenarios.plans import ORIGIN_SECONDS, PLANS
+from nonsuch.scenarios.plans import ORIGIN_SECONDS
 from nonsuch.sim.network import LAN
 from nonsuch.sim.world import World
+from tests.parts import plan_of
 
 NOTICED_SECONDS = 10.0
 """A miner searches for nothing until it notices. Then it connects again within some seconds."""
@@ -46,7 +47,7 @@ def test_a_laptop_in_another_network_soon_works_again(
     network: Callable[[World], Callable[[], Core]],
 ) -> None:
     world = World(1, LAN)
-    wires = PLANS[network.__name__].wires
+    wires = plan_of(network.__name__).wires
     world.add("laptop", network(world), hash_rate=0.0, dials="hub", wires=wires)
     assert world.run_until(lambda: reached(world.core("laptop")), 10)
     world.run(30)

@@ -12,14 +12,14 @@ from nonsuch.networks.peer.clocks import Clocks
 from nonsuch.networks.peer.ledger import Ledger
 from nonsuch.networks.peer.links import State
 from nonsuch.networks.peer.sync import Sync
-from nonsuch.scenarios.peer import Broken, play
+from nonsuch.scenarios.peer import Broken, Play
 from nonsuch.scenarios.peer_cheats import CHEATS
 from tests.scenarios.histories import hashes_elsewhere
 
 SEEDS = 20
 CHUNK = 10
 
-story = functools.cache(play)
+story = functools.cache(lambda seed: Play(seed).run())
 """Of a seed; it is the same each time."""
 
 
@@ -39,7 +39,7 @@ def test_the_seeds_are_about_everything() -> None:
 
 def test_a_seed_is_the_same_history_in_another_process() -> None:
     seeds = range(3)
-    assert hashes_elsewhere(play, seeds) == [story(seed).trace_hash for seed in seeds]
+    assert hashes_elsewhere(Play, seeds) == [story(seed).trace_hash for seed in seeds]
 
 
 # The scenario has teeth.
@@ -48,7 +48,7 @@ def test_a_seed_is_the_same_history_in_another_process() -> None:
 def _first_failure(first: int = 0) -> Exception:
     for seed in range(first, first + 100):
         try:
-            play(seed)
+            Play(seed).run()
         except (AssertionError, Broken) as error:
             return error
     pytest.fail("no seed among a hundred noticed")

@@ -16,7 +16,7 @@ from nonsuch.networks.peer.dialects.messages import Transaction
 from nonsuch.networks.peer.settings import PeerSettings
 from nonsuch.node import LOCAL, Received
 from nonsuch.scenarios.cores import Plain
-from nonsuch.scenarios.peer_mixed import WIRES, Broken, play
+from nonsuch.scenarios.peer_mixed import WIRES, Broken, Play
 from nonsuch.scenarios.peer_published import (
     PROGRAMS,
     PublishedClient,
@@ -38,7 +38,7 @@ DEVIATIONS = 4.9
 """A fair sum is farther from its mean than this many standard deviations with a probability of one
 in a million."""
 
-story = functools.cache(play)
+story = functools.cache(lambda seed: Play(seed).run())
 
 
 @pytest.mark.parametrize("first", range(0, SEEDS, CHUNK))
@@ -88,7 +88,7 @@ def test_a_miner_without_blocks_is_noticed() -> None:
 def _first_failure() -> str:
     for seed in range(100):
         try:
-            play(seed)
+            Play(seed).run()
         except Broken as error:
             return str(error)
     pytest.fail("no seed among the first hundred noticed")

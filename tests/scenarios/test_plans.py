@@ -6,11 +6,12 @@ import random
 
 import pytest
 
-from nonsuch.scenarios.plans import NEIGHBOURS, PLANS, Members, neighbours
+from nonsuch.scenarios.plans import NEIGHBOURS, Members, neighbours
+from tests.parts import plan_of
 
 
 def coming(network: str, count: int, spare: int = 0) -> Members:
-    return Members(PLANS[network], count, random.Random(1), spare)
+    return Members(plan_of(network), count, random.Random(1), spare)
 
 
 def test_all_members_call_the_hub_if_there_is_one() -> None:

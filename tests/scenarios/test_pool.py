@@ -24,7 +24,7 @@ from nonsuch.networks.pool.settings import PoolSettings
 from nonsuch.node import LOCAL, Capacity, Core, Effect, Event, Received, Search
 from nonsuch.scenarios import pool as scenario
 from nonsuch.scenarios.cheats import CHEATS, Cheat
-from nonsuch.scenarios.pool import Broken, Story, play
+from nonsuch.scenarios.pool import Broken, Play, Story
 from nonsuch.sim.network import HOSTILE, LAN, PERFECT, Conditions
 from nonsuch.sim.world import Ranks, World
 from nonsuch.work.presets import liteminer, plain
@@ -39,7 +39,7 @@ RANKS = Ranks()
 
 @functools.cache
 def story(seed: int) -> Story:
-    return play(seed, RANKS)
+    return Play(seed).run()
 
 
 @pytest.mark.parametrize("first", range(0, SEEDS, CHUNK))
@@ -57,12 +57,12 @@ def test_the_seeds_are_about_everything() -> None:
 
 
 def test_a_seed_is_one_history() -> None:
-    assert play(7) == play(7, RANKS)
+    assert Play(7).run() == Play(7).run()
 
 
 def test_a_seed_is_the_same_history_in_another_process() -> None:
     seeds = range(40, 44)
-    assert hashes_elsewhere(play, seeds) == [story(seed).trace_hash for seed in seeds]
+    assert hashes_elsewhere(Play, seeds) == [story(seed).trace_hash for seed in seeds]
 
 
 # One liar among honest miners, in a world of its own.
@@ -240,7 +240,7 @@ def _first_failure(
     monkeypatch.setattr(scenario, "Pool", mistaken)
     for seed in range(first, first + 500):
         try:
-            play(seed, RANKS)
+            Play(seed).run()
         except (AssertionError, Broken) as error:
             return error
     pytest.fail("no seed among five hundred noticed")
@@ -264,7 +264,7 @@ def test_a_pool_without_audits_is_found_by_an_answer(
     monkeypatch.setattr(scenario, "CHEATS", ("sleeps", "invents", "guesses"))
     first = 72  # Few seeds notice it, and none before.
     for seed in range(first, first + 3):
-        play(seed, RANKS)
+        Play(seed).run()
     monkeypatch.setattr(trust.Trust, "_audit_is_due", lambda *_: False)
     monkeypatch.setattr(evidence, "shares_least", lambda _: 0)
     error = _first_failure(monkeypatch, Pool, first)

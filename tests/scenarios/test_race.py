@@ -12,14 +12,14 @@ from nonsuch.networks.race.messages import Claim, Enter
 from nonsuch.networks.race.node import RaceNode
 from nonsuch.networks.race.races import Races
 from nonsuch.networks.race.serving import Served, Watches
-from nonsuch.scenarios.race import Broken, play
+from nonsuch.scenarios.race import Broken, Play
 from nonsuch.scenarios.race_cheats import CHEATS
 from tests.scenarios.histories import hashes_elsewhere
 
 SEEDS = 60
 CHUNK = 20
 
-story = functools.cache(play)
+story = functools.cache(lambda seed: Play(seed).run())
 """Of a seed; it is the same each time."""
 
 
@@ -47,7 +47,7 @@ def test_the_seeds_are_about_everything() -> None:
 
 def test_a_seed_is_the_same_history_in_another_process() -> None:
     seeds = range(4)
-    assert hashes_elsewhere(play, seeds) == [story(seed).trace_hash for seed in seeds]
+    assert hashes_elsewhere(Play, seeds) == [story(seed).trace_hash for seed in seeds]
 
 
 # The scenario has teeth.
@@ -57,7 +57,7 @@ def _first_failure(first: int = 0) -> str:
     """What breaks. Earlier seeds than `first` do not notice this mistake."""
     for seed in range(first, first + 100):
         try:
-            play(seed)
+            Play(seed).run()
         except Broken as error:
             return str(error)
     pytest.fail("no seed among a hundred noticed")

@@ -18,7 +18,7 @@ from nonsuch.node import Core, Disconnected, Effect, Event, Searched
 from nonsuch.scenarios import relay as scenario
 from nonsuch.scenarios.cheats import CHEATS, Cheat
 from nonsuch.scenarios.pool import Broken, Story
-from nonsuch.scenarios.relay import play
+from nonsuch.scenarios.relay import Play
 from nonsuch.sim.network import HOSTILE, LAN, PERFECT, Conditions
 from nonsuch.sim.world import Ranks, World
 from nonsuch.work.presets import plain
@@ -32,7 +32,7 @@ RANKS = Ranks()
 
 @functools.cache
 def story(seed: int) -> Story:
-    return play(seed, RANKS)
+    return Play(seed).run()
 
 
 @pytest.mark.parametrize("first", range(0, SEEDS, CHUNK))
@@ -49,7 +49,7 @@ def test_the_seeds_are_about_everything() -> None:
 
 
 def test_a_seed_is_one_history() -> None:
-    assert play(7) == play(7, RANKS)
+    assert Play(7).run() == Play(7).run()
 
 
 # Two levels, and one liar or one misfortune.
@@ -202,7 +202,7 @@ def test_a_chain_of_relays_is_no_circle() -> None:
 def first_failure(first: int = 0) -> Exception:
     for seed in range(first, first + 100):
         try:
-            play(seed, RANKS)
+            Play(seed).run()
         except (AssertionError, Broken) as error:
             return error
     pytest.fail("no seed among a hundred noticed")

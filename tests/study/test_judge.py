@@ -9,8 +9,8 @@ import pytest
 
 from nonsuch import LocalError
 from nonsuch.networks.gossip.miner import Miner
+from nonsuch.networks.gossip.plan import PLAN
 from nonsuch.networks.gossip.settings import GossipSettings
-from nonsuch.scenarios.plans import PLANS
 from nonsuch.sim.world import Ranks, World
 from nonsuch.study import engine, judge
 from nonsuch.study.judge import Fault
@@ -168,7 +168,7 @@ def test_the_same_strategy_drives_a_miner_with_real_hashes_and_datagrams() -> No
     for name in names:
         target = Target.from_work(40)
         settings = GossipSettings(name, target, genesis=name == "a", echo_seconds=30.0)
-        links = PLANS["gossip"].links([each for each in names if each != name])
+        links = PLAN.links([each for each in names if each != name])
         make = selfish_miner if name == "attacker" else Miner
         rate = 8.0 if name == "attacker" else 3.2
         world.add(name, partial(make, settings), hash_rate=rate, **links)

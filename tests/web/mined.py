@@ -11,7 +11,7 @@ from contextlib import asynccontextmanager, suppress
 import msgspec
 from msgspec.structs import replace
 
-from nonsuch.fleets.clients import job_for, wait_for_answer
+from nonsuch.client import job_for, wait_for_answer
 from nonsuch.live.driver import Node
 from nonsuch.live.tcp import Address, Listener
 from nonsuch.networks.pool import facts

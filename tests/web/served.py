@@ -17,7 +17,7 @@ from nonsuch.web.fleet import Fleet, UnknownNode
 from nonsuch.web.guard import Access
 from nonsuch.web.mining import Mining
 from nonsuch.web.picture import Picture
-from nonsuch.web.rows import About, Role
+from nonsuch.web.rows import About
 from nonsuch.web.server import Serving, serve
 
 ABOUT = About("pool", title="a pool", started=1.0)
@@ -46,7 +46,7 @@ class Actor(Fleet):
         self.done.append(("kill", name))
         return f"{name} was killed."
 
-    async def add(self, role: Role) -> str:
+    async def add(self, role: str) -> str:
         self.done.append(("add", role))
         return f"A {role} was added."
 

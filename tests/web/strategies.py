@@ -11,9 +11,9 @@ from hypothesis import strategies as st
 from nonsuch.web.observations import Observation
 from nonsuch.web.picture import Picture
 from nonsuch.web.pictures.board import Handler
-from nonsuch.web.rows import About, Network
+from nonsuch.web.rows import About
 
-NETWORKS: tuple[Network, ...] = (
+NETWORKS: tuple[str, ...] = (
     "pool",
     "gossip",
     "peer",
@@ -68,7 +68,7 @@ ANYTHING = st.recursive(
 )
 
 
-def kinds_of(network: Network) -> list[tuple[str, type[msgspec.Struct]]]:
+def kinds_of(network: str) -> list[tuple[str, type[msgspec.Struct]]]:
     """The facts that a picture of this network understands."""
     picture = Picture(About(network))
     handlers = {**picture.board.handlers, **picture.part.handlers}
@@ -85,7 +85,7 @@ def observations_of_kind(name: str, kind: type[msgspec.Struct]) -> st.SearchStra
 
 
 @functools.cache
-def observations(network: Network) -> st.SearchStrategy[Observation]:
+def observations(network: str) -> st.SearchStrategy[Observation]:
     """An observation: mostly of a kind that is understood, with its own values."""
     kinds = st.sampled_from(kinds_of(network))
     known = kinds.flatmap(lambda kind: observations_of_kind(*kind))

@@ -12,10 +12,10 @@ from nonsuch.web import fleet
 from nonsuch.web.observations import observed_fact
 from nonsuch.web.picture import Picture
 from nonsuch.web.pictures.links import LINKED_MAX, TRAVELS_MAX
-from nonsuch.web.rows import About, Job, Neighbours, Network, Role, Traffic, Travel
+from nonsuch.web.rows import About, Job, Neighbours, Traffic, Travel
 
 
-def began(network: Network, role: Role, *names: str, speed: float = 1.0) -> Picture:
+def began(network: str, role: str, *names: str, speed: float = 1.0) -> Picture:
     """A picture of a network whose nodes run."""
     picture = Picture(About(network, speed=speed))
     for number, name in enumerate(names):

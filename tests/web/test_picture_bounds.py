@@ -18,7 +18,7 @@ from nonsuch.web.observations import Observation, observed_fact
 from nonsuch.web.picture import Changes, Picture
 from nonsuch.web.pictures import chain
 from nonsuch.web.pictures.spans import SPANS_MAX
-from nonsuch.web.rows import About, Network
+from nonsuch.web.rows import About
 from tests.web.strategies import NETWORKS, observations
 
 Plain = dict[str, dict[str, object]]
@@ -48,7 +48,7 @@ def filled(tables: Plain) -> Plain:
 @pytest.mark.parametrize("network", NETWORKS)
 @settings(max_examples=60)
 @given(data=st.data())
-def test_patches_are_the_picture_whatever_is_told(network: Network, data: st.DataObject) -> None:
+def test_patches_are_the_picture_whatever_is_told(network: str, data: st.DataObject) -> None:
     picture = Picture(About(network))
     browser: Plain = {}
     for observation in data.draw(st.lists(observations(network), max_size=40)):
@@ -65,7 +65,7 @@ def test_patches_are_the_picture_whatever_is_told(network: Network, data: st.Dat
 @settings(max_examples=30)
 @given(data=st.data())
 def test_a_picture_that_was_packed_away_goes_on_as_it_was(
-    network: Network, data: st.DataObject
+    network: str, data: st.DataObject
 ) -> None:
     before = data.draw(st.lists(observations(network), max_size=25))
     after = data.draw(st.lists(observations(network), max_size=15))
@@ -81,7 +81,7 @@ def test_a_picture_that_was_packed_away_goes_on_as_it_was(
 
 
 @pytest.mark.parametrize("network", NETWORKS)
-def test_unknown_facts_are_counted_and_skipped(network: Network) -> None:
+def test_unknown_facts_are_counted_and_skipped(network: str) -> None:
     picture = Picture(About(network))
     picture.fold(Observation(1.0, "", "moon landed", {"crew": 3}))
     picture.fold(Observation(2.0, "", "process killed", {"name": 7}))

@@ -24,7 +24,7 @@ from nonsuch.web.observations import Observation, observed_fact
 from nonsuch.web.picture import Picture
 from nonsuch.web.pictures import chain
 from nonsuch.web.pictures.race import LANES_MAX
-from nonsuch.web.rows import About, Network
+from nonsuch.web.rows import About
 from nonsuch.work.presets import liteminer, plain
 
 R = TypeVar("R", bound=msgspec.Struct)
@@ -33,7 +33,7 @@ R = TypeVar("R", bound=msgspec.Struct)
 class Story:
     """A picture and a clock; `check_invariants` after every fact."""
 
-    def __init__(self, network: Network) -> None:
+    def __init__(self, network: str) -> None:
         self.picture = Picture(About(network))
         self.now = 100.0
 
@@ -717,7 +717,7 @@ def test_rounds_are_counted_though_their_rows_have_gone_and_faults_stay_on_the_p
 # A network that only one node reports.
 
 
-def reported(network: Network, reporter: str, role: rows.Role) -> Story:
+def reported(network: str, reporter: str, role: rows.Role) -> Story:
     story = Story(network)
     story.picture.describe(About(network, reporter=reporter))
     story.begins(reporter, role=role)

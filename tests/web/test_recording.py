@@ -279,15 +279,21 @@ def test_times_that_go_back_are_held(path: Path) -> None:
         gzip.compress(b'{"format": "another", "version": 1}\n'),
         gzip.compress(msgspec.json.encode({**msgspec.to_builtins(HEADER), "format": "x"}) + b"\n"),
         gzip.compress(b"[" * 100_000 + b"\n"),
-        gzip.compress(msgspec.json.encode({**msgspec.to_builtins(HEADER), "network": "x"}) + b"\n"),
     ],
-    ids=range(8),
+    ids=range(7),
 )
 def test_a_file_that_is_no_recording_is_refused(tmp_path: Path, data: bytes) -> None:
     path = tmp_path / "file"
     path.write_bytes(data)
     with pytest.raises(LocalError, match="is not a recording of nonsuch"):
         read_recording(path)
+
+
+def test_a_recording_of_a_plug_in_that_is_missing_names_it(tmp_path: Path) -> None:
+    header = msgspec.json.encode(msgspec.structs.replace(HEADER, network="tiny"))
+    (tmp_path / "file").write_bytes(gzip.compress(header + b"\n"))
+    with pytest.raises(LocalError, match="shows the network 'tiny': install its plug-in"):
+        read_recording(tmp_path / "file")
 
 
 def test_a_zip_archive_is_named(tmp_path: Path) -> None:

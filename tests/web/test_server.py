@@ -618,7 +618,7 @@ async def test_without_control_nothing_is_changed_but_the_clock(tmp_path: Path) 
     ("path", "wish"),
     [
         ("/api/nodes", {}),
-        ("/api/nodes", {"role": "king"}),
+        ("/api/nodes", {"role": "king" * 100}),
         ("/api/nodes", {"role": "miner", "more": 1}),
         ("/api/nodes", b""),
         ("/api/nodes", b"{"),

@@ -25,14 +25,6 @@ from nonsuch.text.encodings import decode_text
 POOL_PORT = services.POOL.port
 """The default port of a pool."""
 
-GOSSIP_PORT = 5000
-"""The default port of a gossip miner, which the homework sets."""
-
-PEER_PORT = 6000
-"""The port of the first peer; the others use the next ones."""
-
-RACE_PORT = 5000
-"""The port of the first node of a race, which the exercise sets; the others use the next ones."""
 
 TOKEN_CHARACTERS_MAX = 128
 SECRET_BYTES_MAX = 2**16

@@ -29,7 +29,6 @@ if TYPE_CHECKING:
     from nonsuch.web.mining import Mining
     from nonsuch.web.mining.invitation import Invitation
     from nonsuch.web.observations import Observation
-    from nonsuch.web.rows import Network
     from nonsuch.web.server import Serving
 
 DashboardPort = Annotated[
@@ -68,7 +67,7 @@ class Say:
 
 
 def observed(
-    network: Network, *, json: bool, block_seconds: float = 0.0
+    network: str, *, json: bool, block_seconds: float = 0.0
 ) -> Callable[[Observation], None]:
     """A function that prints observations: as JSON, or as sentences for people.
 

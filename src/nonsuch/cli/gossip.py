@@ -15,7 +15,7 @@ import typer
 
 from nonsuch import LocalError
 from nonsuch.cli import options
-from nonsuch.cli.access import GOSSIP_PORT, check_reach, parse_address
+from nonsuch.cli.access import check_reach, parse_address
 from nonsuch.cli.facts import CallersRefused
 from nonsuch.cli.inputs import chosen_target
 from nonsuch.cli.lines import read_lines
@@ -31,7 +31,7 @@ from nonsuch.live.udp import Datagrams
 from nonsuch.networks.gossip import facts, messages
 from nonsuch.networks.gossip.messages import Payload
 from nonsuch.networks.gossip.miner import Miner
-from nonsuch.networks.gossip.settings import FIRST_NONCE_MAX, GossipSettings
+from nonsuch.networks.gossip.settings import FIRST_NONCE_MAX, GOSSIP_PORT, GossipSettings
 from nonsuch.networks.gossip.wire import PARENT_FIELD, GossipLines, GossipWire
 from nonsuch.node import LOCAL, Received
 from nonsuch.text.addresses import ANY_ADDRESS, Place, host_of, is_loopback

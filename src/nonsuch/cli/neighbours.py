@@ -13,8 +13,8 @@ from pathlib import Path
 from typing import NamedTuple
 
 from nonsuch import LocalError
-from nonsuch.cli.access import PEER_PORT, parse_address
-from nonsuch.networks.peer.settings import NEIGHBOURS_MAX
+from nonsuch.cli.access import parse_address
+from nonsuch.networks.peer.settings import NEIGHBOURS_MAX, PEER_PORT
 from nonsuch.text.addresses import Place
 from nonsuch.text.encodings import read_text
 

@@ -7,7 +7,7 @@ short form, or if Typer would add a second flag such as `--no-json`.
 from __future__ import annotations
 
 import textwrap
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, TypeVar, cast
 
@@ -159,11 +159,12 @@ def verbose(what: str) -> object:
     return flag(f"Log lines for {what}", "--verbose", "-v")
 
 
-PRESET_TABLE = "\b\nPresets:\n" + "\n".join(
-    textwrap.fill(f"  {preset.name:13}{preset.summary}", 78, subsequent_indent=" " * 15)
-    for preset in PRESETS.values()
-)
-"""The end of the help of commands with --preset. Typer does not wrap the lines after a \\b."""
+def preset_table(_words: Sequence[str]) -> str:
+    r"""The end of the help of commands with --preset. Typer does not wrap the lines after a \b."""
+    rows = (f"  {preset.name:13}{preset.summary}" for preset in PRESETS.values())
+    lines = (textwrap.fill(row, 78, subsequent_indent=" " * 15) for row in rows)
+    return "\b\nPresets:\n" + "\n".join(lines)
+
 
 Message = Annotated[
     str | None, argument("MESSAGE", "Text to hash with the nonce, or '-'", usual="standard input")

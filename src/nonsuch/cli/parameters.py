@@ -66,7 +66,7 @@ class _Parameter(Protocol):
     param_type_name: str
 
 
-class Command(TyperCommand):
+class Reading(TyperCommand):
     """A command whose arguments are read by this file.
 
     Typer does not publish the class of `ctx` either; it has all that `typer.Context` has.

@@ -12,7 +12,7 @@ import msgspec
 
 from nonsuch import LocalError
 from nonsuch.cli import EXIT_NO, EXIT_SIGNAL, options
-from nonsuch.cli.access import PEER_PORT, check_strangers, parse_address
+from nonsuch.cli.access import check_strangers, parse_address
 from nonsuch.cli.inputs import chosen_target
 from nonsuch.cli.lines import read_lines
 from nonsuch.cli.logs import add_nonce_text, fact_logger
@@ -50,7 +50,7 @@ from nonsuch.networks.peer.dialects.messages import ANSWER_BYTES_MAX
 from nonsuch.networks.peer.dialects.pickle import PICKLE, PickleClientWire, PickleServerWire
 from nonsuch.networks.peer.dialects.text import TEXT, TextClientWire, TextServerWire
 from nonsuch.networks.peer.peer import Peer
-from nonsuch.networks.peer.settings import PEER_TARGET, PeerSettings
+from nonsuch.networks.peer.settings import PEER_PORT, PEER_TARGET, PeerSettings
 from nonsuch.networks.peer.wire import PeerWire
 from nonsuch.node import FIRST_CONTACT_SECONDS, LOCAL, Received, Wire
 from nonsuch.text.addresses import Place
@@ -156,8 +156,8 @@ class _Transactions(Fleet):
 
     async def transact(self, text: str) -> str:
         """See `Fleet`."""
-        from nonsuch.fleets.clients import submit_transaction
         from nonsuch.fleets.payments import SENDER
+        from nonsuch.networks.peer.submitting import submit_transaction
 
         await submit_transaction(SENDER, text, *self._place)
         return f"The peer took the transaction. A block has {BLOCK_TRANSACTIONS}."

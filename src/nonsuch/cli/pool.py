@@ -220,7 +220,7 @@ class _Jobs(Fleet):
 
     async def submit(self, message: str, upto: int) -> str:
         """See `Fleet`."""
-        from nonsuch.fleets.clients import job_for, submit_job
+        from nonsuch.client import job_for, submit_job
 
         job = job_for(message, upto)
         await submit_job(job, self._pool, self._token)

@@ -30,7 +30,7 @@ from nonsuch.text.addresses import PORT_MAX, THIS_MACHINE, Place, is_loopback, o
 from nonsuch.text.quantities import check_bounds, parse_number
 from nonsuch.web.fleet import Fleet, ProcessStarted
 from nonsuch.web.observations import observed_fact
-from nonsuch.web.rows import About, Network, Role
+from nonsuch.web.rows import About
 
 if TYPE_CHECKING:
     from nonsuch.cli.dashboards import Dashboards
@@ -75,9 +75,9 @@ class Page(NamedTuple):
     read a page that `is_open`, and only the person with the token can change anything.
     """
 
-    network: Network
+    network: str
     reporter: str
-    role: Role
+    role: str
     title: str
     host: str
     token: str

@@ -15,35 +15,28 @@ import time
 from abc import ABC, abstractmethod
 from collections.abc import Awaitable, Callable, Iterator
 from pathlib import Path
-from typing import Literal
+from typing import TYPE_CHECKING, Literal
 
 import msgspec
 
 from nonsuch.errors import LocalError
-from nonsuch.fleets.clients import job_for
 from nonsuch.fleets.message_counts import REPORT_SECONDS, Passed
 from nonsuch.fleets.payments import SENDER, Payment
-from nonsuch.networks.pool.messages import Submit
-from nonsuch.networks.race.facts import RaceWon
-from nonsuch.scenarios.plans import Member, Members
+from nonsuch.scenarios.plans import Member, Members, Plan
 from nonsuch.text.words import plural
 from nonsuch.web import fleet
 from nonsuch.web.feed import Feed
 from nonsuch.web.fleet import Fleet, UnknownNode, Unsupported
-from nonsuch.web.observations import Observation, event_name, observed_fact
+from nonsuch.web.observations import Observation, observed_fact
 from nonsuch.web.picture import Picture
 from nonsuch.web.recording import Recorder
-from nonsuch.web.rows import About, Role
+from nonsuch.web.rows import About
+
+if TYPE_CHECKING:
+    from nonsuch.web.mining import Mining
 
 NAMES_SHOWN = 12
 
-RACE_SECONDS_MAX = 120.0
-"""Longest time for a race. If all nodes are dead or cut off, no node wins it."""
-
-REPLACED_BLOCKS = 3
-"""Blocks that one reorganisation of a Bitcoin chain replaces."""
-
-WON = event_name(RaceWon)
 
 Life = Literal["up", "frozen", "dead"]
 
@@ -58,11 +51,14 @@ async def _nothing() -> None:
 class Controlled(Fleet, ABC):
     """A fleet that can be controlled. Use it in one event loop only.
 
+    A network's own class names its `plan`, and adds the actions that only it has.
+
     `clock` gives the time for observations. Recordings without a given path go to `folder`.
     `coming` yields the members, of which there may be `nodes_max`. `passed` counts the messages
     between them, as far as the fleet sees them.
     """
 
+    plan: Plan
     nodes_max: int
 
     def __init__(
@@ -76,7 +72,6 @@ class Controlled(Fleet, ABC):
         hear: Callable[[Observation], None] | None = None,
     ) -> None:
         super().__init__(about)
-        self.plan = coming.plan
         self.kind = self.plan.title
         if about.virtual:
             self.kind = self.kind.replace("a ", "a simulated ", 1)
@@ -90,10 +85,9 @@ class Controlled(Fleet, ABC):
         self._acting = asyncio.Lock()
         self._coming = coming
         self._passed = passed
-        self._raced_until = 0.0
         self._members: dict[str, Member] = {}
         self._lives: dict[str, Life] = {}
-        self._liars: set[str] = set()
+        self.liars: set[str] = set()
         self._cut: set[str] = set()
         self._loss = 0.0
         self._over = False
@@ -114,8 +108,6 @@ class Controlled(Fleet, ABC):
         """Pass on an observation."""
         if self._over:
             return  # The nodes end because the fleet ends: that is no event of the network.
-        if observation.fact == WON:
-            self._raced_until = 0.0
         self.feed.observe(observation)
         if self._hear is not None:
             self._hear(observation)
@@ -171,17 +163,22 @@ class Controlled(Fleet, ABC):
     async def _prepare(self, member: Member) -> Member:
         """Prepare what a new member needs before its first start."""
 
-    @abstractmethod
-    def _do_submit(self, job: Submit) -> None:
-        """Submit a job to the pool."""
+    # What a network may add.
 
-    @abstractmethod
-    async def _do_transact(self, payment: Payment) -> str:
+    async def pay(self, payment: Payment) -> str:
         """Send a transaction, and return a sentence that names the nodes which took it."""
+        raise self._unsupported("take transactions")
 
-    @abstractmethod
-    async def _do_reorganise(self, blocks: int) -> int:
-        """Replace the last blocks of the Bitcoin chain by a longer branch. Returns how many."""
+    def is_busy(self) -> bool:
+        """Whether the fleet should leave out its next transaction."""
+        return False
+
+    def mining(self, token: str) -> Mining | None:
+        """What lets the pages of the dashboard mine; None if they cannot."""
+        return None
+
+    def _unsupported(self, what: str) -> Unsupported:
+        return Unsupported(f"{self.kind} cannot {what}")
 
     async def start(self, meanwhile: Meanwhile = _nothing) -> None:
         """Start all members. Raises `LocalError` if that fails.
@@ -202,7 +199,7 @@ class Controlled(Fleet, ABC):
     async def _begin(self, name: str, *, lies: bool, again: bool) -> None:
         self.tell(_started(self._members[name], lies=lies, again=again))
         self._lives[name] = "up"
-        (self._liars.add if lies else self._liars.discard)(name)
+        (self.liars.add if lies else self.liars.discard)(name)
         try:
             await self._do_begin(name, lies=lies)
         except LocalError as error:
@@ -262,7 +259,7 @@ class Controlled(Fleet, ABC):
         """See `Fleet`."""
         async with self._acting:
             self._life(name)
-            if name in self._liars:
+            if name in self.liars:
                 raise LocalError(f"{name} lies already; restart it, and it is honest again")
             if self._members[name].role != self._about.liar:
                 raise Unsupported(f"{name} cannot lie: {self._who_can_lie()}")
@@ -297,7 +294,7 @@ class Controlled(Fleet, ABC):
             self.tell(fleet.NodeMended(name))
         return f"{name} can reach the others again."
 
-    def _next(self, role: Role) -> Member:
+    def _next(self, role: str) -> Member:
         if role != self.plan.role:
             raise LocalError(f"{self.kind} cannot have another {role}")
         if self._count(role) >= self.nodes_max:
@@ -309,10 +306,10 @@ class Controlled(Fleet, ABC):
             )
         return self._coming.next()
 
-    def _count(self, role: Role) -> int:
+    def _count(self, role: str) -> int:
         return sum(each.role == role for each in self._members.values())
 
-    async def add(self, role: Role) -> str:
+    async def add(self, role: str) -> str:
         """See `Fleet`."""
         async with self._acting:
             member = await self._prepare(self._next(role))
@@ -329,8 +326,8 @@ class Controlled(Fleet, ABC):
             raise LocalError(f"the share of lost messages must be between 0 and 1, not {share:g}")
         if not self.plan.datagrams:
             raise Unsupported(
-                f"{self.kind} uses TCP, which sends lost data again: only gossip, which uses"
-                " datagrams, can lose messages"
+                f"{self.kind} uses TCP, which sends lost data again: only a network that uses"
+                " datagrams can lose messages"
             )
         async with self._acting:
             self._do_lose(share)
@@ -351,45 +348,17 @@ class Controlled(Fleet, ABC):
             self.tell(fleet.Healed())
         return "All nodes can reach each other again, and no more messages are lost."
 
-    async def submit(self, message: str, upto: int) -> str:
-        """See `Fleet`."""
-        if self.plan.network != "pool":
-            raise Unsupported(f"{self.kind} takes no jobs: only --network pool does")
-        job = job_for(message, upto)
-        self._do_submit(job)
-        return f"Job {job.job} was submitted: nonces 0 to {upto:,}."
-
     async def transact(self, text: str) -> str:
         """See `Fleet`."""
-        if self.plan.hub == "pool" or not self.plan.traffic.real:
-            raise Unsupported(
-                f"{self.kind} takes no transactions: only peers and the nodes of a race do"
-            )
-        return await self._do_transact(Payment(SENDER, text))
+        return await self.pay(Payment(SENDER, text))
 
-    async def reorganise(self) -> str:
-        """See `Fleet`."""
-        node = self.plan.source
-        if not node:
-            raise Unsupported(f"{self.kind} has no Bitcoin chain: only --network bitcoin has one")
-        async with self._acting:
-            self._check_awake(node)
-            blocks = await self._do_reorganise(REPLACED_BLOCKS)
-            text = f"{plural(blocks, 'block')} gave way to a longer branch of {blocks + 1}."
-            self.tell(fleet.Asked(f"The chain was reorganised: {text}"))
-        return f"The chain was reorganised: {text}"
-
-    def _receivers(self) -> list[str]:
+    def receivers(self) -> list[str]:
         """Nodes that can take a transaction. Raises `LocalError` if there is none."""
         lives = self._lives.items()
         receivers = [name for name, life in lives if life == "up" and name != self.plan.hub]
         if not receivers:
             raise LocalError(f"no {self.plan.noun} is running: restart one")
         return receivers
-
-    def _is_raced_for(self) -> bool:
-        """Whether the last race may still be undecided."""
-        return self._clock() < self._raced_until
 
     def _life(self, name: str) -> Life:
         if name not in self._members:
@@ -453,7 +422,7 @@ class Controlled(Fleet, ABC):
         """Facts that describe the present state of each node."""
         for member in self._members.values():
             life = self._lives[member.name]
-            yield _started(member, lies=member.name in self._liars)
+            yield _started(member, lies=member.name in self.liars)
             if member.name in self._cut:
                 yield fleet.NodeCut(member.name)
             if life == "dead":

@@ -12,44 +12,41 @@ import asyncio
 import contextlib
 import signal
 import time
-from collections.abc import Awaitable, Callable, Iterable
+from abc import abstractmethod
+from collections.abc import Callable, Iterable, Sequence
 from pathlib import Path
-from typing import Literal
+from typing import ClassVar, Literal, NamedTuple
+
+import msgspec
 
 from nonsuch.errors import LocalError
-from nonsuch.fleets import clients
-from nonsuch.fleets.commands import CALLERS, COOKIE, Commands, NodeProcess, liar_of, plan_of
-from nonsuch.fleets.controlled import RACE_SECONDS_MAX, Controlled, Meanwhile
+from nonsuch.fleets.controlled import Controlled, Meanwhile
 from nonsuch.fleets.localhost import HOST, LocalHost, hash_rate
-from nonsuch.fleets.payments import Payment, payment
-from nonsuch.live.children import Children
-from nonsuch.live.tcp import Address
-from nonsuch.networks.pool.messages import Submit
-from nonsuch.networks.pool.wire import PoolWire
-from nonsuch.networks.race.messages import ACCEPTED
-from nonsuch.scenarios.plans import Member, Members, Network
+from nonsuch.fleets.payments import payment
+from nonsuch.live.children import Child, Children
+from nonsuch.live.driver import Node
+from nonsuch.scenarios.plans import Member, Members, Plan
+from nonsuch.search.interpreters import command_of
 from nonsuch.text.program import program
-from nonsuch.web.observations import LINE, Observation, observed_fact, observed_line
+from nonsuch.web.observations import LINE, Observation, observed_line
 from nonsuch.web.rows import About
+
+__all__ = ["Arguments", "Order", "Ports", "ProcessFleet", "at"]
+
+LIAR = command_of("nonsuch.fleets.liar")
 
 NODES_MAX = 64
 """Largest number of nodes. Each process takes some fifty megabytes."""
 
 SPARE_MEMBERS = 4
-"""Gossip miners that may be added later. Each miner must know all others when it starts."""
+"""Members that may be added later to a network of datagrams, where each must know all others."""
 
-TASKS_MAX = 100
-"""Jobs to wait for at the same time; a pool takes no more from one client."""
 
 LISTENING_SECONDS = 30.0
 """How long a node's start, or a transaction, is delayed until the nodes that it needs listen."""
 
 END_SECONDS = 1.2
 """How long nodes may take to end after Ctrl-C. Then they are killed, which loses no data."""
-
-LISTENING = frozenset({"listening", "node started", "node served"})
-"""The facts with which a node says that it accepts calls. The second is that of a race's node, the
-third that of a Bitcoin node."""
 
 ERROR_PREFIX = "nonsuch: "
 """The beginning of a line with which a command says why it fails."""
@@ -61,8 +58,49 @@ _NAMED = ("address", "agent", "peer", "why")
 """Fields that may contain another node's address."""
 
 
+Arguments = tuple[str, ...]
+Ports = Sequence[int]
+"""The ports at which a member reaches the nodes that it calls."""
+
+Tell = Callable[[object], None]
+
+
+def at(port: int) -> str:
+    """The address of a port on this machine."""
+    return f"{HOST}:{port}"
+
+
+class Order(msgspec.Struct, frozen=True):
+    """What a lying member knows: its `port`, the `ports` that it calls, and the `target`.
+
+    The order is part of a command line, which other users of the machine can read. So it holds no
+    token, only the name of the environment variable that has it.
+    """
+
+    network: str
+    name: str
+    port: int
+    ports: tuple[int, ...]
+    threads: int
+    rate: float
+    target: str
+    token_variable: str
+
+
+class NodeProcess(NamedTuple):
+    """The command lines of a member: an honest one, and one that lies if the role has it."""
+
+    member: Member
+    child: Child
+    lying: Child | None = None
+
+
 class ProcessFleet(Controlled):
     """A fleet of processes. Call `start`, then `run`, then `close`.
+
+    A network's own class has a `plan` and the method `arguments`. In it, `threads` are the options
+    for a member's threads, and `target` is a target with which all members together find a block
+    as often as the plan says, both on a laptop and on a server.
 
     Recordings without a given path go to `recordings`. With `traffic`, jobs or transactions are
     generated.
@@ -70,9 +108,23 @@ class ProcessFleet(Controlled):
 
     nodes_max = NODES_MAX
 
+    listening: ClassVar[tuple[str, ...]] = ("listening",)
+    """The events with which a node says that it accepts calls."""
+
+    members_listen: ClassVar = True
+    """False if no node calls the members."""
+
+    names_callers: ClassVar = False
+    """True if the hub knows its callers only by their addresses; see `LocalHost`."""
+
+    uses: ClassVar[tuple[str, ...]] = ()
+    """Options of `nonsuch up` that only some networks use: "device" and "token_file"."""
+
+    liar: ClassVar[Callable[[Order, Tell], Node] | None] = None
+    """Makes a lying member in its own process. The second argument logs a fact."""
+
     def __init__(
         self,
-        network: Network,
         nodes: int,
         host: LocalHost,
         *,
@@ -80,12 +132,12 @@ class ProcessFleet(Controlled):
         traffic: bool = True,
         hear: Callable[[Observation], None] | None = None,
     ) -> None:
-        plan = plan_of(network, control=host.control)
+        plan = self.plan = self.plan_on(host)
         about = About(
-            network,
+            plan.network,
             control=host.control,
             started=time.time(),
-            liar=liar_of(plan),
+            liar=plan.role if type(self).liar else "",
             block_seconds=plan.block.real,
             traffic_seconds=plan.traffic.real if traffic else 0.0,
         )
@@ -95,10 +147,11 @@ class ProcessFleet(Controlled):
             about, time.time, coming=coming, folder=recordings, passed=host.passed, hear=hear
         )
         self._nodes = nodes
-        self._host = host
-        self._tasks: set[asyncio.Future[None]] = set()
+        self.host = host
+        self.threads = "--threads", str(host.threads)
+        self.target = ""
+        self.total_rate = self.rate = 0.0
         self._describe(title=self._title(nodes))
-        self._commands: Commands
         self._processes: dict[str, NodeProcess] = {}
         self._children = Children(self._hear_line, self._died, end_seconds=END_SECONDS)
         self._last_lines: dict[str, str] = {}
@@ -107,6 +160,47 @@ class ProcessFleet(Controlled):
         self._failed_starts: dict[str, str] = {}
         self._failed = asyncio.Event()
 
+    # What a network adds, and what it may use for that.
+
+    @abstractmethod
+    def arguments(self, member: Member, ports: Ports) -> Arguments:
+        """What a person would type after `nonsuch` to start this member. The fleet adds --json."""
+
+    @classmethod
+    def plan_on(cls, host: LocalHost) -> Plan:
+        """The plan for this host. Raises `LocalError` if this machine cannot run the network."""
+        return cls.plan
+
+    def kept(self, option: str, name: str) -> Arguments:
+        """An option with a file in the network's folder, where a restarted node finds it."""
+        return option, str(self.host.file(name))
+
+    def listens(self, name: str) -> Arguments:
+        """The options --host and --port for the node of this name."""
+        return "--host", HOST, "--port", str(self.host.port(name))
+
+    async def give_work(self, seconds: float) -> None:
+        """Send a transaction every `seconds`."""
+        await self.wait_for(self._members)  # Otherwise only the first node would get the first.
+        while True:
+            if not self.is_busy():
+                with contextlib.suppress(LocalError):  # No node runs, or all are cut off.
+                    await self.pay(payment(self.host.rng))
+            await asyncio.sleep(seconds)
+
+    def work_given(self, seconds: float) -> str:
+        """A remark about the work that `give_work` generates."""
+        return f"a transaction is sent every {seconds:.0f} s"
+
+    def how_to_join(self) -> str:
+        """A remark on how other programs on this machine can join; empty if none is needed."""
+        if not self.host.token or "token_file" not in self.uses or not self.plan.hub:
+            return ""
+        hub, address = self.plan.hub, self._members[self.plan.hub].address
+        return f"to join this {hub}, connect to {address} with the same token (--token-file)"
+
+    # Starting and running.
+
     def _title(self, nodes: int) -> str:
         return f"{super()._title(nodes)} on this machine"
 
@@ -114,33 +208,52 @@ class ProcessFleet(Controlled):
         """Raises `LocalError` also if the hub, which all others need, cannot start."""
         # The first measurement on a machine takes a while. In a thread, it does not delay signals.
         await asyncio.to_thread(hash_rate, double=self.plan.doubles)
-        self._commands = Commands(self.plan, self._host, self._nodes)
-        if self.plan.hub is not None:
-            self._host.port(self.plan.hub)  # The first port, which others expect.
-        for name in self._coming.planned if self.plan.role not in CALLERS else ():
-            self._host.port(name)
-        members = [*self.plan.first, *(self._coming.next() for _ in range(self._nodes))]
-        members = [await self._prepare(member) for member in members]
+        members = await self.first_members()
         # If no member waits for the first one, its early start would only delay `meanwhile`.
         early = 1 if members[-1].calls and not self.plan.datagrams else 0
         await self._begin_all(members[:early])
         await meanwhile()
         await self._begin_all(members[early:])
 
+    async def first_members(self) -> list[Member]:
+        """Choose the target, and the ports and command lines of the members at the start."""
+        plan, host = self.plan, self.host
+        self.total_rate, self.rate = host.hash_rates(self._nodes, double=plan.doubles)
+        if plan.block.real:
+            work = int(self.total_rate * plan.block.real)
+            self.target = str(host.target(plan.network, work).value)
+        if plan.hub:
+            host.port(plan.hub)  # The first port, which others expect.
+        for name in self._coming.planned if self.members_listen else ():
+            host.port(name)
+        members = [*plan.first, *(self._coming.next() for _ in range(self._nodes))]
+        return [await self._prepare(member) for member in members]
+
     async def _begin_all(self, members: Iterable[Member]) -> None:
         for member in members:
             if not self.plan.datagrams:
-                await self._wait_for(member.calls)
+                await self.wait_for(member.calls)
             if self._failed.is_set():
                 raise self._failure()
             await self.begin(member)
 
     async def _prepare(self, member: Member) -> Member:
-        process = self._processes[member.name] = await self._commands.process(member)
-        self._listening[member.name] = asyncio.Event()
-        return process.member
+        name, host, is_member = member.name, self.host, member.role == self.plan.role
+        ports = tuple([await host.port_to(name, each) for each in member.calls])
+        child, lying = Child(name, (*self.arguments(member, ports), "--json")), None
+        port = host.port(name) if self.members_listen or not is_member else 0
+        if is_member and self._about.liar:
+            shared = host.threads, self.rate, self.target, host.token_variable
+            order = Order(self.plan.network, name, port, ports, *shared)
+            lying = Child(name, (msgspec.json.encode(order).decode(),), LIAR)
+        member = member._replace(
+            address=at(port) if port else "", rate=self.rate if is_member else None
+        )
+        self._processes[name] = NodeProcess(member, child, lying)
+        self._listening[name] = asyncio.Event()
+        return member
 
-    async def _wait_for(self, names: Iterable[str]) -> None:
+    async def wait_for(self, names: Iterable[str]) -> None:
         """Wait until these nodes listen or have ended, but not longer than `LISTENING_SECONDS`."""
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(LISTENING_SECONDS):
@@ -155,7 +268,7 @@ class ProcessFleet(Controlled):
         tasks: list[asyncio.Future[object]] = [
             asyncio.ensure_future(each) for each in (self._work(), self._failed.wait())
         ]
-        if self._host.is_relayed:
+        if self.host.is_relayed:
             tasks.append(asyncio.ensure_future(self._report_passed()))
         try:
             await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
@@ -168,79 +281,25 @@ class ProcessFleet(Controlled):
 
     async def _work(self) -> Literal[True]:
         if self._about.traffic_seconds:
-            await self._give_work(self._about.traffic_seconds)
+            await self.give_work(self._about.traffic_seconds)
         return await asyncio.Event().wait()
-
-    async def _give_work(self, seconds: float) -> None:
-        """Submit one job that takes `seconds`, or send a transaction every `seconds`."""
-        if self.plan.network == "pool":
-            await self.submit("the first job of this pool", int(self._commands.total * seconds))
-            return
-        await self._wait_for(self._members)  # Otherwise the first race would have one node.
-        while True:
-            if not self._is_raced_for():
-                with contextlib.suppress(LocalError):  # No node runs, or all are cut off.
-                    await self._do_transact(payment(self._host.rng))
-            await asyncio.sleep(seconds)
 
     @property
     def remarks(self) -> list[str]:
         """See `Controlled`."""
-        taken = [f"port {port} is taken: the next free port is used" for port in self._host.moved]
+        taken = [f"port {port} is taken: the next free port is used" for port in self.host.moved]
         network = f"`{program()} {self.plan.network}`"
         others = f"only commands on this machine can join; {network} runs a network for others"
-        return [*taken, *filter(None, (self._how_to_join, others, self._work_given))]
-
-    @property
-    def _work_given(self) -> str:
-        """A sentence about the generated work, or an empty text."""
         seconds = self._about.traffic_seconds
-        if not seconds:
-            return ""
-        if self.plan.network == "pool":
-            return f"a first job of some {seconds:.0f} s was submitted"
-        unless = "" if self.plan.mesh else ", unless a race is still running"
-        return f"a transaction is sent every {seconds:.0f} s{unless}"
-
-    @property
-    def _how_to_join(self) -> str:
-        """How other programs on this machine can join; empty if that needs no explanation."""
-        hub = self.plan.hub
-        if self.plan.network == "bitcoin":
-            place = self._members["pool"].address
-            return f"any program on this machine that speaks Stratum can mine too: {place}"
-        if hub not in ("pool", "keeper") or not self._host.token:
-            return ""
-        address = self._members[hub].address
-        return f"to join this {hub}, connect to {address} with the same token (--token-file)"
-
-    @property
-    def pool(self) -> Address | None:
-        """Where other miners reach the network's pool; None if it has none.
-
-        Raises `LocalError` if no port is free.
-        """
-        if self.plan.network != "pool":
-            return None
-        return Address(HOST, self._host.port("pool"), lambda: PoolWire(accepts_puzzles=True))
+        work = self.work_given(seconds) if seconds else ""
+        return [*taken, *filter(None, (self.how_to_join(), others, work))]
 
     async def close(self) -> None:
         """End all processes, then close everything else."""
         self._over = True
-        for task in self._tasks:
-            task.cancel()
-        await asyncio.gather(*self._tasks, return_exceptions=True)
         await self._children.close()
-        await self._host.close()
+        await self.host.close()
         await super().close()
-
-    def _spawn(self, work: Awaitable[None]) -> None:
-        task = asyncio.ensure_future(work)
-        if len(self._tasks) >= TASKS_MAX:
-            task.cancel()
-            raise LocalError(f"{TASKS_MAX} jobs are running: wait until one ends")
-        self._tasks.add(task)
-        task.add_done_callback(self._tasks.discard)
 
     # Output of the nodes.
 
@@ -253,9 +312,9 @@ class ProcessFleet(Controlled):
         self.observe(observation)
 
     def _hear_fact(self, name: str, observation: Observation) -> None:
-        listens = observation.fact in LISTENING
+        listens = observation.fact in self.listening
         if listens:
-            self._host.relays.open(name)
+            self.host.relays.open(name)
             self._listening[name].set()
         else:
             self._name_addresses(observation.values)
@@ -266,11 +325,11 @@ class ProcessFleet(Controlled):
         for field in _NAMED:
             text = values.get(field)
             if isinstance(text, str):
-                values[field] = self._host.with_names(text)
+                values[field] = self.host.with_names(text)
 
     def _let_go(self, name: str) -> None:
         """A node has ended: no other node reaches it, and nothing waits until it listens."""
-        self._host.relays.shut(name)
+        self.host.relays.shut(name)
         self._listening[name].set()
 
     def _died(self, name: str, status: int) -> None:
@@ -310,7 +369,7 @@ class ProcessFleet(Controlled):
 
     async def _do_begin(self, name: str, *, lies: bool) -> None:
         process = self._processes[name]
-        self._host.relays.shut(name)
+        self.host.relays.shut(name)
         if name in self._children.running:
             await self._children.stop(name)
         self._listening[name].clear()
@@ -326,7 +385,7 @@ class ProcessFleet(Controlled):
 
     async def _do_kill(self, name: str) -> None:
         # First, or another node might reach the relay once more, and report a second loss.
-        self._host.relays.shut(name)
+        self.host.relays.shut(name)
         await self._children.kill(name)
         self._let_go(name)  # Until its end it may have said that it listens, which opens the relay.
 
@@ -337,52 +396,10 @@ class ProcessFleet(Controlled):
         self._children.thaw(name)
 
     def _do_isolate(self, alone: set[str]) -> None:
-        self._host.links().isolate(alone)
+        self.host.links().isolate(alone)
 
     def _do_lose(self, share: float) -> None:
-        self._host.links().loss = share
-
-    def _do_submit(self, job: Submit) -> None:
-        if "pool" not in self.running:
-            raise LocalError("the pool is not running: restart it, then submit the job again")
-
-        def observe(fact: object) -> None:
-            self.observe(observed_fact(fact, "client", time.time()))
-
-        host = self._host
-        answer = clients.wait_for_answer(job, HOST, host.port("pool"), host.token, observe)
-        self._spawn(answer)
-
-    async def _do_transact(self, payment: Payment) -> str:
-        """Send it to one peer, or to all nodes of a race, once they listen."""
-        receivers = self._receivers()
-        if self.plan.mesh:
-            listening = [name for name in receivers if self._listening[name].is_set()]
-            chosen = self._host.rng.choice(listening or receivers)
-            await self._wait_for([chosen])
-            await self._tell_peer(chosen, payment)
-            return f"{chosen} took the transaction."
-        await self._wait_for(receivers)
-        receivers = self._receivers()
-        self._host.rng.shuffle(receivers)
-        self._raced_until = time.time() + RACE_SECONDS_MAX
-        sent = (clients.send_text(payment.text, HOST, self._host.port(name)) for name in receivers)
-        replies = await asyncio.gather(*sent, return_exceptions=True)
-        took = [name for name, reply in zip(receivers, replies, strict=True) if reply == ACCEPTED]
-        if not took:
-            self._raced_until = 0.0
-            raise LocalError(f"no node took the transaction: {replies[0]}")
-        return f"{', '.join(sorted(took))} took the transaction."
-
-    async def _do_reorganise(self, blocks: int) -> int:
-        port, cookie = self._host.port(self.plan.source), self._host.file(COOKIE)
-        return await clients.reorganise(HOST, port, cookie, blocks)
-
-    async def _tell_peer(self, name: str, payment: Payment) -> None:
-        try:
-            await clients.submit_transaction(*payment, HOST, self._host.port(name))
-        except LocalError as error:
-            raise LocalError(f"{name} did not take the transaction: {error}") from None
+        self.host.links().loss = share
 
 
 def _status_text(status: int) -> str:

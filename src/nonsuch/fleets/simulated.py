@@ -3,39 +3,37 @@
 The simulation runs in slices of a few hundredths of a second; in between, browsers are served.
 Virtual time should pass `speed` times as fast as real time. If this machine is too slow for that,
 the picture shows the speed that is reached.
+
+The simulator computes real hashes, so all machines together can have no more than this one does.
+Their hash rates are therefore small, and targets are chosen so that blocks and results come at a
+realistic pace. Hash rates differ between machines, as in real networks.
 """
 
 from __future__ import annotations
 
 import asyncio
 import contextlib
+from abc import abstractmethod
 from collections.abc import Callable
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
+from typing import ClassVar
 
 from nonsuch.errors import LocalError
-from nonsuch.fleets.clients import job_for
-from nonsuch.fleets.controlled import RACE_SECONDS_MAX, Controlled, Meanwhile
-from nonsuch.fleets.machines import Machines, less_often
+from nonsuch.fleets.controlled import Controlled, Meanwhile
 from nonsuch.fleets.message_counts import Passed
 from nonsuch.fleets.payments import Payment, payment
-from nonsuch.fleets.simulated_bitcoin import BitcoinMachines
-from nonsuch.networks.gossip.facts import GenesisSeen
-from nonsuch.networks.peer.block import MICROSECONDS
-from nonsuch.networks.peer.messages import SubmitTransaction
-from nonsuch.networks.pool.client import Client
-from nonsuch.networks.pool.messages import Hello, Submit
-from nonsuch.networks.race.messages import End, Fragment
-from nonsuch.node import LOCAL, Connected, Core, Disconnected, Event, Received
-from nonsuch.scenarios.plans import ORIGIN_SECONDS, PLANS, Member, Members, Network
-from nonsuch.scenarios.race_client import Client as RaceClient
+from nonsuch.node import Connected, Core, Disconnected, Event, Received
+from nonsuch.scenarios.plans import Member, Members
 from nonsuch.sim.network import LAN, Conditions
 from nonsuch.sim.world import Ranks, Told, World
-from nonsuch.text.words import plural
 from nonsuch.web.fleet import ProcessReady
 from nonsuch.web.observations import Observation, observed_fact
 from nonsuch.web.rows import About
+from nonsuch.work.target import Target
+
+__all__ = ["SimulatedFleet"]
 
 NODES_MAX = 1_000
 SPEED_MIN = 0.01
@@ -78,14 +76,9 @@ CHUNK_NONCES = 64
 """Nonces that are hashed together. In a large network, a machine tries only some dozens before the
 next block comes."""
 
-LOOKS = 10.0
-"""How often a Stratum pool reports its statistics in a real second, at most."""
 
-JOB_PAUSE = 1.5
-"""The next job begins after this many times the duration of the longest job."""
-
-CLIENTS_MAX = 16
-"""Jobs that may run at the same time."""
+BUSY_NODES = 20
+"""With more nodes than this, each sends its heartbeats less often."""
 
 CLIENT = "client"
 """The name that people see for all clients."""
@@ -137,14 +130,21 @@ class _World(World):
 class SimulatedFleet(Controlled):
     """A fleet in a simulation with this seed. Call `start`, then `run`, then `close`.
 
+    A network's own class has a `plan` and the method `core`. In it, `world` is the simulation,
+    `liars` has the names of the members that should lie, and `target` is a target with which all
+    members together find a block as often as the plan says. They do `hashes` hashes a second.
+
     Raises `LocalError` if `nodes` or `speed` is out of range.
     """
 
     nodes_max = NODES_MAX
 
+    rate_spread: ClassVar = 0.8
+    """Standard deviation of the logarithm of hash rates. Of a hundred machines, the fastest has
+    some forty times the rate of the slowest."""
+
     def __init__(
         self,
-        network: Network,
         nodes: int,
         *,
         seed: int,
@@ -154,7 +154,7 @@ class SimulatedFleet(Controlled):
         traffic: bool = True,
         hear: Callable[[Observation], None] | None = None,
     ) -> None:
-        plan = PLANS[network]
+        plan = self.plan
         if not SPEED_MIN <= speed <= SPEED_MAX:
             raise LocalError(
                 f"--speed must be between {SPEED_MIN:g} and {SPEED_MAX:g}, not {speed:g}"
@@ -162,7 +162,7 @@ class SimulatedFleet(Controlled):
         if not 1 <= nodes <= NODES_MAX:
             raise LocalError(f"a simulation can have 1 to {NODES_MAX:,} nodes, not {nodes}")
         about = About(
-            network,
+            plan.network,
             virtual=True,
             speed=speed,
             control=control,
@@ -170,12 +170,9 @@ class SimulatedFleet(Controlled):
             block_seconds=plan.block.virtual,
             traffic_seconds=plan.traffic.virtual if traffic else 0.0,
         )
-        self.world = _World(
-            seed,
-            WAN if plan.mesh else LAN,
-            self._told,
-            less_often(ADVANCED_SECONDS, nodes),
-        )
+        self.nodes = nodes
+        conditions = WAN if plan.mesh else LAN
+        self.world = _World(seed, conditions, self.hear, self.less_often(ADVANCED_SECONDS))
         coming = Members(plan, nodes, self.world.rng, spare=max(1, nodes // 10))
         super().__init__(
             about,
@@ -187,35 +184,73 @@ class SimulatedFleet(Controlled):
         )
         self._seed = seed
         self._speed = speed
-        self._hashes = min(nodes * RATE_MAX, HASHES / speed)
-        shared = self.world, plan, nodes, self._hashes, self._liars
-        self.machines: Machines
-        if network == "bitcoin":
-            look_seconds = max(1.0, speed / LOOKS)
-            self.machines = BitcoinMachines(
-                *shared, look_seconds=look_seconds, is_reached=self._is_node_reached
-            )
-        else:
-            self.machines = Machines(*shared)
+        self.hashes = min(nodes * RATE_MAX, HASHES / speed)
+        self.target = Target.from_work(max(2, int(self.hashes * plan.block.virtual)))
+        self._scale = 1.0
         self._clients: dict[str, Callable[[], Core]] = {}
         self._describe(title=self._title(nodes))
         self._known: set[str] = set()
         self._step = min(1.0, speed * SLICE_SECONDS)
 
+    # What a network adds, and what it may use for that.
+
+    @abstractmethod
+    def core(self, member: Member) -> Core:
+        """Make the core of a member, at each of its starts."""
+
+    def prepare(self) -> None:
+        """Called once, before the first member starts."""
+
+    def local(self, member: Member) -> Callable[[object], object] | None:
+        """What gets the messages that this member's core sends to its user."""
+        return None
+
+    def less_often(self, seconds: float) -> float:
+        """An interval: `seconds` in a small network, and more in a large one, to limit messages."""
+        return seconds * max(1.0, self.nodes / BUSY_NODES)
+
+    def hear(self, told: Told) -> None:
+        """Called for each fact that a core reports."""
+        name = CLIENT if told.node in self._clients else told.node
+        self.observe(observed_fact(told.fact, name, told.seconds))
+
+    def start_client(self, name: str, dials: str, factory: Callable[[], Core]) -> None:
+        """Start a client that calls the node `dials`, on the machine of this name."""
+        known = name in self._clients
+        self._clients[name] = factory
+        if known:
+            self.world.restart(name, keep_disk=False)
+        else:
+            self.world.add(name, lambda: self._clients[name](), dials=dials)
+
+    def send(self, payment: Payment) -> str:
+        """Send a transaction, and return a sentence that names the nodes which got it."""
+        raise self._unsupported("take transactions")
+
+    def give_work(self, seconds: float) -> float:
+        """Send a transaction, as the plan wants every `seconds`. Returns the time to the next."""
+        if not self.is_busy():
+            self.send(payment(self.world.rng))
+        return seconds
+
+    # Starting and running.
+
     def _title(self, nodes: int) -> str:
         return f"{super()._title(nodes)}, seed {self._seed}"
 
-    def _is_node_reached(self) -> bool:
-        """Whether the pool can reach the Bitcoin node."""
-        source = self.plan.source
-        return source in self.running and not self._cut & {source, self.plan.hub}
-
     async def _start(self, meanwhile: Meanwhile) -> None:
         await meanwhile()
-        for member in self.machines.first(self._coming):
+        self.prepare()
+        rates = [self._draw_rate() for _ in range(self.nodes)]
+        self._scale = self.hashes / sum(rates)
+        members = [self._coming.next()._replace(rate=rate * self._scale) for rate in rates]
+        for member in (*self.plan.first, *members):
             await self.begin(member)
         if self._about.traffic_seconds:
             self._give_work()
+
+    def _draw_rate(self) -> float:
+        return self.world.rng.lognormvariate(0.0, self.rate_spread)
 
     async def run(self) -> None:
         """Let virtual time pass until cancelled."""
@@ -262,13 +297,6 @@ class SimulatedFleet(Controlled):
             if speed != self._about.speed:
                 self._describe(speed=speed)
 
-    def _told(self, told: Told) -> None:
-        if isinstance(told.fact, GenesisSeen) and told.node == self.plan.name(1):
-            # The first block was found, so its miner gets its normal hash rate.
-            self.world.set_hash_rate(told.node, self._members[told.node].rate or 0.0)
-        name = CLIENT if told.node in self._clients else told.node
-        self.observe(observed_fact(told.fact, name, told.seconds))
-
     # Actions.
 
     async def _do_begin(self, name: str, *, lies: bool) -> None:
@@ -276,9 +304,19 @@ class SimulatedFleet(Controlled):
             self.world.restart(name)
         else:
             self._known.add(name)
-            self.machines.add(self._members[name])
+            self.add_machine(self._members[name])
         if lies or name == self.plan.source:
             self.tell(ProcessReady(name))  # Such a core does not report this itself.
+
+    def add_machine(self, member: Member) -> None:
+        """Add a member's machine to the world, which starts it."""
+        self.world.add(
+            member.name,
+            partial(self.core, member),
+            hash_rate=member.rate or 0.0,
+            local=self.local(member),
+            **self.plan.links(member.calls),
+        )
 
     async def _do_kill(self, name: str) -> None:
         self.world.crash(name)
@@ -300,58 +338,14 @@ class SimulatedFleet(Controlled):
         network.conditions = replace(network.conditions, loss=min(share, LOSS_MAX))
 
     async def _prepare(self, member: Member) -> Member:
-        return self.machines.next(member)
+        return member._replace(rate=self._draw_rate() * self._scale)
 
-    async def _do_reorganise(self, blocks: int) -> int:
-        assert isinstance(self.machines, BitcoinMachines), "checked by `reorganise`"
-        return self.machines.node.reorganise(blocks)
-
-    # Jobs and transactions, of people and of the fleet itself.
+    async def pay(self, payment: Payment) -> str:
+        """See `Controlled`."""
+        return self.send(payment)
 
     def _give_work(self) -> None:
-        """Submit a job, or send a transaction unless a race is running; then plan the next one."""
-        world, seconds = self.world, self._about.traffic_seconds
+        seconds = self._about.traffic_seconds
         with contextlib.suppress(LocalError):  # Too many jobs are running, or no node is.
-            if self.plan.network == "pool":
-                upto = int(self._hashes * seconds * world.rng.uniform(0.5, 1.0))
-                self._do_submit(job_for(f"a job of minute {world.seconds / 60:.0f}", upto))
-                seconds *= JOB_PAUSE
-            elif not self._is_raced_for():
-                self._transact(payment(world.rng))
-        world.at(world.seconds + seconds, self._give_work)
-
-    def _do_submit(self, job: Submit) -> None:
-        """Submit a job from a client's machine. It is used again when the job is over."""
-        names = (f"{CLIENT}-{number}" for number in range(CLIENTS_MAX))
-        free = (name for name in names if name not in self._clients or not self.world.is_up(name))
-        name = next(free, None)
-        if name is None:
-            raise LocalError(f"{CLIENTS_MAX} jobs are running: wait until one ends")
-        client = partial(Client, Hello("client"), job, patient=True)
-        self._start_client(name, "pool", lambda: client(self.world.new_rng()))
-
-    def _start_client(self, name: str, dials: str, factory: Callable[[], Core]) -> None:
-        known = name in self._clients
-        self._clients[name] = factory
-        if known:
-            self.world.restart(name, keep_disk=False)
-        else:
-            self.world.add(name, lambda: self._clients[name](), dials=dials)
-
-    async def _do_transact(self, payment: Payment) -> str:
-        return self._transact(payment)
-
-    def _transact(self, payment: Payment) -> str:
-        """Send it to one peer, or to all nodes of a race, each from its own client."""
-        world, receivers = self.world, self._receivers()
-        if self.plan.mesh:
-            name = world.rng.choice(receivers)
-            timestamp = int((ORIGIN_SECONDS + world.seconds) * MICROSECONDS)
-            world.deliver(name, Received(LOCAL, SubmitTransaction(*payment, timestamp)))
-            return f"{name} was given the transaction."
-        pieces = [(0.0, Fragment(payment.text.encode())), (0.0, End())]
-        for name in receivers:
-            self._start_client(f"{CLIENT}-{name}", name, lambda: RaceClient(pieces))
-        self._raced_until = world.seconds + RACE_SECONDS_MAX
-        were = "was" if len(receivers) == 1 else "were"
-        return f"{plural(len(receivers), 'node')} {were} given the text."
+            seconds = self.give_work(seconds)
+        self.world.at(self.world.seconds + seconds, self._give_work)

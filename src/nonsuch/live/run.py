@@ -16,13 +16,17 @@ import logging
 import os
 import signal
 import threading
-from collections.abc import Awaitable, Callable, Iterator
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
 
+from nonsuch.errors import LocalError
 from nonsuch.live.children import end_with_parent
 from nonsuch.live.driver import Node
 from nonsuch.search.machine import may_start
 
 __all__ = ["open_files_max", "run", "run_until_signal"]
+
+ANSWER_SECONDS = 10.0
+"""How long a dashboard waits for a node that it gives a job or a transaction."""
 
 SIGNALS = (signal.SIGINT, signal.SIGTERM)
 
@@ -196,3 +200,13 @@ def _stopped_by_signals(stop: Callable[[], object]) -> Iterator[list[int]]:
         yield received
     finally:
         restore()
+
+
+@contextlib.asynccontextmanager
+async def answered_in_time() -> AsyncIterator[None]:
+    """Raise `LocalError` if the block takes longer than `ANSWER_SECONDS`."""
+    try:
+        async with asyncio.timeout(ANSWER_SECONDS):
+            yield
+    except TimeoutError:
+        raise LocalError(f"no answer within {ANSWER_SECONDS:.0f} s") from None

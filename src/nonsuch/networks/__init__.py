@@ -1,1 +1,1 @@
-"""The seven networks: what each says on its wire, and what each of its nodes decides."""
+"""One folder for each network: its cores, commands, fleets, scenarios and picture."""

@@ -27,6 +27,7 @@ from nonsuch.networks.bitcoin import miner_facts, pool_facts
 from nonsuch.networks.bitcoin.difficulty import HASHES, REGTEST_BITS
 from nonsuch.networks.bitcoin.miner import Miner
 from nonsuch.networks.bitcoin.miner_link import Login
+from nonsuch.networks.bitcoin.plan import PLAN
 from nonsuch.networks.bitcoin.pool import Pool
 from nonsuch.networks.bitcoin.pool_records import BlockKept, SharesCounted, WindowWork
 from nonsuch.networks.bitcoin.pool_settings import PoolSettings
@@ -35,7 +36,6 @@ from nonsuch.networks.bitcoin.stratum2.keys import PoolAddress
 from nonsuch.scenarios.base import SYNC_SECONDS, BaseStory, Broken, Scenario, some_clock
 from nonsuch.scenarios.bitcoin_miners import PLAIN_WIRES, LoggedMiner, WorkLog
 from nonsuch.scenarios.bitcoin_node import Follower, SimulatedNode
-from nonsuch.scenarios.plans import PLANS
 from nonsuch.sim.connection import Wires
 from nonsuch.sim.world import Ranks, Told
 from nonsuch.work.target import Target
@@ -100,23 +100,15 @@ class Story(BaseStory, frozen=True):
     restored: int
 
 
-def play(seed: int, stratum2: Wires = PLAIN_WIRES) -> Story:
-    """Run the scenario with this seed, and these wires for the miners that speak Stratum V2.
-
-    Raises `Broken`, or the error of a core's own check.
-    """
-    return _Play(seed, stratum2).run()
-
-
-class _Play(Scenario[Story]):
-    """One run of the scenario."""
+class Play(Scenario[Story]):
+    """One run of the scenario. `stratum2` are the wires for the miners that speak Stratum V2."""
 
     network = "bitcoin"
-    plan = PLANS["bitcoin"]
+    plan = PLAN
     trouble_seconds = 30.0
     faults_max = 16
 
-    def __init__(self, seed: int, stratum2: Wires) -> None:
+    def __init__(self, seed: int, stratum2: Wires = PLAIN_WIRES) -> None:
         super().__init__(seed, Ranks(CHUNK_NONCES))
         rng, world = self.rng, self.world
         world.sync_seconds_mean = rng.choice(SYNC_SECONDS)
@@ -178,6 +170,7 @@ class _Play(Scenario[Story]):
             self.world.set_workers(self._cluster, [rate] * WORKERS)
 
     def play(self) -> Story:
+        """See `Scenario`."""
         node = self._node
         self.run_faults()
         node.leave(0)
@@ -210,6 +203,7 @@ class _Play(Scenario[Story]):
     # Faults.
 
     def draw_fault(self) -> Callable[[], object]:
+        """See `Scenario`."""
         rng, node = self.rng, self._node
         nodes = [POOL, *self._users]
         victim = rng.choice(nodes)

@@ -17,14 +17,17 @@ from __future__ import annotations
 import random
 from collections.abc import Sequence
 
-from nonsuch.networks.pool.messages import Result
-from nonsuch.node import Core, Effect, Send
+from nonsuch.networks.pool.messages import Refused, Result
+from nonsuch.node import Checked, Core, Dial, Effect, Event, Received, Send, check_invariants
 from nonsuch.scenarios.cores import Edited
 
 CHEATS = ("skips", "sleeps", "withholds", "replays", "borrows", "invents", "guesses")
 
 SKIPPED_PART = 0.5
 """Part of each shard that the kind "skips" does not search."""
+
+COOLDOWN_SECONDS = 30.0
+"""How long a miner waits after a pool has refused it."""
 
 
 class Cheat(Edited):
@@ -64,3 +67,35 @@ class Cheat(Edited):
                 return (stop - 1,)
             case _:
                 return ()
+
+
+class Cooldown(Checked):
+    """A core that does not dial for a while after a pool has refused it."""
+
+    def __init__(self, core: Core) -> None:
+        self._core = core
+        self._held: list[Effect] = []
+        self._back_at: float | None = None
+
+    def handle(self, event: Event, now: float) -> list[Effect]:
+        """Handle an event. Dials are held back during the wait."""
+        if isinstance(event, Received) and isinstance(event.message, Refused):
+            self._back_at = now + COOLDOWN_SECONDS
+        effects = self._core.handle(event, now)
+        if self._back_at is None:
+            return effects
+        if now >= self._back_at:
+            held, self._held, self._back_at = self._held, [], None
+            return [*effects, *held]
+        self._held += [effect for effect in effects if isinstance(effect, Dial)]
+        return [effect for effect in effects if not isinstance(effect, Dial)]
+
+    def deadline(self) -> float | None:
+        """The core's deadline, or the end of the wait if that is earlier."""
+        times = (self._core.deadline(), self._back_at)
+        return min((at for at in times if at is not None), default=None)
+
+    def check_invariants(self) -> None:
+        """Assert every invariant."""
+        assert len(self._held) <= 1
+        check_invariants(self._core)

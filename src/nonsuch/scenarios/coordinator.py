@@ -23,14 +23,11 @@ from nonsuch.networks.coordinator import facts
 from nonsuch.networks.coordinator.agent import Agent
 from nonsuch.networks.coordinator.coordinator import Coordinator
 from nonsuch.networks.coordinator.header import HEADER_BYTES, ROOT, VERSION, Header
-from nonsuch.networks.coordinator.settings import (
-    AgentSettings,
-    CoordinatorSettings,
-    RetargetName,
-)
+from nonsuch.networks.coordinator.plan import PLAN
+from nonsuch.networks.coordinator.settings import AgentSettings, CoordinatorSettings, RetargetName
 from nonsuch.scenarios.base import SYNC_SECONDS, BaseStory, Broken, Scenario, some_clock
 from nonsuch.scenarios.coordinator_cheats import CHEATS, HONEST_WORK, Cheat
-from nonsuch.scenarios.plans import ORIGIN_SECONDS, PLANS
+from nonsuch.scenarios.plans import ORIGIN_SECONDS
 from nonsuch.sim.world import Told
 from nonsuch.work.target import Target
 
@@ -69,11 +66,6 @@ class Story(BaseStory, frozen=True):
     dropped: int
 
 
-def play(seed: int) -> Story:
-    """Run the scenario with this seed. Raises `Broken`, or the error of a core's own check."""
-    return _Play(seed).run()
-
-
 def check_chain(headers: list[bytes], limit: Target) -> list[str]:
     """The ids of a chain's blocks, in hexadecimal. Raises `Broken` if the chain is invalid.
 
@@ -102,11 +94,11 @@ def check_chain(headers: list[bytes], limit: Target) -> list[str]:
     return ids
 
 
-class _Play(Scenario[Story]):
+class Play(Scenario[Story]):
     """One run of the scenario."""
 
     network = "coordinator"
-    plan = PLANS["coordinator"]
+    plan = PLAN
     trouble_seconds = 30.0
 
     def __init__(self, seed: int) -> None:
@@ -149,6 +141,7 @@ class _Play(Scenario[Story]):
         return Cheat(kind, self.world.new_rng())
 
     def play(self) -> Story:
+        """See `Scenario`."""
         world = self.world
         self.run_faults()
         self.end_faults((COORDINATOR, *self._agents))
@@ -181,6 +174,7 @@ class _Play(Scenario[Story]):
     # Faults.
 
     def draw_fault(self) -> Callable[[], object]:
+        """See `Scenario`."""
         rng = self.rng
         nodes = [COORDINATOR, *self._agents]
         victim = rng.choice(nodes)
@@ -216,6 +210,7 @@ class _Play(Scenario[Story]):
         return [name for name, agent in agents.items() if not agent.statistics().coordinator]
 
     def progress(self) -> str:
+        """See `Scenario`."""
         return f"height {self._coordinator.ledger.height}, away: {self._away()}"
 
     def _judge_chain(self) -> None:

@@ -20,12 +20,12 @@ from functools import partial
 
 from nonsuch.networks.gossip.messages import Block
 from nonsuch.networks.gossip.miner import Miner
+from nonsuch.networks.gossip.plan import PLAN
 from nonsuch.networks.gossip.settings import GossipSettings
 from nonsuch.networks.gossip.wire import GossipWire
 from nonsuch.node import Core
 from nonsuch.scenarios.base import STREAMS, BaseStory, Broken, Scenario, some_clock
 from nonsuch.scenarios.gossip_cheats import CHEATS, Cheat
-from nonsuch.scenarios.plans import PLANS
 from nonsuch.sim.network import TORTURE, Conditions
 from nonsuch.sim.world import Ranks, World
 from nonsuch.work.target import Target
@@ -59,11 +59,6 @@ class Story(BaseStory, frozen=True):
 
     height: int
     reorgs: int
-
-
-def play(seed: int) -> Story:
-    """Run the scenario with this seed. Raises `Broken`, or the error of a core's own check."""
-    return _Play(seed).run()
 
 
 def stale_share(loss: float, seeds: Iterable[int]) -> tuple[float, int]:
@@ -107,7 +102,7 @@ class _Group:
             name,
             factory,
             hash_rate=hash_rate,
-            **PLANS["gossip"].links(peers),
+            **PLAN.links(peers),
             **some_clock(self.world.rng),
         )
 
@@ -130,11 +125,11 @@ class _Group:
         self.world.set_hash_rate(self.names[0], HASH_RATE)
 
 
-class _Play(Scenario[Story]):
+class Play(Scenario[Story]):
     """One run of the scenario."""
 
     network = "gossip"
-    plan = PLANS["gossip"]
+    plan = PLAN
     conditions = CONDITIONS
 
     def __init__(self, seed: int) -> None:
@@ -147,6 +142,7 @@ class _Play(Scenario[Story]):
             self._group.add(kind, partial(self._cheat, kind), 0.0)
 
     def play(self) -> Story:
+        """See `Scenario`."""
         group = self._group
         self.run_faults()
         self.end_faults(group.names, self.cheats)
@@ -171,6 +167,7 @@ class _Play(Scenario[Story]):
         self.world.send_datagram("spoofer", target, data, source=source)
 
     def draw_fault(self) -> Callable[[], object]:
+        """See `Scenario`."""
         rng, names = self.rng, self._group.names
         victim = rng.choice(names)
         seconds = rng.uniform(0.1, 15)
@@ -191,4 +188,5 @@ class _Play(Scenario[Story]):
         return 0 if tip is None else tip.chainwork
 
     def progress(self) -> dict[str, str]:
+        """See `Scenario`."""
         return {name: repr(self._group.miner(name).tree.tip) for name in self._group.names}

@@ -47,12 +47,7 @@ class Story(BaseStory, frozen=True):
     speed: float
 
 
-def play(seed: int) -> Story:
-    """Run the scenario with this seed. Raises `Broken`, or the error of a core's own check."""
-    return _Play(seed).run()
-
-
-class _Play(Mixed[Story]):
+class Play(Mixed[Story]):
     """One run."""
 
     network = "gossip-gaps"
@@ -69,6 +64,7 @@ class _Play(Mixed[Story]):
             self._rates |= dict.fromkeys(names, speed * TARGET.work / BLOCK_SECONDS / len(names))
 
     def play(self) -> Story:
+        """See `Scenario`."""
         world, blocks = self.world, self._watch.blocks
         for name in self._all:
             self._add(name)
@@ -114,6 +110,7 @@ class _Play(Mixed[Story]):
         super()._made(block, made)
 
     def draw_fault(self) -> Callable[[], object]:
+        """See `Scenario`."""
         return partial(self._leave, self.rng.choice(AWAY_SECONDS))
 
     def _leave(self, seconds: float) -> None:

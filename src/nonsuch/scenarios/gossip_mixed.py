@@ -26,6 +26,7 @@ from functools import partial
 from nonsuch.networks.gossip import facts
 from nonsuch.networks.gossip.messages import Payload
 from nonsuch.networks.gossip.miner import Miner
+from nonsuch.networks.gossip.plan import PLAN
 from nonsuch.networks.gossip.settings import GossipSettings
 from nonsuch.node import LOCAL, Core, Received
 from nonsuch.scenarios.base import BaseStory, Broken, S, Scenario, some_clock
@@ -33,7 +34,6 @@ from nonsuch.scenarios.cores import Plain
 from nonsuch.scenarios.gossip_published import FIELDS, Published, PublishedBlock
 from nonsuch.scenarios.gossip_watch import STILL_SECONDS, Made, Watch
 from nonsuch.scenarios.peer_shares import Share, is_likely
-from nonsuch.scenarios.plans import PLANS
 from nonsuch.sim.conditions import LAN, Conditions
 from nonsuch.sim.datagrams import Datagrams
 from nonsuch.sim.world import Ranks, Told
@@ -78,15 +78,10 @@ class Story(BaseStory, frozen=True):
     chance: float
 
 
-def play(seed: int) -> Story:
-    """Run the scenario with this seed. Raises `Broken`, or the error of a core's own check."""
-    return _Play(seed).run()
-
-
 class Mixed(Scenario[S]):
     """A network with up to `miners_max` miners of each kind, and a watch on the published ones."""
 
-    plan = PLANS["gossip"]
+    plan = PLAN
 
     def __init__(self, seed: int, miners_max: int) -> None:
         super().__init__(seed, Ranks(CHUNK_NONCES))
@@ -101,7 +96,7 @@ class Mixed(Scenario[S]):
 
     def _add(self, name: str) -> None:
         peers = [each for each in self._all if each != name]
-        links = PLANS["gossip"].links(peers)
+        links = PLAN.links(peers)
         make = self._our_miner if name in self._ours else self._their_miner
         if name in self._theirs:
             links = {"datagrams": Datagrams(tuple(peers), Plain, self._temporary)}
@@ -153,7 +148,7 @@ class Mixed(Scenario[S]):
         return {name: self._tip(name).hex()[:12] for name in self._all}
 
 
-class _Play(Mixed[Story]):
+class Play(Mixed[Story]):
     """One run."""
 
     network = "gossip-published"
@@ -166,6 +161,7 @@ class _Play(Mixed[Story]):
         self._payloads: list[bytes] = []
 
     def play(self) -> Story:
+        """See `Scenario`."""
         world, others = self.world, [name for name in self._all if name != self._first]
         self._watch.judges = False
         for name in self._all:
@@ -196,6 +192,7 @@ class _Play(Mixed[Story]):
         return Story(*self.story_fields(), adopted, shares, chance)
 
     def draw_fault(self) -> Callable[[], object]:
+        """See `Scenario`."""
         rng = self.rng
         victim, seconds = rng.choice(self._all), rng.uniform(0.1, 20)
         cut = partial(self.partition, {victim}, self._all, seconds)

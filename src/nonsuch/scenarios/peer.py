@@ -20,11 +20,12 @@ from nonsuch.networks.peer.block import MICROSECONDS, Transaction
 from nonsuch.networks.peer.client import Client
 from nonsuch.networks.peer.ledger import Ledger
 from nonsuch.networks.peer.peer import Peer
+from nonsuch.networks.peer.plan import PLAN
 from nonsuch.networks.peer.settings import PeerSettings
 from nonsuch.node import LOCAL, Clock, Core, Received
 from nonsuch.scenarios.base import BaseStory, Broken, Scenario, some_clock
 from nonsuch.scenarios.peer_cheats import CHEATS, Cheat
-from nonsuch.scenarios.plans import ORIGIN_SECONDS, PLANS
+from nonsuch.scenarios.plans import ORIGIN_SECONDS
 from nonsuch.work.target import Target
 
 HEARTBEATS_SECONDS = 11.0
@@ -57,16 +58,11 @@ class Story(BaseStory, frozen=True):
     reorgs: int
 
 
-def play(seed: int) -> Story:
-    """Run the scenario with this seed. Raises `Broken`, or the error of a core's own check."""
-    return _Play(seed).run()
-
-
-class _Play(Scenario[Story]):
+class Play(Scenario[Story]):
     """One run of the scenario."""
 
     network = "peer"
-    plan = PLANS["peer"]
+    plan = PLAN
     faults_max = 12
 
     def __init__(self, seed: int) -> None:
@@ -78,6 +74,7 @@ class _Play(Scenario[Story]):
         self._add_nodes()
 
     def play(self) -> Story:
+        """See `Scenario`."""
         world = self.world
         self.run_faults()
         self.end_faults((*self._honest, *self.cheats))
@@ -146,6 +143,7 @@ class _Play(Scenario[Story]):
         self.world.add(name, lambda: client(self.world.new_rng()), dials=whom)
 
     def draw_fault(self) -> Callable[[], object]:
+        """See `Scenario`."""
         rng = self.rng
         victim = rng.choice(self._honest)
         seconds = rng.uniform(0.1, 20)
@@ -196,6 +194,7 @@ class _Play(Scenario[Story]):
         )
 
     def progress(self) -> str:
+        """See `Scenario`."""
         ledgers = [self._ledger(name) for name in self._honest]
         stands = [(e.tip.height, e.tip.block.id.hex()[:8], len(e.waiting)) for e in ledgers]
         answers = [name for name in self._clients if self._verdict(name) is None]

@@ -24,6 +24,7 @@ from nonsuch.networks.peer.dialect import DialectPeer
 from nonsuch.networks.peer.dialects.messages import Block
 from nonsuch.networks.peer.dialects.pickle import PICKLE, PickleClientWire, PickleServerWire
 from nonsuch.networks.peer.dialects.text import TEXT, TextClientWire, TextServerWire
+from nonsuch.networks.peer.plan import PLAN
 from nonsuch.networks.peer.settings import PeerSettings
 from nonsuch.node import LOCAL, Core, Received, Wire
 from nonsuch.scenarios.base import BaseStory, Broken, Scenario
@@ -37,7 +38,7 @@ from nonsuch.scenarios.peer_published import (
     next_proof,
 )
 from nonsuch.scenarios.peer_shares import Share, chances, is_likely
-from nonsuch.scenarios.plans import ORIGIN_SECONDS, PLANS
+from nonsuch.scenarios.plans import ORIGIN_SECONDS
 from nonsuch.sim.connection import Wires
 from nonsuch.sim.network import LAN
 
@@ -79,16 +80,11 @@ class Story(BaseStory, frozen=True):
     shares: tuple[Share, ...]
 
 
-def play(seed: int) -> Story:
-    """Run the scenario with this seed. Raises `Broken`, or the error of a core's own check."""
-    return _Play(seed).run()
-
-
-class _Play(Scenario[Story]):
+class Play(Scenario[Story]):
     """One run of the scenario."""
 
     network = "peer-published"
-    plan = PLANS["peer"]
+    plan = PLAN
 
     def __init__(self, seed: int) -> None:
         super().__init__(seed)
@@ -102,6 +98,7 @@ class _Play(Scenario[Story]):
         self._add_nodes()
 
     def play(self) -> Story:
+        """See `Scenario`."""
         world = self.world
         self.run_faults()
         self.end_faults((*self._theirs, *self._ours, *self._clients, *self._miners))
@@ -226,6 +223,7 @@ class _Play(Scenario[Story]):
     # Faults.
 
     def draw_fault(self) -> Callable[[], object]:
+        """See `Scenario`."""
         rng, world = self.rng, self.world
         peers = [*self._theirs, *self._ours]
         victim, other = rng.choice(peers), rng.choice(peers)
@@ -350,6 +348,7 @@ class _Play(Scenario[Story]):
         return said >= self._due
 
     def progress(self) -> str:
+        """See `Scenario`."""
         stands = {name: len(self._contents(name)) for name in (*self._ours, *self._theirs)}
         said = {text for block in self._contents(self._ours[0]) for text in block}
         return f"{stands}, missing: {sorted(self._due - said)[:10]}"

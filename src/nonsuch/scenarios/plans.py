@@ -1,4 +1,4 @@
-"""The plan of each kind of network: its roles, links, blocks and traffic.
+"""The plan of a network: its roles, links, blocks and traffic.
 
 `nonsuch up` starts a plan as processes. `nonsuch up --sim` and `nonsuch simulate` simulate it.
 """
@@ -6,21 +6,13 @@
 from __future__ import annotations
 
 import random
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
-from functools import partial
-from typing import Literal, NamedTuple, TypedDict
+from typing import NamedTuple, TypedDict
 
-from nonsuch.networks.bitcoin.stratum import MinerWire, PoolWire
-from nonsuch.networks.gossip.wire import GossipLines, GossipWire
+from nonsuch.node import Wire
 from nonsuch.sim.connection import Wires
 from nonsuch.sim.datagrams import Datagrams
-
-Network = Literal["pool", "gossip", "peer", "race", "coordinator", "bitcoin"]
-Role = Literal["pool", "miner", "gossip", "peer", "race", "keeper", "coordinator", "agent", "node"]
-
-AUDIT_FRACTION = 0.05
-"""Part of all shards that is audited: more than the default, so that people see some audits."""
 
 ORIGIN_SECONDS = 1_700_000_000
 """The Unix time at which all simulations begin."""
@@ -36,7 +28,7 @@ class Member(NamedTuple):
     """
 
     name: str
-    role: Role
+    role: str
     calls: tuple[str, ...] = ()
     address: str = ""
     rate: float | None = None
@@ -66,24 +58,31 @@ class Links(TypedDict, total=False):
 
 @dataclass(frozen=True)
 class Plan:
-    """One kind of network. People call its members `noun`; their role is `role`.
+    """The network of this name, such as "a race" (its `title`).
 
-    All members connect to the `hub`, which itself may connect to the node `source`; in a `mesh`
-    they connect to neighbours. With `datagrams` all members must know their neighbours from the
-    start. `block` is the time between blocks, and `traffic` the time between jobs or transactions.
-    `lie` says what a lying member does. With `doubles` members search for double SHA-256. In a
-    simulation, connections have these `wires` at their ends; without any, messages go as objects.
+    People call its members `noun`. Their role is `role`, and `names` has `{}` for the number of
+    each. `nonsuch up` starts `nodes` of them, by default one per processor, from this `port` on.
+
+    All members connect to the node `hub`, which itself may connect to the node `source`; in a
+    `mesh` they connect to neighbours. If they send `datagrams` with this wire, all members must
+    know their neighbours from the start. In a simulation, connections have these `wires` at their
+    ends; without any, messages go as objects.
+
+    `block` is the time between blocks, and `traffic` the time between jobs or transactions. `lie`
+    says what a lying member does. With `doubles` members search for double SHA-256.
     """
 
-    network: Network
+    network: str
     title: str
     noun: str
-    role: Role
+    role: str
     names: str
-    hub: Role | None = None
+    port: int
+    nodes: int | None = None
+    hub: str = ""
     source: str = ""
     mesh: bool = False
-    datagrams: bool = False
+    datagrams: Callable[[], Wire] | None = None
     block: Interval = NEVER
     traffic: Interval = NEVER
     lie: str = ""
@@ -97,7 +96,7 @@ class Plan:
     @property
     def first(self) -> tuple[Member, ...]:
         """The members that start before all others, which need them."""
-        if self.hub is None:
+        if not self.hub:
             return ()
         if not self.source:
             return (Member(self.hub, self.hub),)
@@ -108,81 +107,10 @@ class Plan:
         dials = {each: each for each in calls}
         links: Links = {"listens": True, "dials": dials | ({"": self.hub} if self.hub else {})}
         if self.datagrams:
-            links["datagrams"] = Datagrams(tuple(dials), GossipWire)
+            links["datagrams"] = Datagrams(tuple(dials), self.datagrams)
         if self.wires is not None:
             links["wires"] = self.wires
         return links
-
-
-_PLANS = (
-    Plan(
-        network="pool",
-        title="a pool",
-        noun="miner",
-        role="miner",
-        names="miner-{}",
-        hub="pool",
-        traffic=Interval(real=20.0, virtual=60.0),
-        lie="it searches nothing, and reports that it found nothing",
-    ),
-    Plan(
-        network="gossip",
-        title="a gossip network",
-        noun="miner",
-        role="gossip",
-        names="node-{}",
-        mesh=True,
-        datagrams=True,
-        block=Interval(real=2.0, virtual=30.0),
-        lie="it sends blocks without work",
-        wires=(GossipLines, GossipLines),
-    ),
-    Plan(
-        network="peer",
-        title="a ledger among peers",
-        noun="peer",
-        role="peer",
-        names="peer-{}",
-        mesh=True,
-        block=Interval(real=1.5, virtual=5.0),
-        traffic=Interval(real=1.0, virtual=2.0),
-        lie="it offers blocks with invalid proofs",
-    ),
-    Plan(
-        network="race",
-        title="a race",
-        noun="node",
-        role="race",
-        names="Node{}",
-        hub="keeper",
-        traffic=Interval(real=6.0, virtual=6.0),
-    ),
-    Plan(
-        network="coordinator",
-        title="a coordinator",
-        noun="agent",
-        role="agent",
-        names="agent-{}",
-        hub="coordinator",
-        block=Interval(real=2.0, virtual=10.0),
-        lie="it sends unsolved headers back",
-        doubles=True,
-    ),
-    Plan(
-        network="bitcoin",
-        title="a Bitcoin pool",
-        noun="miner",
-        role="miner",
-        names="miner-{}",
-        hub="pool",
-        source="bitcoin-node",
-        block=Interval(real=5.0, virtual=30.0),
-        lie="it sends shares without work",
-        doubles=True,
-        wires=(partial(MinerWire, "pool"), PoolWire),
-    ),
-)
-PLANS: Mapping[Network, Plan] = {plan.network: plan for plan in _PLANS}
 
 
 class Members:
@@ -208,7 +136,7 @@ class Members:
 
     def is_full(self) -> bool:
         """Whether no more nodes can be added."""
-        return self.plan.datagrams and self.came == len(self._links)
+        return self.plan.datagrams is not None and self.came == len(self._links)
 
     def next(self) -> Member:
         """The next member."""

@@ -29,12 +29,12 @@ from nonsuch.networks.pool.liteminer import (
 )
 from nonsuch.networks.pool.messages import Hello, PuzzleForm, Submit, target_bytes
 from nonsuch.networks.pool.miner import Miner
+from nonsuch.networks.pool.plan import PLAN
 from nonsuch.networks.pool.pool import Pool
 from nonsuch.networks.pool.settings import PoolSettings
 from nonsuch.node import Core, Wire
 from nonsuch.scenarios.base import STREAMS, BaseStory, Broken, Scenario, some_clock
 from nonsuch.scenarios.cheats import CHEATS, Cheat
-from nonsuch.scenarios.plans import PLANS
 from nonsuch.sim.network import TORTURE, Conditions, Wires
 from nonsuch.sim.world import Ranks
 from nonsuch.work.presets import liteminer, plain
@@ -80,6 +80,10 @@ LAST_MAX = 20_000
 """The last nonce of the longest jobs: some ten seconds of honest work."""
 
 
+_RANKS = Ranks()
+"""All seeds search the same few puzzles, so they share the hashes."""
+
+
 class Story(BaseStory, frozen=True):
     """The result of a successful run."""
 
@@ -96,11 +100,6 @@ class _Job(NamedTuple):
     answer: int | None
 
 
-def play(seed: int, ranks: Ranks | None = None) -> Story:
-    """Run the scenario with this seed. Raises `Broken`, or the error of a core's own check."""
-    return Play(seed, Ranks() if ranks is None else ranks).run()
-
-
 @functools.cache
 def _ranks(puzzle: Puzzle) -> list[int]:
     """Computed by plain hashing, without the code that is tested."""
@@ -111,13 +110,13 @@ class Play(Scenario[Story]):
     """One run of the scenario."""
 
     network = "pool"
-    plan = PLANS["pool"]
+    plan = PLAN
     conditions = CONDITIONS
     trouble_seconds = 40.0
     faults_max = 12
 
-    def __init__(self, seed: int, ranks: Ranks) -> None:
-        super().__init__(seed, ranks)
+    def __init__(self, seed: int) -> None:
+        super().__init__(seed, _RANKS)
         rng = self.rng
         # Two cheats of one kind would lie alike, so neither could audit the other.
         self.cheats = tuple(rng.choices(CHEATS, k=rng.choice([0, 0, 1, 2])))

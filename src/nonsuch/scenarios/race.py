@@ -31,12 +31,13 @@ from nonsuch.networks.race.ledger import Entry
 from nonsuch.networks.race.link import KEEPER
 from nonsuch.networks.race.messages import End, Fragment
 from nonsuch.networks.race.node import RaceNode
+from nonsuch.networks.race.plan import PLAN
 from nonsuch.networks.race.serving import key_of
 from nonsuch.networks.race.settings import KeeperSettings, RaceSettings
 from nonsuch.networks.race.texts import Past
 from nonsuch.node import Core
 from nonsuch.scenarios.base import BaseStory, Broken, Scenario, some_clock
-from nonsuch.scenarios.plans import ORIGIN_SECONDS, PLANS
+from nonsuch.scenarios.plans import ORIGIN_SECONDS
 from nonsuch.scenarios.race_cheats import CHEATS, Cheat, solved
 from nonsuch.scenarios.race_client import Client
 from nonsuch.scenarios.race_ledger import LedgerFile
@@ -59,7 +60,7 @@ PIECE_SECONDS_MAX = 0.15
 BLAMELESS = ("no hello",)
 """Why an honest node may be let go: it was frozen, or the network was."""
 
-NODES = tuple(PLANS["race"].name(number) for number in (1, 2, 3))
+NODES = tuple(PLAN.name(number) for number in (1, 2, 3))
 TEXTS = (
     "Your transaction data",
     "Alice pays Bob 5",
@@ -82,16 +83,11 @@ class Story(BaseStory, frozen=True):
     stopped: int
 
 
-def play(seed: int) -> Story:
-    """One seed from beginning to end. Raises `Broken`, or what a core's check raises."""
-    return _Play(seed).run()
-
-
-class _Play(Scenario[Story]):
+class Play(Scenario[Story]):
     """One run of the scenario."""
 
     network = "race"
-    plan = PLANS["race"]
+    plan = PLAN
     trouble_seconds = 30.0
     faults_max = 8
 
@@ -118,6 +114,7 @@ class _Play(Scenario[Story]):
             self.world.add(kind, partial(self._cheat, kind), dials=KEEPER)
 
     def play(self) -> Story:
+        """See `Scenario`."""
         world, rng = self.world, self.rng
         self.wait_until(self._all_joined, JOINED_SECONDS, "the nodes do not find the ledger")
         begins = world.seconds
@@ -217,6 +214,7 @@ class _Play(Scenario[Story]):
             self._file.replace(rng.choice([[], [_old_entry(self._texts[0])]]))
 
     def draw_fault(self) -> Callable[[], object]:
+        """See `Scenario`."""
         rng = self.rng
         nodes = [*NODES, KEEPER] if self._keeper else [*NODES]
         victim = rng.choice(nodes)
@@ -246,6 +244,7 @@ class _Play(Scenario[Story]):
         self.wait_until(self._all_done, MENDED_SECONDS, "races that do not end")
 
     def progress(self) -> object:
+        """See `Scenario`."""
         return {name: self._core(name).statistics(0.0) for name in NODES}
 
     def _all_done(self) -> bool:

@@ -13,20 +13,14 @@ from collections.abc import Callable
 from nonsuch.networks.pool.messages import Hello
 from nonsuch.networks.pool.relay import Relay
 from nonsuch.node import Core
+from nonsuch.scenarios import pool
 from nonsuch.scenarios.cheats import Cheat
-from nonsuch.scenarios.pool import Play, Story
-from nonsuch.sim.world import Ranks
 
 HASH_RATE = 500.0
 """Hash rate of the relay's own machine. It searches if no miner can audit another."""
 
 
-def play(seed: int, ranks: Ranks | None = None) -> Story:
-    """Run the scenario with this seed. Raises `Broken`, or the error of a core's own check."""
-    return _Play(seed, Ranks() if ranks is None else ranks).run()
-
-
-class _Play(Play):
+class Play(pool.Play):
     """One run. `_relays` maps each honest relay to the node above it."""
 
     network = "relay"

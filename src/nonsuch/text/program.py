@@ -19,14 +19,8 @@ PROGRAM_VARIABLE = "NONSUCH_PROGRAM"
 
 NAME = "nonsuch"
 
-COMMANDS = (
-    *("solve", "verify", "bench", "info", "pool", "miner", "submit", "status", "cancel", "race"),
-    *("gossip", "peer", "ask", "coordinator", "agent", "bitcoin", "up", "replay", "learn"),
-    *("contest", "simulate", "study", "journal", "files"),
-)
-"""The commands. A text names one of them after `nonsuch`; other texts name the program itself."""
-
-_COMMAND = rf"(?= (?:{'|'.join(COMMANDS)})\b)"
+command_names: set[str] = set()
+"""The command line adds its commands. Without one after it, `nonsuch` names the program itself."""
 
 _UV_VARIABLE = "UV_RUN_RECURSION_DEPTH"
 """`uv run` sets it for the program that it starts."""
@@ -49,8 +43,8 @@ def as_typed(text: str) -> str:
     """
     name = program()
     # In the path `/home/anna/nonsuch study.toml` it is no command.
-    written = rf"({re.escape(name)}|(?<![\w/.-]){NAME}){_COMMAND}"
-    return re.sub(written, lambda _found: name, text)
+    written = rf"({re.escape(name)}|(?<![\w/.-]){NAME})(?= ([\w-]+))"
+    return re.sub(written, lambda found: name if found[2] in command_names else found[0], text)
 
 
 def _words() -> list[str]:

@@ -11,7 +11,7 @@ import dataclasses
 from collections.abc import Awaitable, Callable
 from http import HTTPStatus
 from pathlib import Path
-from typing import Annotated, Literal, get_args, get_type_hints
+from typing import Annotated, Literal, get_type_hints
 
 import msgspec
 import pydantic.dataclasses
@@ -23,6 +23,7 @@ from prometheus_client import CONTENT_TYPE_LATEST
 from pydantic import AfterValidator, ConfigDict, Field
 from starlette.exceptions import HTTPException
 
+from nonsuch import registry
 from nonsuch.errors import LocalError
 from nonsuch.text.addresses import is_loopback
 from nonsuch.text.program import program, program_elsewhere
@@ -79,7 +80,7 @@ _wish = pydantic.dataclasses.dataclass(
 class NewNode:
     """A request to add a node."""
 
-    role: rows.Role
+    role: Name
 
 
 @_wish
@@ -264,6 +265,7 @@ def _api(
         redoc_url=None,
         telemetry=_NO_TELEMETRY,
     )
+    app.state.network = feed.picture.about.network
     app.add_exception_handler(LocalError, _on_local_error)
     app.add_exception_handler(RequestValidationError, _on_invalid)
     app.add_exception_handler(HTTPException, _on_http_error)
@@ -413,10 +415,9 @@ def _add_network_actions(to: APIRouter, fleet: Fleet) -> None:
 # The description of the API.
 
 
-def _picture_message() -> type[msgspec.Struct]:
-    """The type of a message with the whole picture, made from the tables of all networks."""
-    networks: tuple[rows.Network, ...] = get_args(rows.Network)
-    pictures = [Picture(rows.About(network)) for network in networks]
+def _picture_message(network: str) -> type[msgspec.Struct]:
+    """The type of a message with the whole picture, for built-in networks and this one."""
+    pictures = [Picture(rows.About(each)) for each in (*registry.BUILT_IN, "study", network)]
     kinds = {table.name: table.kind for picture in pictures for table in picture.tables}
     tables = msgspec.defstruct(
         "Tables",
@@ -441,6 +442,8 @@ class _Api(FastAPI):
     def openapi(self) -> dict[str, object]:
         """The description. It is made when it is first asked for."""
         described = super().openapi()
-        _, schemas = msgspec.json.schema_components([_picture_message()], ref_template=_REF)
+        _, schemas = msgspec.json.schema_components(
+            [_picture_message(self.state.network)], ref_template=_REF
+        )
         described["components"]["schemas"].update(schemas)
         return described

@@ -10,7 +10,7 @@ from pathlib import Path
 
 from nonsuch.errors import LocalError
 from nonsuch.reporting import Fact
-from nonsuch.web.rows import About, Direction, Role
+from nonsuch.web.rows import About, Direction
 
 
 class Unsupported(LocalError):
@@ -37,7 +37,7 @@ class ProcessStarted(_NodeFact, frozen=True):
     It connects to the nodes in `calls`.
     """
 
-    role: Role
+    role: str
     address: str = ""
     rate: float | None = None
     lies: bool = False
@@ -157,7 +157,7 @@ class Fleet:
         """Undo `cut`."""
         raise self._unsupported(f"reconnect {name}")
 
-    async def add(self, role: Role) -> str:
+    async def add(self, role: str) -> str:
         """Add a node."""
         raise self._unsupported(f"add a {role}")
 

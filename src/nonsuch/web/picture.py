@@ -16,28 +16,12 @@ from collections.abc import Mapping
 
 import msgspec
 
+from nonsuch import registry
+from nonsuch.scenarios.plans import Plan
 from nonsuch.web.observations import LINE, Observation
-from nonsuch.web.pictures.bitcoin import BitcoinPart
 from nonsuch.web.pictures.board import Board, Handlers, Part
-from nonsuch.web.pictures.chain import ChainPart
-from nonsuch.web.pictures.contest import ContestPart
-from nonsuch.web.pictures.coordinator import CoordinatorPart
-from nonsuch.web.pictures.pool import PoolPart
-from nonsuch.web.pictures.race import RacePart
-from nonsuch.web.pictures.study import StudyPart
-from nonsuch.web.rows import About, Network
+from nonsuch.web.rows import About
 from nonsuch.web.tables import tables_of
-
-_PARTS: dict[Network, type[Part]] = {
-    "pool": PoolPart,
-    "gossip": ChainPart,
-    "peer": ChainPart,
-    "race": RacePart,
-    "coordinator": CoordinatorPart,
-    "bitcoin": BitcoinPart,
-    "study": StudyPart,
-    "contest": ContestPart,
-}
 
 Rows = Mapping[str, Mapping[str, msgspec.Struct]]
 """Rows by table and key."""
@@ -54,7 +38,7 @@ class Picture:
     """The state of one network, computed from its observations.
 
     `at` is the latest time of an observation. `facts` counts facts of known kinds by name.
-    `unreadable` counts those with invalid values.
+    `unreadable` counts those with invalid values. Raises `LocalError` for an unknown network.
     """
 
     def __init__(self, about: About) -> None:
@@ -62,8 +46,11 @@ class Picture:
         self.observations = 0
         self.unreadable = 0
         self.facts: Counter[str] = Counter()
-        self.board = Board(about)
-        self.part = _PARTS[about.network](self.board)
+        network = registry.find(about.network)
+        plan = network.load(network.plan, Plan) if network.plan else None
+        kind = network.load_class(network.picture, Part)
+        self.board = Board(about, plan, kind)
+        self.part = kind(self.board)
         self.board.part = self.part
         self.tables = tables_of(self.board, self.board.sentences, self.board.links, self.part)
         self._handlers: Handlers = {**self.board.handlers, **self.part.handlers}

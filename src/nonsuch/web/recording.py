@@ -28,11 +28,11 @@ from typing import BinaryIO
 
 import msgspec
 
+from nonsuch import registry
 from nonsuch.errors import LocalError
 from nonsuch.live.files import create_private, private_folder, sync
 from nonsuch.text.encodings import declared_encoding
 from nonsuch.web.observations import FACT_CHARACTERS_MAX, Observation
-from nonsuch.web.rows import Network
 from nonsuch.web.unpacking import Unpacked
 
 FORMAT = "nonsuch recording"
@@ -59,7 +59,7 @@ class Header(msgspec.Struct, frozen=True):
 
     format: str
     version: int
-    network: Network
+    network: str
     title: str
     started: float
     virtual: bool = False
@@ -78,7 +78,7 @@ class Recorder:
     def __init__(
         self,
         path: Path,
-        network: Network,
+        network: str,
         title: str,
         started: float,
         *,
@@ -264,6 +264,11 @@ def _header(path: Path, line: bytes) -> Header:
         raise LocalError(f"{path} is not a recording of nonsuch")
     if header.version > VERSION:
         raise LocalError(f"{path} was made by a newer version of nonsuch: use that version")
+    try:
+        registry.find(header.network)
+    except LocalError:
+        name = header.network[:80]
+        raise LocalError(f"{path} shows the network {name!r}: install its plug-in") from None
     return header
 
 

@@ -13,8 +13,6 @@ from itertools import islice
 
 import msgspec
 
-from nonsuch.web.rows import Role
-
 SEEN_MAX = 500
 """Nodes in one report. A peer or gossip miner knows fewer; of more agents, the first are shown."""
 
@@ -26,7 +24,7 @@ class NodeSeen(msgspec.Struct, frozen=True):
     """
 
     name: str
-    role: Role
+    role: str
     address: str = ""
     heard: bool = True
     tip: str | None = None

@@ -13,10 +13,6 @@ import msgspec
 from nonsuch.networks.contest.statistics import Presence
 from nonsuch.web.tables import Whole
 
-Network = Literal["pool", "gossip", "peer", "race", "coordinator", "bitcoin", "study", "contest"]
-Role = Literal[
-    "pool", "miner", "gossip", "peer", "race", "keeper", "coordinator", "agent", "client", "node"
-]
 NodeState = Literal["starting", "up", "silent", "frozen", "dead", "left", "cut"]
 GONE: frozenset[NodeState] = frozenset({"dead", "left"})
 """States of nodes that do not run, or have left the network."""
@@ -41,9 +37,12 @@ class About(msgspec.Struct):
     nodes. On average, a block comes every `block_seconds`, and a transaction or job of the network
     itself every `traffic_seconds`; 0 if that is not known. On other machines, people type `join` to
     take part; it is empty if they cannot.
+
+    The members have this `role`, and people call one of them `noun`. They connect to a node with
+    the role `hub`. A picture takes these three from the network's plan.
     """
 
-    network: Network
+    network: str
     title: str = ""
     virtual: bool = False
     speed: float = 1.0
@@ -56,11 +55,14 @@ class About(msgspec.Struct):
     recording: bool = False
     loss: float = 0.0
     reporter: str = ""
-    liar: Role | Literal[""] = ""
+    liar: str = ""
     full: bool = False
     block_seconds: float = 0.0
     traffic_seconds: float = 0.0
     join: str = ""
+    role: str = ""
+    noun: str = ""
+    hub: str = ""
 
 
 class Node(msgspec.Struct):
@@ -76,7 +78,7 @@ class Node(msgspec.Struct):
     """
 
     name: str
-    role: Role
+    role: str
     state: NodeState = "starting"
     address: str = ""
     rate: float | None = None

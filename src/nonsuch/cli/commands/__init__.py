@@ -14,129 +14,92 @@ import os
 import sys
 import traceback
 from collections import UserDict
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Sequence
 from contextlib import AbstractContextManager
-from importlib import import_module
-from typing import NamedTuple, Protocol
+from types import FunctionType
+from typing import Protocol
 
 import typer
 from typer.core import TyperGroup
 from typer.main import get_command
 
-from nonsuch import LocalError, __version__
+from nonsuch import LocalError, __version__, registry
 from nonsuch.cli import EXIT_BAD_INPUT, importing
-from nonsuch.cli.parameters import Command, completed
+from nonsuch.cli.parameters import Reading, completed
 from nonsuch.cli.terminal import errors, escape_unwritable, output, printable
+from nonsuch.registry import Command, Network
 from nonsuch.search.machine import refusals_told
-from nonsuch.text.program import PROGRAM_VARIABLE, as_typed, program
+from nonsuch.text.program import PROGRAM_VARIABLE, as_typed, command_names, program
 
+_log = logging.getLogger("nonsuch")
 
-class _Listed(NamedTuple):
-    """A command in the list.
+_PRESETS = "nonsuch.cli.options:preset_table"
 
-    `place` is `module:function` in this folder. The command's help is the summary, and then the
-    docstring of the function. If it `has_commands`, `_LISTS` has them by its name. If it
-    `has_parameters`, it takes the parameters of experiments as options that Typer does not know.
-    """
-
-    place: str
-    summary: str
-    has_presets: bool = False
-    has_commands: bool = False
-    has_parameters: bool = False
-
-
-_LISTS: Mapping[str, Mapping[str, Mapping[str, _Listed]]] = {
-    "nonsuch": {
-        "Start here": {
-            "up": _Listed("commands.up:up", "Run a network and watch it in a browser"),
-            "learn": _Listed("commands.replay:learn", "Show a first lesson in a browser"),
-            "solve": _Listed(
-                "commands.solve:solve", "Find a nonce on this machine", has_presets=True
-            ),
-        },
-        "Nonces and speed": {
-            "verify": _Listed("commands.verify:verify", "Check a nonce", has_presets=True),
-            "bench": _Listed("commands.bench:bench", "Compare the search with a hashlib loop"),
-            "info": _Listed("commands.info:info", "Show the search code and its speed"),
-        },
-        "Pool": {
-            "pool": _Listed(
-                "pool:pool", "Run a pool, or a relay to another pool", has_commands=True
-            ),
-            "miner": _Listed("miner:miner", "Search nonces for a pool"),
-            "submit": _Listed("submit:submit", "Have a pool find a nonce", has_presets=True),
-            "status": _Listed("status:status", "Show the state of a pool or a job"),
-            "cancel": _Listed("status:cancel", "Withdraw a job from a pool"),
-        },
-        "Other networks": {
-            "race": _Listed("race:race", "Run nodes that race for one nonce", has_commands=True),
-            "gossip": _Listed("gossip:gossip", "Run a miner that sends its blocks by UDP"),
-            "peer": _Listed("peer:peer", "Run a peer with a chain of transactions"),
-            "ask": _Listed("peer:ask", "Send a request to a peer"),
-            "coordinator": _Listed("coordinator:coordinator", "Hand out block headers to agents"),
-            "agent": _Listed("coordinator:agent", "Search headers for a coordinator"),
-            "bitcoin": _Listed(
-                "bitcoin:bitcoin", "Run a pool for Bitcoin miners", has_commands=True
-            ),
-        },
-        "Classes and experiments": {
-            "contest": _Listed("contest:contest", "Run a contest for a class", has_commands=True),
-            "simulate": _Listed("commands.simulate:simulate", "Test a network in virtual time"),
-            "study": _Listed(
-                "study:study", "Measure delays, attacks and difficulty rules", has_parameters=True
-            ),
-        },
-        "Files": {
-            "replay": _Listed("commands.replay:replay", "Show a recording in a browser"),
-            "journal": _Listed(
-                "commands.journal:journal", "Copy, restore or mend a journal", has_commands=True
-            ),
-            "files": _Listed("commands.files:files", "Write a script or unit of the documentation"),
-        },
+_GENERAL = {
+    "Start here": {
+        "up": Command(".up:up", "Run a network and watch it in a browser", epilog=".up:names"),
+        "learn": Command(".replay:learn", "Show a first lesson in a browser"),
+        "solve": Command(".solve:solve", "Find a nonce on this machine", epilog=_PRESETS),
     },
-    "pool": {"Commands": {"status": _Listed("status:status", "Show the state of a pool or a job")}},
-    "race": {
-        "Commands": {
-            "node": _Listed("racenode:node", "Run one node of a race"),
-            "keeper": _Listed("racenode:keeper", "Share a ledger with other machines"),
-            "ledger": _Listed("raceledger:ledger", "Show a ledger and the wins of each node"),
-        }
+    "Nonces and speed": {
+        "verify": Command(".verify:verify", "Check a nonce", epilog=_PRESETS),
+        "bench": Command(".bench:bench", "Compare the search with a hashlib loop"),
+        "info": Command(".info:info", "Show the search code and its speed"),
     },
-    "bitcoin": {
-        "Commands": {
-            "pool": _Listed("bitcoinpool:pool", "Run a pool in front of your own node"),
-            "miner": _Listed("bitcoinminer:miner", "Search nonces for any Stratum pool"),
-            "node": _Listed("bitcoin:node", "Run a Bitcoin node for tests"),
-            "doctor": _Listed("bitcoinaccess:doctor", "Check a Bitcoin node for a pool"),
-            "audit": _Listed("bitcoinaudit:audit", "Check what shared blocks have paid"),
-        }
+    "Classes and experiments": {
+        "simulate": Command(
+            ".simulate:simulate", "Test a network in virtual time", epilog=".simulate:names"
+        ),
+        "study": Command(
+            "nonsuch.cli.study:study",
+            "Measure delays, attacks and difficulty rules",
+            epilog="nonsuch.cli.studyasked:parameters_text",
+            takes_unknown=True,
+        ),
     },
-    "contest": {
-        "Commands": {
-            "check": _Listed("contestcheck:check", "Compute the marks of a contest again"),
-        }
-    },
-    "journal": {
-        "Commands": {
-            "backup": _Listed("commands.journal:back_up_journal", "Copy a journal"),
-            "restore": _Listed("commands.journal:restore_journal", "Replace a journal by a copy"),
-            "mend": _Listed(
-                "commands.journal:mend_journal", "Drop what follows damage in a journal"
-            ),
-        }
+    "Files": {
+        "replay": Command(".replay:replay", "Show a recording in a browser"),
+        "journal": Command(
+            ".journal:journal",
+            "Copy, restore or mend a journal",
+            {
+                "backup": Command(".journal:back_up_journal", "Copy a journal"),
+                "restore": Command(".journal:restore_journal", "Replace a journal by a copy"),
+                "mend": Command(".journal:mend_journal", "Drop what follows damage in a journal"),
+            },
+        ),
+        "files": Command(".files:files", "Write a script or unit of the documentation"),
     },
 }
-"""The commands below `nonsuch`, `nonsuch pool` and so on, under the headings of their help."""
+"""The commands that belong to no network, under the headings of the help."""
 
 
-class _Commands(UserDict[str, "Command | _Listed"]):
-    """Commands by name. A command is imported when it is first asked for."""
+class _Commands(UserDict[str, "Reading | tuple[Network, Command]"]):
+    """Commands by name, and their `sections` in the help. Each is imported at its first use."""
 
-    def __getitem__(self, name: str) -> Command:
+    def __init__(self, *networks: Network) -> None:
+        super().__init__()
+        self.sections: dict[str, dict[str, str]] = {}
+        for network in networks:
+            self.add(network)
+
+    def add(self, network: Network) -> None:
+        """Add the commands of a network. A plug-in cannot replace another command."""
+        for name, command in network.commands.items():
+            if name in self.data:
+                _log.warning(
+                    "the command %s of the plug-in %s is left out: another command has this name",
+                    name,
+                    network.package,
+                )
+                continue
+            self.data[name] = network, command
+            self.sections.setdefault(network.section, {})[name] = command.summary
+
+    def __getitem__(self, name: str) -> Reading:
         command = super().__getitem__(name)
-        if isinstance(command, _Listed):
-            command = self.data[name] = _imported(name, command)
+        if isinstance(command, tuple):
+            command = self.data[name] = _imported(name, *command)
         return command
 
 
@@ -148,7 +111,7 @@ class _Formatter(Protocol):
     def write_dl(self, rows: Sequence[tuple[str, str]]) -> None: ...
 
 
-def _write_parameters(command: Command, context: typer.Context, formatter: _Formatter) -> None:
+def _write_parameters(command: Reading, context: typer.Context, formatter: _Formatter) -> None:
     lists: dict[str, list[tuple[str, str]]] = {"Arguments": [], "Options": []}
     for each in command.get_params(context):
         if (row := each.get_help_record(context)) is None:
@@ -163,11 +126,19 @@ def _write_parameters(command: Command, context: typer.Context, formatter: _Form
                 formatter.write_dl(rows)
 
 
-class _Single(Command):
+class _Single(Reading):
     """A command without others below it. Its help shows an argument by its name: `POOL`.
 
-    Typer would write `{POOL}` and `POOL <str>`.
+    Typer would write `{POOL}` and `POOL <str>`. `ending` makes the end of the help.
     """
+
+    ending: Callable[[Sequence[str]], str] | None = None
+
+    def parse_args(self, ctx: typer.Context, args: list[str]) -> list[str]:  # type: ignore[override]
+        """Parse the arguments. The end of the help takes time, so it is made only for the help."""
+        if self.ending and (ctx.resilient_parsing or not {"-h", "--help"}.isdisjoint(args)):
+            self.epilog = self.ending(args)
+        return super().parse_args(ctx, args)
 
     def collect_usage_pieces(self, ctx: object) -> list[str]:
         """What follows the name of the command in the first line of the help."""
@@ -180,54 +151,52 @@ class _Single(Command):
         _write_parameters(self, ctx, formatter)
 
 
-class _Open(_Single):
-    """A command with the parameters of an experiment. The help shows them if it is named."""
-
-    ignore_unknown_options = True
-
-    def parse_args(self, ctx: typer.Context, args: list[str]) -> list[str]:  # type: ignore[override]
-        """Parse the arguments; unknown ones become `ctx.args`."""
-        if not {"-h", "--help"}.isdisjoint(args):
-            from nonsuch.cli.studyasked import parameters_text
-
-            self.epilog = parameters_text(args)
-        return super().parse_args(ctx, args)
-
-
-class _Group(TyperGroup, Command):
+class _Group(TyperGroup, Reading):
     """`nonsuch`, or a command that has others below it."""
 
-    def __init__(self, *, name: str, **attributes: object) -> None:
-        super().__init__(name=name, **attributes)  # type: ignore[arg-type]
-        self._sections = _LISTS[name]
-        listed = {name: each for part in self._sections.values() for name, each in part.items()}
-        self.commands = _Commands(listed)  # type: ignore[assignment]
+    commands: _Commands  # type: ignore[assignment]
 
     def format_options(self, ctx: typer.Context, formatter: _Formatter) -> None:  # type: ignore[override]
         """Write the list of commands, without importing them, and then the options."""
         width = max(map(len, self.commands))
-        for title, listed in self._sections.items():
+        for title, summaries in self.commands.sections.items():
             with formatter.section(title):
-                formatter.write_dl(
-                    [(name.ljust(width), each.summary) for name, each in listed.items()]
-                )
+                formatter.write_dl([(name.ljust(width), text) for name, text in summaries.items()])
         _write_parameters(self, ctx, formatter)
+
+
+class _Program(_Group):
+    """`nonsuch`. Looking for plug-ins takes time, so its own commands run without it."""
+
+    def __init__(self, **attributes: object) -> None:
+        super().__init__(**attributes)  # type: ignore[arg-type]
+        general = [Network(__name__, listed, title) for title, listed in _GENERAL.items()]
+        self.commands = _Commands(*general[:2], *registry.built_in().values(), *general[2:])
+        command_names.update(self.commands)
+
+    def parse_args(self, ctx: typer.Context, args: list[str]) -> list[str]:  # type: ignore[override]
+        """Parse the arguments."""
+        if args and args[0] not in (*self.commands, "--version"):
+            for network in registry.plug_ins().values():
+                self.commands.add(network)
+            command_names.update(self.commands)
+        return super().parse_args(ctx, args)
 
 
 def app() -> typer.Typer:
     """The command line."""
-    commands = _typer("nonsuch", "Distributed proof of work: find the nonce such that…")
+    commands = _typer("nonsuch", "Distributed proof of work: find the nonce such that…", _Program)
     commands.info.epilog = f"Each command has an example in its help: {program()} up --help"
     commands.callback()(_options)
     return commands
 
 
-def _typer(name: str, text: str) -> typer.Typer:
+def _typer(name: str, text: str, kind: type[_Group] = _Group) -> typer.Typer:
     return typer.Typer(
         name=name,
         help=text,
-        cls=_Group,
-        invoke_without_command=name != "nonsuch",
+        cls=kind,
+        invoke_without_command=kind is _Group,
         add_completion=False,
         pretty_exceptions_enable=False,
         context_settings={"help_option_names": ["-h", "--help"]},
@@ -235,26 +204,23 @@ def _typer(name: str, text: str) -> typer.Typer:
     )
 
 
-def _imported(name: str, command: _Listed) -> Command:
+def _imported(name: str, network: Network, command: Command) -> Reading:
     """Import the function of a command, and make the command of it."""
-    module, _, function_name = command.place.partition(":")
     with importing():
-        from nonsuch.cli.options import PRESET_TABLE
-
-        function = getattr(import_module(f"nonsuch.cli.{module}"), function_name)
-    text = as_typed(f"{command.summary}.\n\n{inspect.getdoc(function)}")
+        function = network.load(command.place, FunctionType)
+    text = as_typed(f"{command.summary}.\n\n{inspect.getdoc(function) or ''}")
     commands = _typer(name, text)
-    if command.has_commands:
+    if command.commands:
         commands.callback()(function)
     else:
-        commands.command(
-            name,
-            cls=_Open if command.has_parameters else _Single,
-            help=text,
-            epilog=PRESET_TABLE if command.has_presets else None,
-        )(function)
+        commands.command(name, cls=_Single, help=text)(function)
     made = get_command(commands)
-    assert isinstance(made, Command)
+    if isinstance(made, _Group):
+        made.commands = _Commands(Network(network.package, command.commands, "Commands"))
+        return made
+    assert isinstance(made, _Single)
+    made.ignore_unknown_options = command.takes_unknown
+    made.ending = network.load(command.epilog, FunctionType) if command.epilog else None
     return made
 
 
@@ -283,10 +249,9 @@ def run(arguments: Sequence[str] | None = None) -> int:
     """Run the command line, by default with the arguments of the process; return the exit code."""
     escape_unwritable()
     os.environ[PROGRAM_VARIABLE] = program()  # for child processes
-    log = logging.getLogger("nonsuch")
-    if not log.handlers:
-        log.addHandler(_Notices())
-        log.setLevel(logging.INFO)
+    if not _log.handlers:
+        _log.addHandler(_Notices())
+        _log.setLevel(logging.INFO)
     given = list(sys.argv[1:] if arguments is None else arguments)
     return _run(completed(given) or ["--help"])
 

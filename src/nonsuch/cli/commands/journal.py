@@ -4,29 +4,16 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from pathlib import Path
+from types import ModuleType
 from typing import Annotated
 
 import typer
 
+from nonsuch import registry
 from nonsuch.cli.options import argument
 from nonsuch.cli.terminal import output, printable
 from nonsuch.live.journal.backups import Contents, back_up, mend, restore
-from nonsuch.networks.coordinator import records as coordinator
-from nonsuch.networks.gossip import messages as gossip
-from nonsuch.networks.peer import dialect_records
-from nonsuch.networks.peer import records as peer
-from nonsuch.networks.pool import records as pool
-from nonsuch.networks.race import records as race
 from nonsuch.text.words import plural
-
-_DECODERS: dict[str, Callable[[bytes], object]] = {
-    "pool": pool.decode_record,
-    "peer of a dialect": dialect_records.decode_record,
-    "race node": race.decode_record,
-    "coordinator": coordinator.decode_record,
-    "gossip miner": gossip.decode_record,
-    "peer": peer.decode_record,  # It is last because it accepts records of pools too.
-}
 
 RECORDS_TRIED = 100
 """Number of records that are tried to guess the kind of a journal's node."""
@@ -102,8 +89,11 @@ def _described(contents: Contents) -> str:
 
 def _guessed(records: Sequence[bytes]) -> str:
     """The kind of node whose records these can be: a journal of format 1 does not name it."""
-    names = (name for name, decode in _DECODERS.items() if records and _reads(decode, records))
-    return next(names, "")
+    for network in registry.built_in().values():
+        for name, place in network.records.items():
+            if records and _reads(network.load(place, ModuleType).decode_record, records):
+                return name
+    return ""
 
 
 def _reads(decode: Callable[[bytes], object], records: Sequence[bytes]) -> bool:

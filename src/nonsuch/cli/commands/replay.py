@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from nonsuch import LocalError
+from nonsuch import LocalError, registry
 from nonsuch.cli import options
 from nonsuch.cli.access import read_token
 from nonsuch.cli.dashboards import (
@@ -136,6 +136,6 @@ async def _teach(access: Access, port: int | None, say: Say) -> None:
     from nonsuch.web.rows import About
     from nonsuch.web.static import LESSON
 
-    nothing = About("pool", title="The first lesson")
+    nothing = About(registry.USUAL, title="The first lesson")
     dashboards = Dashboards(access, port, say, name="lesson", first=LESSON)
     await _serve(dashboards, Feed(Picture(nothing)), Fleet(nothing), say, asyncio.Event().wait)

@@ -3,58 +3,51 @@
 from __future__ import annotations
 
 import functools
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator, Sequence
 from concurrent.futures import ProcessPoolExecutor
 from typing import Annotated
 
 import msgspec
 from rich.progress import Progress
 
-from nonsuch import LocalError
+from nonsuch import LocalError, registry
 from nonsuch.cli import options
 from nonsuch.cli.inputs import check_processes
 from nonsuch.cli.options import option
 from nonsuch.cli.terminal import errors, output, print_json
-from nonsuch.scenarios import (
-    bitcoin,
-    coordinator,
-    gossip,
-    gossip_gaps,
-    gossip_mixed,
-    peer,
-    peer_mixed,
-    pool,
-    race,
-    relay,
-)
-from nonsuch.scenarios.base import BaseStory
+from nonsuch.scenarios.base import BaseStory, Scenario
 from nonsuch.search.interpreters import safe_path
 from nonsuch.search.machine import default_threads
-from nonsuch.sim.world import Ranks
 from nonsuch.text.program import as_typed
 from nonsuch.text.words import format_count
 
 EXIT_BROKEN = 1
 SEEDS_MAX = 10**9
 CHUNK_SEEDS = 20
-"""Seeds that a process runs before it reports. They share the hashes that they compute."""
+"""Seeds that a process runs before it reports."""
 
-NETWORKS: dict[str, Callable[[int, Ranks], BaseStory]] = {
-    "pool": pool.play,
-    "relay": relay.play,
-    "race": lambda seed, _ranks: race.play(seed),
-    "peer": lambda seed, _ranks: peer.play(seed),
-    "peer-published": lambda seed, _ranks: peer_mixed.play(seed),
-    "gossip": lambda seed, _ranks: gossip.play(seed),
-    "gossip-published": lambda seed, _ranks: gossip_mixed.play(seed),
-    "gossip-gaps": lambda seed, _ranks: gossip_gaps.play(seed),
-    "coordinator": lambda seed, _ranks: coordinator.play(seed),
-    "bitcoin": lambda seed, _ranks: bitcoin.play(seed),
-}
+Kind = type[Scenario[BaseStory]]
+
+
+def scenario(name: str) -> Kind:
+    """The scenario of this name. Raises `LocalError` if there is none."""
+    for _, network in registry.networks():
+        if name in network.scenarios:
+            return network.load_class(network.scenarios[name], Scenario)  # type: ignore[type-abstract]
+    raise LocalError(f"there is no network {name[:80]!r}; choose from {_all()}")
+
+
+def _all() -> str:
+    return ", ".join(name for _, network in registry.networks() for name in network.scenarios)
+
+
+def names(_words: Sequence[str]) -> str:
+    """The end of the help."""
+    return f"Scenarios: {_all()}"
 
 
 def simulate(
-    network: Annotated[str, option("NAME", ", ".join(NETWORKS))] = "pool",
+    network: Annotated[str, option("NAME", "Scenario, from the list below")] = registry.USUAL,
     seeds: Annotated[
         int, option("N", "Number of seeds", "--seeds", "-n", least=1, most=SEEDS_MAX)
     ] = 100,
@@ -72,8 +65,7 @@ def simulate(
 
     Example: nonsuch simulate --network pool --seeds 1000
     """
-    if network not in NETWORKS:
-        raise LocalError(f"there is no network {network!r}; choose from {', '.join(NETWORKS)}")
+    kind = scenario(network)
     check_processes(processes)
     workers = processes or default_threads()
     broken: dict[int, str] = {}
@@ -82,7 +74,7 @@ def simulate(
         console=errors.console, transient=True, disable=not errors.console.is_terminal
     ) as progress:
         bar = progress.add_task("seeds", total=seeds)
-        for seed, result in _played(network, range(first, first + seeds), workers):
+        for seed, result in _played(kind, range(first, first + seeds), workers):
             progress.advance(bar)
             if isinstance(result, str):
                 broken[seed] = result
@@ -101,12 +93,12 @@ def simulate(
     return EXIT_BROKEN if broken else 0
 
 
-def _played(network: str, seeds: range, workers: int) -> Iterator[tuple[int, BaseStory | str]]:
+def _played(kind: Kind, seeds: range, workers: int) -> Iterator[tuple[int, BaseStory | str]]:
     if workers == 1 or len(seeds) <= CHUNK_SEEDS:
-        yield from _play_chunk(network, seeds)
+        yield from _play_chunk(kind, seeds)
         return
     chunks = [seeds[start : start + CHUNK_SEEDS] for start in range(0, len(seeds), CHUNK_SEEDS)]
-    play_chunk = functools.partial(_play_chunk, network)
+    play_chunk = functools.partial(_play_chunk, kind)
     with safe_path(), ProcessPoolExecutor(workers) as executor:
         try:
             for results in executor.map(play_chunk, chunks):
@@ -116,15 +108,14 @@ def _played(network: str, seeds: range, workers: int) -> Iterator[tuple[int, Bas
             raise
 
 
-def _play_chunk(network: str, seeds: range) -> list[tuple[int, BaseStory | str]]:
-    ranks = Ranks()
-    return [(seed, _play(network, seed, ranks)) for seed in seeds]
+def _play_chunk(kind: Kind, seeds: range) -> list[tuple[int, BaseStory | str]]:
+    return [(seed, _play(kind, seed)) for seed in seeds]
 
 
-def _play(network: str, seed: int, ranks: Ranks) -> BaseStory | str:
+def _play(kind: Kind, seed: int) -> BaseStory | str:
     """Run a seed. Returns the story, or the text of the error: any exception is a finding."""
     try:
-        return NETWORKS[network](seed, ranks)
+        return kind(seed).run()
     except Exception as error:  # noqa: BLE001
         notes = "\n".join(getattr(error, "__notes__", ()))
         return f"{type(error).__name__}: {error}\n{notes}"

@@ -8,24 +8,17 @@ import os
 import random
 import secrets
 import shlex
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from importlib import import_module
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated, NamedTuple
+from typing import TYPE_CHECKING, Annotated
 
 import msgspec
 import typer
 
-from nonsuch import LocalError
+from nonsuch import LocalError, registry
 from nonsuch.cli import importing, options
-from nonsuch.cli.access import (
-    GOSSIP_PORT,
-    PEER_PORT,
-    POOL_PORT,
-    RACE_PORT,
-    TOKEN_VARIABLE,
-    read_token,
-)
+from nonsuch.cli.access import TOKEN_VARIABLE, read_token
 from nonsuch.cli.dashboards import (
     HEADLESS_USELESS,
     Aliases,
@@ -38,8 +31,11 @@ from nonsuch.cli.dashboards import (
     observed,
 )
 from nonsuch.cli.options import flag, option
+from nonsuch.fleets.controlled import Controlled
+from nonsuch.fleets.localhost import LocalHost
+from nonsuch.fleets.processes import NODES_MAX, ProcessFleet
+from nonsuch.fleets.simulated import SimulatedFleet
 from nonsuch.live.run import run_until_signal
-from nonsuch.protocols import services
 from nonsuch.search.gpus import chosen_adapters
 from nonsuch.search.machine import default_threads
 from nonsuch.text.program import program
@@ -47,30 +43,11 @@ from nonsuch.text.words import format_rate
 from nonsuch.web.guard import Access
 
 if TYPE_CHECKING:
-    from nonsuch.fleets.controlled import Controlled
-    from nonsuch.scenarios.plans import Network
-    from nonsuch.web.mining import Mining
     from nonsuch.web.observations import Observation
     from nonsuch.web.server import Serving
 
     Hear = Callable[[Observation], None] | None
 
-
-class _Start(NamedTuple):
-    """How a network starts by default: its first port, and `nodes`; None is one per processor."""
-
-    port: int
-    nodes: int | None = None
-
-
-NETWORKS: dict[Network, _Start] = {
-    "pool": _Start(POOL_PORT),
-    "gossip": _Start(GOSSIP_PORT, nodes=4),
-    "peer": _Start(PEER_PORT, nodes=4),
-    "race": _Start(RACE_PORT, nodes=3),
-    "coordinator": _Start(services.COORDINATOR.port),
-    "bitcoin": _Start(services.STRATUM.port),
-}
 
 SIMULATED_NODES = 50
 SEED_BITS = 32
@@ -89,7 +66,9 @@ SIMULATED = {
 
 def up(
     context: typer.Context,
-    network: Annotated[str, option("NAME", f"Kind of network: {', '.join(NETWORKS)}")] = "pool",
+    network: Annotated[
+        str, option("NAME", "Kind of network, from the list below")
+    ] = registry.USUAL,
     nodes: Annotated[
         int | None,
         option(
@@ -137,11 +116,13 @@ def up(
 
     Example: nonsuch up --network race --control
     """
-    kind = _network(network)
+    kind = _fleet(network, sim=sim)
     token = read_token(token_file)
-    options.refuse_useless(context, _useless(kind, headless=headless, sim=sim))
+    options.refuse_useless(context, _useless(kind, headless=headless))
     say = Say(json=json)
-    hear = _lines(kind, json=json, sim=sim) if headless or json else _deaths(say)
+    block_seconds = kind.plan.block.virtual if sim else kind.plan.block.real
+    lines = headless or json
+    hear = observed(network, json=json, block_seconds=block_seconds) if lines else _deaths(say)
     dashboards = None
     if not headless:
         access = Access(host, tuple(alias or ()), token or new_token(host), control)
@@ -150,10 +131,8 @@ def up(
     recordings = Path.cwd() if data is None else data
 
     def simulation() -> Controlled:
-        from nonsuch.fleets.simulated import SimulatedFleet
-
-        return SimulatedFleet(
-            kind,
+        assert issubclass(kind, SimulatedFleet)
+        return kind(
             SIMULATED_NODES if nodes is None else nodes,
             seed=secrets.randbits(SEED_BITS) if seed is None else seed,
             speed=speed,
@@ -164,24 +143,22 @@ def up(
         )
 
     def processes() -> Controlled:
-        from nonsuch.fleets.localhost import LocalHost
-        from nonsuch.fleets.processes import ProcessFleet
-
-        count = _checked_nodes(kind, nodes, device)
+        assert issubclass(kind, ProcessFleet)
+        count = _checked_nodes(nodes or kind.plan.nodes or default_threads(), device)
         # The nodes inherit the variable. Other users could read the token on a command line.
         os.environ[TOKEN_VARIABLE] = token
         local = LocalHost(
             folder,
-            NETWORKS[kind].port,
+            kind.plan.port,
             threads=threads,
             device=device,
             control=control,
             rng=random.Random(secrets.randbits(64)),
-            datagrams=kind == "gossip",
+            datagrams=kind.plan.datagrams is not None,
             token_variable=TOKEN_VARIABLE,
-            name_callers=kind == "coordinator",
+            name_callers=kind.names_callers,
         )
-        return ProcessFleet(kind, count, local, recordings=recordings, traffic=traffic, hear=hear)
+        return kind(count, local, recordings=recordings, traffic=traffic, hear=hear)
 
     with (
         contextlib.nullcontext(recordings) if sim else _folder(data, say) as folder,
@@ -193,24 +170,31 @@ def up(
     return 0
 
 
-def _useless(network: Network, *, headless: bool, sim: bool) -> dict[str, str]:
-    """Options without effect for this network, and the reasons."""
-    useless = dict(SIMULATED if sim else dict.fromkeys(("speed", "seed"), REAL))
-    if network != "pool":
-        useless.setdefault("device", "only the miners of a pool can share a GPU")
-    if headless:
-        useless |= HEADLESS_USELESS
-        if network == "pool" and not sim:
-            del useless["token_file"]  # The pool uses the token too.
-    return useless
+def names(_words: Sequence[str]) -> str:
+    """The end of the help."""
+    known = (name for name, each in registry.networks() if each.processes or each.simulated)
+    return f"Networks: {', '.join(known)}"
 
 
-def _lines(network: Network, *, json: bool, sim: bool) -> Hear:
-    """A function that prints what happens."""
-    from nonsuch.scenarios.plans import PLANS
+def _fleet(name: str, *, sim: bool) -> type[Controlled]:
+    """The class of a network's fleet. Raises `LocalError` if it has none."""
+    network = registry.find(name)
+    place, base = (network.simulated, SimulatedFleet) if sim else (network.processes, ProcessFleet)
+    if not place:
+        what = "simulation" if sim else "fleet of processes"
+        raise LocalError(f"the network {name!r} has no {what}: see nonsuch up --help")
+    with importing():
+        return network.load_class(place, base)
 
-    block = PLANS[network].block
-    return observed(network, json=json, block_seconds=block.virtual if sim else block.real)
+
+def _useless(kind: type[Controlled], *, headless: bool) -> dict[str, str]:
+    """Options without effect for this fleet, and the reasons."""
+    useless = dict(HEADLESS_USELESS if headless else {})
+    if not issubclass(kind, ProcessFleet):
+        return useless | SIMULATED
+    useless |= dict.fromkeys(("speed", "seed"), REAL)
+    useless["device"] = "only the miners of a pool can share a GPU"
+    return {name: why for name, why in useless.items() if name not in kind.uses}
 
 
 def _deaths(say: Say) -> Hear:
@@ -228,30 +212,15 @@ def _deaths(say: Say) -> Hear:
     return tell
 
 
-def _checked_nodes(network: Network, nodes: int | None, device: str | None) -> int:
+def _checked_nodes(nodes: int, device: str | None) -> int:
     """The number of processes. Raises `LocalError` if this machine cannot run them."""
-    from nonsuch.fleets.processes import NODES_MAX
-
-    nodes = nodes or NETWORKS[network].nodes or default_threads()
     if nodes > NODES_MAX:
         raise LocalError(
             f"{nodes} processes are too many for one machine: use at most {NODES_MAX}, or --sim"
         )
-    if network == "bitcoin":
-        _check_kernel()
     if device is not None:
         chosen_adapters(device)  # A wrong name would end every miner.
     return nodes
-
-
-def _check_kernel() -> None:
-    """Raise `LocalError` if there is no Bitcoin node to start. A child's message would be cut."""
-    from nonsuch.bitcoind.regtest import kernel
-
-    try:
-        kernel()
-    except LocalError as error:
-        raise LocalError(f"{error}; nonsuch up --sim needs no node") from None
 
 
 @contextlib.contextmanager
@@ -282,7 +251,7 @@ async def _watch(
         if dashboards is not None:
             with importing():  # This takes about as long as the first node needs to start.
                 import_module("nonsuch.web.server")
-            served = await dashboards.open(fleet.feed, fleet, _mining(fleet, token))
+            served = await dashboards.open(fleet.feed, fleet, fleet.mining(token))
 
     try:
         if record is not None:
@@ -301,15 +270,6 @@ async def _watch(
             say(f"recorded   {path}: {program()} replay {shlex.quote(str(path))}")
 
 
-def _mining(fleet: Controlled, token: str) -> Mining | None:
-    """What lets the pages of the dashboard mine; None if there is no real pool."""
-    from nonsuch.fleets.processes import ProcessFleet
-    from nonsuch.web.mining import Mining
-
-    pool = fleet.pool if isinstance(fleet, ProcessFleet) else None
-    return None if pool is None else Mining(pool, token, fleet.observe)
-
-
 def _tell_nodes(fleet: Controlled, say: Say) -> None:
     """Print the nodes and their addresses."""
     width = max(len(member.name) for member in fleet.members)
@@ -320,10 +280,3 @@ def _tell_nodes(fleet: Controlled, say: Say) -> None:
         say(f"  and {len(fleet.members) - NODES_SHOWN} more")
     for remark in fleet.remarks:
         say(remark)
-
-
-def _network(name: str) -> Network:
-    found = next((each for each in NETWORKS if each == name), None)
-    if found is None:
-        raise LocalError(f"there is no network {name!r}: choose from {', '.join(NETWORKS)}")
-    return found

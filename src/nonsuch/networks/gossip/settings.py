@@ -9,6 +9,9 @@ from nonsuch.settings import SECONDS, Setting, Settings
 from nonsuch.work.presets import GOSSIP_TARGET, PARENT_SIZE
 from nonsuch.work.target import Target
 
+GOSSIP_PORT = 5000
+"""The default port of a gossip miner, which the homework sets."""
+
 FIRST_NONCE_MAX = 2**63
 """Searches begin below this nonce: at least as many follow."""
 

@@ -8,6 +8,9 @@ from nonsuch.errors import LocalError
 from nonsuch.settings import COUNT, SECONDS, Setting, Settings
 from nonsuch.work.target import Target
 
+PEER_PORT = 6000
+"""The port of the first peer; the others use the next ones."""
+
 NEIGHBOURS_MAX = 64
 """Most neighbours that can be configured."""
 

@@ -11,7 +11,7 @@ nodes that join or leave, and answers and wins.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Mapping
 from functools import cache
 from inspect import getmembers, isfunction, signature
 from itertools import islice
@@ -24,23 +24,13 @@ from nonsuch.basics.intervals import wilson
 from nonsuch.basics.names import Names
 from nonsuch.basics.recent import Recent
 from nonsuch.reporting import Fact
+from nonsuch.scenarios.plans import Plan
 from nonsuch.text.words import plural
 from nonsuch.web import fleet, reports
 from nonsuch.web.observations import Observation, event_name
 from nonsuch.web.pictures.links import TRAVELS_MAX, Links
 from nonsuch.web.pictures.sentences import Again, Sentences, Words, general
-from nonsuch.web.rows import (
-    GONE,
-    About,
-    Kind,
-    Network,
-    Node,
-    NodeState,
-    Rate,
-    Role,
-    Told,
-    TravelKind,
-)
+from nonsuch.web.rows import GONE, About, Kind, Node, NodeState, Rate, Told, TravelKind
 from nonsuch.web.tables import Single, Table
 
 NODES_MAX = 1_000
@@ -52,25 +42,6 @@ LEFT_MAX = 100
 RATES_MAX = 30_000
 RATE_SECONDS_MAX = 300.0
 """How long the rate of each second is kept."""
-
-_ROLES: dict[Network, Role] = {
-    "pool": "client",
-    "gossip": "gossip",
-    "peer": "peer",
-    "race": "race",
-    "coordinator": "agent",
-    "bitcoin": "miner",
-    "study": "gossip",
-    "contest": "miner",
-}
-"""The role of a node that has sent facts, but was not described by any."""
-
-_HUBS: frozenset[Role] = frozenset({"pool", "coordinator", "keeper", "node"})
-"""Roles on which all other nodes depend. Their end is told in a sentence of its own, and so is all
-that follows from it. The same holds for what a person does to a node."""
-
-_NOUNS: dict[Role, str] = {"gossip": "node", "race": "node"}
-"""How people call nodes of these roles."""
 
 
 class Handler(msgspec.Struct):
@@ -121,6 +92,12 @@ class Part:
     reported: ClassVar[tuple[ModuleType, ...]] = ()
     """The modules with facts that have a sentence of their own."""
 
+    role: ClassVar[str] = ""
+    """The role of a node that no fact has described; by default that of the plan's members."""
+
+    nouns: ClassVar[Mapping[str, str]] = {}
+    """What sentences call the nodes of a role, if not by the role itself."""
+
     def __init__(self, board: Board) -> None:
         self._board = board
         self.handlers = {
@@ -161,8 +138,12 @@ class Rates(Table[Rate]):
 class Board:
     """The tables of nodes and of sentences. `part` is told of every change of a node's state."""
 
-    def __init__(self, about: About) -> None:
+    def __init__(self, about: About, plan: Plan | None, kind: type[Part]) -> None:
         self.network = about.network
+        self._plan = plan
+        self._role = kind.role or (plan.role if plan else "node")
+        self._nouns = kind.nouns
+        self._hubs = {member.role for member in plan.first} if plan else set()
         self.about = Single("about", about, "about")
         self.nodes = Table("nodes", Node, NODES_MAX)
         self.sentences = Sentences()
@@ -175,6 +156,7 @@ class Board:
         self._addresses = Recent[str, str](NODES_MAX)
         self._linked_at: dict[str, float] = {}
         self._loss_share = 0.0
+        self.describe(about)
         self.handlers = handlers(self)
 
     @property
@@ -184,18 +166,20 @@ class Board:
 
     def describe(self, about: About) -> None:
         """Replace the description of the network. The share of lost messages comes from facts."""
+        if plan := self._plan:
+            about = msgspec.structs.replace(about, role=plan.role, noun=plan.noun, hub=plan.hub)
         self.about.put("about", msgspec.structs.replace(about, loss=self._loss_share))
 
     # Nodes.
 
-    def node(self, name: str, role: Role | None = None) -> Node:
+    def node(self, name: str, role: str | None = None) -> Node:
         """The row of a node, marked as changed. It is created if it does not exist.
 
         For nodes of the fleet, the role that the fleet reports wins over `role`.
         """
         row = self.nodes.get(name)
         if row is None:
-            row = Node(name, role or _ROLES[self.network])
+            row = Node(name, role or self._role)
             if len(self.nodes.rows) >= NODES_MAX and self._dead:
                 self._forget(next(iter(self._dead)))
             if len(self.nodes.rows) < NODES_MAX:
@@ -205,7 +189,7 @@ class Board:
         self.nodes.touch(name)
         return row
 
-    def is_role(self, name: str, role: Role) -> None:
+    def is_role(self, name: str, role: str) -> None:
         """Set the role of a node by a fact that only this role sends."""
         self.node(name).role = role
 
@@ -270,7 +254,7 @@ class Board:
         if row.state == "starting":
             self._set(row, "up", at)
 
-    def set_state(self, name: str, state: NodeState, at: float, role: Role | None = None) -> None:
+    def set_state(self, name: str, state: NodeState, at: float, role: str | None = None) -> None:
         """Set the state of a node that others report. Ignored for nodes of the fleet."""
         row = self.node(name, role)
         if row.own:
@@ -339,7 +323,7 @@ class Board:
             row.tip, row.height, row.rate = seen.tip, seen.height, seen.rate
             self.set_state(name, state, at)
 
-    def of_role(self, role: Role) -> list[Node]:
+    def of_role(self, role: str) -> list[Node]:
         """All nodes with this role."""
         return [row for row in self.nodes.rows.values() if row.role == role]
 
@@ -375,9 +359,9 @@ class Board:
         """
         name = now.node if of is None else of
         row = self.nodes.get(name)
-        role = _ROLES[self.network] if row is None else row.role
+        role = self._role if row is None else row.role
         words = Words(after, cause, again)
-        self.sentences.tell_of(now.at, now.fact, name, _NOUNS.get(role, role), words, kind)
+        self.sentences.tell_of(now.at, now.fact, name, self._nouns.get(role, role), words, kind)
         self._note(name, words.text(name))
 
     def tell_sentence(self, now: Observation, told: msgspec.Struct) -> None:
@@ -391,7 +375,7 @@ class Board:
 
     def tell_moved(self, now: Observation, name: str, after: str, count: int) -> None:
         """Add a sentence about a node that came or left, after which there are `count`."""
-        words = f"{after}: {plural(count, _ROLES[self.network])} now."
+        words = f"{after}: {plural(count, self._role)} now."
         self.tell_of(now, words, of=name, again=Again(after))
 
     def tell_frequent(self, now: Observation, of: str, text: str, what: str) -> None:
@@ -444,7 +428,7 @@ class Board:
     def _dies(self, name: str, at: float) -> None:
         row = self.node(name)
         self._set(row, "dead", at)
-        if row.role in _HUBS:
+        if row.role in self._hubs:  # All that follows from their end gets its own sentences.
             self.sentences.end()
 
     def _was_killed(self, now: Observation, fact: fleet.ProcessKilled) -> None:

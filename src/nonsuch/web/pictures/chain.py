@@ -15,6 +15,7 @@ whatever nodes report.
 from __future__ import annotations
 
 from collections import Counter
+from typing import ClassVar
 
 import msgspec
 
@@ -66,6 +67,7 @@ class BlockAccepted(msgspec.Struct, frozen=True):
 class ChainPart(Part):
     """The tables of a chain, for gossip and for peers."""
 
+    nouns: ClassVar = {"gossip": "node"}
     reported = (gossip, peer)
 
     def __init__(self, board: Board) -> None:

@@ -70,6 +70,7 @@ _IDLE: frozenset[rows.NodeState] = rows.GONE | {"frozen", "silent"}
 class PoolPart(Part):
     """The tables of a pool."""
 
+    role = "client"
     reported = (facts,)
 
     def __init__(self, board: Board) -> None:

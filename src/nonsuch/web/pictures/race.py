@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import hashlib
 from collections import deque
+from typing import ClassVar
 
 import msgspec
 
@@ -50,6 +51,7 @@ class _Count(msgspec.Struct):
 class RacePart(Part):
     """The tables of a race."""
 
+    nouns: ClassVar = {"race": "node"}
     reported = (facts,)
 
     def __init__(self, board: Board) -> None:

@@ -55,6 +55,8 @@ class BlockSent(msgspec.Struct, frozen=True):
 class StudyPart(ChainPart):
     """The tables of a study."""
 
+    role = "gossip"
+
     def __init__(self, board: Board) -> None:
         super().__init__(board)
         self.study = Table("study", Study, 1)

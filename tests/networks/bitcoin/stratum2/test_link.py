@@ -15,7 +15,7 @@ from nonsuch.networks.bitcoin.stratum2 import messages as v2
 from nonsuch.networks.bitcoin.stratum2.keys import PoolAddress, key_text
 from nonsuch.networks.bitcoin.stratum2.wires import EitherPoolWire, EncryptedMinerWire
 from nonsuch.node import Connected, Dial, Disconnected, Received, Search, Searched, Started
-from nonsuch.scenarios.bitcoin import play
+from nonsuch.scenarios.bitcoin import Play
 from tests.networks.bench import Bench
 from tests.networks.bitcoin.stratum2.peers import ANY_TARGET, DATA, KEY, RANDOM, RESPONDER
 
@@ -238,4 +238,4 @@ def test_a_user_must_fit_into_its_message() -> None:
 @pytest.mark.parametrize("seed", [0, 1, 2])
 def test_both_versions_get_over_all_trouble_in_virtual_time_with_encryption(seed: int) -> None:
     wires = lambda: EncryptedMinerWire(KEY, RANDOM), lambda: EitherPoolWire(RESPONDER)
-    assert play(seed, wires).blocks
+    assert Play(seed, wires).run().blocks

@@ -1,0 +1,14 @@
+"""A contest and its players, as fleets and scenarios start them."""
+
+from nonsuch.protocols import services
+from nonsuch.scenarios.plans import Plan
+
+PLAN = Plan(
+    network="contest",
+    title="a contest",
+    noun="player",
+    role="miner",
+    names="player-{}",
+    port=services.CONTEST.port,
+    hub="pool",
+)

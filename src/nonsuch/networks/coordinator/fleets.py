@@ -1,0 +1,42 @@
+"""A coordinator and its agents for `nonsuch up`: as processes, and in a simulation."""
+
+from __future__ import annotations
+
+from nonsuch.fleets.processes import Arguments, Ports, ProcessFleet, at
+from nonsuch.fleets.simulated import SimulatedFleet
+from nonsuch.networks.coordinator.agent import Agent
+from nonsuch.networks.coordinator.coordinator import Coordinator
+from nonsuch.networks.coordinator.plan import PLAN
+from nonsuch.networks.coordinator.settings import AgentSettings, CoordinatorSettings
+from nonsuch.node import Core
+from nonsuch.scenarios.coordinator_cheats import Cheat
+from nonsuch.scenarios.plans import ORIGIN_SECONDS, Member
+
+
+class Processes(ProcessFleet):
+    """Each node is a process."""
+
+    plan = PLAN
+    members_listen = False
+    names_callers = True
+
+    def arguments(self, member: Member, ports: Ports) -> Arguments:
+        """See `ProcessFleet`."""
+        if member.role == "agent":
+            return "agent", at(ports[0]), *self.threads
+        journal = self.kept("--journal", "coordinator.journal")
+        return "coordinator", *self.listens(member.name), "--target", self.target, *journal
+
+
+class Simulated(SimulatedFleet):
+    """Each node is a simulated machine."""
+
+    plan = PLAN
+
+    def core(self, member: Member) -> Core:
+        """See `SimulatedFleet`."""
+        rng = self.world.new_rng()
+        if member.role == "agent":
+            return Cheat("lazy", rng) if member.name in self.liars else Agent(AgentSettings(), rng)
+        settings = CoordinatorSettings(target=self.target, block_seconds=3 * PLAN.block.virtual)
+        return Coordinator(settings, rng, ORIGIN_SECONDS)

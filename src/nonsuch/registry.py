@@ -1,0 +1,172 @@
+"""The table of all networks: the built-in ones, and those of other packages (plug-ins).
+
+A network declares itself once, with a `Network` in its `__init__.py`. The declaration names each
+part by its *place*: `module:name`, in the network's package if it begins with a dot. A part is
+imported when it is first needed, and its type is checked then.
+
+Another package names its declaration in an entry point of the group `nonsuch.networks`.
+"""
+
+from __future__ import annotations
+
+import inspect
+import logging
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
+from dataclasses import dataclass, field
+from functools import cache
+from importlib import import_module
+from pathlib import Path
+from typing import TypeVar
+
+from nonsuch.errors import LocalError
+
+__all__ = ["Command", "Network"]
+
+BUILT_IN = ("pool", "race", "gossip", "peer", "coordinator", "bitcoin", "contest")
+"""The folders in `networks/`, in the order in which lists show them."""
+
+USUAL = BUILT_IN[0]
+"""The network that a command takes if a person names none."""
+
+GROUP = "nonsuch.networks"
+
+T = TypeVar("T")
+
+
+@dataclass(frozen=True)
+class Command:
+    """A command. The parameters of the function at `place` are its arguments and options.
+
+    Its help is the `summary`, the docstring of the function, and then the text from the function
+    at `epilog`, which gets the typed words. `commands` are the commands below it. If it
+    `takes_unknown` options, they are in the `args` of its context.
+    """
+
+    place: str
+    summary: str
+    commands: Mapping[str, Command] = field(default_factory=dict)
+    epilog: str = ""
+    takes_unknown: bool = False
+
+
+@dataclass(frozen=True)
+class Network:
+    """The declaration of the network in this `package`. Each part is optional.
+
+    Its `commands` stand in this `section` of `nonsuch --help`. The other texts are places:
+
+    - `plan`: its `Plan`, with its roles and links;
+    - `processes`: a class based on `ProcessFleet`, for `nonsuch up`;
+    - `simulated`: a class based on `SimulatedFleet`, for `nonsuch up --sim`;
+    - `scenarios`: classes based on `Scenario`, by their names in `nonsuch simulate`;
+    - `picture`: a class based on `Part`, which makes the dashboard's rows of its facts;
+    - `records`: for each kind of node, the module that reads its journals of format 1.
+
+    `view` is the folder in the package that has `view.js`, which draws the rows in the browser.
+    By default the dashboard shows a chain of blocks.
+    """
+
+    package: str
+    commands: Mapping[str, Command] = field(default_factory=dict)
+    section: str = "Plug-ins"
+    plan: str = ""
+    processes: str = ""
+    simulated: str = ""
+    scenarios: Mapping[str, str] = field(default_factory=dict)
+    picture: str = "nonsuch.web.pictures.chain:ChainPart"
+    records: Mapping[str, str] = field(default_factory=dict)
+    view: str = ""
+
+    @property
+    def page(self) -> Path | None:
+        """The folder with `view.js`; None if the network has none."""
+        if not self.view:
+            return None
+        return Path(inspect.getfile(import_module(self.package))).parent / self.view
+
+    def load(self, place: str, kind: type[T]) -> T:
+        """The object at a place. Raises `LocalError` if it is missing, or of another type."""
+        module, _, name = place.partition(":")
+        with _blamed(self.package, place):
+            found: object = import_module(module, self.package)
+            found = getattr(found, name) if name else found
+            if not isinstance(found, kind):
+                raise TypeError(f"it must be a {kind.__name__}, not a {type(found).__name__}")
+        return found
+
+    def load_class(self, place: str, base: type[T]) -> type[T]:
+        """The class at a place. Raises `LocalError` unless it is a complete subclass of `base`."""
+        found = self.load(place, type)
+        with _blamed(self.package, place):
+            if not issubclass(found, base):
+                raise TypeError(f"its class must be based on {base.__name__}")
+            if missing := sorted(getattr(found, "__abstractmethods__", ())):
+                raise TypeError(f"its class must define {', '.join(missing)}")
+        return found
+
+
+@contextmanager
+def _blamed(package: str, place: str) -> Iterator[None]:
+    """Turn a failure of a plug-in's code into a `LocalError` that names the plug-in."""
+    try:
+        yield
+    except (Exception, SystemExit) as error:
+        if package.partition(".")[0] == "nonsuch":
+            raise
+        raise LocalError(
+            f"cannot load {place} of the plug-in {package}: {type(error).__name__}: {error};"
+            " repair or uninstall its package"
+        ) from error
+
+
+STUDY = Network("nonsuch.study", picture="nonsuch.web.pictures.study:StudyPart")
+"""A dashboard shows a study as it shows a network."""
+
+
+@cache
+def built_in() -> Mapping[str, Network]:
+    """The networks of this package, by name."""
+    return {name: import_module(f"nonsuch.networks.{name}").NETWORK for name in BUILT_IN}
+
+
+@cache
+def plug_ins() -> Mapping[str, Network]:
+    """The networks of other packages, by name. A broken one is logged and left out."""
+    from importlib.metadata import entry_points  # It takes longer than a short search.
+
+    found: dict[str, Network] = {}
+    for each in sorted(entry_points(group=GROUP), key=lambda each: (each.name, each.value)):
+        try:
+            with _blamed(each.name, each.value):
+                if each.name in (*BUILT_IN, "study", *found):
+                    raise ValueError("another network has this name")
+                found[each.name] = _checked(each.load())
+        except LocalError as error:
+            logging.getLogger(__name__).warning("%s", error)
+    return found
+
+
+def _checked(network: object) -> Network:
+    if not isinstance(network, Network):
+        raise TypeError(f"it must be a Network, not a {type(network).__name__}")
+    if not all(isinstance(each, Command) for each in network.commands.values()):
+        raise TypeError("each of its commands must be a Command")
+    if not all(isinstance(each, str) for each in network.scenarios.values()):
+        raise TypeError("each of its scenarios must be a place, such as '.scenario:Play'")
+    return network
+
+
+def networks() -> Iterator[tuple[str, Network]]:
+    """All networks and their names. Plug-ins are only imported after the last built-in one."""
+    yield from built_in().items()
+    yield from plug_ins().items()
+
+
+def find(name: str) -> Network:
+    """The network of this name. Raises `LocalError` if there is none."""
+    found = STUDY if name == "study" else built_in().get(name) or plug_ins().get(name)
+    if found is None:
+        names = ", ".join(dict(networks()))
+        raise LocalError(f"there is no network {name[:80]!r}: choose from {names}")
+    return found
