@@ -179,6 +179,7 @@ def test_every_arrow_of_the_package_points_down(path: Path) -> None:
 INSIDES = {
     "coincurve": "noise.py",
     "distributed": "dask_clusters.py",
+    "typer": "parameters.py",
     "uvicorn": "httpserver.py",
 }
 """Packages whose modules we import though they are not documented, and the file that does it."""

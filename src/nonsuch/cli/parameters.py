@@ -1,21 +1,28 @@
-"""How all commands read numbers, file names and misplaced words.
+"""How all commands read numbers, file names and misplaced words, and write their help.
 
 The type of a function's parameter says how its value is read. Typer's own readers would refuse
 `--port 7,270` in other words than `--upto 7,270`, and import pydantic, which takes longer than a
-short search.
+short search. Typer imports it even for a text, or for a parameter with a `parser` of our own.
+
+So this file, and no other, uses the classes of commands and parameters that Typer does not
+document. pyproject.toml has an upper bound for its version.
 """
 
 from __future__ import annotations
 
 import inspect
 import os
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import AbstractContextManager
 from contextvars import ContextVar
 from itertools import pairwise
 from pathlib import Path
+from types import FunctionType
 from typing import Protocol, cast, get_args, get_type_hints
 
 import typer
-from typer.core import TyperCommand
+from typer.core import TyperCommand, TyperGroup
+from typer.main import get_command
 
 from nonsuch import LocalError
 from nonsuch.cli.inputs import check_threads
@@ -24,6 +31,9 @@ from nonsuch.text.quantities import check_bounds, parse_decimal, parse_number
 
 running: ContextVar[typer.Context] = ContextVar("running")
 """The command that runs, with its parameters."""
+
+Ending = Callable[[Sequence[str]], str]
+"""Makes the end of a command's help from its arguments."""
 
 FILE_METAVARS = ("PATH", "FILE", "WHAT")
 """Metavars of texts that name a file, or that are a word such as 'off'."""
@@ -102,6 +112,122 @@ class Reading(TyperCommand):
             return super().invoke(ctx)
         finally:
             running.reset(before)
+
+
+class _Formatter(Protocol):
+    """What writes a help text. Typer does not publish its class."""
+
+    def section(self, name: str) -> AbstractContextManager[None]: ...
+
+    def write_dl(self, rows: Sequence[tuple[str, str]]) -> None: ...
+
+
+def _write_parameters(command: Reading, context: typer.Context, formatter: _Formatter) -> None:
+    lists: dict[str, list[tuple[str, str]]] = {"Arguments": [], "Options": []}
+    for each in command.get_params(context):
+        if (row := each.get_help_record(context)) is None:
+            continue
+        if each.param_type_name == "argument":
+            lists["Arguments"].append((f"{each.metavar}", row[1]))
+        else:
+            lists["Options"].append(row)
+    for title, rows in lists.items():
+        if rows:
+            with formatter.section(title):
+                formatter.write_dl(rows)
+
+
+class _Single(Reading):
+    """A command without others below it. Its help shows an argument by its name: `POOL`.
+
+    Typer would write `{POOL}` and `POOL <str>`.
+    """
+
+    ending: Ending | None = None
+
+    def parse_args(self, ctx: typer.Context, args: list[str]) -> list[str]:  # type: ignore[override]
+        """Parse the arguments. The end of the help takes time, so it is made only for the help."""
+        if self.ending and (ctx.resilient_parsing or not {"-h", "--help"}.isdisjoint(args)):
+            self.epilog = self.ending(args)
+        return super().parse_args(ctx, args)
+
+    def collect_usage_pieces(self, ctx: object) -> list[str]:
+        """What follows the name of the command in the first line of the help."""
+        arguments = [each for each in self.params if each.param_type_name == "argument"]
+        names = (f"{each.metavar}" if each.required else f"[{each.metavar}]" for each in arguments)
+        return ["[OPTIONS]", *names]
+
+    def format_options(self, ctx: typer.Context, formatter: _Formatter) -> None:  # type: ignore[override]
+        """Write the lists of arguments and options."""
+        _write_parameters(self, ctx, formatter)
+
+
+class Listed(Protocol):
+    """Commands by name. `sections` has their summaries by name, under the headings of the help."""
+
+    sections: dict[str, dict[str, str]]
+
+    def __getitem__(self, name: str) -> Reading: ...
+
+    def __iter__(self) -> Iterator[str]: ...
+
+
+class Group(TyperGroup, Reading):
+    """`nonsuch`, or a command that has others below it."""
+
+    commands: Listed  # type: ignore[assignment]
+
+    def prepare(self, arguments: Sequence[str]) -> None:
+        """Called before the arguments are read."""
+
+    def parse_args(self, ctx: typer.Context, args: list[str]) -> list[str]:  # type: ignore[override]
+        """Parse the arguments."""
+        self.prepare(args)
+        return super().parse_args(ctx, args)
+
+    def format_options(self, ctx: typer.Context, formatter: _Formatter) -> None:  # type: ignore[override]
+        """Write the list of commands, without importing them, and then the options."""
+        width = max(map(len, self.commands))
+        for title, summaries in self.commands.sections.items():
+            with formatter.section(title):
+                formatter.write_dl([(name.ljust(width), text) for name, text in summaries.items()])
+        _write_parameters(self, ctx, formatter)
+
+
+def typer_of(name: str, text: str, kind: type[Group] = Group) -> typer.Typer:
+    """An application of Typer with this help, whose command has the class `kind`."""
+    return typer.Typer(
+        name=name,
+        help=text,
+        cls=kind,
+        invoke_without_command=kind is Group,
+        add_completion=False,
+        pretty_exceptions_enable=False,
+        context_settings={"help_option_names": ["-h", "--help"]},
+        rich_markup_mode=None,  # Plain help fits any width.
+    )
+
+
+def group_of(name: str, text: str, function: FunctionType, below: Listed) -> Reading:
+    """The command of a function, with other commands `below` it."""
+    commands = typer_of(name, text)
+    commands.callback()(function)
+    made = get_command(commands)
+    assert isinstance(made, Group)
+    made.commands = below
+    return made
+
+
+def command_of(
+    name: str, text: str, function: FunctionType, ending: Ending | None, *, takes_unknown: bool
+) -> Reading:
+    """The command of a function. If it `takes_unknown` options, they are in `Context.args`."""
+    commands = typer_of(name, text)
+    commands.command(name, cls=_Single, help=text)(function)
+    made = get_command(commands)
+    assert isinstance(made, _Single)
+    made.ignore_unknown_options, made.ending = takes_unknown, ending
+    return made
 
 
 def _check_words(context: typer.Context) -> None:

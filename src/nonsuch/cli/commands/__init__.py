@@ -14,18 +14,14 @@ import os
 import sys
 import traceback
 from collections import UserDict
-from collections.abc import Callable, Sequence
-from contextlib import AbstractContextManager
+from collections.abc import Sequence
 from types import FunctionType
-from typing import Protocol
 
 import typer
-from typer.core import TyperGroup
-from typer.main import get_command
 
 from nonsuch import LocalError, __version__, registry
 from nonsuch.cli import EXIT_BAD_INPUT, importing
-from nonsuch.cli.parameters import Reading, completed
+from nonsuch.cli.parameters import Group, Reading, command_of, completed, group_of, typer_of
 from nonsuch.cli.terminal import errors, escape_unwritable, output, printable
 from nonsuch.registry import Command, Network
 from nonsuch.search.machine import refusals_told
@@ -103,70 +99,10 @@ class _Commands(UserDict[str, "Reading | tuple[Network, Command]"]):
         return command
 
 
-class _Formatter(Protocol):
-    """What writes a help text. Typer does not publish its class."""
-
-    def section(self, name: str) -> AbstractContextManager[None]: ...
-
-    def write_dl(self, rows: Sequence[tuple[str, str]]) -> None: ...
-
-
-def _write_parameters(command: Reading, context: typer.Context, formatter: _Formatter) -> None:
-    lists: dict[str, list[tuple[str, str]]] = {"Arguments": [], "Options": []}
-    for each in command.get_params(context):
-        if (row := each.get_help_record(context)) is None:
-            continue
-        if each.param_type_name == "argument":
-            lists["Arguments"].append((f"{each.metavar}", row[1]))
-        else:
-            lists["Options"].append(row)
-    for title, rows in lists.items():
-        if rows:
-            with formatter.section(title):
-                formatter.write_dl(rows)
-
-
-class _Single(Reading):
-    """A command without others below it. Its help shows an argument by its name: `POOL`.
-
-    Typer would write `{POOL}` and `POOL <str>`. `ending` makes the end of the help.
-    """
-
-    ending: Callable[[Sequence[str]], str] | None = None
-
-    def parse_args(self, ctx: typer.Context, args: list[str]) -> list[str]:  # type: ignore[override]
-        """Parse the arguments. The end of the help takes time, so it is made only for the help."""
-        if self.ending and (ctx.resilient_parsing or not {"-h", "--help"}.isdisjoint(args)):
-            self.epilog = self.ending(args)
-        return super().parse_args(ctx, args)
-
-    def collect_usage_pieces(self, ctx: object) -> list[str]:
-        """What follows the name of the command in the first line of the help."""
-        arguments = [each for each in self.params if each.param_type_name == "argument"]
-        names = (f"{each.metavar}" if each.required else f"[{each.metavar}]" for each in arguments)
-        return ["[OPTIONS]", *names]
-
-    def format_options(self, ctx: typer.Context, formatter: _Formatter) -> None:  # type: ignore[override]
-        """Write the lists of arguments and options."""
-        _write_parameters(self, ctx, formatter)
-
-
-class _Group(TyperGroup, Reading):
-    """`nonsuch`, or a command that has others below it."""
-
-    commands: _Commands  # type: ignore[assignment]
-
-    def format_options(self, ctx: typer.Context, formatter: _Formatter) -> None:  # type: ignore[override]
-        """Write the list of commands, without importing them, and then the options."""
-        width = max(map(len, self.commands))
-        for title, summaries in self.commands.sections.items():
-            with formatter.section(title):
-                formatter.write_dl([(name.ljust(width), text) for name, text in summaries.items()])
-        _write_parameters(self, ctx, formatter)
-
-
-class _Program(_Group):
+class _Program(Group):
     """`nonsuch`. Looking for plug-ins takes time, so its own commands run without it."""
+
+    commands: _Commands
 
     def __init__(self, **attributes: object) -> None:
         super().__init__(**attributes)  # type: ignore[arg-type]
@@ -174,34 +110,20 @@ class _Program(_Group):
         self.commands = _Commands(*general[:2], *registry.built_in().values(), *general[2:])
         command_names.update(self.commands)
 
-    def parse_args(self, ctx: typer.Context, args: list[str]) -> list[str]:  # type: ignore[override]
-        """Parse the arguments."""
-        if args and args[0] not in (*self.commands, "--version"):
+    def prepare(self, arguments: Sequence[str]) -> None:
+        """Add the commands of plug-ins, unless the arguments name one of our own."""
+        if arguments and arguments[0] not in (*self.commands, "--version"):
             for network in registry.plug_ins().values():
                 self.commands.add(network)
             command_names.update(self.commands)
-        return super().parse_args(ctx, args)
 
 
 def app() -> typer.Typer:
     """The command line."""
-    commands = _typer("nonsuch", "Distributed proof of work: find the nonce such that…", _Program)
+    commands = typer_of("nonsuch", "Distributed proof of work: find the nonce such that…", _Program)
     commands.info.epilog = f"Each command has an example in its help: {program()} up --help"
     commands.callback()(_options)
     return commands
-
-
-def _typer(name: str, text: str, kind: type[_Group] = _Group) -> typer.Typer:
-    return typer.Typer(
-        name=name,
-        help=text,
-        cls=kind,
-        invoke_without_command=kind is _Group,
-        add_completion=False,
-        pretty_exceptions_enable=False,
-        context_settings={"help_option_names": ["-h", "--help"]},
-        rich_markup_mode=None,  # Plain help fits any width.
-    )
 
 
 def _imported(name: str, network: Network, command: Command) -> Reading:
@@ -209,19 +131,11 @@ def _imported(name: str, network: Network, command: Command) -> Reading:
     with importing():
         function = network.load(command.place, FunctionType)
     text = as_typed(f"{command.summary}.\n\n{inspect.getdoc(function) or ''}")
-    commands = _typer(name, text)
     if command.commands:
-        commands.callback()(function)
-    else:
-        commands.command(name, cls=_Single, help=text)(function)
-    made = get_command(commands)
-    if isinstance(made, _Group):
-        made.commands = _Commands(Network(network.package, command.commands, "Commands"))
-        return made
-    assert isinstance(made, _Single)
-    made.ignore_unknown_options = command.takes_unknown
-    made.ending = network.load(command.epilog, FunctionType) if command.epilog else None
-    return made
+        below = _Commands(Network(network.package, command.commands, "Commands"))
+        return group_of(name, text, function, below)
+    ending = network.load(command.epilog, FunctionType) if command.epilog else None
+    return command_of(name, text, function, ending, takes_unknown=command.takes_unknown)
 
 
 def _show_version(wanted: bool) -> None:
