@@ -9,14 +9,14 @@ from pathlib import Path
 
 import pytest
 
-from nonsuch.cli.contestmarks import CHAIN, JOURNAL, SCORES, MarksFiles, score_bytes
-from nonsuch.cli.tables import as_text, from_text
 from nonsuch.live.journal import Journal
+from nonsuch.networks.contest.cli.marks import CHAIN, JOURNAL, SCORES, MarksFiles, score_bytes
 from nonsuch.networks.contest.controls import NewRound
 from nonsuch.networks.contest.marks import FAST, Marks
 from nonsuch.networks.contest.people import Person
 from nonsuch.networks.contest.records import decode_record, encode_record
 from nonsuch.node import Persist
+from nonsuch.text.tables import as_text, from_text
 from tests.networks.bench import Disk
 from tests.networks.contest.room import EASY, Room, found
 

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from nonsuch import LocalError
-from nonsuch.cli.students import CODE_DIGITS, STUDENTS_MAX, read_people
+from nonsuch.networks.contest.cli.students import CODE_DIGITS, STUDENTS_MAX, read_people
 from nonsuch.networks.contest.people import Person
 
 NAMES = ["Anna Müller", "Çağla O'Neill", "Jean-Luc de la Tour"]
@@ -91,11 +91,11 @@ def test_one_list_gives_the_same_people_however_it_was_exported(tmp_path, conten
         "Hélène Dupré, François Noël, Loïc Lefèvre, ZOÉ PETIT, É. Roy",
     ],
 )
-def test_plain_csv_of_excel_in_western_europe_is_read(tmp_path, capsys, names):
+def test_plain_csv_of_excel_in_western_europe_is_read(tmp_path, caplog, names):
     content = "\r\n".join(["Name;Übung", *(f"{each};2" for each in names.split(", "))])
     people, *_ = read_people(written(tmp_path, content.encode("cp1252")))
     assert ", ".join(each.name for each in people) == names
-    assert 'names.csv is read as Windows-1252, with words such as "' in capsys.readouterr().err
+    assert 'names.csv is read as Windows-1252, with words such as "' in caplog.text
     assert kept(tmp_path, separator=";")[1][0] == people[0].name
 
 

@@ -19,7 +19,7 @@ from pathlib import Path
 
 import pytest
 
-from nonsuch.cli.students import read_people
+from nonsuch.networks.contest.cli.students import read_people
 from tests.cli.conftest import run_here
 from tests.ports import free_port
 from tests.processes.conftest import EVENT_SECONDS, Network, Process

@@ -17,8 +17,8 @@ from nonsuch.networks.contest.facts import BlockAccepted
 from nonsuch.networks.contest.lines import LineWire, PlayerWire
 from nonsuch.networks.contest.people import Person
 from nonsuch.networks.contest.settings import ContestSettings
+from nonsuch.networks.contest.web.mining import ContestMining
 from nonsuch.web.guard import Access
-from nonsuch.web.mining.contest import ContestMining
 from nonsuch.work.presets import plain
 from tests.web.mined import HAPPENS_SECONDS, HOST, MiningPage, candidates
 from tests.web.served import Stage, served

@@ -11,9 +11,9 @@ import os
 import re
 import shlex
 import ssl
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from pathlib import Path
-from typing import NamedTuple
+from typing import NamedTuple, TypeVar
 
 import typer
 
@@ -35,13 +35,14 @@ _TYPED = "  "
 """Before a command, in the lines for people."""
 
 
-class _Way(NamedTuple):
+class Way(NamedTuple):
     """How others take part in what one command runs.
 
     `others` are their nodes or clients, `opening` lets them in, and `command` is what they type.
     They need the options `same` with the values that this node has. `port` is the one that they
     call by default. With `is_secret` they show a token, and may use TLS. `remark` is for those that
-    cannot type a command.
+    cannot type a command. If the option `also[0]` names an address, others join there in the way
+    `also[1]`.
     """
 
     others: str
@@ -51,10 +52,11 @@ class _Way(NamedTuple):
     same: tuple[str, ...] = ()
     is_secret: bool = False
     remark: str = ""
+    also: tuple[str, Way] | None = None
 
 
-_TRANSACTION = _Way("clients", WITHOUT_TOKEN, 'echo "Your transaction data" | {calls}')
-_KEEPER = _Way(
+_TRANSACTION = Way("clients", WITHOUT_TOKEN, 'echo "Your transaction data" | {calls}')
+_KEEPER = Way(
     "nodes",
     WITH_TOKEN,
     "{program} race node NAME 5000 --keeper {place}",
@@ -62,14 +64,14 @@ _KEEPER = _Way(
     ("difficulty",),
     is_secret=True,
 )
-_STRATUM = _Way("miners", "--host 0.0.0.0 lets", "stratum+{tcp}://{place}")
+_STRATUM = Way("miners", "--host 0.0.0.0 lets", "stratum+{tcp}://{place}")
 _LESSON = _STRATUM._replace(
     command="{program} bitcoin miner {place} --user NAME",
     port=services.STRATUM.port,
     remark="devices, such as a Bitaxe, connect to port {port} of {host}",
 )
 _WAYS = {
-    "pool": _Way(
+    "pool": Way(
         "miners",
         WITH_TOKEN,
         "{program} miner {place} --name NAME",
@@ -79,26 +81,38 @@ _WAYS = {
     "race": _TRANSACTION,
     "race node": _TRANSACTION,
     "race keeper": _KEEPER,
-    "gossip": _Way(
+    "gossip": Way(
         "miners",
         "0.0.0.0 as its ADDRESS lets",
         "{program} gossip 0.0.0.0 {place}",
         same=("target", "genesis_hash", "parent_field"),
     ),
-    "peer": _Way(
+    "peer": Way(
         "peers",
         WITHOUT_TOKEN,
         r"printf '1\n{name} {place}\n' > peers.txt; {program} peer NAME 6000 peers.txt",
         same=("network", "target", "dialect"),
     ),
-    "coordinator": _Way(
+    "coordinator": Way(
         "agents", WITHOUT_TOKEN, "{program} agent {place}", services.COORDINATOR.port
     ),
     "bitcoin": _LESSON,
-    "contest": _Way("players", "--host 0.0.0.0 lets", "{call}"),
     "bitcoin pool": _STRATUM,
 }
 """By command. The options of a command are read from its context."""
+
+
+F = TypeVar("F")
+
+
+def joined(way: Way) -> Callable[[F], F]:
+    """Say how others join the node of this command. Its options are read from its context."""
+
+    def mark(command: F) -> F:
+        vars(command)["way"] = way
+        return command
+
+    return mark
 
 
 class _Call(NamedTuple):
@@ -138,7 +152,9 @@ def invitation(
     `own` are the addresses of this machine, by default as the system has them.
     """
     params = context.params
-    way = _WAYS.get(context.command_path.removeprefix(f"{program()} "))
+    way = getattr(context.command.callback, "way", None) or _WAYS.get(
+        context.command_path.removeprefix(f"{program()} ")
+    )
     if way is None or not addresses:
         return []
     typed = params.get("host") or parse_address(str(params.get("address")), "ADDRESS").host
@@ -150,7 +166,7 @@ def invitation(
 
 
 def _lines(
-    way: _Way,
+    way: Way,
     context: typer.Context,
     typed: str,
     addresses: Sequence[tuple[str, int]],
@@ -171,7 +187,7 @@ def _lines(
     return _told(way, context, own, list(dict.fromkeys(port for _host, port in addresses)))
 
 
-def _told(way: _Way, context: typer.Context, own: Sequence[Own], ports: Sequence[int]) -> list[str]:
+def _told(way: Way, context: typer.Context, own: Sequence[Own], ports: Sequence[int]) -> list[str]:
     """The command that others type, what they need for it, and remarks."""
     call = _call(context.params, own) if way.is_secret else _Call(own[0].address)
     place = call.host if ports[0] == way.port else str(Place(call.host, ports[0]))
@@ -203,7 +219,7 @@ def _calls(host: str, ports: Sequence[int]) -> str:
     return f"tee {' '.join(f'>(nc {host} {port})' for port in ports)} > /dev/null"
 
 
-def _same(way: _Way, context: typer.Context) -> list[str]:
+def _same(way: Way, context: typer.Context) -> list[str]:
     """The options that all nodes of a network must have in common, if this one has them."""
     typed = (name for name in way.same if is_typed(context, name))
     return [f"{option_of(name)} {shlex.quote(str(context.params[name]))}" for name in typed]

@@ -12,7 +12,6 @@ import msgspec
 from nonsuch import KernelUnavailable
 from nonsuch.cli import options
 from nonsuch.cli.access import POOL_PORT, Access
-from nonsuch.cli.contestplayer import play_contest
 from nonsuch.cli.logs import Logger, fact_logger
 from nonsuch.cli.options import option
 from nonsuch.cli.person import own_name, own_person
@@ -28,6 +27,7 @@ from nonsuch.cli.serving import (
 from nonsuch.cli.terminal import format_silence, live_line
 from nonsuch.errors import check_text
 from nonsuch.live.sockets.dialling import OtherService
+from nonsuch.networks.contest.cli.player import play_contest
 from nonsuch.networks.pool import facts
 from nonsuch.networks.pool.liteminer import LiteMinerMinerWire
 from nonsuch.networks.pool.messages import WORKERS_MAX, Hello

@@ -12,13 +12,13 @@ from nonsuch import LocalError
 from nonsuch.cli.studyasked import Plan
 from nonsuch.cli.studytables import Table, results_table, table_text
 from nonsuch.cli.studytex import tex_text
-from nonsuch.cli.tables import as_text
 from nonsuch.cli.terminal import errors, output, print_result
 from nonsuch.live.files import write_common
 from nonsuch.study.plots.file import svg_text
 from nonsuch.study.plots.graph import across_of, check_lines
 from nonsuch.study.table import Cell, Result, csv_text, rows_of
 from nonsuch.text.encodings import escape_controls
+from nonsuch.text.tables import as_text
 
 PATIENCE_SECONDS = 1.0
 """If a plot takes longer, a message says why."""

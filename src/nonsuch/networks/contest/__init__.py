@@ -2,14 +2,12 @@
 
 from nonsuch.registry import Command, Network
 
-_BELOW = {
-    "check": Command("nonsuch.cli.contestcheck:check", "Compute the marks of a contest again")
-}
+_BELOW = {"check": Command(".cli.check:check", "Compute the marks of a contest again")}
 
 NETWORK = Network(
     __name__,
-    {"contest": Command("nonsuch.cli.contest:contest", "Run a contest for a class", _BELOW)},
+    {"contest": Command(".cli.contest:contest", "Run a contest for a class", _BELOW)},
     section="Classes and experiments",
     plan=".plan:PLAN",
-    picture="nonsuch.web.pictures.contest:ContestPart",
+    picture=".web.picture:ContestPart",
 )

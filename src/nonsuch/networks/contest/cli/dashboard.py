@@ -140,7 +140,7 @@ class _Directed(Watching):
         return super()._typed(node) or f"nc {own_host(host)} {port}"
 
     def _mining(self, contest: Place) -> Mining:
-        from nonsuch.web.mining.contest import ContestMining  # It imports a web server.
+        from nonsuch.networks.contest.web.mining import ContestMining  # It imports a web server.
 
         return ContestMining(Address(*contest, PlayerWire), self._core.people)
 

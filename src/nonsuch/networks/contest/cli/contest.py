@@ -11,8 +11,7 @@ import msgspec
 import typer
 
 from nonsuch.cli import options
-from nonsuch.cli.contestmarks import JOURNAL, MarksFiles
-from nonsuch.cli.contestpage import contest_page
+from nonsuch.cli.joining import Way, joined
 from nonsuch.cli.logs import fact_logger
 from nonsuch.cli.options import flag, is_typed, option, refuse_useless
 from nonsuch.cli.serving import (
@@ -25,12 +24,13 @@ from nonsuch.cli.serving import (
     serve_metrics,
     tell_time,
 )
-from nonsuch.cli.students import read_people
-from nonsuch.cli.tables import SEPARATORS
 from nonsuch.live.driver import Node
 from nonsuch.live.tcp import Address, Listener
 from nonsuch.networks.contest import namechain as mit
 from nonsuch.networks.contest import records
+from nonsuch.networks.contest.cli.dashboard import contest_page
+from nonsuch.networks.contest.cli.marks import JOURNAL, MarksFiles
+from nonsuch.networks.contest.cli.students import read_people
 from nonsuch.networks.contest.contest import Contest
 from nonsuch.networks.contest.lines import LineWire, PlayerWire
 from nonsuch.networks.contest.marks import MINE
@@ -40,6 +40,7 @@ from nonsuch.networks.contest.settings import ContestSettings
 from nonsuch.protocols import services
 from nonsuch.reporting import Fact
 from nonsuch.text.addresses import own_host
+from nonsuch.text.tables import SEPARATORS
 from nonsuch.work.namechain import BLOCK_CHARACTERS_MAX, ZERO_BITS
 
 SETTINGS = options.options_of(ContestSettings())
@@ -70,6 +71,7 @@ class PointsNotKept(Fact, frozen=True):
     why: str = "add --data FOLDER to keep all points, and to get files with the marks"
 
 
+@joined(Way("players", "--host 0.0.0.0 lets", "{call}"))
 def contest(
     context: typer.Context,
     host: options.Host = "127.0.0.1",

@@ -11,7 +11,13 @@ from typing import Annotated, TypeAlias
 
 from nonsuch import LocalError
 from nonsuch.cli import EXIT_NO
-from nonsuch.cli.contestmarks import (
+from nonsuch.cli.options import argument
+from nonsuch.cli.terminal import output, printable
+from nonsuch.live.files import write_common
+from nonsuch.live.journal.backups import back_up
+from nonsuch.live.journal.file import locked
+from nonsuch.networks.contest.chainfile import COLUMNS, answers_of, marks_of, with_header
+from nonsuch.networks.contest.cli.marks import (
     CHAIN,
     JOURNAL,
     SCORE_COLUMNS,
@@ -20,16 +26,10 @@ from nonsuch.cli.contestmarks import (
     score_bytes,
     score_rows,
 )
-from nonsuch.cli.options import argument
-from nonsuch.cli.tables import SEPARATORS, folded, from_text, read_table, read_table_text
-from nonsuch.cli.terminal import output, printable
-from nonsuch.live.files import write_common
-from nonsuch.live.journal.backups import back_up
-from nonsuch.live.journal.file import locked
-from nonsuch.networks.contest.chainfile import COLUMNS, answers_of, marks_of, with_header
 from nonsuch.networks.contest.marks import TASKS
 from nonsuch.networks.contest.records import Answer, Enrolled, decode_record
 from nonsuch.text.encodings import read_text
+from nonsuch.text.tables import SEPARATORS, folded, from_text, read_table, read_table_text
 
 CHAIN_BYTES_MAX = 2**27
 """More than twice as much as all answers that a contest keeps."""

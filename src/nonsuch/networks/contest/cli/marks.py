@@ -15,7 +15,6 @@ import threading
 from collections.abc import Iterable, Mapping, Sequence
 from pathlib import Path
 
-from nonsuch.cli.tables import SEPARATORS, as_text, table_bytes
 from nonsuch.live.databases import put_aside
 from nonsuch.live.driver import Node
 from nonsuch.live.files import Version, version_at, write_common
@@ -23,6 +22,7 @@ from nonsuch.networks.contest.chainfile import header, line_of
 from nonsuch.networks.contest.contest import Contest
 from nonsuch.networks.contest.marks import TASKS, Marks, points_text, ranking
 from nonsuch.networks.contest.records import Answer
+from nonsuch.text.tables import SEPARATORS, as_text, table_bytes
 
 JOURNAL = "contest.journal"
 CHAIN = "chain.txt"

@@ -18,9 +18,9 @@ from pathlib import Path
 from typing import NamedTuple
 
 from nonsuch import LocalError
-from nonsuch.cli.tables import Row, Table, folded, read_table, table_bytes
 from nonsuch.live.files import write_private
 from nonsuch.networks.contest.people import NAME_CHARACTERS_MAX, Person
+from nonsuch.text.tables import Row, Table, folded, read_table, table_bytes
 
 STUDENTS_MAX = 2000
 CODE_CHARACTERS_MAX = 32

@@ -11,11 +11,12 @@ import math
 from nonsuch.networks.contest import facts
 from nonsuch.networks.contest.marks import ATTACK
 from nonsuch.networks.contest.statistics import ContestStatistics, PersonStatistics
+from nonsuch.networks.contest.web.rows import ContestTotals, Person
 from nonsuch.text.words import plural
 from nonsuch.web.observations import Observation
 from nonsuch.web.pictures.board import Board, Part
 from nonsuch.web.reports import BLOCKS_MAX, ChainSeen
-from nonsuch.web.rows import Block, ContestTotals, Person
+from nonsuch.web.rows import Block
 from nonsuch.web.tables import TOTALS, Single, Table
 
 PEOPLE_MAX = 2_000

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import csv
 import io
+import logging
 import re
 import unicodedata
 from collections.abc import Collection, Iterable, Sequence
@@ -15,9 +16,10 @@ from functools import partial
 from pathlib import Path
 from typing import NamedTuple
 
-from nonsuch import LocalError
-from nonsuch.cli.terminal import errors, printable
+from nonsuch.errors import LocalError
 from nonsuch.text.encodings import read_text
+
+_log = logging.getLogger(__name__)
 
 FILE_BYTES_MAX = 2**20
 """A larger file is not a list that people keep: this one has some ten thousand rows."""
@@ -125,12 +127,8 @@ def _from_windows(file: str, content: bytes) -> str | None:
     if "\ufffd" in text or not all(map(_is_likely, words)):
         return None
     example = f', with words such as "{words[0]}"' if words else ""
-    errors.print(
-        printable(
-            f"nonsuch: {file} is read as Windows-1252{example}; if that is wrong, save it as"
-            ' "CSV UTF-8"'
-        )
-    )
+    advice = 'if that is wrong, save it as "CSV UTF-8"'
+    _log.warning("%s is read as Windows-1252%s; %s", file, example, advice)
     return text
 
 

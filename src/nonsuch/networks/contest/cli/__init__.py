@@ -1,0 +1,1 @@
+"""The commands of a contest, and its files: the list of students, and the marks."""

@@ -1,0 +1,1 @@
+"""The dashboard of a contest, and browsers that play in it."""
