@@ -18,11 +18,11 @@ from random import Random
 from fuzz.mutation import mutate, run
 from nonsuch.networks.coordinator.coordinator import Coordinator
 from nonsuch.networks.coordinator.header import HEADER_BYTES, Half, Header
+from nonsuch.networks.coordinator.scenarios.cheats import solved
+from nonsuch.networks.coordinator.scenarios.coordinator import check_chain
 from nonsuch.networks.coordinator.settings import CoordinatorSettings
 from nonsuch.networks.coordinator.wire import HeaderWire
 from nonsuch.node import Close, Connected, Disconnected, Received, Send, Started, Tick
-from nonsuch.scenarios.coordinator import check_chain
-from nonsuch.scenarios.coordinator_cheats import solved
 from nonsuch.work.target import Target
 
 EASY = Target.from_work(2)

@@ -8,8 +8,8 @@ import random
 import pytest
 
 from nonsuch.networks.coordinator.header import ROOT, VERSION, Block, Header
-from nonsuch.scenarios.coordinator import Broken, Play, Story, check_chain
-from nonsuch.scenarios.coordinator_cheats import CHEATS, solved
+from nonsuch.networks.coordinator.scenarios.cheats import CHEATS, solved
+from nonsuch.networks.coordinator.scenarios.coordinator import Broken, Play, Story, check_chain
 from nonsuch.work.target import Target
 from tests.scenarios.histories import hashes_elsewhere
 

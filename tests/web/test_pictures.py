@@ -10,6 +10,7 @@ import pytest
 
 from nonsuch.basics.intervals import wilson
 from nonsuch.networks.coordinator import facts as coordinator
+from nonsuch.networks.coordinator.web import rows as coordinator_rows
 from nonsuch.networks.gossip import facts as gossip
 from nonsuch.networks.peer import facts as peer
 from nonsuch.networks.pool import facts as pool
@@ -651,7 +652,7 @@ def test_rounds_are_won_and_an_address_gets_a_name() -> None:
     story.tells("hub", coordinator.BlockAccepted("b0", 0, 7, "127.0.0.1:1", 1.5))
     # This time the coordinator is read first.
     story.tells("hub", coordinator.BlockAccepted("b1", 1, 8, "127.0.0.1:2", 1.5))
-    table = story.table("rounds", rows.Round)
+    table = story.table("rounds", coordinator_rows.Round)
     assert table["1"].winner == "127.0.0.1:2"
     story.tells("agent-2", coordinator.Solved("b1", 8, 0.5))
     story.tells("hub", coordinator.AnswerStale("127.0.0.1:1", 1))
@@ -662,7 +663,7 @@ def test_rounds_are_won_and_an_address_gets_a_name() -> None:
         (None, None, "b1"),
     ]
     assert (table["1"].answers, table["1"].stale, table["2"].refused) == (2, 1, 1)
-    agents = story.table("agents", rows.Agent)
+    agents = story.table("agents", coordinator_rows.Agent)
     assert sorted(agents) == ["agent-1", "agent-2"]
     assert (agents["agent-1"].accepted, agents["agent-1"].stale) == (1, 1)
     # It comes back on another connection, and what it did there is its own.
@@ -670,7 +671,7 @@ def test_rounds_are_won_and_an_address_gets_a_name() -> None:
     story.tells("hub", coordinator.AgentJoined("127.0.0.1:3", 2))
     story.tells("hub", coordinator.BlockAccepted("b2", 2, 9, "127.0.0.1:3", 1.5))
     story.tells("agent-1", coordinator.Solved("b2", 9, 0.5))
-    agents = story.table("agents", rows.Agent)
+    agents = story.table("agents", coordinator_rows.Agent)
     assert sorted(agents) == ["agent-1", "agent-2"]
     assert (agents["agent-1"].accepted, agents["agent-1"].address) == (2, "127.0.0.1:3")
     assert story.nodes["agent-1"].share == pytest.approx(2 / 3)
@@ -682,7 +683,7 @@ def test_the_table_and_the_sentence_have_the_same_time() -> None:
     story.begins("hub", role="coordinator")
     story.tells("hub", coordinator.AgentJoined("127.0.0.1:1", 1), after=5.0)
     story.tells("hub", coordinator.BlockAccepted("b0", 0, 7, "127.0.0.1:1", 9.5), after=2.0)
-    row = story.table("rounds", rows.Round)["0"]
+    row = story.table("rounds", coordinator_rows.Round)["0"]
     assert row.solved is not None
     assert row.solved - row.at == 9.5
     assert story.told[-1] == "127.0.0.1:1 solved block 0, after 9.5 s."
@@ -702,10 +703,10 @@ def test_rounds_are_counted_though_their_rows_have_gone_and_faults_stay_on_the_p
         if not height % 100:
             reason = f"version {height}, not 4"
             story.tells("hub", coordinator.AnswerRefused("127.0.0.1:2", "version", reason))
-    totals = story.table("round_totals", rows.RoundTotals)["totals"]
+    totals = story.table("round_totals", coordinator_rows.RoundTotals)["totals"]
     assert (totals.solved, totals.stale, totals.refused) == (400, 400, 4)
     assert (totals.answers, totals.agents) == (804, 2)
-    assert len(story.table("rounds", rows.Round)) == 200
+    assert len(story.table("rounds", coordinator_rows.Round)) == 200
     refused = [text for text in story.told if "sent an invalid answer" in text]
     assert len(refused) == 4
     assert len(story.told) == 10
@@ -869,7 +870,7 @@ def test_an_agent_that_comes_back_has_one_row_with_all_that_it_did() -> None:
         story.tells("coordinator", block)
         story.tells("coordinator", coordinator.AgentLeft(agent, "it hung up", 0))
         story.tells("coordinator", reports.NodesSeen.by(()))
-    agents = story.table("agents", rows.Agent)
+    agents = story.table("agents", coordinator_rows.Agent)
     assert {name: row.accepted for name, row in agents.items()} == {"10.0.0.2": 2}
     assert story.nodes["10.0.0.2"].state == "left"
 

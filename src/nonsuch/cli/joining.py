@@ -93,9 +93,6 @@ _WAYS = {
         r"printf '1\n{name} {place}\n' > peers.txt; {program} peer NAME 6000 peers.txt",
         same=("network", "target", "dialect"),
     ),
-    "coordinator": Way(
-        "agents", WITHOUT_TOKEN, "{program} agent {place}", services.COORDINATOR.port
-    ),
     "bitcoin": _LESSON,
     "bitcoin pool": _STRATUM,
 }

@@ -7,14 +7,11 @@ also gets a summary a few seconds after the start, and later less and less often
 from __future__ import annotations
 
 import asyncio
-from collections import Counter
 from collections.abc import Callable
 
 from nonsuch.text.words import format_count, format_duration, format_part, format_rate, plural
 from nonsuch.web.picture import Picture
 from nonsuch.web.pictures.bitcoin import BitcoinPart
-from nonsuch.web.pictures.chain import ChainPart
-from nonsuch.web.pictures.coordinator import CoordinatorPart
 from nonsuch.web.pictures.pool import PoolPart
 from nonsuch.web.pictures.race import RacePart
 from nonsuch.web.rows import Job
@@ -60,23 +57,12 @@ def summary(picture: Picture) -> str:
     match picture.part:
         case PoolPart() as part:
             return _pool(part, picture)
-        case ChainPart() as part:
-            return _chain(part, picture)
         case RacePart() as part:
             return _race(part)
-        case CoordinatorPart() as part:
-            return _coordinator(part, picture)
         case BitcoinPart() as part:
             return _bitcoin(part)
         case _:
-            return f"{len(picture.board.nodes.rows)} nodes are known."
-
-
-def _no_block(picture: Picture) -> str:
-    seconds = picture.about.block_seconds
-    return "No block yet." + (
-        f" On average, one takes {format_duration(seconds)}." if seconds else ""
-    )
+            return picture.part.summary()
 
 
 def _pool(part: PoolPart, picture: Picture) -> str:
@@ -97,16 +83,6 @@ def _job(job: Job) -> str:
     return f"Job {job.message[:MESSAGE_CHARACTERS]!r}: {done} done{rate}{left}"
 
 
-def _chain(part: ChainPart, picture: Picture) -> str:
-    total = part.totals.row
-    if not total.blocks:
-        return _no_block(picture)
-    tips = Counter(row.tip for row in picture.board.nodes.rows.values() if row.tip)
-    height = max(row.height for row in part.blocks.rows.values())
-    agree = f"{max(tips.values(), default=0)} of {plural(tips.total(), 'node')} agree"
-    return f"Height {height:,}: {agree}; {total.stale:,} of {plural(total.blocks, 'block')} stale."
-
-
 def _race(part: RacePart) -> str:
     total = part.totals.row
     won = [race.winner for race in part.races.rows.values() if race.winner]
@@ -114,14 +90,6 @@ def _race(part: RacePart) -> str:
         return "No race yet: a transaction starts one."
     last = f"{won[-1]} won the last" if won else "none is won yet"
     return f"{plural(total.races, 'race')}; {last}."
-
-
-def _coordinator(part: CoordinatorPart, picture: Picture) -> str:
-    total = part.totals.row
-    agents = f"{plural(total.agents, 'agent')} connected"
-    if not total.solved:
-        return f"{_no_block(picture)} {agents[0].upper()}{agents[1:]}."
-    return f"{plural(total.solved, 'block')} solved; {agents}, {total.stale:,} stale answers."
 
 
 def _bitcoin(part: BitcoinPart) -> str:

@@ -10,18 +10,9 @@ from hashlib import sha256
 from nonsuch.networks.coordinator.agent import Agent
 from nonsuch.networks.coordinator.coordinator import Coordinator
 from nonsuch.networks.coordinator.header import Header
+from nonsuch.networks.coordinator.scenarios.cheats import solved
 from nonsuch.networks.coordinator.settings import AgentSettings, CoordinatorSettings
-from nonsuch.node import (
-    Close,
-    Connected,
-    Effect,
-    Received,
-    Search,
-    Searched,
-    Send,
-    Started,
-)
-from nonsuch.scenarios.coordinator_cheats import solved
+from nonsuch.node import Close, Connected, Effect, Received, Search, Searched, Send, Started
 from nonsuch.work.target import Target
 from tests.networks.bench import Bench
 

@@ -19,6 +19,7 @@ from nonsuch.networks.coordinator.header import (
     Half,
     Header,
 )
+from nonsuch.networks.coordinator.scenarios.cheats import solved
 from nonsuch.networks.coordinator.settings import AgentSettings
 from nonsuch.node import (
     Advanced,
@@ -37,7 +38,6 @@ from nonsuch.node import (
     Stopping,
     Tick,
 )
-from nonsuch.scenarios.coordinator_cheats import solved
 from nonsuch.work.goals import First
 from nonsuch.work.target import Target
 from tests.networks.bench import told

@@ -20,6 +20,8 @@ from nonsuch.networks.coordinator.header import (
     Half,
     Header,
 )
+from nonsuch.networks.coordinator.scenarios.cheats import solved
+from nonsuch.networks.coordinator.scenarios.coordinator import check_chain
 from nonsuch.networks.coordinator.settings import (
     RETARGETS,
     AgentSettings,
@@ -28,8 +30,6 @@ from nonsuch.networks.coordinator.settings import (
 )
 from nonsuch.networks.coordinator.wire import HeaderWire
 from nonsuch.node import LOCAL, Clock, Close, Disconnected, Emit, Persist, Received, Send, Tick
-from nonsuch.scenarios.coordinator import check_chain
-from nonsuch.scenarios.coordinator_cheats import solved
 from nonsuch.work.target import Target
 from tests.networks.bench import told
 from tests.networks.coordinator.bench import (

@@ -5,16 +5,14 @@ from nonsuch.registry import Command, Network
 NETWORK = Network(
     __name__,
     {
-        "coordinator": Command(
-            "nonsuch.cli.coordinator:coordinator", "Hand out block headers to agents"
-        ),
-        "agent": Command("nonsuch.cli.coordinator:agent", "Search headers for a coordinator"),
+        "coordinator": Command(".cli:coordinator", "Hand out block headers to agents"),
+        "agent": Command(".cli:agent", "Search headers for a coordinator"),
     },
     section="Other networks",
     plan=".plan:PLAN",
     processes=".fleets:Processes",
     simulated=".fleets:Simulated",
-    scenarios={"coordinator": "nonsuch.scenarios.coordinator:Play"},
-    picture="nonsuch.web.pictures.coordinator:CoordinatorPart",
+    scenarios={"coordinator": ".scenarios.coordinator:Play"},
+    picture=".web.picture:CoordinatorPart",
     records={"coordinator": ".records"},
 )

@@ -7,9 +7,9 @@ from nonsuch.fleets.simulated import SimulatedFleet
 from nonsuch.networks.coordinator.agent import Agent
 from nonsuch.networks.coordinator.coordinator import Coordinator
 from nonsuch.networks.coordinator.plan import PLAN
+from nonsuch.networks.coordinator.scenarios.cheats import Cheat
 from nonsuch.networks.coordinator.settings import AgentSettings, CoordinatorSettings
 from nonsuch.node import Core
-from nonsuch.scenarios.coordinator_cheats import Cheat
 from nonsuch.scenarios.plans import ORIGIN_SECONDS, Member
 
 

@@ -25,7 +25,7 @@ from nonsuch.basics.names import Names
 from nonsuch.basics.recent import Recent
 from nonsuch.reporting import Fact
 from nonsuch.scenarios.plans import Plan
-from nonsuch.text.words import plural
+from nonsuch.text.words import format_duration, plural
 from nonsuch.web import fleet, reports
 from nonsuch.web.observations import Observation, event_name
 from nonsuch.web.pictures.links import TRAVELS_MAX, Links
@@ -109,6 +109,16 @@ class Part:
 
     def state_changed(self, name: str, state: NodeState, at: float) -> None:
         """Called when the state of a node has changed. Many parts learn it from their facts."""
+
+    def summary(self) -> str:
+        """One sentence about what the network is doing now, for people that see no dashboard."""
+        return f"{len(self._board.nodes.rows)} nodes are known."
+
+    def no_block(self) -> str:
+        """The summary before the first block."""
+        seconds = self._board.about.row.block_seconds
+        usual = f" On average, one takes {format_duration(seconds)}." if seconds else ""
+        return f"No block yet.{usual}"
 
     def settle(self) -> None:
         """Called before the rows are read: compute what need not be known before."""

@@ -82,6 +82,17 @@ class ChainPart(Part):
         self.reorgs = Table("reorgs", Reorg, REORGS_MAX)
         self.totals = Single("block_totals", BlockTotals())
 
+    def summary(self) -> str:
+        """See `Part`."""
+        total = self.totals.row
+        if not total.blocks:
+            return self.no_block()
+        tips = Counter(row.tip for row in self._board.nodes.rows.values() if row.tip)
+        height = max(row.height for row in self.blocks.rows.values())
+        agree = f"{max(tips.values(), default=0)} of {plural(tips.total(), 'node')} agree"
+        stale = f"{total.stale:,} of {plural(total.blocks, 'block')} stale"
+        return f"Height {height:,}: {agree}; {stale}."
+
     # Facts of nodes.
 
     def _mined(self, now: Observation, fact: BlockMined) -> None:

@@ -11,12 +11,12 @@ from __future__ import annotations
 
 from nonsuch.basics.recent import Recent
 from nonsuch.networks.coordinator import facts
+from nonsuch.networks.coordinator.web.rows import Agent, Round, RoundTotals
 from nonsuch.text.addresses import host_of
 from nonsuch.text.words import plural
 from nonsuch.web.observations import Observation
 from nonsuch.web.pictures.board import Board, Part
 from nonsuch.web.pictures.sentences import general
-from nonsuch.web.rows import Agent, Round, RoundTotals
 from nonsuch.web.tables import Single, Table, whole
 
 ROUNDS_MAX = 200
@@ -48,6 +48,14 @@ class CoordinatorPart(Part):
         self.rounds = Table("rounds", Round, ROUNDS_MAX)
         self.agents = Table("agents", Agent, AGENTS_MAX)
         self.totals = Single("round_totals", RoundTotals())
+
+    def summary(self) -> str:
+        """See `Part`."""
+        total = self.totals.row
+        agents = f"{plural(total.agents, 'agent')} connected"
+        if not total.solved:
+            return f"{self.no_block()} {agents}."
+        return f"{plural(total.solved, 'block')} solved; {agents}, {total.stale:,} stale answers."
 
     # Facts of the coordinator.
 

@@ -24,9 +24,9 @@ from nonsuch.networks.coordinator.agent import Agent
 from nonsuch.networks.coordinator.coordinator import Coordinator
 from nonsuch.networks.coordinator.header import HEADER_BYTES, ROOT, VERSION, Header
 from nonsuch.networks.coordinator.plan import PLAN
+from nonsuch.networks.coordinator.scenarios.cheats import CHEATS, HONEST_WORK, Cheat
 from nonsuch.networks.coordinator.settings import AgentSettings, CoordinatorSettings, RetargetName
 from nonsuch.scenarios.base import SYNC_SECONDS, BaseStory, Broken, Scenario, some_clock
-from nonsuch.scenarios.coordinator_cheats import CHEATS, HONEST_WORK, Cheat
 from nonsuch.scenarios.plans import ORIGIN_SECONDS
 from nonsuch.sim.world import Told
 from nonsuch.work.target import Target

@@ -11,6 +11,7 @@ import msgspec
 from nonsuch.cli import options
 from nonsuch.cli.access import check_strangers, parse_address
 from nonsuch.cli.inputs import chosen_target
+from nonsuch.cli.joining import WITHOUT_TOKEN, Way, joined
 from nonsuch.cli.logs import Logger, fact_logger
 from nonsuch.cli.options import argument, option
 from nonsuch.cli.serving import (
@@ -63,6 +64,7 @@ class AgentEnded(msgspec.Struct, frozen=True):
     status: int
 
 
+@joined(Way("agents", WITHOUT_TOKEN, "{program} agent {place}", services.COORDINATOR.port))
 def coordinator(
     host: options.Host = "127.0.0.1",
     port: Annotated[int, options.port("Port for agents")] = COORDINATOR_PORT,

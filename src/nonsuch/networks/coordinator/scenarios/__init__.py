@@ -1,0 +1,1 @@
+"""A coordinator and its agents in virtual time, with faults and cheats."""
