@@ -17,15 +17,15 @@ from pathlib import Path
 
 import pytest
 
-from nonsuch.cli.ledgers import LedgerOwner, LedgerUnusable
 from nonsuch.errors import LocalError
 from nonsuch.live.driver import Node
 from nonsuch.live.journal import Journal
-from nonsuch.live.ledgers import ledger_file as ledgers
-from nonsuch.live.ledgers import open_ledger
 from nonsuch.networks.race import facts
 from nonsuch.networks.race import serving as desk
+from nonsuch.networks.race.cli.owner import LedgerOwner, LedgerUnusable
 from nonsuch.networks.race.ledger import Entry, LedgerDamaged
+from nonsuch.networks.race.ledgers import ledger_file as ledgers
+from nonsuch.networks.race.ledgers import open_ledger
 from nonsuch.networks.race.messages import (
     Asked,
     Claim,

@@ -8,13 +8,15 @@ import json
 import pytest
 from rich.console import Console
 
-from nonsuch.cli import bitcoinminer, race, racenode
+from nonsuch.cli import bitcoinminer
 from nonsuch.cli.access import Place
 from nonsuch.networks.bitcoin.miner_tally import MinerStatistics
 from nonsuch.networks.coordinator import cli as coordinator
 from nonsuch.networks.coordinator.facts import BlockAccepted
 from nonsuch.networks.coordinator.statistics import CoordinatorStatistics, SessionStatistics
 from nonsuch.networks.race import facts
+from nonsuch.networks.race.cli import node as racenode
+from nonsuch.networks.race.cli import race
 from nonsuch.networks.race.ledger import Entry
 from nonsuch.web.observations import LINE
 

@@ -12,6 +12,7 @@ from nonsuch import solve
 from nonsuch.errors import LocalError
 from nonsuch.fleets.simulated import SimulatedFleet
 from nonsuch.networks.gossip.miner import Miner
+from nonsuch.networks.race.web import rows as race_rows
 from nonsuch.web import recording as recording_module
 from nonsuch.web import rows
 from nonsuch.web.fleet import UnknownNode, Unsupported
@@ -247,7 +248,9 @@ async def test_a_race_has_one_winner_each_time_and_a_ledger_that_survives(tmp_pa
     race.pass_time(60)
     ledger = len(race.table("ledger"))
     assert ledger > 4
-    winners = {row.winner for row in race.table("races").values() if isinstance(row, rows.Race)}
+    winners = {
+        row.winner for row in race.table("races").values() if isinstance(row, race_rows.Race)
+    }
     assert len(winners) > 1
     assert await race.fleet.transact("from the page") == "3 nodes were given the text."
     race.pass_until("'from the page'")
@@ -271,7 +274,7 @@ async def test_the_lanes_of_a_race_are_in_the_time_of_its_picture(tmp_path: Path
     race = await watched("race", 4, tmp_path)
     race.pass_time(60)
     begin = race.fleet.about().started
-    rows_seen = [row for row in race.table("races").values() if isinstance(row, rows.Race)]
+    rows_seen = [row for row in race.table("races").values() if isinstance(row, race_rows.Race)]
     lanes = [lane for row in rows_seen for lane in row.lanes.values()]
     assert len([lane for lane in lanes if lane.completed is not None]) > 4
     for lane in lanes:

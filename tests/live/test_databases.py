@@ -12,8 +12,8 @@ import pytest
 
 from nonsuch.live import databases
 from nonsuch.live.journal import Journal, JournalUsed
-from nonsuch.live.ledgers.entries import Entry
-from nonsuch.live.ledgers.sqlite_file import SqliteLedger
+from nonsuch.networks.race.ledgers.entries import Entry
+from nonsuch.networks.race.ledgers.sqlite_file import SqliteLedger
 from nonsuch.node import Persist
 
 

@@ -24,11 +24,11 @@ from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
 from nonsuch.errors import LocalError
-from nonsuch.live.ledgers import json_file, ledger_file, open_ledger, sqlite_file
-from nonsuch.live.ledgers.entries import Entry
-from nonsuch.live.ledgers.json_file import JsonLedger
-from nonsuch.live.ledgers.ledger_file import LedgerDamaged, LedgerFile
-from nonsuch.live.ledgers.sqlite_file import SqliteLedger
+from nonsuch.networks.race.ledgers import json_file, ledger_file, open_ledger, sqlite_file
+from nonsuch.networks.race.ledgers.entries import Entry
+from nonsuch.networks.race.ledgers.json_file import JsonLedger
+from nonsuch.networks.race.ledgers.ledger_file import LedgerDamaged, LedgerFile
+from nonsuch.networks.race.ledgers.sqlite_file import SqliteLedger
 
 KINDS: dict[str, Callable[[Path], LedgerFile]] = {"json": JsonLedger, "sqlite": SqliteLedger}
 
@@ -370,7 +370,7 @@ def test_a_deleted_lock_file_neither_blocks_nor_admits_a_process(path: Path) -> 
 
 APPENDING = """
 import sys, time
-from nonsuch.live.ledgers import ledger_file, open_ledger
+from nonsuch.networks.race.ledgers import ledger_file, open_ledger
 
 ledger_file.LOCK_SECONDS = 100.0
 ledger, name = open_ledger(sys.argv[1]), sys.argv[2]
@@ -482,7 +482,7 @@ def test_processes_that_are_killed_at_any_moment_lose_nothing_that_they_told(
 REPEATING = """
 import sys
 from nonsuch.errors import LocalError
-from nonsuch.live.ledgers import ledger_file, open_ledger
+from nonsuch.networks.race.ledgers import ledger_file, open_ledger
 
 ledger_file.LOCK_SECONDS = 100.0
 ledger, name = open_ledger(sys.argv[1]), sys.argv[2]

@@ -19,11 +19,11 @@ from nonsuch.live.journal import Journal
 Journal(path, repr, eval)
 """,
     "JSON ledger": """
-from nonsuch.live.ledgers.json_file import JsonLedger
+from nonsuch.networks.race.ledgers.json_file import JsonLedger
 JsonLedger(path).locked().__enter__()
 """,
     "SQLite ledger": """
-from nonsuch.live.ledgers import ledger_file, sqlite_file
+from nonsuch.networks.race.ledgers import ledger_file, sqlite_file
 ledger_file.LOCK_SECONDS = 0.1
 sqlite_file.SqliteLedger(path).locked().__enter__()
 """,

@@ -11,9 +11,9 @@ from nonsuch.networks.race.ledger import Entry, LedgerIndex
 from nonsuch.networks.race.messages import Claim, Enter
 from nonsuch.networks.race.node import RaceNode
 from nonsuch.networks.race.races import Races
+from nonsuch.networks.race.scenarios.cheats import CHEATS
+from nonsuch.networks.race.scenarios.race import Broken, Play
 from nonsuch.networks.race.serving import Served, Watches
-from nonsuch.scenarios.race import Broken, Play
-from nonsuch.scenarios.race_cheats import CHEATS
 from tests.scenarios.histories import hashes_elsewhere
 
 SEEDS = 60

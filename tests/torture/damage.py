@@ -19,14 +19,14 @@ from typing import NamedTuple
 from unittest import mock
 
 from nonsuch.bitcoind.kept import CHAIN, LOCK, KeptBlocks
-from nonsuch.cli.raceledger import _read as read_ledger
 from nonsuch.errors import LocalError
 from nonsuch.fleets.localhost import KEPT, LocalHost
 from nonsuch.live.journal import Journal
-from nonsuch.live.ledgers import open_ledger
 from nonsuch.networks.pool.messages import PuzzleForm
 from nonsuch.networks.pool.records import JobOpened, ShardDone, decode_record, encode_record
+from nonsuch.networks.race.cli.ledger import _read as read_ledger
 from nonsuch.networks.race.ledger import Entry, has_own_hash
+from nonsuch.networks.race.ledgers import open_ledger
 from nonsuch.node import Persist
 from nonsuch.search import cache
 from nonsuch.study import Ratio, Run

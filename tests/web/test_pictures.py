@@ -19,12 +19,13 @@ from nonsuch.networks.pool.pool import Pool
 from nonsuch.networks.pool.settings import PoolSettings
 from nonsuch.networks.race import facts as race
 from nonsuch.networks.race.ledger import Entry
+from nonsuch.networks.race.web import rows as race_rows
+from nonsuch.networks.race.web.picture import LANES_MAX
 from nonsuch.node import Connected, Effect, Emit, Event, Received, Send, Started
 from nonsuch.web import fleet, reports, rows
 from nonsuch.web.observations import Observation, observed_fact
 from nonsuch.web.picture import Picture
 from nonsuch.web.pictures import chain
-from nonsuch.web.pictures.race import LANES_MAX
 from nonsuch.web.rows import About
 from nonsuch.work.presets import liteminer, plain
 
@@ -545,7 +546,7 @@ def test_a_race_has_a_lane_for_each_node_and_one_winner() -> None:
     story.tells("keeper", race.EntryKept(entry))  # The same entry, as a simulated keeper tells it.
     assert (len(story.table("ledger", Entry)), story.nodes["Node1"].kept) == (1, 1)
     story.tells("Node2", race.RaceStopped("pay", 1, "Node1", 0.2, 105.8))
-    row = story.table("races", rows.Race)["pay#1"]
+    row = story.table("races", race_rows.Race)["pay#1"]
     assert (row.winner, row.nonce, row.hash) == ("Node1", 4711, "0000ab")
     states = {name: lane.state for name, lane in row.lanes.items()}
     assert states == {"Node1": "won", "Node2": "stopped", "Node3": "waiting"}
@@ -565,10 +566,13 @@ def test_wins_only_grow_though_old_races_have_no_row() -> None:
     story = Story("race")
     for number in range(1, 251):
         wins(story, "Node1" if number % 5 else "Node2", "pay", number)
-    totals = story.table("race_totals", rows.RaceTotals)["totals"]
+    totals = story.table("race_totals", race_rows.RaceTotals)["totals"]
     assert (totals.races, totals.entries) == (250, 250)
     assert {name: row.kept for name, row in story.nodes.items()} == {"Node1": 200, "Node2": 50}
-    assert (len(story.table("races", rows.Race)), len(story.table("ledger", Entry))) == (100, 200)
+    assert (len(story.table("races", race_rows.Race)), len(story.table("ledger", Entry))) == (
+        100,
+        200,
+    )
 
 
 def test_wins_are_one_sentence_until_something_else_is_told() -> None:
@@ -602,10 +606,10 @@ def test_a_node_that_counts_from_another_number_gets_its_lane_there() -> None:
     story.tells("Node1", race.TransactionReceived("pay", "127.0.0.1:1", 1))
     received = story.now
     story.tells("Node1", race.PowStarted("pay", 5, 110.0))
-    (row,) = story.table("races", rows.Race).values()
+    (row,) = story.table("races", race_rows.Race).values()
     assert (row.k, row.lanes["Node1"].received) == (5, received)
     story.tells("Node1", race.TransactionReceived("pay", "127.0.0.1:1", 1))
-    assert "pay#6" in story.table("races", rows.Race)
+    assert "pay#6" in story.table("races", race_rows.Race)
 
 
 def test_a_lane_that_moves_leaves_the_others_of_its_race() -> None:
@@ -626,7 +630,7 @@ def test_a_race_of_a_crowd_has_some_lanes_and_its_winner() -> None:
     for number in range(LANES_MAX + 2):
         story.tells(f"Node{number}", race.TransactionReceived("pay", "127.0.0.1:1", 1))
     story.tells(f"Node{LANES_MAX + 1}", race.RaceWon("pay", 1))
-    (row,) = story.table("races", rows.Race).values()
+    (row,) = story.table("races", race_rows.Race).values()
     assert (len(row.lanes), row.winner) == (LANES_MAX, f"Node{LANES_MAX + 1}")
 
 
@@ -634,7 +638,7 @@ def test_long_texts_are_cut_and_still_told_apart() -> None:
     story = Story("race")
     for end in ("a", "b"):
         story.tells("Node1", race.TransactionReceived("x" * 60_000 + end, "127.0.0.1:1", 1))
-    keys = list(story.table("races", rows.Race))
+    keys = list(story.table("races", race_rows.Race))
     assert len(set(keys)) == 2
     assert max(map(len, keys)) < 300
 

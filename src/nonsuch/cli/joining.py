@@ -55,15 +55,6 @@ class Way(NamedTuple):
     also: tuple[str, Way] | None = None
 
 
-_TRANSACTION = Way("clients", WITHOUT_TOKEN, 'echo "Your transaction data" | {calls}')
-_KEEPER = Way(
-    "nodes",
-    WITH_TOKEN,
-    "{program} race node NAME 5000 --keeper {place}",
-    services.KEEPER.port,
-    ("difficulty",),
-    is_secret=True,
-)
 _STRATUM = Way("miners", "--host 0.0.0.0 lets", "stratum+{tcp}://{place}")
 _LESSON = _STRATUM._replace(
     command="{program} bitcoin miner {place} --user NAME",
@@ -78,9 +69,6 @@ _WAYS = {
         services.POOL.port,
         is_secret=True,
     ),
-    "race": _TRANSACTION,
-    "race node": _TRANSACTION,
-    "race keeper": _KEEPER,
     "gossip": Way(
         "miners",
         "0.0.0.0 as its ADDRESS lets",
@@ -156,9 +144,10 @@ def invitation(
         return []
     typed = params.get("host") or parse_address(str(params.get("address")), "ADDRESS").host
     lines = _lines(way, context, str(typed), addresses, own)
-    if keep := params.get("keep"):  # The node of a race keeps its ledger for others.
-        place = parse_address(str(keep), "--keep", services.KEEPER.port)
-        lines += _lines(_KEEPER, context, place.host, [place], own)
+    if way.also and (address := params.get(way.also[0])):
+        name, other = way.also
+        place = parse_address(str(address), option_of(name), other.port)
+        lines += _lines(other, context, place.host, [place], own)
     return lines
 
 

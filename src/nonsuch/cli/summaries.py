@@ -13,7 +13,6 @@ from nonsuch.text.words import format_count, format_duration, format_part, forma
 from nonsuch.web.picture import Picture
 from nonsuch.web.pictures.bitcoin import BitcoinPart
 from nonsuch.web.pictures.pool import PoolPart
-from nonsuch.web.pictures.race import RacePart
 from nonsuch.web.rows import Job
 from nonsuch.web.tables import TOTALS
 
@@ -57,8 +56,6 @@ def summary(picture: Picture) -> str:
     match picture.part:
         case PoolPart() as part:
             return _pool(part, picture)
-        case RacePart() as part:
-            return _race(part)
         case BitcoinPart() as part:
             return _bitcoin(part)
         case _:
@@ -81,15 +78,6 @@ def _job(job: Job) -> str:
     rate = f" at {format_rate(job.rate)}" if job.rate else ""
     left = f", {format_duration(job.seconds_left)} left" if job.seconds_left else ""
     return f"Job {job.message[:MESSAGE_CHARACTERS]!r}: {done} done{rate}{left}"
-
-
-def _race(part: RacePart) -> str:
-    total = part.totals.row
-    won = [race.winner for race in part.races.rows.values() if race.winner]
-    if not total.races:
-        return "No race yet: a transaction starts one."
-    last = f"{won[-1]} won the last" if won else "none is won yet"
-    return f"{plural(total.races, 'race')}; {last}."
 
 
 def _bitcoin(part: BitcoinPart) -> str:

@@ -19,7 +19,6 @@ GONE: frozenset[NodeState] = frozenset({"dead", "left"})
 Kind = Literal["info", "good", "bad", "fault"]
 JobState = Literal["running", "done", "ended"]
 ShardState = Literal["leased", "done", "returned", "redone", "audited", "failed"]
-LaneState = Literal["waiting", "searching", "won", "lost", "stopped"]
 FoundState = Literal["sent", "won", "lost", "refused"]
 TravelKind = Literal["block", "work", "answer", "message"]
 Direction = Literal["begin", "pause", "next", "again", "mute", "unmute"]
@@ -246,38 +245,6 @@ class Reorg(msgspec.Struct):
     joined: int
     fork_height: int
     height: int
-
-
-# Rows of a race.
-
-
-class Lane(msgspec.Struct):
-    """One node in one race."""
-
-    received: float | None = None
-    started: float | None = None
-    completed: float | None = None
-    state: LaneState = "waiting"
-    seconds: float | None = None
-
-
-class Race(msgspec.Struct):
-    """Race number `number` for a text."""
-
-    text: str
-    k: int
-    at: float
-    winner: str | None = None
-    nonce: Whole | None = None
-    hash: str | None = None
-    lanes: dict[str, Lane] = {}
-
-
-class RaceTotals(msgspec.Struct):
-    """Counts over all races and ledger entries, including those without a row."""
-
-    races: int = 0
-    entries: int = 0
 
 
 # Rows of a Stratum pool for Bitcoin. Rewards are in satoshis.

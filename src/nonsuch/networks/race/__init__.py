@@ -3,19 +3,19 @@
 from nonsuch.registry import Command, Network
 
 _BELOW = {
-    "node": Command("nonsuch.cli.racenode:node", "Run one node of a race"),
-    "keeper": Command("nonsuch.cli.racenode:keeper", "Share a ledger with other machines"),
-    "ledger": Command("nonsuch.cli.raceledger:ledger", "Show a ledger and the wins of each node"),
+    "node": Command(".cli.node:node", "Run one node of a race"),
+    "keeper": Command(".cli.node:keeper", "Share a ledger with other machines"),
+    "ledger": Command(".cli.ledger:ledger", "Show a ledger and the wins of each node"),
 }
 
 NETWORK = Network(
     __name__,
-    {"race": Command("nonsuch.cli.race:race", "Run nodes that race for one nonce", _BELOW)},
+    {"race": Command(".cli.race:race", "Run nodes that race for one nonce", _BELOW)},
     section="Other networks",
     plan=".plan:PLAN",
     processes=".fleets:Processes",
     simulated=".fleets:Simulated",
-    scenarios={"race": "nonsuch.scenarios.race:Play"},
-    picture="nonsuch.web.pictures.race:RacePart",
+    scenarios={"race": ".scenarios.race:Play"},
+    picture=".web.picture:RacePart",
     records={"race node": ".records"},
 )

@@ -20,11 +20,11 @@ from nonsuch.networks.race.link import KEEPER
 from nonsuch.networks.race.messages import ACCEPTED, End, Fragment
 from nonsuch.networks.race.node import RaceNode
 from nonsuch.networks.race.plan import PLAN
+from nonsuch.networks.race.scenarios.client import Client
+from nonsuch.networks.race.scenarios.ledger import LedgerFile, Owner
 from nonsuch.networks.race.settings import KeeperSettings, RaceSettings, race_target
 from nonsuch.node import Core
 from nonsuch.scenarios.plans import Member, Plan
-from nonsuch.scenarios.race_client import Client
-from nonsuch.scenarios.race_ledger import LedgerFile, Owner
 from nonsuch.text.words import plural
 from nonsuch.web.observations import Observation, event_name
 

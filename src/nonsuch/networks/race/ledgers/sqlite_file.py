@@ -20,8 +20,8 @@ from typing import TypeVar
 from zlib import crc32
 
 from nonsuch.live.databases import HERE, has_damaged_log, keep_apart
-from nonsuch.live.ledgers.entries import Entries, Entry, parse_entries
-from nonsuch.live.ledgers.ledger_file import LedgerFile, Stamp
+from nonsuch.networks.race.ledgers.entries import Entries, Entry, parse_entries
+from nonsuch.networks.race.ledgers.ledger_file import LedgerFile, Stamp
 
 T = TypeVar("T")
 

@@ -18,7 +18,7 @@ import msgspec
 from nonsuch.cli.logs import Logger
 from nonsuch.errors import LocalError
 from nonsuch.live.driver import Node
-from nonsuch.live.ledgers import open_ledger
+from nonsuch.networks.race.ledgers import open_ledger
 from nonsuch.networks.race.messages import Asked, Question
 from nonsuch.networks.race.serving import Overfull, RaceLedger
 from nonsuch.node import LOCAL, Received

@@ -26,7 +26,7 @@ from nonsuch.cli.access import (
     server_tls,
     without_key,
 )
-from nonsuch.cli.ledgers import LedgerOwner, LedgerUnusable
+from nonsuch.cli.joining import WITH_TOKEN, WITHOUT_TOKEN, Way, joined
 from nonsuch.cli.logs import Logger, fact_logger
 from nonsuch.cli.options import argument, flag, option
 from nonsuch.cli.person import own_person
@@ -45,6 +45,7 @@ from nonsuch.cli.watching import Page, Watching, check_dashboard
 from nonsuch.live.driver import Node
 from nonsuch.live.tcp import Address, Listener
 from nonsuch.networks.race import facts, records
+from nonsuch.networks.race.cli.owner import LedgerOwner, LedgerUnusable
 from nonsuch.networks.race.keeper import Keeper
 from nonsuch.networks.race.ledger import time_text
 from nonsuch.networks.race.link import KEEPER
@@ -68,7 +69,21 @@ LedgerName = Annotated[str, option("FILE", "Ledger that all nodes share: FILE or
 Finish = Annotated[bool, flag("Full searches of losing nodes, to compare times", "--finish")]
 Insecure = Annotated[bool, options.insecure("clients")]
 
+_KEEPER = Way(
+    "nodes",
+    WITH_TOKEN,
+    "{program} race node NAME 5000 --keeper {place}",
+    services.KEEPER.port,
+    ("difficulty",),
+    is_secret=True,
+)
+CLIENTS = Way(
+    "clients", WITHOUT_TOKEN, 'echo "Your transaction data" | {calls}', also=("keep", _KEEPER)
+)
+"""How others send a transaction, and use the ledger that a node keeps for them."""
 
+
+@joined(CLIENTS)
 def node(
     name: Annotated[str, argument("NAME", "Name of this node in the ledger")],
     port: Annotated[int, options.port_argument("Port for clients")],
@@ -173,6 +188,7 @@ def node(
         ).run(refused=f"the keeper at {keeper} refused this node")
 
 
+@joined(_KEEPER)
 def keeper(
     ledger: LedgerName = "ledger.json",
     host: options.Host = "127.0.0.1",

@@ -18,9 +18,9 @@ from pathlib import Path
 
 from nonsuch.errors import LocalError
 from nonsuch.live.files import Version, sync, sync_folder, version_of
-from nonsuch.live.ledgers.entries import BLANKS, Entries, Entry, parse_entries
-from nonsuch.live.ledgers.ledger_file import LedgerDamaged, LedgerFile, Stamp
 from nonsuch.live.locks import try_to_hold
+from nonsuch.networks.race.ledgers.entries import BLANKS, Entries, Entry, parse_entries
+from nonsuch.networks.race.ledgers.ledger_file import LedgerDamaged, LedgerFile, Stamp
 from nonsuch.text.encodings import declared_encoding, decode_text
 
 INDENT = 4

@@ -11,12 +11,12 @@ import msgspec
 from nonsuch import LocalError
 from nonsuch.cli import EXIT_BAD_INPUT, options
 from nonsuch.cli.access import check_strangers
-from nonsuch.cli.joining import invite
+from nonsuch.cli.joining import invite, joined
 from nonsuch.cli.options import option
-from nonsuch.cli.racenode import SETTINGS, Finish, Insecure, LedgerName
 from nonsuch.cli.terminal import output, print_json, printable
 from nonsuch.live.children import Child, Children
 from nonsuch.live.run import run_until_signal
+from nonsuch.networks.race.cli.node import CLIENTS, SETTINGS, Finish, Insecure, LedgerName
 from nonsuch.networks.race.settings import RACE_PORT, RaceSettings
 from nonsuch.text.addresses import PORT_MAX
 from nonsuch.web.observations import LINE, observed_line
@@ -25,6 +25,7 @@ NODES_MAX = 16
 """Each node is a process."""
 
 
+@joined(CLIENTS)
 def race(
     ledger: LedgerName = "ledger.json",
     nodes: Annotated[int, option("N", "Number of nodes", least=1, most=NODES_MAX)] = 3,

@@ -18,9 +18,9 @@ from nonsuch.cli import options
 from nonsuch.cli.options import argument, option
 from nonsuch.cli.terminal import errors, output, printable
 from nonsuch.live.files import write_common
-from nonsuch.live.ledgers import open_ledger
-from nonsuch.live.ledgers.entries import Entry
 from nonsuch.networks.race.ledger import Ledger, has_own_hash
+from nonsuch.networks.race.ledgers import open_ledger
+from nonsuch.networks.race.ledgers.entries import Entry
 from nonsuch.text.words import plural
 
 TEXT_CHARACTERS_SHOWN = 40

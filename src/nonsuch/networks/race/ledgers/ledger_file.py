@@ -19,8 +19,8 @@ from typing import ClassVar, NamedTuple, TypeVar
 
 from nonsuch.errors import LocalError
 from nonsuch.live.files import Version, version_of
-from nonsuch.live.ledgers.entries import Entries, Entry
 from nonsuch.live.locks import NO_LOCKS, has_locks
+from nonsuch.networks.race.ledgers.entries import Entries, Entry
 
 LOCK_SECONDS = 10.0
 """How long to wait for the lock: a process that appends holds it for some milliseconds."""

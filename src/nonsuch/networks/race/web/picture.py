@@ -16,11 +16,11 @@ import msgspec
 from nonsuch.basics.recent import Recent
 from nonsuch.networks.race import facts
 from nonsuch.networks.race.ledger import Entry
+from nonsuch.networks.race.web.rows import Lane, LaneState, Race, RaceTotals
 from nonsuch.text.words import plural
 from nonsuch.web.observations import Observation
 from nonsuch.web.pictures.board import Board, Part
 from nonsuch.web.pictures.sentences import Again
-from nonsuch.web.rows import Lane, LaneState, Race, RaceTotals
 from nonsuch.web.tables import Single, Table, whole
 
 RACES_MAX = 100
@@ -60,6 +60,14 @@ class RacePart(Part):
         self.races = Table("races", Race, RACES_MAX)
         self.ledger = Table("ledger", Entry, LEDGER_MAX)
         self.totals = Single("race_totals", RaceTotals())
+
+    def summary(self) -> str:
+        """See `Part`."""
+        won = [race.winner for race in self.races.rows.values() if race.winner]
+        if not self.totals.row.races:
+            return "No race yet: a transaction starts one."
+        last = f"{won[-1]} won the last" if won else "none is won yet"
+        return f"{plural(self.totals.row.races, 'race')}; {last}."
 
     # Facts of nodes about themselves.
 

@@ -18,9 +18,9 @@ from __future__ import annotations
 from pathlib import Path
 
 from nonsuch.errors import LocalError
-from nonsuch.live.ledgers.json_file import JsonLedger
-from nonsuch.live.ledgers.ledger_file import LedgerFile
-from nonsuch.live.ledgers.sqlite_file import SqliteLedger
+from nonsuch.networks.race.ledgers.json_file import JsonLedger
+from nonsuch.networks.race.ledgers.ledger_file import LedgerFile
+from nonsuch.networks.race.ledgers.sqlite_file import SqliteLedger
 
 
 def open_ledger(text: str) -> LedgerFile:

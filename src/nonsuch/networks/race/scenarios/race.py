@@ -32,15 +32,15 @@ from nonsuch.networks.race.link import KEEPER
 from nonsuch.networks.race.messages import End, Fragment
 from nonsuch.networks.race.node import RaceNode
 from nonsuch.networks.race.plan import PLAN
+from nonsuch.networks.race.scenarios.cheats import CHEATS, Cheat, solved
+from nonsuch.networks.race.scenarios.client import Client
+from nonsuch.networks.race.scenarios.ledger import LedgerFile
 from nonsuch.networks.race.serving import key_of
 from nonsuch.networks.race.settings import KeeperSettings, RaceSettings
 from nonsuch.networks.race.texts import Past
 from nonsuch.node import Core
 from nonsuch.scenarios.base import BaseStory, Broken, Scenario, some_clock
 from nonsuch.scenarios.plans import ORIGIN_SECONDS
-from nonsuch.scenarios.race_cheats import CHEATS, Cheat, solved
-from nonsuch.scenarios.race_client import Client
-from nonsuch.scenarios.race_ledger import LedgerFile
 
 CLIENTS_SECONDS = 20.0
 """After this time, all clients have sent their texts."""

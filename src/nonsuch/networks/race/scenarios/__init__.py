@@ -1,0 +1,1 @@
+"""A race in virtual time, with faults and cheats."""

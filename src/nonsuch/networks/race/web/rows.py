@@ -1,0 +1,40 @@
+"""The rows of a race as the browser gets them."""
+
+from __future__ import annotations
+
+from typing import Literal
+
+import msgspec
+
+from nonsuch.web.tables import Whole
+
+LaneState = Literal["waiting", "searching", "won", "lost", "stopped"]
+
+
+class Lane(msgspec.Struct):
+    """One node in one race."""
+
+    received: float | None = None
+    started: float | None = None
+    completed: float | None = None
+    state: LaneState = "waiting"
+    seconds: float | None = None
+
+
+class Race(msgspec.Struct):
+    """Race number `number` for a text."""
+
+    text: str
+    k: int
+    at: float
+    winner: str | None = None
+    nonce: Whole | None = None
+    hash: str | None = None
+    lanes: dict[str, Lane] = {}
+
+
+class RaceTotals(msgspec.Struct):
+    """Counts over all races and ledger entries, including those without a row."""
+
+    races: int = 0
+    entries: int = 0
