@@ -33,11 +33,11 @@ from nonsuch.live.journal import Journal
 from nonsuch.live.udp import Datagrams
 from nonsuch.networks.gossip.messages import ROOT, Block, decode_record, encode_record
 from nonsuch.networks.gossip.miner import Miner
+from nonsuch.networks.gossip.scenarios.cheats import mine
+from nonsuch.networks.gossip.scenarios.gossip import stale_share
 from nonsuch.networks.gossip.settings import GossipSettings
 from nonsuch.networks.gossip.wire import GossipWire
 from nonsuch.node import Persist
-from nonsuch.scenarios.gossip import stale_share
-from nonsuch.scenarios.gossip_cheats import mine
 from nonsuch.work.target import Target
 
 EASY = Target(2**254)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from nonsuch.chain.tree import BlockTree
-from nonsuch.cli.blocktree import draw_tree
+from nonsuch.networks.gossip.cli.blocktree import draw_tree
 from nonsuch.networks.gossip.messages import ROOT, Block
 
 

@@ -20,9 +20,9 @@ from nonsuch.networks.gossip.adoption import ADOPTED_SECONDS
 from nonsuch.networks.gossip.messages import ROOT, Block
 from nonsuch.networks.gossip.miner import Miner
 from nonsuch.networks.gossip.plan import PLAN
+from nonsuch.networks.gossip.scenarios.cheats import Follower, mine
 from nonsuch.networks.gossip.settings import GossipSettings
 from nonsuch.node import Received, Started
-from nonsuch.scenarios.gossip_cheats import Follower, mine
 from nonsuch.sim.conditions import LAN
 from nonsuch.sim.world import Ranks, World
 from nonsuch.work.target import Target

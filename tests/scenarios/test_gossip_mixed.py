@@ -6,7 +6,7 @@ import functools
 
 import pytest
 
-from nonsuch.scenarios.gossip_mixed import Play, Story
+from nonsuch.networks.gossip.scenarios.mixed import Play, Story
 from nonsuch.scenarios.peer_shares import Share, is_likely
 from tests.scenarios.gossip_attacks import ATTACKER_SHARE, ATTACKS, share
 

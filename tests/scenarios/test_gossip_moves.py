@@ -9,9 +9,9 @@ import pytest
 from nonsuch.networks.gossip import facts
 from nonsuch.networks.gossip.miner import Miner
 from nonsuch.networks.gossip.plan import PLAN
+from nonsuch.networks.gossip.scenarios.cheats import mine
 from nonsuch.networks.gossip.settings import GossipSettings
 from nonsuch.networks.gossip.wire import GossipWire
-from nonsuch.scenarios.gossip_cheats import mine
 from nonsuch.sim.network import LAN
 from nonsuch.sim.world import World
 from nonsuch.work.target import Target

@@ -6,7 +6,14 @@ import functools
 
 import pytest
 
-from nonsuch.scenarios.gossip import HASH_RATE, MENDED_SECONDS, Play, Story, _Group, stale_share
+from nonsuch.networks.gossip.scenarios.gossip import (
+    HASH_RATE,
+    MENDED_SECONDS,
+    Play,
+    Story,
+    _Group,
+    stale_share,
+)
 from nonsuch.sim.conditions import PERFECT, Conditions
 from nonsuch.sim.world import World
 from tests.scenarios.histories import hashes_elsewhere

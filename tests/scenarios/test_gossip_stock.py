@@ -7,10 +7,10 @@ import random
 
 from nonsuch.networks.gossip.messages import ROOT, Announcement, Block
 from nonsuch.networks.gossip.miner import Miner
+from nonsuch.networks.gossip.scenarios.cheats import mine
 from nonsuch.networks.gossip.settings import GossipSettings
 from nonsuch.networks.gossip.wire import GossipWire
 from nonsuch.node import Effect, Event, Received, Started, Tick
-from nonsuch.scenarios.gossip_cheats import mine
 from nonsuch.sim.datagrams import Datagrams
 from nonsuch.sim.network import LAN, PERFECT, Conditions
 from nonsuch.sim.world import World

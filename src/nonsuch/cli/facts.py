@@ -5,12 +5,6 @@ from __future__ import annotations
 from nonsuch import reporting
 
 
-class CallersRefused(reporting.Fact, frozen=True):
-    """A gossip miner runs, but machines that have moved cannot connect to it."""
-
-    why: str
-
-
 class ConnectionsLimited(reporting.Fact, frozen=True):
     """The system's limit of open files allows fewer connections than wanted."""
 

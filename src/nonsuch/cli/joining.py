@@ -69,12 +69,6 @@ _WAYS = {
         services.POOL.port,
         is_secret=True,
     ),
-    "gossip": Way(
-        "miners",
-        "0.0.0.0 as its ADDRESS lets",
-        "{program} gossip 0.0.0.0 {place}",
-        same=("target", "genesis_hash", "parent_field"),
-    ),
     "peer": Way(
         "peers",
         WITHOUT_TOKEN,

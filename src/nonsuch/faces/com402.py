@@ -31,12 +31,12 @@ from nonsuch.chain.orphans import OrphanLimits
 from nonsuch.chain.tree import BlockTree, Entry, Invalid, Orphaned, branch
 from nonsuch.chain.validation import InvalidBlock, check_genesis, check_work
 from nonsuch.cli.access import parse_address
-from nonsuch.cli.blocktree import draw_tree
 from nonsuch.errors import LocalError
 from nonsuch.live.driver import Node
 from nonsuch.live.run import run
 from nonsuch.live.udp import Datagrams
 from nonsuch.networks.gossip import messages
+from nonsuch.networks.gossip.cli.blocktree import draw_tree
 from nonsuch.networks.gossip.messages import NONCE_SIZE, ROOT, Announcement
 from nonsuch.networks.gossip.miner import Miner as Core
 from nonsuch.networks.gossip.settings import FIRST_NONCE_MAX, GOSSIP_PORT, GossipSettings

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import pytest
 
-from nonsuch.cli.blocktree import draw_tree
 from nonsuch.cli.watching import ChainView
 from nonsuch.networks.gossip import facts
 from nonsuch.networks.gossip.adoption import ADOPTED_SECONDS
+from nonsuch.networks.gossip.cli.blocktree import draw_tree
 from nonsuch.networks.gossip.messages import Block, Payload
 from nonsuch.node import LOCAL, STRANGER, Received
 from tests.networks.bench import told

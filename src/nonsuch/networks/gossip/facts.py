@@ -104,3 +104,9 @@ class PayloadRefused(reporting.Fact, frozen=True):
     sentence = reporting.Sentence(" cannot mine a payload: {reason}.", "bad")
 
     reason: str
+
+
+class CallersRefused(reporting.Fact, frozen=True):
+    """A gossip miner runs, but machines that have moved cannot connect to it."""
+
+    why: str

@@ -12,10 +12,10 @@ from nonsuch.live.udp import Datagrams
 from nonsuch.networks.gossip.facts import GenesisSeen
 from nonsuch.networks.gossip.miner import Miner
 from nonsuch.networks.gossip.plan import PLAN
+from nonsuch.networks.gossip.scenarios.cheats import Cheat
 from nonsuch.networks.gossip.settings import GossipSettings
 from nonsuch.networks.gossip.wire import GossipWire
 from nonsuch.node import Core
-from nonsuch.scenarios.gossip_cheats import Cheat
 from nonsuch.scenarios.plans import Member
 from nonsuch.sim.world import Told
 from nonsuch.web.fleet import ProcessReady

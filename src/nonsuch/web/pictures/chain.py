@@ -15,12 +15,10 @@ whatever nodes report.
 from __future__ import annotations
 
 from collections import Counter
-from typing import ClassVar
 
 import msgspec
 
 from nonsuch.basics.recent import Recent
-from nonsuch.networks.gossip import facts as gossip
 from nonsuch.networks.peer import facts as peer
 from nonsuch.text.words import plural
 from nonsuch.web.observations import Observation
@@ -64,11 +62,28 @@ class BlockAccepted(msgspec.Struct, frozen=True):
     peer: str = ""
 
 
+class Restored(msgspec.Struct, frozen=True):
+    """A node has read this many blocks from its disk."""
+
+    blocks: int
+    height: int
+    tip: str
+
+
+class Reorganised(msgspec.Struct, frozen=True):
+    """A node has `left` blocks above `fork_height`, and has `joined` others in their place."""
+
+    left: int
+    joined: int
+    fork_height: int
+    height: int
+    tip: str
+
+
 class ChainPart(Part):
     """The tables of a chain, for gossip and for peers."""
 
-    nouns: ClassVar = {"gossip": "node"}
-    reported = (gossip, peer)
+    reported = (peer,)
 
     def __init__(self, board: Board) -> None:
         super().__init__(board)
@@ -120,28 +135,20 @@ class ChainPart(Part):
         if sender:
             self._board.travel(now, sender, now.node, kind)
 
-    def _genesis(self, now: Observation, fact: gossip.GenesisSeen) -> None:
-        self._move(now, fact.block, 0)
-
-    def _restored(self, now: Observation, fact: gossip.Restored) -> None:
+    def _restored(self, now: Observation, fact: Restored) -> None:
         if fact.blocks <= 0 or not fact.tip:
             return
         self._move(now, fact.tip, fact.height)
         blocks = plural(fact.blocks, "block")
         self._board.tell_of(now, f" read {blocks} from disk, up to height {fact.height:,}.")
 
-    def _reorganised(self, now: Observation, fact: gossip.Reorganised) -> None:
+    def _reorganised(self, now: Observation, fact: Reorganised) -> None:
         self._move(now, fact.tip, fact.height)
         reorg = Reorg(now.at, now.node, fact.left, fact.joined, fact.fork_height, fact.height)
         self.reorgs.append(reorg)
         blocks = f"{plural(fact.left, 'block')} given up, {fact.joined:,} taken in their place"
         after = f" went over to another branch at height {fact.fork_height:,}: {blocks}."
         self._board.tell_of(now, after, "bad")
-
-    def _misbehaves(self, now: Observation, fact: gossip.PeerMisbehaves) -> None:
-        sender = self._board.named(fact.peer) or fact.peer
-        after = f" was sent nonsense by {sender}: {fact.reason}."
-        self._board.tell_of(now, after, "bad", cause=f"{sender}: {general(fact.reason)}")
 
     def _neighbour_reached(self, now: Observation, fact: peer.NeighbourReached) -> None:
         if fact.attempts > 1:

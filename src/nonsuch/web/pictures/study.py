@@ -9,9 +9,9 @@ from __future__ import annotations
 
 import msgspec
 
+from nonsuch.networks.gossip.web.picture import GossipPart
 from nonsuch.web.observations import Observation
 from nonsuch.web.pictures.board import Board
-from nonsuch.web.pictures.chain import ChainPart
 from nonsuch.web.pictures.sentences import Again
 from nonsuch.web.rows import History, Panel, Study
 from nonsuch.web.tables import Table
@@ -52,7 +52,7 @@ class BlockSent(msgspec.Struct, frozen=True):
     block: str
 
 
-class StudyPart(ChainPart):
+class StudyPart(GossipPart):
     """The tables of a study."""
 
     role = "gossip"

@@ -21,8 +21,8 @@ from collections.abc import Collection, Iterator
 from functools import partial
 from typing import NamedTuple
 
+from nonsuch.networks.gossip.scenarios.published import Published, PublishedBlock
 from nonsuch.scenarios.base import Broken
-from nonsuch.scenarios.gossip_published import Published, PublishedBlock
 from nonsuch.sim.world import World
 
 STILL_SECONDS = 0.5

@@ -17,9 +17,9 @@ from __future__ import annotations
 from collections.abc import Callable
 from functools import partial
 
+from nonsuch.networks.gossip.scenarios.mixed import FOUND_SECONDS, TARGET, Mixed
+from nonsuch.networks.gossip.scenarios.watch import STILL_SECONDS, Made
 from nonsuch.scenarios.base import BaseStory
-from nonsuch.scenarios.gossip_mixed import FOUND_SECONDS, TARGET, Mixed
-from nonsuch.scenarios.gossip_watch import STILL_SECONDS, Made
 from nonsuch.sim.conditions import LAN
 
 GAPS = ("lost", "store", "empty", "one")

@@ -16,8 +16,8 @@ import typer
 from nonsuch import LocalError
 from nonsuch.cli import options
 from nonsuch.cli.access import check_reach, parse_address
-from nonsuch.cli.facts import CallersRefused
 from nonsuch.cli.inputs import chosen_target
+from nonsuch.cli.joining import Way, joined
 from nonsuch.cli.lines import read_lines
 from nonsuch.cli.logs import Logger, fact_logger
 from nonsuch.cli.options import argument, flag, option
@@ -29,6 +29,7 @@ from nonsuch.live.driver import Node
 from nonsuch.live.tcp import Address, Listener
 from nonsuch.live.udp import Datagrams
 from nonsuch.networks.gossip import facts, messages
+from nonsuch.networks.gossip.facts import CallersRefused
 from nonsuch.networks.gossip.messages import Payload
 from nonsuch.networks.gossip.miner import Miner
 from nonsuch.networks.gossip.settings import FIRST_NONCE_MAX, GOSSIP_PORT, GossipSettings
@@ -53,6 +54,14 @@ _NO_MINING = dict.fromkeys(
 )
 
 
+@joined(
+    Way(
+        "miners",
+        "0.0.0.0 as its ADDRESS lets",
+        "{program} gossip 0.0.0.0 {place}",
+        same=("target", "genesis_hash", "parent_field"),
+    )
+)
 def gossip(
     context: typer.Context,
     address: Annotated[
@@ -125,7 +134,7 @@ def gossip(
     datagrams = Datagrams(place.host, place.port, tuple(others), lambda: wire)
     chain = show(lambda _now: _line(core), live_line)
     if print_tree and not json:
-        from nonsuch.cli.blocktree import draw_tree  # It imports `rich`.
+        from nonsuch.networks.gossip.cli.blocktree import draw_tree  # It imports `rich`.
 
         chain = show(lambda _now: draw_tree(core.tree, core.is_own, DRAWN_ROWS), live_picture)
     title = f"Gossip miner {settings.name}"

@@ -21,11 +21,11 @@ from functools import partial
 from nonsuch.networks.gossip.messages import Block
 from nonsuch.networks.gossip.miner import Miner
 from nonsuch.networks.gossip.plan import PLAN
+from nonsuch.networks.gossip.scenarios.cheats import CHEATS, Cheat
 from nonsuch.networks.gossip.settings import GossipSettings
 from nonsuch.networks.gossip.wire import GossipWire
 from nonsuch.node import Core
 from nonsuch.scenarios.base import STREAMS, BaseStory, Broken, Scenario, some_clock
-from nonsuch.scenarios.gossip_cheats import CHEATS, Cheat
 from nonsuch.sim.network import TORTURE, Conditions
 from nonsuch.sim.world import Ranks, World
 from nonsuch.work.target import Target

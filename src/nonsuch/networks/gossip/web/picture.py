@@ -1,0 +1,25 @@
+"""The picture of gossip miners: that of a chain, with its first block and its liars."""
+
+from __future__ import annotations
+
+from typing import ClassVar
+
+from nonsuch.networks.gossip import facts
+from nonsuch.web.observations import Observation
+from nonsuch.web.pictures.chain import ChainPart
+from nonsuch.web.pictures.sentences import general
+
+
+class GossipPart(ChainPart):
+    """The tables of gossip miners."""
+
+    reported = (facts,)
+    nouns: ClassVar = {"gossip": "node"}
+
+    def _genesis(self, now: Observation, fact: facts.GenesisSeen) -> None:
+        self._move(now, fact.block, 0)
+
+    def _misbehaves(self, now: Observation, fact: facts.PeerMisbehaves) -> None:
+        sender = self._board.named(fact.peer) or fact.peer
+        after = f" was sent nonsense by {sender}: {fact.reason}."
+        self._board.tell_of(now, after, "bad", cause=f"{sender}: {general(fact.reason)}")
