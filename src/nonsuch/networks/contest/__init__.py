@@ -9,5 +9,6 @@ NETWORK = Network(
     {"contest": Command(".cli.contest:contest", "Run a contest for a class", _BELOW)},
     section="Classes and experiments",
     plan=".plan:PLAN",
+    scenarios={"contest": ".scenarios:Play"},
     picture=".web.picture:ContestPart",
 )

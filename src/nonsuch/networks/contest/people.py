@@ -7,6 +7,7 @@ that has a connection.
 
 from __future__ import annotations
 
+import math
 import re
 import unicodedata
 from collections.abc import Iterable, Iterator
@@ -59,7 +60,7 @@ class Player(msgspec.Struct, eq=False):
     refused: int = 0
     refusal: str = ""
     refused_unix: float = 0.0
-    barred_until: float = 0.0
+    barred_until: float = -math.inf
     is_visitor: bool = False
     """Whether it sends its blocks as a client of NameChain: each needs a connection of its own."""
 

@@ -1,5 +1,6 @@
 """A contest and its players, as fleets and scenarios start them."""
 
+from nonsuch.networks.contest.lines import LineWire, PlayerWire
 from nonsuch.protocols import services
 from nonsuch.scenarios.plans import Plan
 
@@ -10,5 +11,6 @@ PLAN = Plan(
     role="miner",
     names="player-{}",
     port=services.CONTEST.port,
-    hub="pool",
+    hub="contest",
+    wires=(PlayerWire, LineWire),
 )

@@ -8,6 +8,7 @@ as fast as it can.
 
 from __future__ import annotations
 
+import math
 import random
 from typing import Annotated
 
@@ -104,7 +105,7 @@ class ContestPlayer(Caller):
         self._task = 0
         self._is_searching = False
         self._began_at = 0.0
-        self._next_at = 0.0
+        self._next_at = -math.inf
         self._is_waiting = False
 
     # The connection.

@@ -1,0 +1,57 @@
+"""Seeds of the contest's scenario, and faults that it must find."""
+
+from __future__ import annotations
+
+import functools
+
+import pytest
+
+from nonsuch.networks.contest import tasks
+from nonsuch.networks.contest.contest import Contest
+from nonsuch.networks.contest.judge import Judge
+from nonsuch.networks.contest.marks import Marks
+from nonsuch.networks.contest.records import FIRST_RULES
+from nonsuch.networks.contest.scenarios import Play, Story
+from nonsuch.networks.contest.scenarios.cheats import CHEATS
+from nonsuch.scenarios.base import Broken
+from tests.scenarios.histories import hashes_elsewhere
+
+SEEDS = range(20)
+
+
+@functools.cache
+def story(seed: int) -> Story:
+    return Play(seed).run()
+
+
+def test_all_points_outlast_crashes_and_cheats():
+    stories = [story(seed) for seed in SEEDS]
+    assert {cheat for each in stories for cheat in each.cheats} == set(CHEATS)
+    assert sum(each.restarts > 1 and each.rounds > 1 for each in stories) >= 10
+    assert sum(each.again > 0 for each in stories) >= 2
+
+
+def test_a_seed_is_one_history_on_every_machine():
+    assert hashes_elsewhere(Play, [3]) == [story(3).trace_hash]
+
+
+def replies_at_once(core, peer, message):
+    """A contest that does not wait for its disk."""
+    super(Contest, core).send(peer, message, at_once=True)
+
+
+@pytest.mark.parametrize(
+    ("owner", "name", "fault", "seed", "complaint"),
+    [
+        (tasks, "RULES", FIRST_RULES, 13, "4, 'overtakes.*have .* points, not"),
+        (Marks, "_check_branch", lambda *_: None, 17, "points, not|lost in a finished task"),
+        (Marks, "_check_text", lambda *_: None, 9, "pays twice|wrong first word"),
+        (Judge, "_check_form", lambda *_: None, 1, "for another person"),
+        (Contest, "send", replies_at_once, 0, "an answer that is not on the disk"),
+        (Contest, "replace", lambda *_: None, 0, "the contest went back"),
+    ],
+)
+def test_a_planted_fault_is_found(monkeypatch, owner, name, fault, seed, complaint):
+    monkeypatch.setattr(owner, name, fault)
+    with pytest.raises(Broken, match=complaint):
+        [Play(each).run() for each in range(seed, seed + 50)]
