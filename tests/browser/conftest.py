@@ -78,6 +78,13 @@ DRAWN = """async () => {
 }"""
 """The first frame draws the picture, and the next ones fit its parts to each other."""
 
+BETWEEN = "Between two tests"
+NO_NETWORK = {
+    "networks/none/view.js": f"export default {{ draw: (_, root) => root.append('{BETWEEN}') }};",
+    "networks/none/view.css": "",
+}
+"""A view that takes the place of the last test's, so that the next test gets a new one."""
+
 
 class Tab:
     """The page of all visits: each new one would take a new process."""
@@ -87,15 +94,19 @@ class Tab:
         self._is_ready = False  # loaded, hidden, and without a picture
         self._leave: Callable[[Stage], None] | None = None
 
-    def show(self, url: str, *, anew: bool) -> None:
+    def show(self, stage: Stage, *, anew: bool) -> None:
         """Show the dashboard with the present picture."""
         is_ready, self._is_ready = self._is_ready, False
         self._leave = self._close if anew else self._hide
         if is_ready and not anew:
             self.page.evaluate(SHOW, True)
         else:
-            self.page.goto(url)
+            self.page.goto(stage.url)
         self.page.locator("#connection.link-open").wait_for()
+        if "about" in stage.tables:  # Its view may come after the stream.
+            self.page.locator("#view > .empty").or_(self.page.get_by_text(BETWEEN)).wait_for(
+                state="detached"
+            )
         self.page.evaluate(DRAWN)
 
     def leave(self, stage: Stage) -> None:
@@ -105,8 +116,9 @@ class Tab:
             leave(stage)
 
     def _hide(self, stage: Stage) -> None:
+        stage.files |= NO_NETWORK
         stage.seek(0.0, {"about": {"about": {"network": "none"}}})
-        self.page.get_by_text('This page does not know the network "none".').wait_for()
+        self.page.get_by_text(BETWEEN).wait_for()
         self.page.evaluate(SHOW, False)
         self._is_ready = True
 
@@ -184,7 +196,7 @@ def visit(_tab: Tab, stage: Stage, complaints: list[str], requests: list[str]) -
             color_scheme="dark" if scheme == "dark" else "light",
             reduced_motion="reduce" if still else "no-preference",
         )
-        _tab.show(stage.url, anew=anew)
+        _tab.show(stage, anew=anew)
         return page
 
     for event, listener in listeners.items():

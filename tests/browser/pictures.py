@@ -24,14 +24,29 @@ __all__ = [
 STARTED = 1_790_000_000.0
 """When all of them began, Unix seconds."""
 
+ROLES = {
+    "pool": ("miner", "miner", "pool"),
+    "gossip": ("gossip", "miner", ""),
+    "peer": ("peer", "peer", ""),
+    "race": ("race", "node", "keeper"),
+    "coordinator": ("agent", "agent", "coordinator"),
+    "bitcoin": ("miner", "miner", "pool"),
+    "contest": ("", "", "pool"),
+}
+"""The role that can be added, its noun, and the role of the hub."""
+
 Table = dict[str, Row]
 Tables = dict[str, Table]
 
 
 def about(network: str, **more: object) -> Table:
     """What is watched."""
+    role, noun, hub = ROLES.get(network, ("", "", ""))
     row: dict[str, object] = {
         "network": network,
+        "role": role,
+        "noun": noun,
+        "hub": hub,
         "title": f"A {network} of the tests",
         "virtual": False,
         "speed": 1,

@@ -6,6 +6,7 @@ of a minute takes as long as the browser needs to draw it.
 
 from __future__ import annotations
 
+import functools
 import json
 import queue
 import threading
@@ -15,21 +16,13 @@ from http import HTTPStatus
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 
-import nonsuch.web
-from nonsuch.web.static import policy_for
+from nonsuch.web.guard import POLICY
+from nonsuch.web.static import PAGE, TYPES, File, Page
 
 __all__ = ["PAGE", "Rows", "Stage", "on_stage", "patient_gpu"]
 
 ASKS_SECONDS = 30
 """How long a page may take to ask for something, on a busy machine."""
-
-PAGE = Path(next(iter(nonsuch.web.__path__))) / "page"
-TYPES = {
-    ".html": "text/html",
-    ".js": "text/javascript",
-    ".css": "text/css",
-    ".svg": "image/svg+xml",
-}
 
 Row = Mapping[str, object]
 Rows = Mapping[str, Mapping[str, Row]]
@@ -56,6 +49,8 @@ class Stage:
         self.answer = (HTTPStatus.OK, {"text": "It was done."})
         self.late: dict[str, threading.Event] = {}
         """Files that arrive only after their event, as on a slow Wi-Fi."""
+        self.files: dict[str, str | None] = {}
+        """Files in place of those of the dashboard, by their names. None is a missing one."""
         self.is_away = False
         self._number = 0
         self._at = 0.0
@@ -65,9 +60,17 @@ class Stage:
     def clear(self) -> None:
         """Begin again, for another test."""
         self.hang_up()
-        self.tables, self.asked, self.late = {}, queue.Queue(), {}
+        self.tables, self.asked, self.late, self.files = {}, queue.Queue(), {}, {}
         self.answer = (HTTPStatus.OK, {"text": "It was done."})
         self.come_back()
+
+    def find(self, name: str) -> File | None:
+        """A file, as a dashboard serves it. The stage has those of all networks."""
+        if name in self.files:
+            text = self.files[name]
+            return None if text is None else File(text.encode(), TYPES[Path(name).suffix])
+        shown = self.tables.get("about", {}).get("about", {}).get("network", "")
+        return _page_of(name.split("/")[1] if name.startswith("networks/") else shown).find(name)
 
     def next_asked(self) -> tuple[str, dict[str, object]]:
         """The path and the body of the next request for an action."""
@@ -129,6 +132,11 @@ class Stage:
             watcher.put(event)
 
 
+@functools.cache
+def _page_of(network: str) -> Page:
+    return Page(network=network)
+
+
 def _event(message: Row) -> bytes:
     return f"data: {json.dumps(message)}\n\n".encode()
 
@@ -142,7 +150,7 @@ class _Handler(BaseHTTPRequestHandler):
         if path == "/api/stream":
             self._stream()
         else:
-            self._file(PAGE / (path.lstrip("/") or "index.html"))
+            self._file(path.removeprefix("/"))
 
     def do_HEAD(self) -> None:
         self._reply(HTTPStatus.OK, b"", "application/json")
@@ -154,11 +162,11 @@ class _Handler(BaseHTTPRequestHandler):
         status, answer = self.stage.answer
         self._reply(status, json.dumps(answer).encode(), "application/json")
 
-    def _file(self, path: Path) -> None:
-        if late := self.stage.late.get(path.name):
+    def _file(self, name: str) -> None:
+        if late := self.stage.late.get(Path(name).name):
             late.wait()
-        if path.resolve().is_relative_to(PAGE.resolve()) and path.is_file():
-            self._reply(HTTPStatus.OK, path.read_bytes(), TYPES[path.suffix])
+        if file := self.stage.find(name):
+            self._reply(HTTPStatus.OK, file.body, file.kind, file.policy)
         else:
             self._reply(HTTPStatus.NOT_FOUND, b"no such page", "text/plain")
 
@@ -175,11 +183,11 @@ class _Handler(BaseHTTPRequestHandler):
         except OSError:
             return  # the page has gone
 
-    def _reply(self, status: HTTPStatus, body: bytes, kind: str) -> None:
+    def _reply(self, status: HTTPStatus, body: bytes, kind: str, policy: str = POLICY) -> None:
         self.send_response(status)
-        self.send_header("Content-Type", f"{kind}; charset=utf-8")
+        self.send_header("Content-Type", kind)
         self.send_header("Content-Length", str(len(body)))
-        self.send_header("Content-Security-Policy", policy_for(body))
+        self.send_header("Content-Security-Policy", policy)
         self.send_header("X-Content-Type-Options", "nosniff")
         self.end_headers()
         self.wfile.write(body)

@@ -11,8 +11,10 @@ from tests.browser.pictures import STARTED, about, pool
 from tests.browser.stage import Stage
 
 TRIES = """async rows => {
-    const { GUIDES, triesOf } = await import('/guide.js');
-    return rows.map(about => [GUIDES[about.network].shows, triesOf(about)]);
+    const { triesOf } = await import('/panels/guide.js');
+    const { load } = await import('/views.js');
+    const views = await Promise.all(rows.map(about => load(about.network)));
+    return views.map((view, index) => [view.shows, triesOf(view, rows[index])]);
 }"""
 MODES = ({}, {"control": False}, {"reporter": "here"}, {"replay": True})
 

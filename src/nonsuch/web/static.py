@@ -1,4 +1,4 @@
-"""The files of the page. They are read once, at the start, and served from memory.
+"""The files of the page. They are read once, and served from memory.
 
 Only these files can be requested, by their exact names, so a request cannot reach other paths.
 Their types are listed here, since those that the system knows differ between machines.
@@ -7,6 +7,7 @@ Their types are listed here, since those that the system knows differ between ma
 from __future__ import annotations
 
 import base64
+import functools
 import hashlib
 import re
 from html import escape
@@ -40,7 +41,10 @@ _PAGES = {"": "index.html", "learn": LESSON, "mine": "mine.html"}
 _WORKER = "mine/worker.js"
 """The script of the workers that mine."""
 
-_INLINE = re.compile(rb"<script>(.*?)</script>", re.DOTALL)
+_INLINE = re.compile(rb'<script(?: type="importmap")?>(.*?)</script>', re.DOTALL)
+
+_EMPTY_VIEW = {"view.js": b"export default {};\n", "view.css": b""}
+"""The files that the page loads of every network (`views.js`), for a network that lacks them."""
 
 
 def policy_for(page: bytes) -> str:
@@ -83,11 +87,28 @@ class File:
         return Response(self.body, headers=headers)
 
 
+def _read(folder: Path) -> dict[str, bytes]:
+    """The files of a folder that can be served, by their names."""
+    try:
+        paths = (path for path in folder.rglob("*") if path.suffix in TYPES and path.is_file())
+        return {path.relative_to(folder).as_posix(): path.read_bytes() for path in paths}
+    except OSError as error:
+        raise LocalError(f"cannot read the page in {folder}: {error.strerror}") from None
+
+
+def _folder_of(network: str) -> Path | None:
+    """The folder with the view of a network, if it has one."""
+    package = PAGE.parents[1]
+    folder = (package if network == "study" else package / "networks") / network / "web" / "page"
+    return folder if folder.is_dir() else None
+
+
 class Page:
     """All files of a folder. The one for an empty name is `first`, or else the dashboard.
 
     `program` is what readers type before the name of a command, and `network` is what the dashboard
-    shows. Raises `LocalError` if the files are unreadable.
+    shows. The files of its view have the names `networks/NETWORK/…`, and are read when a browser
+    first asks for one. Raises `LocalError` if the files are unreadable.
     """
 
     def __init__(
@@ -98,25 +119,30 @@ class Page:
         network: str = "",
     ) -> None:
         self._pages = {**_PAGES, "": first or _PAGES[""]}
-        self._known = f'data-network="{network}" data-program="{escape(program)}"'
-        self._files: dict[str, File] = {}
-        try:
-            for path in sorted(folder.rglob("*")):
-                if path.is_file() and path.suffix in TYPES:
-                    self._add(PurePosixPath(path.relative_to(folder)).as_posix(), path)
-        except OSError as error:
-            raise LocalError(f"cannot read the page in {folder}: {error.strerror}") from None
+        self._network = network
+        self._known = f'data-network="{escape(network)}" data-program="{escape(program)}"'
+        self._files = {name: self._file(name, body) for name, body in _read(folder).items()}
 
-    def _add(self, name: str, path: Path) -> None:
-        body = path.read_bytes()
-        if path.suffix == ".html":  # `program.js` reads it there.
+    @functools.cached_property
+    def _view(self) -> dict[str, File]:
+        folder = _folder_of(self._network)
+        bodies = _EMPTY_VIEW | (_read(folder) if folder else {})
+        return {name: self._file(name, body) for name, body in bodies.items()}
+
+    def _file(self, name: str, body: bytes) -> File:
+        suffix = PurePosixPath(name).suffix
+        if suffix == ".html":  # `program.js` and `views.js` read it there.
             body = body.replace(b"<html ", f"<html {self._known} ".encode(), 1)
-        policy = WORKER_POLICY if name == _WORKER else POLICY
-        self._files[name] = File(body, TYPES[path.suffix], policy)
+        return File(body, TYPES[suffix], WORKER_POLICY if name == _WORKER else POLICY)
+
+    def find(self, name: str) -> File | None:
+        """The file with this name, or the page at this address."""
+        own = name.removeprefix(f"networks/{self._network}/")
+        return self._files.get(self._pages.get(name, name)) if own == name else self._view.get(own)
 
     def answer(self, name: str, request: Request) -> Response:
-        """The file with this name, or the page at this address."""
-        file = self._files.get(self._pages.get(name, name))
+        """The same as an answer."""
+        file = self.find(name)
         if file is None:
             return Response(
                 "There is no such page.\n", HTTPStatus.NOT_FOUND, media_type="text/plain"

@@ -6,22 +6,22 @@
  */
 
 import { byName } from "./format.js";
+import { isMember } from "./members.js";
 
 const HUES = 8;
-
-/** Roles that find blocks or nonces; others are drawn in grey. */
-const COLOURED = new Set(["miner", "gossip", "peer", "race", "agent"]);
 
 export class Colours {
   /** @type {Map<string, number>} */
   #given = new Map();
 
-  /** Give colours to new nodes, workers and people, in the order of their names.
-   * @param {import("./store.js").Store} store */
-  learn(store) {
-    const nodes = [...store.table("nodes").values()].filter((node) => COLOURED.has(node.role));
-    // Workers of a Stratum pool that have left are no nodes.
-    const others = [...store.table("workers").keys(), ...store.table("people").keys()];
+  /** Give colours to new members, in the order of their names. Other nodes are drawn in grey.
+   * @param {import("./views.js").Page} page @param {import("./store.js").Changes} changes */
+  learn(page, changes) {
+    const { store, view } = page;
+    const tables = view.coloured ?? [];
+    if (!changes.any("nodes", ...tables)) return;
+    const nodes = [...store.table("nodes").values()].filter((node) => isMember(page, node));
+    const others = tables.flatMap((name) => [...store.table(name).keys()]);
     const names = new Set([...nodes.map((node) => node.name), ...others]);
     const fresh = [...names].filter((name) => !this.#given.has(name)).sort(byName);
     for (const name of fresh) this.#given.set(name, this.#given.size % HUES);

@@ -3,41 +3,20 @@
 
 import { actions } from "./actions.js";
 import { Colours } from "./colours.js";
-import { controls } from "./controls.js";
 import { say } from "./dom.js";
 import { frames } from "./frames.js";
-import { guide } from "./guide.js";
-import { replay } from "./replay.js";
 import { Store } from "./store.js";
 import { listen } from "./stream.js";
 import { theme } from "./theme.js";
+import { folderOf, load } from "./views.js";
 import { invite } from "./mine/invite.js";
-import { bitcoin } from "./draw/bitcoin.js";
-import { chain } from "./draw/chain.js";
-import { contest } from "./draw/contest.js";
-import { coordinator } from "./draw/coordinator.js";
-import { connection, header } from "./draw/header.js";
-import { links } from "./draw/links.js";
-import { nodes } from "./draw/nodes.js";
-import { pool } from "./draw/pool.js";
-import { race } from "./draw/race.js";
-import { study } from "./draw/study.js";
-import { told } from "./draw/told.js";
-
-/**
- * @typedef {object} Page the arguments of every view
- * @property {Store} store
- * @property {Colours} colours
- * @property {import("./actions.js").Act} act
- * @property {() => void} ask for a frame
- *
- * A view draws the changes. It returns true while one of its animations runs.
- * @typedef {(changes: import("./store.js").Changes, elapsed: number) => boolean | void} Draw
- * @typedef {(page: Page, root: HTMLElement) => Draw} View
- */
-
-/** @type {Record<string, View>} */
-const NETWORKS = { pool, gossip: chain, peer: chain, race, coordinator, bitcoin, study, contest };
+import { controls } from "./panels/controls.js";
+import { guide } from "./panels/guide.js";
+import { connection, header } from "./panels/header.js";
+import { links } from "./panels/links.js";
+import { nodes } from "./panels/nodes.js";
+import { replay } from "./panels/replay.js";
+import { sentences } from "./panels/sentences.js";
 
 /** @param {string} id */
 const element = (id) => /** @type {HTMLElement} */ (document.getElementById(id));
@@ -45,48 +24,75 @@ const element = (id) => /** @type {HTMLElement} */ (document.getElementById(id))
 function start() {
   const store = new Store();
   const ask = frames(draw);
-  const page = { store, colours: new Colours(), act: actions(element("answer")), ask };
-  const fixed = [
+  /** @type {import("./views.js").Page} */
+  const page = { store, colours: new Colours(), act: actions(element("answer")), ask, view: {} };
+  /** @type {import("./views.js").Draw[]} */
+  const shared = [
+    (changes) => page.colours.learn(page, changes),
     header(page, element("title")),
     guide(element("explain"))(page, element("guide")),
     replay(page, element("replay")),
     controls(page, element("controls")),
     links(page, element("links")),
     nodes(page, element("nodes")),
-    told(page, element("told")),
+    sentences(page, element("told")),
     invite(page, element("invite")),
   ];
-  let shown = "";
-  /** @type {Draw} */
-  let network = () => {};
+  /** @type {import("./views.js").Draw[] | null} the parts of the network; null while they load */
+  let own = [];
+  let network = "";
 
-  /** @param {import("./store.js").Changes} changes */
-  function choose(changes) {
-    const wanted = store.about.network ?? "";
-    if (wanted === shown) return;
-    shown = wanted;
-    const root = element("view");
-    root.replaceChildren();
-    network = NETWORKS[wanted]?.(page, root) ?? (() => {});
-    if (!NETWORKS[wanted]) say(root, `This page does not know the network "${wanted}".`);
-    changes.reset = true;
+  /** @param {string} wanted */
+  async function choose(wanted) {
+    [network, own] = [wanted, null];
+    element("failed").hidden = true;
+    const view = await load(wanted).catch((error) => void (network === wanted && fail(error)));
+    if (network !== wanted) return;
+    page.view = view ?? {};
+    own = [fill("view", page.view.draw), fill("own-controls", page.view.controls)];
+    store.renew();
+    ask();
+  }
+
+  /** @param {string} id @param {import("./views.js").Part | undefined} part */
+  function fill(id, part) {
+    element(id).replaceChildren();
+    return guarded(() => part?.(page, element(id))) ?? (() => {});
+  }
+
+  /** A part that fails does not stop the others. @template T @param {() => T} call */
+  function guarded(call) {
+    try {
+      return call();
+    } catch (error) {
+      fail(error);
+    }
+  }
+
+  /** Only the first failure is shown, since it may come again in each frame. @param {unknown} error */
+  function fail(error) {
+    const notice = element("failed");
+    if (!notice.hidden) return;
+    notice.hidden = false;
+    say(notice, `The view ${folderOf(network)}/view.js has failed (${error}). Load the page again.`);
+    reportError(error);
   }
 
   /** @param {number} elapsed */
   function draw(elapsed) {
+    if (!own) return false; // the store keeps the changes
     const changes = store.take();
-    if (changes.any("about")) choose(changes);
-    if (changes.any("nodes", "workers", "people")) page.colours.learn(store);
-    const moving = [...fixed, network].map((view) => view(changes, elapsed) === true);
-    return moving.includes(true);
+    return [...shared, ...own].map((part) => guarded(() => part(changes, elapsed))).includes(true);
   }
 
   theme(/** @type {HTMLButtonElement} */ (element("theme")));
   const stream = listen(
     (message) => {
-      const whole = store.apply(message);
-      if (whole) ask();
-      return whole;
+      if (!store.apply(message)) return false;
+      const { network: wanted = network } = store.about;
+      if (wanted !== network) choose(wanted);
+      ask();
+      return true;
     },
     (state, seconds) =>
       connection(element("connection"), element("lost"), state, seconds, () => stream.retry()),

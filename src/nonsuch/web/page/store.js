@@ -10,21 +10,13 @@
  *   any: (...tables: string[]) => boolean}} Changes
  */
 
-import { isGone } from "./format.js";
-
-/** Tables with keys of the form "owner:rest", which are read by owner. */
-const OWNED = new Set(["shards", "best", "rates"]);
-
-/** With fewer miners or agents, all of them have a row. */
-const ALL_LISTED = 100;
-
 /** @type {ReadonlyMap<string, Row>} */
 const NOTHING = new Map();
 
 export class Store {
   /** @type {Map<string, Map<string, Row>>} */
   #tables = new Map();
-  /** @type {Map<string, Map<string, Map<string, Row>>>} by table and owner */
+  /** @type {Map<string, Map<string, Map<string, Row>>>} by table and owner, once asked for */
   #owned = new Map();
   /** @type {Map<string, Set<string>>} */
   #changed = new Map();
@@ -47,24 +39,19 @@ export class Store {
     return this.#tables.get(name) ?? NOTHING;
   }
 
-  /** Totals of all blocks, races, rounds or miners, including those without a row.
-   * @param {"bitcoin" | "block" | "contest" | "pool" | "race" | "round"} of @returns {Row} */
-  totals(of) {
-    return this.table(`${of}_totals`).get("totals") ?? {};
+  /** The row of the table `NAME_totals`: counts that include what has no row.
+   * @param {string} name @returns {Row} */
+  totals(name) {
+    return this.table(`${name}_totals`).get("totals") ?? {};
   }
 
-  /** How many miners or agents are connected, and how many of them are listed; null for all. */
-  get crowd() {
-    const connected = this.totals("pool").miners ?? this.totals("round").agents ?? 0;
-    const workers = [...this.table("nodes").values()].filter(
-      (row) => (row.role === "miner" || row.role === "agent") && !isGone(row),
-    );
-    const listed = workers.length;
-    return listed >= ALL_LISTED && connected > listed ? { connected, listed } : null;
-  }
-
-  /** The rows of one owner: a job's shards, a node's rates. @param {string} name @param {string} owner */
+  /** The rows of one owner, such as a node's rates, in a table with keys of the form "owner:rest".
+   * @param {string} name @param {string} owner */
   owned(name, owner) {
+    if (!this.#owned.has(name)) {
+      const owners = into(this.#owned, name);
+      for (const [key, row] of this.table(name)) into(owners, ownerOf(key)).set(key, row);
+    }
     return this.#owned.get(name)?.get(owner) ?? NOTHING;
   }
 
@@ -92,6 +79,11 @@ export class Store {
     return true;
   }
 
+  /** The next changes say that everything has changed. */
+  renew() {
+    this.#reset = true;
+  }
+
   /** The changes since the last call. @returns {Changes} */
   take() {
     const tables = this.#changed;
@@ -111,14 +103,14 @@ export class Store {
   /** @param {string} name @param {string} key @param {Row} row */
   #set(name, key, row) {
     into(this.#tables, name).set(key, row);
-    if (OWNED.has(name)) into(into(this.#owned, name), ownerOf(key)).set(key, row);
+    if (this.#owned.has(name)) into(into(this.#owned, name), ownerOf(key)).set(key, row);
     this.#mark(name, key);
   }
 
   /** @param {string} name @param {string} key */
   #drop(name, key) {
     this.#tables.get(name)?.delete(key);
-    if (OWNED.has(name)) this.#disown(name, key);
+    this.#disown(name, key);
     this.#mark(name, key);
   }
 

@@ -17,7 +17,7 @@ const SAMPLES = 60;
 const bitsAt = (q) => -Math.log2(-Math.log(1 - q));
 const [LOW, MIDDLE, HIGH] = [bitsAt(0.95), bitsAt(0.5), bitsAt(0.05)];
 
-/** @param {import("../main.js").Page} page */
+/** @param {import("../views.js").Page} page */
 export function best(page) {
   const chart = plot(page, { height: HEIGHT, margin: MARGIN });
   const band = svg("path", { class: "band" });

@@ -62,7 +62,7 @@ const OUTCOMES = {
 
 /** @typedef {import("../store.js").Row} Row */
 
-/** @type {import("../main.js").View} */
+/** @type {import("../views.js").Part} */
 export function bitcoin(page, root) {
   const { store } = page;
   const trouble = html("p", { class: "notice", hidden: true });
@@ -148,7 +148,7 @@ function lasting(value) {
 }
 
 /** The best share of each worker, and the difficulty of a block: how close they came.
- * @param {import("../main.js").Page} page */
+ * @param {import("../views.js").Page} page */
 function bestShares(page) {
   const { store, colours } = page;
   const chart = plot(page, { height: HEIGHT, margin: MARGIN });
@@ -232,7 +232,7 @@ function payment({ pays, reward }, store) {
   return reward == null ? "–" : `${bitcoins(reward)} to ${shortAddress(pays)}`;
 }
 
-/** @param {import("../main.js").Page} page */
+/** @param {import("../views.js").Page} page */
 function workerTable({ store, colours }) {
   const { box, body } = table("Workers", WORKER);
   const note = html("p", { class: "quiet caption" });
@@ -288,7 +288,7 @@ function workerTable({ store, colours }) {
   };
 }
 
-/** @param {import("../main.js").Page} page */
+/** @param {import("../views.js").Page} page */
 function blockTable({ store, colours }) {
   const { box, body } = table("Blocks found, the newest first", BLOCK);
   const none = html("p", { class: "quiet" }, "No block yet.");

@@ -1,7 +1,7 @@
 // @ts-check
 /** A network with a chain: the block tree, the spread and finders of blocks, reorganisations. */
 
-import { mayAct } from "../actions.js";
+import { mayAct, maySteer } from "../actions.js";
 import { html, panel, sync, table } from "../dom.js";
 import { count, isGone, median, percent, plural, seconds, shortId } from "../format.js";
 import { READABLE_SECONDS, paced } from "../frames.js";
@@ -13,8 +13,31 @@ import { transaction } from "./transaction.js";
 import { tree } from "./tree.js";
 import { bestHeight, isNew } from "./words.js";
 
-/** @type {import("../main.js").View} */
-export function chain(page, root) {
+/** @type {import("../views.js").View} for a network without a drawing of its own */
+export const PLAIN = {
+  headline: ({ about }) => `${about.network}: a chain of blocks`,
+  shows: [
+    "Nodes search for blocks, and send them to each other.",
+    "The block tree has all blocks. Each one names the block before it.",
+    "If two blocks follow the same one, only one branch wins, and the other is stale.",
+  ],
+  tries: [
+    [maySteer, "Cut a node off (⋯ beside its name) for some blocks. Which branch wins then?"],
+    [maySteer, "Kill a node, and restart it later. Does it get the blocks that it has missed?"],
+    "Click a block to see its hash, its time and its finder.",
+    "Find a pale block in the tree. It is stale: the others went on behind another one.",
+    "Watch “Nodes agree” while a new block spreads.",
+  ],
+  draw: chain,
+};
+
+/**
+ * @param {import("../views.js").Page} page @param {HTMLElement} root
+ * @param {{hasTransactions?: boolean, remark?: string}} [more] a form for transactions, and a sentence
+ *   below the finders of blocks
+ * @returns {import("../views.js").Draw}
+ */
+export function chain(page, root, { hasTransactions = false, remark = "" } = {}) {
   const { store } = page;
   // One node alone does not know how fast blocks travel, or which node found them.
   const alone = Boolean(store.about.reporter);
@@ -27,7 +50,7 @@ export function chain(page, root) {
   const ask = transaction(page);
   const forest = tree(page);
   const travel = propagation(page);
-  const found = shares(page);
+  const found = shares(page, remark);
   const undone = reorgList(page);
   const listed = blockList(page, alone);
   const pair = html(
@@ -38,7 +61,7 @@ export function chain(page, root) {
   );
   root.append(ask, summary.root, panel("Block tree", forest.root), pair, undone.root, listed.root);
   const slow = paced(page.ask, READABLE_SECONDS, (changes) => {
-    if (changes.any("about")) ask.hidden = !mayAct(store.about) || store.about.network !== "peer";
+    if (changes.any("about")) ask.hidden = !mayAct(store.about) || !hasTransactions;
     if (changes.any("blocks", "nodes")) summarise(store, summary);
     listed.root.hidden = !store.table("blocks").size;
     pair.hidden = alone || listed.root.hidden;
@@ -94,7 +117,7 @@ function summarise(store, tiles) {
   );
 }
 
-/** @param {import("../main.js").Page} page */
+/** @param {import("../views.js").Page} page */
 function reorgList({ store }) {
   const { box, body } = table("Reorganisations, the newest first", [
     "Time",
@@ -137,7 +160,7 @@ const LISTED = 25;
 
 /**
  * The tree in words; made only while it is open.
- * @param {import("../main.js").Page} page @param {boolean} alone
+ * @param {import("../views.js").Page} page @param {boolean} alone
  */
 function blockList(page, alone) {
   const { store } = page;

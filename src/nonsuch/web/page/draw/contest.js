@@ -23,7 +23,7 @@ const LOCAL =
 const REFUSALS = 6;
 const SECOND_MS = 1000;
 
-/** @type {import("../main.js").View} */
+/** @type {import("../views.js").Part} */
 export function contest(page, root) {
   const { store, colours } = page;
   let own = remembered();
@@ -77,7 +77,7 @@ export function contest(page, root) {
   return paced(page.ask, READABLE_SECONDS, draw);
 }
 
-/** @param {import("../main.js").Page} page */
+/** @param {import("../views.js").Page} page */
 function refusalList({ store, colours }) {
   const list = html("ul");
   const title = html("h2", {}, "Last refused");
@@ -105,7 +105,7 @@ function refusalList({ store, colours }) {
   };
 }
 
-/** The address and its code, for phones, and what a student types. @param {import("../main.js").Page} page */
+/** The address and its code, for phones, and what a student types. @param {import("../views.js").Page} page */
 function joinBox({ store }) {
   const code = html("img", { alt: "QR code of this page", hidden: true });
   const address = html("p", { class: "address" });

@@ -32,7 +32,7 @@ const AGENT = ["Agent", "Address", "#Answers", "#Accepted", "#Stale", "#Refused"
 
 /** @typedef {import("../store.js").Row} Row */
 
-/** @type {import("../main.js").View} */
+/** @type {import("../views.js").Part} */
 export function coordinator(page, root) {
   const { store } = page;
   const summary = figures(["Round", "Time per round", "Answers", "Stale", "Agents"]);
@@ -83,7 +83,7 @@ function summarise(store, tiles) {
   tiles.set("Agents", count(agents), speed(...known));
 }
 
-/** A bar a round, in its winner's colour. @param {import("../main.js").Page} page */
+/** A bar a round, in its winner's colour. @param {import("../views.js").Page} page */
 function roundTimes(page) {
   const chart = plot(page, { height: HEIGHT, margin: MARGIN });
   const group = svg("g");
@@ -130,7 +130,7 @@ function roundTimes(page) {
   return { root: chart.root, draw };
 }
 
-/** @param {import("../main.js").Page} page */
+/** @param {import("../views.js").Page} page */
 function roundTable({ store, colours }) {
   const { box, body } = table("Rounds, the newest first", ROUND);
   const root = panel("Rounds", box);
@@ -176,7 +176,7 @@ function roundTable({ store, colours }) {
   };
 }
 
-/** @param {import("../main.js").Page} page */
+/** @param {import("../views.js").Page} page */
 function agentTable({ store, colours }) {
   const { box, body } = table("Agents", AGENT);
   const note = html("p", { class: "quiet caption" });

@@ -7,7 +7,7 @@ import { ranked } from "./people.js";
 
 const AGAIN = "Begin a new round, with all points at zero?";
 
-/** @param {import("../main.js").Page} page */
+/** @param {import("../views.js").Page} page */
 export function directing({ store, act, ask }) {
   let isAllowed = false;
   /** @param {string} to @param {string} [person] */

@@ -14,7 +14,7 @@ const HEADS = ["#Found at", "#Height", "Block", "Parent", "Finder", "Chain", "Se
 
 /** Only miners with a strategy of their own have a colour. If there are none, all have one. */
 class Sides extends Colours {
-  /** @param {import("../main.js").Page} page */
+  /** @param {import("../views.js").Page} page */
   constructor({ store, colours }) {
     super();
     this.store = store;
@@ -31,7 +31,7 @@ class Sides extends Colours {
 }
 
 /**
- * @param {import("../main.js").Page} page
+ * @param {import("../views.js").Page} page
  * @param {(point: number, run: number) => Promise<boolean>} play
  */
 export function history(page, play) {
@@ -121,7 +121,7 @@ export function history(page, play) {
       root.scrollIntoView({ behavior: motion() ? "smooth" : "auto", block: "start" });
       title.focus({ preventScroll: true });
     },
-    /** @type {import("../main.js").Draw} */
+    /** @type {import("../views.js").Draw} */
     draw: (changes, elapsed) => {
       if (changes.any("history")) describe();
       if (root.hidden) return false;

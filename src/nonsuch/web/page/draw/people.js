@@ -63,7 +63,7 @@ function measured(person, isAttack) {
   ];
 }
 
-/** @param {import("../main.js").Page} page @param {(word: string) => void} choose a person */
+/** @param {import("../views.js").Page} page @param {(word: string) => void} choose a person */
 export function peopleTable({ store, colours }, choose) {
   const heads = ["", "Name", ...TASKS, "Points", ...USUAL, "Now"].map((head, place) =>
     html("th", { scope: "col", class: columnOf(place) }, head),
@@ -132,7 +132,7 @@ const columnOf = (place) => COLUMNS[place] ?? "number more";
 const COLUMNS = { 0: "number", 1: "name", 6: "number", 10: "now" };
 
 /** The row of the person who looks, and why its last block was refused.
- * @param {import("../main.js").Page} page @param {(word: string) => void} choose */
+ * @param {import("../views.js").Page} page @param {(word: string) => void} choose */
 export function ownRow({ store }, choose) {
   const who = html("select", { change: () => choose(who.value) });
   const place = html("b", { class: "place" });

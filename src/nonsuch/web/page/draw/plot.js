@@ -14,7 +14,7 @@ import { html, put, say, svg, sync } from "../dom.js";
  * @property {(values: number[], y: (value: number) => number, words: (value: number) => string) => void} left
  * @property {(text: string) => void} describe in words, for screen readers
  *
- * @param {import("../main.js").Page} page
+ * @param {import("../views.js").Page} page
  * @param {{height: number, margin: {top: number, right: number, bottom: number, left: number}}} shape
  * @returns {Plot}
  */

@@ -15,6 +15,7 @@ import {
   wholeOf,
 } from "../format.js";
 import { paced } from "../frames.js";
+import { crowdOf } from "../members.js";
 import { moment } from "../moment.js";
 import { program } from "../program.js";
 import { best } from "./best.js";
@@ -27,7 +28,7 @@ const DRAWN_SECONDS = 0.1; // drawing thousands of shards takes long
 const MESSAGE_CHARACTERS = 80; // of a job that is not on top
 const UPTO = 100_000_000; // while the pool's speed is not known
 
-/** @type {import("../main.js").View} */
+/** @type {import("../views.js").Part} */
 export function pool(page, root) {
   const { store } = page;
   const summary = figures(["Hash rate", "Done", "Left", "Miners"]);
@@ -112,10 +113,11 @@ const latestAnswer = (store, but) =>
     .sort((left, right) => right.finished - left.finished)[0];
 
 /**
- * @param {import("../main.js").Page} page @param {import("./plot.js").Figures} tiles
+ * @param {import("../views.js").Page} page @param {import("./plot.js").Figures} tiles
  * @param {import("../store.js").Row | undefined} job
  */
-function summarise({ store }, tiles, job) {
+function summarise(page, tiles, job) {
+  const { store } = page;
   const { all: miners, up } = minersOf(store);
   const all = store.totals("pool");
   const measuredJob = job?.state === "running" && job.rate > 0;
@@ -136,7 +138,7 @@ function summarise({ store }, tiles, job) {
     !job?.finished ? seconds(job?.seconds_left) : "done",
     took == null ? "" : `it took ${seconds(took)}`,
   );
-  const crowd = store.crowd;
+  const crowd = crowdOf(page);
   tiles.set(
     "Miners",
     count(crowd?.connected ?? up.length),
@@ -204,7 +206,7 @@ const speedNow = (store) => store.totals("pool").rate || speedOf(minersOf(store)
 
 /**
  * Without a text, each field counts as what it shows. The range it shows takes about a minute.
- * @param {import("../main.js").Page} page @param {() => void} sent
+ * @param {import("../views.js").Page} page @param {() => void} sent
  */
 function form({ store, act, ask }, sent) {
   const message = html("input", {
@@ -253,7 +255,7 @@ function form({ store, act, ask }, sent) {
   };
 }
 
-/** @param {import("../main.js").Page} page @param {(job: string) => void} choose */
+/** @param {import("../views.js").Page} page @param {(job: string) => void} choose */
 function jobTable({ store }, choose) {
   const { box, body } = table("Jobs", ["Message", "#Last nonce", "State", "#Done", "#Answer", "#"]);
   const root = panel("Jobs", box);
@@ -304,7 +306,7 @@ function jobTable({ store }, choose) {
   };
 }
 
-/** @param {import("../main.js").Page} page */
+/** @param {import("../views.js").Page} page */
 function auditList({ store }) {
   const { box, body } = table("Audits, the newest first", [
     "Time",

@@ -18,7 +18,7 @@ export const travelled = (store) =>
     .sort((left, right) => left.height - right.height)
     .slice(-SHOWN);
 
-/** @param {import("../main.js").Page} page */
+/** @param {import("../views.js").Page} page */
 export function propagation(page) {
   const chart = plot(page, { height: HEIGHT, margin: MARGIN });
   const spans = svg("path", { class: "spans" });

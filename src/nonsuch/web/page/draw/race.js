@@ -18,7 +18,7 @@ const LANE = 30;
 
 /** @typedef {import("../store.js").Row} Row */
 
-/** @type {import("../main.js").View} */
+/** @type {import("../views.js").Part} */
 export function race(page, root) {
   const { store } = page;
   const ask = transaction(page);
@@ -67,7 +67,7 @@ function noRace(about) {
   return mayAct(about) ? "No race yet. Send a transaction: the form is above." : "No race yet.";
 }
 
-/** @param {import("../main.js").Page} page @param {import("./plot.js").Figures} tiles @param {Row[]} rows the newest first */
+/** @param {import("../views.js").Page} page @param {import("./plot.js").Figures} tiles @param {Row[]} rows the newest first */
 function summarise({ store }, tiles, rows) {
   const last = rows.find((row) => row.winner);
   const entry = [...store.table("ledger").values()].at(-1);
@@ -115,7 +115,7 @@ function drawn(list) {
 const spent = (lane) =>
   lane?.completed != null && lane.started != null ? lane.completed - lane.started : null;
 
-/** One transaction's race. @param {import("../main.js").Page} page */
+/** One transaction's race. @param {import("../views.js").Page} page */
 function card(page) {
   const { store, colours } = page;
   const title = html("h3");
@@ -280,7 +280,7 @@ const wordsOf = (lane) =>
     ? "found, waits"
     : (STATES[lane.state] ?? lane.state);
 
-/** The ledger's columns are those of its file. @param {import("../main.js").Page} page */
+/** The ledger's columns are those of its file. @param {import("../views.js").Page} page */
 function ledgerTable({ store }) {
   const box = html("div", { class: "scroll", tabindex: 0, role: "group", "aria-label": "Ledger" });
   const root = panel("Ledger", box);

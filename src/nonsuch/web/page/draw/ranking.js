@@ -16,7 +16,7 @@ const KEY = "nonsuch-followed";
 
 /** @typedef {{name: string, blocks: number, best: number, place: number}} Rank */
 
-/** @param {import("../main.js").Page} page */
+/** @param {import("../views.js").Page} page */
 export function ranking({ store, colours }) {
   const sentence = html("p", { class: "own", role: "status" });
   const list = html("ol", { class: "ranks" });

@@ -15,7 +15,7 @@ const APART = 7; // miners with their own colour; the rest share one layer
 
 /** @typedef {{name: string, hue: string, values: Float64Array, last: number}} Layer */
 
-/** @param {import("../main.js").Page} page */
+/** @param {import("../views.js").Page} page */
 export function rates(page) {
   const chart = plot(page, { height: HEIGHT, margin: MARGIN });
   const layers = svg("g");
@@ -82,7 +82,7 @@ export function rates(page) {
   return { root, draw };
 }
 
-/** @param {import("../main.js").Page} page @param {number} second @returns {Layer[]} */
+/** @param {import("../views.js").Page} page @param {number} second @returns {Layer[]} */
 function stack({ store, colours }, second) {
   const jobs = [...store.table("jobs").values()].filter((job) => job.state === "running");
   const busySince = Math.min(...jobs.map((job) => Math.floor(job.submitted)));

@@ -34,7 +34,7 @@ const HINT = "The lower bar shows the miner of each part. Point at a part for de
  * @typedef {{start: number, stop: number, state: string, node: string}} Shard
  */
 
-/** @param {import("../main.js").Page} page */
+/** @param {import("../views.js").Page} page */
 export function shards(page) {
   const chart = plot(page, { height: 74, margin: MARGIN });
   const paths = new Map(

@@ -11,8 +11,8 @@ import { linear } from "../scale.js";
 const SHOWN = 12;
 const [WIDTH, HEIGHT] = [88, 18];
 
-/** @param {import("../main.js").Page} page */
-export function shares(page) {
+/** @param {import("../views.js").Page} page @param {string} [remark] a sentence below the table */
+export function shares(page, remark) {
   const { box, body } = table("Blocks by miner", [
     "Miner",
     "#Kept",
@@ -48,7 +48,7 @@ export function shares(page) {
     const others = all.length - some.length;
     const parts = [
       "The dot is the share of the best chain, the upright line the share of the hash rate.",
-      page.store.about.network === "gossip" && "Block 0 does not count: only one node searches it.",
+      remark,
       others > 0 && `${plural(others, "more miner")} not shown.`,
     ];
     say(rest, parts.filter(Boolean).join(" "));

@@ -16,7 +16,7 @@ const RAISED = "⁰¹²³⁴⁵⁶⁷⁸⁹";
 
 /** @typedef {{address: string, hue: string, part: number, reward: number}} Share */
 
-/** @param {import("../main.js").Page} page */
+/** @param {import("../views.js").Page} page */
 export function sharing(page) {
   const { store } = page;
   const chart = plot(page, { height: HEIGHT, margin: MARGIN });
@@ -76,7 +76,7 @@ export function sharing(page) {
 }
 
 /** The addresses in a fixed order, each with the colour of one of its workers.
- * @param {import("../main.js").Page} page @returns {Share[]} */
+ * @param {import("../views.js").Page} page @returns {Share[]} */
 function parts({ store, colours }) {
   const workers = [...store.table("workers")];
   return [...store.table("shared_parts")]

@@ -8,7 +8,7 @@ import { history } from "./history.js";
 const CLICK =
   "Click a point to see the blocks of one of its runs. By keyboard, go there with the arrow keys, and press Enter.";
 
-/** @type {import("../main.js").View} */
+/** @type {import("../views.js").Part} */
 export function study(page, root) {
   const { store, act } = page;
   const state = html("p", { class: "quiet" });

@@ -15,7 +15,7 @@ const ALONE = 9; // half the width of a line of theory that has one place only
 /** @typedef {import("../store.js").Row} Mark */
 
 /**
- * @param {import("../main.js").Page} page
+ * @param {import("../views.js").Page} page
  * @param {(point: number) => void} open shows the blocks of a point
  */
 export function graph(page, open) {

@@ -3,7 +3,7 @@
 
 import { html } from "../dom.js";
 
-/** @param {import("../main.js").Page} page */
+/** @param {import("../views.js").Page} page */
 export function transaction({ act }) {
   const text = html("input", {
     name: "text",

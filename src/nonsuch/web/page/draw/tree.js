@@ -27,7 +27,7 @@ const PENNANTS_MAX = 12; // with more nodes, each block has one flag with a coun
 
 /** @typedef {import("../store.js").Row} Block */
 
-/** @param {import("../main.js").Page} page */
+/** @param {import("../views.js").Page} page */
 export function tree(page) {
   const { store, colours } = page;
   const [rules, links, blocks, flags] = [
@@ -406,7 +406,7 @@ export function tree(page) {
   let range = "";
   let stale = true;
 
-  /** @type {import("../main.js").Draw} */
+  /** @type {import("../views.js").Draw} */
   function draw(changes, elapsed) {
     const other = changes.any("blocks");
     if (other) arrange(changes);

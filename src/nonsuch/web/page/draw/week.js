@@ -15,7 +15,7 @@ const DAYS = ["Sunday", "Monday", "Tuesday", "Wednesday", "Thursday", "Friday", 
 
 /** @typedef {{name: string, hue: string, rates: number[]}} Layer */
 
-/** @param {import("../main.js").Page} page */
+/** @param {import("../views.js").Page} page */
 export function week(page) {
   const { store } = page;
   const chart = plot(page, { height: HEIGHT, margin: MARGIN });
@@ -65,7 +65,7 @@ export function week(page) {
 }
 
 /** The workers, and what the others have done together.
- * @param {import("../main.js").Page} page @param {number[]} all @returns {Layer[]} */
+ * @param {import("../views.js").Page} page @param {number[]} all @returns {Layer[]} */
 function stack({ store, colours }, all) {
   const own = [...store.table("weeks")].filter(([name]) => name);
   own.sort(([left], [right]) => byName(left, right));

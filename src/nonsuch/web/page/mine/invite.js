@@ -1,14 +1,14 @@
 // @ts-check
-/** The dashboard's button that shows, for a projector, how other devices mine for this pool. */
+/** The dashboard's button that shows, for a projector, how other devices mine for this network. */
 
 import { invitation } from "../invitation.js";
 
-/** @type {import("../main.js").View} */
-export function invite({ store }, button) {
+/** @type {import("../views.js").Part} */
+export function invite(page, button) {
   invitation(button, ["/api/invitation", "/api/invitation.svg"]);
   return (changes) => {
     if (!changes.any("about")) return;
-    const { network, virtual, replay } = store.about;
-    button.hidden = network !== "pool" || virtual || replay;
+    const { virtual, replay } = page.store.about;
+    button.hidden = !page.view.invites || virtual || replay;
   };
 }

@@ -10,6 +10,7 @@
 import { html, put, say, svg, sync } from "../dom.js";
 import { badge, byName, isGone, plural, short } from "../format.js";
 import { motion } from "../frames.js";
+import { isClient, isHub, isServer } from "../members.js";
 import { clamp } from "../scale.js";
 
 const HEIGHT = 236;
@@ -25,7 +26,6 @@ const LISTED_MAX = 8; // nodes named in the description
 const KINDS = ["block", "work", "answer", "message"];
 /** @type {Record<string, string>} in place of a node's number */
 const STATES = { dead: "✕", frozen: "❄", silent: "?" };
-const HUBS = new Set(["pool", "coordinator", "keeper"]);
 
 /**
  * @typedef {import("../store.js").Row} Row
@@ -34,7 +34,7 @@ const HUBS = new Set(["pool", "coordinator", "keeper"]);
  * @typedef {{from: Place, to: Place, kind: string, hue: string, passed: number}} Mark
  */
 
-/** @type {import("../main.js").View} */
+/** @type {import("../views.js").Part} */
 export function links(page, root) {
   const { store, colours } = page;
   const [lines, places, marks] = [svg("g"), svg("g"), svg("g")];
@@ -64,12 +64,12 @@ export function links(page, root) {
   /** Give each node its place. */
   function arrange() {
     const all = [...store.table("nodes").values()].filter(
-      (row) => row.role !== "client" && row.state !== "left",
+      (row) => !isClient(row) && row.state !== "left",
     );
     all.sort((left, right) => byName(left.name, right.name));
-    const hub = hubOf(store.about, all);
+    const hub = hubOf(page, all);
     const others = all.filter((row) => row !== hub);
-    shown = [...(hub ? [placed([hub], SIZE.hub)] : []), ...around(others)];
+    shown = [...(hub ? [placed([hub], SIZE.hub)] : []), ...around(page, others)];
     const ring = hub ? shown.slice(1) : shown;
     if (hub) [shown[0].x, shown[0].y] = [width / 2, HEIGHT / 2];
     const { points, apart } = spread(ring.length, width / 2 - 46, HEIGHT / 2 - 32);
@@ -80,9 +80,7 @@ export function links(page, root) {
     });
     placeOf = new Map(shown.flatMap((place) => place.rows.map((row) => [row.name, place])));
     if (hub) placeOf.set("", shown[0]);
-    // The runs of a study may have no known links. Then there is nothing to draw.
-    const known = store.about.network !== "study" || store.table("links").size > 0;
-    root.hidden = all.length < 2 || !known;
+    root.hidden = all.length < 2 || page.view.isLinked?.(store) === false;
   }
 
   function show() {
@@ -221,19 +219,20 @@ function spread(count, across, down) {
   return { points, apart };
 }
 
-/** The node that all others connect to. @param {Row} about @param {Row[]} rows */
-const hubOf = (about, rows) =>
-  rows.find((row) => (about.reporter ? row.name === about.reporter : HUBS.has(row.role))) ??
-  (about.network === "race" && rows.length
-    ? { name: "", role: "ledger", state: "up", label: "ledger" }
-    : undefined);
+/** The node that all others connect to, or else what they share.
+ * @param {import("../views.js").Page} page @param {Row[]} rows @returns {Row | undefined} */
+function hubOf(page, rows) {
+  const [{ reporter }, { middle }] = [page.store.about, page.view];
+  const hub = rows.find((row) => (reporter ? row.name === reporter : isHub(page, row)));
+  return hub ?? (middle && rows.length ? { name: "", state: "up", label: middle } : undefined);
+}
 
 /** @param {Row[]} rows @param {number} size @returns {Place} */
 const placed = (rows, size) => {
   const [first] = rows;
   const hub = size === SIZE.hub;
   return {
-    key: first.name || "ledger",
+    key: first.name || first.label,
     rows,
     size,
     label: hub ? "" : badge(first.name),
@@ -243,14 +242,14 @@ const placed = (rows, size) => {
   };
 };
 
-/** A place for each of these nodes, or for groups of them. A Bitcoin node is in no group of miners.
- * @param {Row[]} rows @returns {Place[]} */
-function around(rows) {
-  const alone = rows.length > SINGLE_MAX ? rows.filter((row) => row.role === "node") : [];
+/** A place for each of these nodes, or for groups of them. A server is in no group.
+ * @param {import("../views.js").Page} page @param {Row[]} rows @returns {Place[]} */
+function around(page, rows) {
+  const alone = rows.length > SINGLE_MAX ? rows.filter((row) => isServer(page, row)) : [];
   if (alone.length) {
     const places = alone.slice(0, GROUPS).map((row) => placed([row], SIZE.node));
     for (const place of places) place.name = shortened(place.rows[0].name);
-    return [...places, ...around(rows.filter((row) => row.role !== "node"))];
+    return [...places, ...around(page, rows.filter((row) => !isServer(page, row)))];
   }
   if (rows.length <= SINGLE_MAX) {
     const places = rows.map((row) => placed([row], SIZE.node));

@@ -3,32 +3,21 @@
 
 import { html, put, say } from "../dom.js";
 
-/** @type {Record<string, string>} */
-const WORDS = {
-  pool: "Pool: one range, many miners",
-  gossip: "Gossip: a chain by datagrams",
-  peer: "Peers: a chain with transactions",
-  race: "Race: many nodes, one winner",
-  coordinator: "Coordinator: sends headers, receives answers",
-  bitcoin: "Bitcoin: each block pays its finder",
-  study: "Study: measured, with theory beside it",
-  contest: "Contest: a class mines, in any language",
-};
-const SHARED = "Bitcoin: each block pays all miners";
-
-/** @type {import("../main.js").View} */
-export function header({ store }, title) {
+/** @type {import("../views.js").Part} */
+export function header(page, title) {
+  const { store } = page;
   const network = /** @type {HTMLElement} */ (document.getElementById("network"));
   const mode = /** @type {HTMLElement} */ (document.getElementById("mode"));
   return (changes) => {
-    if (!changes.any("about", "bitcoin_totals")) return;
     const about = store.about;
-    say(title, about.title || "Nonsuch");
-    document.title = about.title ? `${about.title} · Nonsuch` : "Nonsuch";
-    const isShared = about.network === "bitcoin" && store.totals("bitcoin").share_window > 0;
-    say(network, isShared ? SHARED : (WORDS[about.network] ?? ""));
-    say(mode, modeOf(about));
-    put(mode, { class: `chip ${about.recording ? "recording" : ""}`, title: titleOf(about) });
+    if (changes.any("about")) {
+      say(title, about.title || "Nonsuch");
+      document.title = about.title ? `${about.title} · Nonsuch` : "Nonsuch";
+      say(mode, modeOf(about));
+      put(mode, { class: `chip ${about.recording ? "recording" : ""}`, title: titleOf(about) });
+    }
+    const { headline = "" } = page.view;
+    say(network, typeof headline === "function" ? headline(store) : headline);
   };
 }
 

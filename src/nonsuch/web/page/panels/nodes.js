@@ -5,7 +5,8 @@ import { maySteer } from "../actions.js";
 import { html, keptUnder, line, put, say, sync } from "../dom.js";
 import { amount, byName, plural, speed, whole } from "../format.js";
 import { READABLE_SECONDS, paced } from "../frames.js";
-import { menu } from "../menu.js";
+import { crowdOf, isClient, isServer } from "../members.js";
+import { menu } from "./menu.js";
 
 const FILTER_FROM = 13; // fewer fit the panel without scrolling
 const ADDRESS = /:\d+$/; // the name of a node that has told no other
@@ -21,7 +22,7 @@ const MARKS = {
   cut: "⊘",
 };
 
-/** @type {import("../main.js").View} */
+/** @type {import("../views.js").Part} */
 export function nodes(page, root) {
   const { store, colours } = page;
   const summary = html("span", { class: "quiet" });
@@ -30,7 +31,7 @@ export function nodes(page, root) {
     placeholder: "Find a node",
     "aria-label": "Find a node",
     hidden: true,
-    input: () => draw({ reset: true, tables: new Map(), any: () => true }, 0),
+    input: () => draw({ reset: true, tables: new Map(), any: () => true }),
   });
   const list = html("ul", { class: "nodes" });
   const box = html(
@@ -85,22 +86,25 @@ export function nodes(page, root) {
     const kind = isAlone(row) ? "alone" : row.state;
     put(state, { class: `state state-${kind}${row.lies ? " lies" : ""}` });
     put(button, { hidden: !maySteer(store.about) || !row.own });
-    const task = store.about.network === "pool" ? "jobs" : "transactions";
-    say(note, whole(row.note || (row.role === "client" ? `It submits ${task}.` : "")));
+    const { submitted = "transactions" } = page.view;
+    say(note, whole(row.note || (isClient(row) ? `It submits ${submitted}.` : "")));
     put(note, { title: row.note ?? null });
   }
 
-  /** @type {import("../main.js").Draw} */
+  /** @param {import("../store.js").Changes} changes */
+  function summarise(changes) {
+    if (!changes.reset && !changes.tables.size) return;
+    const crowd = crowdOf(page);
+    const listed = crowd && `${amount(crowd.listed)} of ${amount(crowd.connected)} are listed`;
+    say(summary, listed ?? count(store.table("nodes")));
+  }
+
+  /** @param {import("../store.js").Changes} changes */
   function draw(changes) {
-    if (!changes.any("nodes", "pool_totals", "about")) return;
+    if (!changes.any("nodes", "about")) return;
     const table = store.table("nodes");
     put(list, { class: store.about.reporter ? "nodes others" : "nodes" });
     filter.hidden = table.size < FILTER_FROM;
-    const crowd = store.crowd;
-    say(
-      summary,
-      crowd ? `${amount(crowd.listed)} of ${amount(crowd.connected)} are listed` : count(table),
-    );
     const keys = [...(changes.tables.get("nodes") ?? [])];
     // Sort only if nodes came or went; otherwise just update the rows.
     const moves = (/** @type {string} */ key) =>
@@ -123,18 +127,21 @@ export function nodes(page, root) {
    * @param {import("../store.js").Row} row */
   const isLast = (row) => row.state === "left";
 
-  /** @param {ReadonlyMap<string, import("../store.js").Row>} table */
+  /** Servers first, clients last. @param {ReadonlyMap<string, import("../store.js").Row>} table */
   function wanted(table) {
     const text = filter.value.trim().toLowerCase();
     const rows = [...table.values()].filter((row) =>
       `${row.name} ${row.role} ${row.state}`.includes(text),
     );
     const place = (/** @type {import("../store.js").Row} */ row) =>
-      isLast(row) ? RANKS.client : rank(row);
+      isLast(row) || isClient(row) ? 2 : isServer(page, row) ? 0 : 1;
     return rows.sort((left, right) => place(left) - place(right) || byName(left.name, right.name));
   }
 
-  return paced(page.ask, READABLE_SECONDS, (changes) => draw(changes, 0));
+  return paced(page.ask, READABLE_SECONDS, (changes) => {
+    draw(changes);
+    summarise(changes);
+  });
 }
 
 /** Whether a node runs, but has lost its hub. @param {import("../store.js").Row} row */
@@ -148,12 +155,6 @@ const wordsOf = (row) =>
   [stateOf(row), row.cut && row.state !== "cut" && "cut", row.lies && "lies"]
     .filter(Boolean)
     .join(", ");
-
-/** @type {Record<string, number>} hubs first, clients last */
-const RANKS = { node: 0, pool: 0, coordinator: 0, keeper: 0, client: 2 };
-
-/** @param {import("../store.js").Row} row */
-const rank = (row) => RANKS[row.role] ?? 1;
 
 /** @param {import("../store.js").Row} row */
 const heightOf = (row) => (row.height ? `height ${row.height}` : "");
@@ -169,7 +170,7 @@ function slotsOf(row) {
 function count(table) {
   /** @type {Map<string, number>} */
   const states = new Map();
-  const nodes = [...table.values()].filter((row) => row.role !== "client");
+  const nodes = [...table.values()].filter((row) => !isClient(row));
   for (const row of nodes) states.set(stateOf(row), (states.get(stateOf(row)) ?? 0) + 1);
   const parts = [...states]
     .sort(([left], [right]) => Number(right === "up") - Number(left === "up"))

@@ -1,10 +1,10 @@
 // @ts-check
 /** The menu of actions for a node. All nodes share it. */
 
-import { html } from "./dom.js";
-import { clamp } from "./scale.js";
+import { html } from "../dom.js";
+import { clamp } from "../scale.js";
 
-/** @typedef {import("./store.js").Row} Row */
+/** @typedef {import("../store.js").Row} Row */
 
 /** @param {Row} row */
 const isAwake = (row) => row.state !== "dead" && row.state !== "frozen";
@@ -22,7 +22,7 @@ const ITEMS = [
 ];
 
 /**
- * @param {import("./main.js").Page} page
+ * @param {import("../views.js").Page} page
  * @returns {(button: HTMLElement, name: string) => void}
  */
 export function menu({ store, act }) {

@@ -15,8 +15,8 @@ const SPOKEN_SECONDS = 1.5;
 /** @type {Record<string, string>} */
 const MARKS = { info: "·", good: "✓", bad: "!", fault: "×" };
 
-/** @type {import("../main.js").View} */
-export function told({ store, ask }, root) {
+/** @type {import("../views.js").Part} */
+export function sentences({ store, ask }, root) {
   const list = html("ol", { class: "told" });
   const box = html(
     "div",

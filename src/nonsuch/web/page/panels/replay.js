@@ -1,9 +1,9 @@
 // @ts-check
 /** The clock of a replay: its time, its speed, and the slider to set it. */
 
-import { html, put, say } from "./dom.js";
-import { elapsed } from "./format.js";
-import { clamp } from "./scale.js";
+import { html, put, say } from "../dom.js";
+import { elapsed } from "../format.js";
+import { clamp } from "../scale.js";
 
 const SPEEDS = [0.1, 0.5, 1, 2, 5, 10, 50, 100];
 const SEEK_SECONDS = 0.15; // while the slider is dragged, since each seek takes the server some time
@@ -11,7 +11,7 @@ const SEEK_SECONDS = 0.15; // while the slider is dragged, since each seek takes
 const TICK_SECONDS = 0.25; // the clock continues while the stream sends nothing
 const HELD_SECONDS = 1; // after the slider was moved, the stream does not move it back
 
-/** @type {import("./main.js").View} */
+/** @type {import("../views.js").Part} */
 export function replay({ store, act, ask }, root) {
   const play = html("button", {
     type: "button",

@@ -1,0 +1,30 @@
+// @ts-check
+/** What the dashboard shows and says of a Bitcoin pool. */
+
+import { maySteer } from "nonsuch/actions.js";
+import { bitcoin } from "./bitcoin.js";
+import { reorganiseButton } from "./reorganise.js";
+
+/** @type {import("nonsuch/views.js").View} */
+export default {
+  headline: (store) =>
+    `Bitcoin: each block pays ${store.totals("bitcoin").share_window > 0 ? "all miners" : "its finder"}`,
+  shows: [
+    "The pool gets the next block from a Bitcoin node, and all miners search for its nonce.",
+    "A share is a hash that is low, but seldom low enough for a block. It proves a miner’s work.",
+    "The table of blocks says who found each one, and whom it paid.",
+  ],
+  tries: [
+    [maySteer, "Click “Reorganise the chain”: the finders of the last blocks lose their rewards."],
+    [maySteer, "Kill the node (⋯ beside its name). The miners keep their jobs until it is back."],
+    [maySteer, "Make a miner lie (⋯): the pool refuses its shares, and says why."],
+    "Compare the best shares. Luck decides, but a faster miner has more of it.",
+    "Compare the shares of the miners with their rates: twice the work, twice the shares.",
+    "Find a stale share: it came after the pool had the next block.",
+  ],
+  draw: bitcoin,
+  controls: reorganiseButton,
+  servers: ["node"],
+  coloured: ["workers"], // those that have left are no nodes
+  connected: (store) => store.totals("pool").miners,
+};

@@ -1,0 +1,21 @@
+// @ts-check
+/** What the dashboard shows and says of a contest. */
+
+import { contest } from "./contest.js";
+
+/** @type {import("nonsuch/views.js").View} */
+export default {
+  headline: "Contest: a class mines, in any language",
+  shows: [
+    "Programs search for blocks: texts whose hashes begin with many zero bits.",
+    "Each person has one row. “By luck” says how many blocks more or fewer luck explains.",
+    "The coloured line is the chain: the newest blocks, and the people who have found them.",
+  ],
+  tries: [
+    "Type the command beside the table in a terminal, and then HELP.",
+    "Click your name: your row stays on top, with the reason if a block was refused.",
+    "Compare two people: is the difference of their blocks larger than what luck explains?",
+  ],
+  draw: contest,
+  coloured: ["people"],
+};

@@ -1,0 +1,22 @@
+// @ts-check
+/** The slider for the share of all messages that is lost. */
+
+import { html, say } from "../dom.js";
+
+/** @type {import("../views.js").Part} */
+export function lossSlider({ store, act }, root) {
+  const output = html("output", {}, "0 %");
+  const slider = html("input", { type: "range", min: 0, max: 90, step: 1, value: 0 });
+  slider.addEventListener("input", () => say(output, `${slider.value} %`));
+  // Only when the slider is released, since every node is told of each change.
+  slider.addEventListener("change", () => act("/api/loss", { share: Number(slider.value) / 100 }));
+  root.append(html("label", { class: "slider" }, "Messages lost ", slider, output));
+  let told = 0;
+  return () => {
+    const { loss = 0 } = store.about;
+    if (loss === told) return; // the server repeats the value that was set here
+    told = loss;
+    slider.value = String(Math.round(loss * 100));
+    say(output, `${slider.value} %`);
+  };
+}

@@ -1,0 +1,27 @@
+// @ts-check
+/** What the dashboard shows and says of a pool. */
+
+import { mayAct, maySteer } from "nonsuch/actions.js";
+import { pool } from "./pool.js";
+
+/** @type {import("nonsuch/views.js").View} */
+export default {
+  headline: "Pool: one range, many miners",
+  shows: [
+    "A pool divides a long search into parts, and gives each miner one part after the other.",
+    "The bars of the job show which parts are done, and which miner has which part.",
+    "Miners can lie, so the pool lets others search some parts again: an audit.",
+  ],
+  tries: [
+    [maySteer, "Kill a miner with the button ⋯ beside its name. Another miner gets its part."],
+    [maySteer, "Make a miner lie (⋯). How long does it take until an audit finds it out?"],
+    [mayAct, "Submit a text of your own: the pool finds the nonce with the lowest hash."],
+    "Point at a part of the job: the page says what became of it.",
+    "Compare two miners: the faster one gets larger parts.",
+    "Wait for a lower hash. The next one usually takes as long as all before it.",
+  ],
+  draw: pool,
+  invites: true,
+  connected: (store) => store.totals("pool").miners,
+  submitted: "jobs",
+};
