@@ -4,12 +4,12 @@
  * were refused, and how to take part. Thirty people fit on a projector without scrolling.
  */
 
-import { html, line, put, say, sync } from "../dom.js";
-import { READABLE_SECONDS, paced } from "../frames.js";
+import { html, line, put, say, sync } from "nonsuch/dom.js";
+import { READABLE_SECONDS, paced } from "nonsuch/frames.js";
 import { directing } from "./directing.js";
 import { nameOf, ownRow, peopleTable, remember, remembered, sentence, sentenceOf } from "./people.js";
 
-/** @typedef {import("../store.js").Row} Row */
+/** @typedef {import("nonsuch/store.js").Row} Row */
 
 /** @type {Record<string, string>} what to do in each task */
 const WORDS = {
@@ -23,7 +23,7 @@ const LOCAL =
 const REFUSALS = 6;
 const SECOND_MS = 1000;
 
-/** @type {import("../views.js").Part} */
+/** @type {import("nonsuch/views.js").Part} */
 export function contest(page, root) {
   const { store, colours } = page;
   let own = remembered();
@@ -77,7 +77,7 @@ export function contest(page, root) {
   return paced(page.ask, READABLE_SECONDS, draw);
 }
 
-/** @param {import("../views.js").Page} page */
+/** @param {import("nonsuch/views.js").Page} page */
 function refusalList({ store, colours }) {
   const list = html("ul");
   const title = html("h2", {}, "Last refused");
@@ -105,7 +105,7 @@ function refusalList({ store, colours }) {
   };
 }
 
-/** The address and its code, for phones, and what a student types. @param {import("../views.js").Page} page */
+/** The address and its code, for phones, and what a student types. @param {import("nonsuch/views.js").Page} page */
 function joinBox({ store }) {
   const code = html("img", { alt: "QR code of this page", hidden: true });
   const address = html("p", { class: "address" });

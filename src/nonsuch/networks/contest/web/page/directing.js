@@ -1,13 +1,13 @@
 // @ts-check
 /** The buttons with which the lecturer directs a contest. Students, who only read, do not get them. */
 
-import { mayAct } from "../actions.js";
-import { html, put, say, sync } from "../dom.js";
+import { mayAct } from "nonsuch/actions.js";
+import { html, put, say, sync } from "nonsuch/dom.js";
 import { ranked } from "./people.js";
 
 const AGAIN = "Begin a new round, with all points at zero?";
 
-/** @param {import("../views.js").Page} page */
+/** @param {import("nonsuch/views.js").Page} page */
 export function directing({ store, act, ask }) {
   let isAllowed = false;
   /** @param {string} to @param {string} [person] */

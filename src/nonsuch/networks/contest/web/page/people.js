@@ -1,12 +1,12 @@
 // @ts-check
 /** The people of a contest: the table with one row for each, and the row of the person who looks. */
 
-import { html, put, say, sync } from "../dom.js";
-import { byName, count, percent, rate } from "../format.js";
-import { stored } from "../stored.js";
-import { round } from "./words.js";
+import { html, put, say, sync } from "nonsuch/dom.js";
+import { byName, count, percent, rate } from "nonsuch/format.js";
+import { stored } from "nonsuch/stored.js";
+import { round } from "nonsuch/draw/words.js";
 
-/** @typedef {import("../store.js").Row} Row */
+/** @typedef {import("nonsuch/store.js").Row} Row */
 
 export const TASKS = ["find", "mine", "fast", "attack"];
 const HIDDEN = "•••"; // the name of a muted person
@@ -21,13 +21,13 @@ const TITLES = [
   "Part of the blocks that a selfish miner with this part of the work gets in theory",
 ];
 
-/** Best first. @param {import("../store.js").Store} store @returns {Row[]} */
+/** Best first. @param {import("nonsuch/store.js").Store} store @returns {Row[]} */
 export const ranked = (store) =>
   [...store.table("people").values()].sort(
     (left, right) => left.rank - right.rank || byName(left.name, right.name),
   );
 
-/** The name to show, by the name in blocks. @param {import("../store.js").Store} store @param {string} word */
+/** The name to show, by the name in blocks. @param {import("nonsuch/store.js").Store} store @param {string} word */
 export function nameOf(store, word) {
   const person = store.table("people").get(word);
   return person?.muted ? HIDDEN : (person?.name ?? word);
@@ -63,7 +63,7 @@ function measured(person, isAttack) {
   ];
 }
 
-/** @param {import("../views.js").Page} page @param {(word: string) => void} choose a person */
+/** @param {import("nonsuch/views.js").Page} page @param {(word: string) => void} choose a person */
 export function peopleTable({ store, colours }, choose) {
   const heads = ["", "Name", ...TASKS, "Points", ...USUAL, "Now"].map((head, place) =>
     html("th", { scope: "col", class: columnOf(place) }, head),
@@ -132,7 +132,7 @@ const columnOf = (place) => COLUMNS[place] ?? "number more";
 const COLUMNS = { 0: "number", 1: "name", 6: "number", 10: "now" };
 
 /** The row of the person who looks, and why its last block was refused.
- * @param {import("../views.js").Page} page @param {(word: string) => void} choose */
+ * @param {import("nonsuch/views.js").Page} page @param {(word: string) => void} choose */
 export function ownRow({ store }, choose) {
   const who = html("select", { change: () => choose(who.value) });
   const place = html("b", { class: "place" });
