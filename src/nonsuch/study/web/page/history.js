@@ -1,20 +1,20 @@
 // @ts-check
 /** The blocks of one run of a study: who found them, when, and which were kept secret. */
 
-import { Colours } from "../colours.js";
-import { html, panel, put, say, sync, table, tableLine } from "../dom.js";
-import { seconds, shortId } from "../format.js";
-import { READABLE_SECONDS, motion, paced } from "../frames.js";
-import { moment } from "../moment.js";
-import { figures } from "./plot.js";
-import { shares } from "./shares.js";
-import { tree } from "./tree.js";
+import { Colours } from "nonsuch/colours.js";
+import { html, panel, put, say, sync, table, tableLine } from "nonsuch/dom.js";
+import { seconds, shortId } from "nonsuch/format.js";
+import { READABLE_SECONDS, motion, paced } from "nonsuch/frames.js";
+import { moment } from "nonsuch/moment.js";
+import { figures } from "nonsuch/draw/plot.js";
+import { shares } from "nonsuch/draw/shares.js";
+import { tree } from "nonsuch/draw/tree.js";
 
 const HEADS = ["#Found at", "#Height", "Block", "Parent", "Finder", "Chain", "Secret"];
 
 /** Only miners with a strategy of their own have a colour. If there are none, all have one. */
 class Sides extends Colours {
-  /** @param {import("../views.js").Page} page */
+  /** @param {import("nonsuch/views.js").Page} page */
   constructor({ store, colours }) {
     super();
     this.store = store;
@@ -31,7 +31,7 @@ class Sides extends Colours {
 }
 
 /**
- * @param {import("../views.js").Page} page
+ * @param {import("nonsuch/views.js").Page} page
  * @param {(point: number, run: number) => Promise<boolean>} play
  */
 export function history(page, play) {
@@ -121,7 +121,7 @@ export function history(page, play) {
       root.scrollIntoView({ behavior: motion() ? "smooth" : "auto", block: "start" });
       title.focus({ preventScroll: true });
     },
-    /** @type {import("../views.js").Draw} */
+    /** @type {import("nonsuch/views.js").Draw} */
     draw: (changes, elapsed) => {
       if (changes.any("history")) describe();
       if (root.hidden) return false;
@@ -142,7 +142,7 @@ function legendOf(plotters) {
   return `${letters.join(", ")}. Round blocks were kept secret at first. ${stale}`;
 }
 
-/** The tree in words; made only while it is open. @param {import("../store.js").Store} store */
+/** The tree in words; made only while it is open. @param {import("nonsuch/store.js").Store} store */
 function blockList(store) {
   const { box, body } = table("All blocks, the first one first", HEADS);
   const root = html(
@@ -181,7 +181,7 @@ function blockList(store) {
 
   return {
     root,
-    draw: (/** @type {import("../store.js").Changes} */ changes) =>
+    draw: (/** @type {import("nonsuch/store.js").Changes} */ changes) =>
       void (changes.any("blocks") && show()),
   };
 }

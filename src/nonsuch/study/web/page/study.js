@@ -1,14 +1,14 @@
 // @ts-check
 /** A study: a plot for each measure while it grows, and the blocks behind a point. */
 
-import { html, put, say, sync } from "../dom.js";
-import { graph } from "./study_graph.js";
+import { html, put, say, sync } from "nonsuch/dom.js";
+import { graph } from "./graph.js";
 import { history } from "./history.js";
 
 const CLICK =
   "Click a point to see the blocks of one of its runs. By keyboard, go there with the arrow keys, and press Enter.";
 
-/** @type {import("../views.js").Part} */
+/** @type {import("nonsuch/views.js").Part} */
 export function study(page, root) {
   const { store, act } = page;
   const state = html("p", { class: "quiet" });

@@ -4,18 +4,18 @@
  * where everything is. Each value has a button over it, and the arrow keys go from one to the next.
  */
 
-import { html, keptUnder, put, say, svg, sync } from "../dom.js";
-import { clamp, linear } from "../scale.js";
-import { line, plot } from "./plot.js";
+import { html, keptUnder, put, say, svg, sync } from "nonsuch/dom.js";
+import { clamp, linear } from "nonsuch/scale.js";
+import { line, plot } from "nonsuch/draw/plot.js";
 
 const HEIGHT = 290;
 const MARGIN = { top: 12, right: 16, bottom: 26, left: 52 };
 const ALONE = 9; // half the width of a line of theory that has one place only
 
-/** @typedef {import("../store.js").Row} Mark */
+/** @typedef {import("nonsuch/store.js").Row} Mark */
 
 /**
- * @param {import("../views.js").Page} page
+ * @param {import("nonsuch/views.js").Page} page
  * @param {(point: number) => void} open shows the blocks of a point
  */
 export function graph(page, open) {
@@ -83,7 +83,7 @@ export function graph(page, open) {
   }
 
   /**
-   * @param {import("../store.js").Row} row
+   * @param {import("nonsuch/store.js").Row} row
    * @param {boolean} changed
    * @param {number | undefined} chosen the point whose blocks are shown
    */
@@ -151,7 +151,7 @@ export function graph(page, open) {
   return { root, draw };
 }
 
-/** @param {[number, import("../store.js").Row]} series */
+/** @param {[number, import("nonsuch/store.js").Row]} series */
 function makeName([number, { name, shape }]) {
   const drawing = svg(
     "svg",
