@@ -37,10 +37,6 @@ READ: Mapping[str, object] = {
     "rate(0)": "0 H/s",
     "rate(2.5e9)": "2.50 GH/s",
     "rate(null)": "–",
-    "rangeFor(36.6e6, 1e8)": 2_000_000_000,
-    "rangeFor(45e6, 2e9)": 2_000_000_000,
-    "rangeFor(60e6, 2e9)": 4_000_000_000,
-    "rangeFor(0, 1e8)": 100_000_000,
     "percent(0.0643)": "6.4 %",
     "wholeOf('1e7')": 10_000_000,
     "wholeOf('1_000_000')": 1_000_000,
@@ -123,3 +119,15 @@ def test_a_branch_keeps_its_lane(page: Page) -> None:
         return layOut([...best, block('x', 'a', 1, false)], new Map([['x', -2]])).get('x');
     }""")
     assert lane == -2
+
+
+RANGES = {
+    "rangeFor(36.6e6, 1e8)": 2_000_000_000,
+    "rangeFor(45e6, 2e9)": 2_000_000_000,
+    "rangeFor(60e6, 2e9)": 4_000_000_000,
+    "rangeFor(0, 1e8)": 100_000_000,
+}
+
+
+def test_the_range_of_a_job_takes_about_a_minute(page: Page) -> None:
+    assert _called(page, "networks/pool/range.js", RANGES) == RANGES

@@ -4,10 +4,10 @@
  * log2(n) bits; nine of ten searches stay inside the band.
  */
 
-import { html, put, say, svg } from "../dom.js";
-import { seconds, zeroBits } from "../format.js";
-import { linear, ticks, timeTicks } from "../scale.js";
-import { line, plot, steps } from "./plot.js";
+import { html, put, say, svg } from "nonsuch/dom.js";
+import { seconds, zeroBits } from "nonsuch/format.js";
+import { linear, ticks, timeTicks } from "nonsuch/scale.js";
+import { line, plot, steps } from "nonsuch/draw/plot.js";
 
 const MARGIN = { top: 10, right: 16, bottom: 26, left: 36 };
 const HEIGHT = 200;
@@ -17,7 +17,7 @@ const SAMPLES = 60;
 const bitsAt = (q) => -Math.log2(-Math.log(1 - q));
 const [LOW, MIDDLE, HIGH] = [bitsAt(0.95), bitsAt(0.5), bitsAt(0.05)];
 
-/** @param {import("../views.js").Page} page */
+/** @param {import("nonsuch/views.js").Page} page */
 export function best(page) {
   const chart = plot(page, { height: HEIGHT, margin: MARGIN });
   const band = svg("path", { class: "band" });
@@ -28,7 +28,7 @@ export function best(page) {
   const caption = html("p", { class: "quiet caption" });
   const root = html("div", {}, chart.root, caption);
 
-  /** @param {import("../store.js").Changes} changes @param {import("../store.js").Row | undefined} job */
+  /** @param {import("nonsuch/store.js").Changes} changes @param {import("nonsuch/store.js").Row | undefined} job */
   function draw(changes, job) {
     if (!job || (!changes.any("best", "jobs") && !chart.resized())) return;
     const rows = [...page.store.owned("best", job.job).values()].sort(

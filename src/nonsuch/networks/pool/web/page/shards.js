@@ -4,10 +4,11 @@
  * miner. All shards with the same state are one path, so that thousands can be drawn quickly.
  */
 
-import { html, put, say, svg, sync } from "../dom.js";
-import { amount, byName, count, percent, plural, short } from "../format.js";
-import { linear, ticks } from "../scale.js";
-import { fillLegend, legend, plot } from "./plot.js";
+import { html, put, say, svg, sync } from "nonsuch/dom.js";
+import { amount, byName, count, percent, plural, short } from "nonsuch/format.js";
+import { linear, ticks } from "nonsuch/scale.js";
+import { fillLegend, legend, plot } from "nonsuch/draw/plot.js";
+import { fillOf, patterns } from "./patterns.js";
 
 /** @type {Record<string, string>} in the order in which they are painted and listed */
 const STATES = {
@@ -34,7 +35,7 @@ const HINT = "The lower bar shows the miner of each part. Point at a part for de
  * @typedef {{start: number, stop: number, state: string, node: string}} Shard
  */
 
-/** @param {import("../views.js").Page} page */
+/** @param {import("nonsuch/views.js").Page} page */
 export function shards(page) {
   const chart = plot(page, { height: 74, margin: MARGIN });
   const paths = new Map(
@@ -46,6 +47,7 @@ export function shards(page) {
   const free = svg("rect", { class: "shards free", y: MARGIN.top, height: BAR });
   const owners = svg("g");
   const last = svg("text", { "text-anchor": "end", y: 70 });
+  chart.drawing.append(patterns());
   chart.inner.append(free, ...paths.values(), owners, svg("text", { y: 70 }, "0"), last);
   const pointed = html("p", { class: "quiet pointed" }, HINT);
   const states = html("ul", { class: "legend states", "aria-label": "The range by state" });
@@ -69,7 +71,7 @@ export function shards(page) {
     return `${count(row.start)} to ${count(row.stop - 1)}: ${STATES[row.state] ?? row.state}${row.node ? `, ${row.node}` : ""}`;
   }
 
-  /** @param {import("../store.js").Changes} changes @param {import("../store.js").Row | undefined} current */
+  /** @param {import("nonsuch/store.js").Changes} changes @param {import("nonsuch/store.js").Row | undefined} current */
   function draw(changes, current) {
     if (!changes.any("shards", "jobs") && !chart.resized()) return;
     job = current && { first: Number(current.first), last: Number(current.last) };
@@ -173,9 +175,6 @@ export function shards(page) {
 
   return { root, draw };
 }
-
-/** @param {string} state */
-const fillOf = (state) => (state === "done" ? null : `url(#pattern-${state})`);
 
 /** @param {string} state */
 function stateItem(state) {

@@ -1,34 +1,25 @@
 // @ts-check
 /** A pool: the selected job with its range, best hash and miners; audits; all jobs. */
 
-import { mayAct } from "../actions.js";
-import { html, panel, put, say, sync, table } from "../dom.js";
-import {
-  amount,
-  count,
-  percent,
-  plural,
-  rangeFor,
-  rate,
-  seconds,
-  speedOf,
-  wholeOf,
-} from "../format.js";
-import { paced } from "../frames.js";
-import { crowdOf } from "../members.js";
-import { moment } from "../moment.js";
-import { program } from "../program.js";
+import { mayAct } from "nonsuch/actions.js";
+import { html, panel, put, say, sync, table } from "nonsuch/dom.js";
+import { amount, count, percent, plural, rate, seconds, speedOf, wholeOf } from "nonsuch/format.js";
+import { paced } from "nonsuch/frames.js";
+import { crowdOf } from "nonsuch/members.js";
+import { moment } from "nonsuch/moment.js";
+import { program } from "nonsuch/program.js";
+import { figures } from "nonsuch/draw/plot.js";
+import { rates } from "nonsuch/draw/rates.js";
+import { hash } from "nonsuch/draw/words.js";
 import { best } from "./best.js";
-import { figures } from "./plot.js";
-import { rates } from "./rates.js";
+import { rangeFor } from "./range.js";
 import { shards } from "./shards.js";
-import { hash } from "./words.js";
 
 const DRAWN_SECONDS = 0.1; // drawing thousands of shards takes long
 const MESSAGE_CHARACTERS = 80; // of a job that is not on top
 const UPTO = 100_000_000; // while the pool's speed is not known
 
-/** @type {import("../views.js").Part} */
+/** @type {import("nonsuch/views.js").Part} */
 export function pool(page, root) {
   const { store } = page;
   const summary = figures(["Hash rate", "Done", "Left", "Miners"]);
@@ -81,24 +72,24 @@ export function pool(page, root) {
   });
 }
 
-/** What to do first. @param {import("../store.js").Row} about */
+/** What to do first. @param {import("nonsuch/store.js").Row} about */
 const noJob = (about) =>
   mayAct(about)
     ? "No job yet. Submit one: the form is above."
     : `No job yet. The command \`${program} submit\` gives the pool one.`;
 
-/** Why a job does not go on. @param {import("../store.js").Store} store */
+/** Why a job does not go on. @param {import("nonsuch/store.js").Store} store */
 const noMiner = ({ about }) =>
   `The job waits, because no miner is connected.${about.reporter ? ` The command \`${program} miner\` starts one.` : ""}`;
 
-/** All miners, and those that can search. @param {import("../store.js").Store} store */
+/** All miners, and those that can search. @param {import("nonsuch/store.js").Store} store */
 function minersOf(store) {
   const all = [...store.table("nodes").values()].filter((node) => node.role === "miner");
   return { all, up: all.filter((node) => node.state === "up" && node.linked !== false) };
 }
 
 /** The selected job, or else the newest that runs, or else that of the latest answer.
- * @param {import("../store.js").Store} store @param {string} chosen */
+ * @param {import("nonsuch/store.js").Store} store @param {string} chosen */
 function jobNow(store, chosen) {
   const jobs = store.table("jobs");
   if (jobs.has(chosen)) return jobs.get(chosen);
@@ -106,15 +97,15 @@ function jobNow(store, chosen) {
   return rows.find((row) => row.state === "running") ?? latestAnswer(store) ?? rows[0];
 }
 
-/** The job that got its answer last. @param {import("../store.js").Store} store @param {string} [but] a job to leave out */
+/** The job that got its answer last. @param {import("nonsuch/store.js").Store} store @param {string} [but] a job to leave out */
 const latestAnswer = (store, but) =>
   [...store.table("jobs").values()]
     .filter((row) => row.hash && row.job !== but)
     .sort((left, right) => right.finished - left.finished)[0];
 
 /**
- * @param {import("../views.js").Page} page @param {import("./plot.js").Figures} tiles
- * @param {import("../store.js").Row | undefined} job
+ * @param {import("nonsuch/views.js").Page} page @param {import("nonsuch/draw/plot.js").Figures} tiles
+ * @param {import("nonsuch/store.js").Row | undefined} job
  */
 function summarise(page, tiles, job) {
   const { store } = page;
@@ -148,7 +139,7 @@ function summarise(page, tiles, job) {
   );
 }
 
-/** The miners that do not search: "1 silent, 2 not running". @param {import("../store.js").Row[]} miners */
+/** The miners that do not search: "1 silent, 2 not running". @param {import("nonsuch/store.js").Row[]} miners */
 function othersOf(miners) {
   const silent = miners.filter((node) => node.state === "silent").length;
   const alone = miners.filter(
@@ -166,11 +157,11 @@ function othersOf(miners) {
     .join(", ");
 }
 
-/** Rounded down, so that only the whole is 100 %. @param {import("../store.js").Row} job */
+/** Rounded down, so that only the whole is 100 %. @param {import("nonsuch/store.js").Row} job */
 const doneOf = (job) =>
   Number(job.total) ? Math.floor((1000 * Number(job.done)) / Number(job.total)) / 1000 : 1;
 
-/** @param {HTMLElement} box @param {import("../store.js").Row | undefined} job */
+/** @param {HTMLElement} box @param {import("nonsuch/store.js").Row | undefined} job */
 function showAnswer(box, job) {
   box.hidden = !job || (!job.hash && !job.best_hash);
   if (box.hidden || !job) return;
@@ -185,7 +176,7 @@ function showAnswer(box, job) {
 }
 
 /** The latest answer of another job, so that the job on top does not cover it.
- * @param {HTMLElement} box @param {import("../store.js").Row | undefined} job */
+ * @param {HTMLElement} box @param {import("nonsuch/store.js").Row | undefined} job */
 function showBefore(box, job) {
   box.hidden = !job;
   if (!job) return;
@@ -194,19 +185,19 @@ function showBefore(box, job) {
   box.replaceChildren(label, html("span", {}, whose), ...proofOf(job, job.nonce, job.hash));
 }
 
-/** @param {import("../store.js").Row} job @param {number | string} nonce @param {string} digits */
+/** @param {import("nonsuch/store.js").Row} job @param {number | string} nonce @param {string} digits */
 const proofOf = (job, nonce, digits) => [
   html("span", { class: "nonce" }, `nonce ${count(nonce)}`),
   hash(digits),
   job.verified ? html("span", { class: "verified" }, "✓ verified") : "",
 ];
 
-/** The pool's speed in hashes a second. @param {import("../store.js").Store} store */
+/** The pool's speed in hashes a second. @param {import("nonsuch/store.js").Store} store */
 const speedNow = (store) => store.totals("pool").rate || speedOf(minersOf(store).up).sum;
 
 /**
  * Without a text, each field counts as what it shows. The range it shows takes about a minute.
- * @param {import("../views.js").Page} page @param {() => void} sent
+ * @param {import("nonsuch/views.js").Page} page @param {() => void} sent
  */
 function form({ store, act, ask }, sent) {
   const message = html("input", {
@@ -255,11 +246,11 @@ function form({ store, act, ask }, sent) {
   };
 }
 
-/** @param {import("../views.js").Page} page @param {(job: string) => void} choose */
+/** @param {import("nonsuch/views.js").Page} page @param {(job: string) => void} choose */
 function jobTable({ store }, choose) {
   const { box, body } = table("Jobs", ["Message", "#Last nonce", "State", "#Done", "#Answer", "#"]);
   const root = panel("Jobs", box);
-  /** @param {import("../store.js").Row} job */
+  /** @param {import("nonsuch/store.js").Row} job */
   const make = (job) => {
     const show = html(
       "button",
@@ -306,7 +297,7 @@ function jobTable({ store }, choose) {
   };
 }
 
-/** @param {import("../views.js").Page} page */
+/** @param {import("nonsuch/views.js").Page} page */
 function auditList({ store }) {
   const { box, body } = table("Audits, the newest first", [
     "Time",
@@ -319,7 +310,7 @@ function auditList({ store }) {
   const root = panel("Audits", summary, box);
   return {
     root,
-    /** @param {import("../store.js").Changes} changes */
+    /** @param {import("nonsuch/store.js").Changes} changes */
     draw: (changes) => {
       if (!changes.any("audits")) return;
       const rows = [...store.table("audits")].reverse();
@@ -339,7 +330,7 @@ function auditList({ store }) {
   };
 }
 
-/** @param {import("../store.js").Row} row @param {import("../store.js").Row} about */
+/** @param {import("nonsuch/store.js").Row} row @param {import("nonsuch/store.js").Row} about */
 const auditRow = (row, about) =>
   html(
     "tr",
