@@ -190,14 +190,3 @@ export function median(values) {
   const middle = sorted.length >> 1;
   return sorted.length % 2 ? sorted[middle] : (sorted[middle - 1] + sorted[middle]) / 2;
 }
-
-const SATOSHIS = 1e8;
-
-/** 312500000 -> "3.125 BTC". @param {number} satoshis @param {number} [digits] */
-export function bitcoins(satoshis, digits = 4) {
-  const text = Number((satoshis / SATOSHIS).toPrecision(digits)).toFixed(8);
-  return `${text.replace(/\.?0+$/, "")} BTC`;
-}
-
-/** An address as in the names of workers: "bc1qw508…v8f3t4". @param {string} address */
-export const shortAddress = (address) => address.replace(/^(.{8}).{16,}(.{6})$/, "$1…$2");

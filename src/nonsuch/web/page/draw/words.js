@@ -2,7 +2,7 @@
 /** Short texts that several views share. */
 
 import { html } from "../dom.js";
-import { plural, seconds, zeroBits, zeroDigits } from "../format.js";
+import { seconds, zeroBits, zeroDigits } from "../format.js";
 
 /** A hash with its leading zeros highlighted, and its leading zero bits. @param {string} digits */
 export function hash(digits) {
@@ -23,14 +23,6 @@ export const node = (colours, name) =>
     html("span", { class: `swatch ${colours.of(name)}`, "aria-hidden": "true" }),
     name || "–",
   );
-
-/** How many miners of a Stratum pool have no row. @param {import("../store.js").Store} store */
-export function unlisted(store) {
-  const rows = [...store.table("workers").values()];
-  const listed = rows.reduce((sum, worker) => sum + worker.miners, 0);
-  const more = (store.totals("pool").miners ?? 0) - listed;
-  return more > 0 ? ` ${plural(more, "more miner")} not listed.` : "";
-}
 
 /** A planned duration: "2 s", not "2.00 s". @param {number} value */
 export const round = (value) => seconds(value).replace(/\.0+ /, " ");

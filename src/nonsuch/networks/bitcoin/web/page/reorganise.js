@@ -1,9 +1,9 @@
 // @ts-check
 /** The button with which the Bitcoin node replaces its last blocks. */
 
-import { html } from "../dom.js";
+import { html } from "nonsuch/dom.js";
 
-/** @type {import("../views.js").Part} */
+/** @type {import("nonsuch/views.js").Part} */
 export function reorganiseButton({ store, act }, root) {
   const click = () => act("/api/reorganise");
   const button = html("button", { type: "button", click }, "Reorganise the chain");

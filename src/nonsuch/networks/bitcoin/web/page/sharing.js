@@ -4,10 +4,11 @@
  * the lower edge is the reward. Each address has a band from its work to its part of the reward.
  */
 
-import { html, panel, put, say, svg, sync } from "../dom.js";
-import { bitcoins, byName, percent, shortAddress } from "../format.js";
-import { linear } from "../scale.js";
-import { fillLegend, legend, plot } from "./plot.js";
+import { html, panel, put, say, svg, sync } from "nonsuch/dom.js";
+import { byName, percent } from "nonsuch/format.js";
+import { linear } from "nonsuch/scale.js";
+import { fillLegend, legend, plot } from "nonsuch/draw/plot.js";
+import { bitcoins, shortAddress } from "./words.js";
 
 const MARGIN = { top: 8, right: 12, bottom: 8, left: 84 };
 const HEIGHT = 120;
@@ -16,7 +17,7 @@ const RAISED = "⁰¹²³⁴⁵⁶⁷⁸⁹";
 
 /** @typedef {{address: string, hue: string, part: number, reward: number}} Share */
 
-/** @param {import("../views.js").Page} page */
+/** @param {import("nonsuch/views.js").Page} page */
 export function sharing(page) {
   const { store } = page;
   const chart = plot(page, { height: HEIGHT, margin: MARGIN });
@@ -28,7 +29,7 @@ export function sharing(page) {
   const root = panel("How the next block is shared", chart.root, names, caption);
   root.hidden = true;
 
-  /** @param {import("../store.js").Changes} changes */
+  /** @param {import("nonsuch/store.js").Changes} changes */
   function draw(changes) {
     if (!changes.any("shared_parts", "bitcoin_totals", "workers") && !chart.resized()) return;
     const { share_window: hashes = 0, share_filled: filled = 0 } = store.totals("bitcoin");
@@ -76,7 +77,7 @@ export function sharing(page) {
 }
 
 /** The addresses in a fixed order, each with the colour of one of its workers.
- * @param {import("../views.js").Page} page @returns {Share[]} */
+ * @param {import("nonsuch/views.js").Page} page @returns {Share[]} */
 function parts({ store, colours }) {
   const workers = [...store.table("workers")];
   return [...store.table("shared_parts")]

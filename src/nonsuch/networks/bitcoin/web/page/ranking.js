@@ -4,9 +4,9 @@
  * best share. A sentence has the place of the first one, or of the one whose name was clicked.
  */
 
-import { html, panel, put, say, sync } from "../dom.js";
-import { byName, count, difficulty } from "../format.js";
-import { stored } from "../stored.js";
+import { html, panel, put, say, sync } from "nonsuch/dom.js";
+import { byName, count, difficulty } from "nonsuch/format.js";
+import { stored } from "nonsuch/stored.js";
 import { unlisted } from "./words.js";
 
 const LEAST = 2; // one worker alone has no rank
@@ -16,7 +16,7 @@ const KEY = "nonsuch-followed";
 
 /** @typedef {{name: string, blocks: number, best: number, place: number}} Rank */
 
-/** @param {import("../views.js").Page} page */
+/** @param {import("nonsuch/views.js").Page} page */
 export function ranking({ store, colours }) {
   const sentence = html("p", { class: "own", role: "status" });
   const list = html("ol", { class: "ranks" });
@@ -80,7 +80,7 @@ export function ranking({ store, colours }) {
     say(caption, `${rule}${unlisted(store)} Click a name to see its place here.`);
   }
 
-  /** @param {import("../store.js").Changes} changes */
+  /** @param {import("nonsuch/store.js").Changes} changes */
   const draw = (changes) => {
     if (changes.any("workers", "nodes", "pool_totals")) show(); // nodes have the colours
   };
@@ -88,7 +88,7 @@ export function ranking({ store, colours }) {
 }
 
 /** Those that left keep their place: at the end of a lesson, all students stop their miners.
- * @param {import("../store.js").Store} store @returns {Rank[]} */
+ * @param {import("nonsuch/store.js").Store} store @returns {Rank[]} */
 function ranked(store) {
   const ranks = [...store.table("workers")]
     .filter(([name, worker]) => name !== OWN && (worker.miners > 0 || worker.best > 0))

@@ -1,31 +1,30 @@
 // @ts-check
 /** A Stratum pool: the next block, the workers with their shares, and the blocks found. */
 
-import { html, panel, put, say, svg, sync, table, tableLine } from "../dom.js";
+import { html, panel, put, say, svg, sync, table, tableLine } from "nonsuch/dom.js";
 import {
   amount,
   badge,
-  bitcoins,
   byName,
   count,
   difficulty,
   plural,
   rate,
   seconds,
-  shortAddress,
   shortId,
   whole,
-} from "../format.js";
-import { READABLE_SECONDS, paced } from "../frames.js";
-import { moment } from "../moment.js";
-import { linear, ticks } from "../scale.js";
-import { bars, figures, plot } from "./plot.js";
+} from "nonsuch/format.js";
+import { READABLE_SECONDS, paced } from "nonsuch/frames.js";
+import { moment } from "nonsuch/moment.js";
+import { linear, ticks } from "nonsuch/scale.js";
+import { bars, figures, plot } from "nonsuch/draw/plot.js";
+import { rates } from "nonsuch/draw/rates.js";
+import { shares } from "nonsuch/draw/shares.js";
+import { node } from "nonsuch/draw/words.js";
 import { ranking } from "./ranking.js";
-import { rates } from "./rates.js";
-import { shares } from "./shares.js";
 import { sharing } from "./sharing.js";
 import { week } from "./week.js";
-import { node, unlisted } from "./words.js";
+import { bitcoins, shortAddress, unlisted } from "./words.js";
 
 const MARGIN = { top: 10, right: 12, bottom: 26, left: 58 };
 const HEIGHT = 200;
@@ -60,9 +59,9 @@ const OUTCOMES = {
   refused: ["refused", "wide wrong"],
 };
 
-/** @typedef {import("../store.js").Row} Row */
+/** @typedef {import("nonsuch/store.js").Row} Row */
 
-/** @type {import("../views.js").Part} */
+/** @type {import("nonsuch/views.js").Part} */
 export function bitcoin(page, root) {
   const { store } = page;
   const trouble = html("p", { class: "notice", hidden: true });
@@ -110,7 +109,7 @@ export function bitcoin(page, root) {
   });
 }
 
-/** @param {import("../store.js").Store} store @param {import("./plot.js").Figures} tiles */
+/** @param {import("nonsuch/store.js").Store} store @param {import("nonsuch/draw/plot.js").Figures} tiles */
 function summarise(store, tiles) {
   const { miners = 0, rate: fast = 0 } = store.totals("pool");
   const all = store.totals("bitcoin");
@@ -126,7 +125,7 @@ function summarise(store, tiles) {
 }
 
 /** The time of day, and before today also the date.
- * @param {number | null | undefined} at @param {import("../store.js").Store} store */
+ * @param {number | null | undefined} at @param {import("nonsuch/store.js").Store} store */
 function when(at, store) {
   if (at == null) return "earlier";
   const time = moment(at, store.about);
@@ -148,7 +147,7 @@ function lasting(value) {
 }
 
 /** The best share of each worker, and the difficulty of a block: how close they came.
- * @param {import("../views.js").Page} page */
+ * @param {import("nonsuch/views.js").Page} page */
 function bestShares(page) {
   const { store, colours } = page;
   const chart = plot(page, { height: HEIGHT, margin: MARGIN });
@@ -157,7 +156,7 @@ function bestShares(page) {
   chart.inner.append(group, goal);
   const caption = html("p", { class: "quiet caption" });
 
-  /** @param {import("../store.js").Changes} changes */
+  /** @param {import("nonsuch/store.js").Changes} changes */
   function draw(changes) {
     const due = changes.any("workers", "nodes", "bitcoin_totals", "pool_totals");
     if (!due && !chart.resized()) return;
@@ -203,7 +202,7 @@ function bestShares(page) {
   return { root: html("div", {}, chart.root, caption), draw };
 }
 
-/** What a block takes. @param {import("../store.js").Store} store */
+/** What a block takes. @param {import("nonsuch/store.js").Store} store */
 function outlook(store) {
   const { chain, height, difficulty: block } = store.totals("bitcoin");
   const fast = store.totals("pool").rate;
@@ -226,13 +225,13 @@ function fitting(name, room) {
 }
 
 /** What the next block pays a worker: a part to its address if miners share it, otherwise the address.
- * @param {Row} worker @param {import("../store.js").Store} store */
+ * @param {Row} worker @param {import("nonsuch/store.js").Store} store */
 function payment({ pays, reward }, store) {
   if (!pays || !store.totals("bitcoin").share_window) return pays || "–";
   return reward == null ? "–" : `${bitcoins(reward)} to ${shortAddress(pays)}`;
 }
 
-/** @param {import("../views.js").Page} page */
+/** @param {import("nonsuch/views.js").Page} page */
 function workerTable({ store, colours }) {
   const { box, body } = table("Workers", WORKER);
   const note = html("p", { class: "quiet caption" });
@@ -267,7 +266,7 @@ function workerTable({ store, colours }) {
 
   return {
     root,
-    /** @param {import("../store.js").Changes} changes */
+    /** @param {import("nonsuch/store.js").Changes} changes */
     draw: (changes) => {
       if (!changes.any("workers", "nodes", "pool_totals", "bitcoin_totals")) return;
       const rows = [...store.table("workers")].sort(([left], [right]) => byName(left, right));
@@ -288,7 +287,7 @@ function workerTable({ store, colours }) {
   };
 }
 
-/** @param {import("../views.js").Page} page */
+/** @param {import("nonsuch/views.js").Page} page */
 function blockTable({ store, colours }) {
   const { box, body } = table("Blocks found, the newest first", BLOCK);
   const none = html("p", { class: "quiet" }, "No block yet.");
@@ -319,7 +318,7 @@ function blockTable({ store, colours }) {
 
   return {
     root,
-    /** @param {import("../store.js").Changes} changes */
+    /** @param {import("nonsuch/store.js").Changes} changes */
     draw: (changes) => {
       if (!changes.any("found_blocks", "nodes")) return;
       const rows = [...store.table("found_blocks").values()].sort(

@@ -1,10 +1,10 @@
 // @ts-check
 /** The hash rate of a Stratum pool in each hour of the last week, stacked by worker. */
 
-import { panel, put, svg, sync } from "../dom.js";
-import { byName, rate } from "../format.js";
-import { linear, ticks } from "../scale.js";
-import { fillLegend, legend, plot } from "./plot.js";
+import { panel, put, svg, sync } from "nonsuch/dom.js";
+import { byName, rate } from "nonsuch/format.js";
+import { linear, ticks } from "nonsuch/scale.js";
+import { fillLegend, legend, plot } from "nonsuch/draw/plot.js";
 
 const MARGIN = { top: 10, right: 12, bottom: 26, left: 64 };
 const HEIGHT = 160;
@@ -15,7 +15,7 @@ const DAYS = ["Sunday", "Monday", "Tuesday", "Wednesday", "Thursday", "Friday", 
 
 /** @typedef {{name: string, hue: string, rates: number[]}} Layer */
 
-/** @param {import("../views.js").Page} page */
+/** @param {import("nonsuch/views.js").Page} page */
 export function week(page) {
   const { store } = page;
   const chart = plot(page, { height: HEIGHT, margin: MARGIN });
@@ -25,7 +25,7 @@ export function week(page) {
   const root = panel("Hash rate of the last week", chart.root, names);
   root.hidden = true;
 
-  /** @param {import("../store.js").Changes} changes */
+  /** @param {import("nonsuch/store.js").Changes} changes */
   function draw(changes) {
     if (!changes.any("weeks") && !chart.resized()) return;
     const all = store.table("weeks").get("") ?? { at: 0, rates: [] };
@@ -65,7 +65,7 @@ export function week(page) {
 }
 
 /** The workers, and what the others have done together.
- * @param {import("../views.js").Page} page @param {number[]} all @returns {Layer[]} */
+ * @param {import("nonsuch/views.js").Page} page @param {number[]} all @returns {Layer[]} */
 function stack({ store, colours }, all) {
   const own = [...store.table("weeks")].filter(([name]) => name);
   own.sort(([left], [right]) => byName(left, right));
