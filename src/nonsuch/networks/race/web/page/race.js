@@ -1,14 +1,14 @@
 // @ts-check
 /** Races: for each transaction, a lane for each node on a common time axis; and the ledger. */
 
-import { mayAct } from "../actions.js";
-import { html, panel, put, say, svg, sync, table } from "../dom.js";
-import { byName, count, plural, seconds, zeroDigits } from "../format.js";
-import { moment } from "../moment.js";
-import { linear, ticks } from "../scale.js";
-import { figures, plot } from "./plot.js";
-import { transaction } from "./transaction.js";
-import { hash, round } from "./words.js";
+import { mayAct } from "nonsuch/actions.js";
+import { html, panel, put, say, svg, sync, table } from "nonsuch/dom.js";
+import { byName, count, plural, seconds, zeroDigits } from "nonsuch/format.js";
+import { moment } from "nonsuch/moment.js";
+import { linear, ticks } from "nonsuch/scale.js";
+import { figures, plot } from "nonsuch/draw/plot.js";
+import { transaction } from "nonsuch/draw/transaction.js";
+import { hash, round } from "nonsuch/draw/words.js";
 
 const SHOWN = 6;
 const LANES_MAX = 10; // nodes with a lane of their own in each race
@@ -16,9 +16,9 @@ const WINNERS_MAX = 3; // nodes named with their wins
 const MARGIN = { top: 6, right: 118, bottom: 24, left: 84 };
 const LANE = 30;
 
-/** @typedef {import("../store.js").Row} Row */
+/** @typedef {import("nonsuch/store.js").Row} Row */
 
-/** @type {import("../views.js").Part} */
+/** @type {import("nonsuch/views.js").Part} */
 export function race(page, root) {
   const { store } = page;
   const ask = transaction(page);
@@ -67,7 +67,7 @@ function noRace(about) {
   return mayAct(about) ? "No race yet. Send a transaction: the form is above." : "No race yet.";
 }
 
-/** @param {import("../views.js").Page} page @param {import("./plot.js").Figures} tiles @param {Row[]} rows the newest first */
+/** @param {import("nonsuch/views.js").Page} page @param {import("nonsuch/draw/plot.js").Figures} tiles @param {Row[]} rows the newest first */
 function summarise({ store }, tiles, rows) {
   const last = rows.find((row) => row.winner);
   const entry = [...store.table("ledger").values()].at(-1);
@@ -115,7 +115,7 @@ function drawn(list) {
 const spent = (lane) =>
   lane?.completed != null && lane.started != null ? lane.completed - lane.started : null;
 
-/** One transaction's race. @param {import("../views.js").Page} page */
+/** One transaction's race. @param {import("nonsuch/views.js").Page} page */
 function card(page) {
   const { store, colours } = page;
   const title = html("h3");
@@ -142,7 +142,7 @@ function card(page) {
     html("details", {}, html("summary", {}, "Times to the microsecond"), times.box),
   );
 
-  /** @param {import("../store.js").Changes} changes @param {string} key */
+  /** @param {import("nonsuch/store.js").Changes} changes @param {string} key */
   function draw(changes, key) {
     const row = store.table("races").get(key);
     const changed =
@@ -280,7 +280,7 @@ const wordsOf = (lane) =>
     ? "found, waits"
     : (STATES[lane.state] ?? lane.state);
 
-/** The ledger's columns are those of its file. @param {import("../views.js").Page} page */
+/** The ledger's columns are those of its file. @param {import("nonsuch/views.js").Page} page */
 function ledgerTable({ store }) {
   const box = html("div", { class: "scroll", tabindex: 0, role: "group", "aria-label": "Ledger" });
   const root = panel("Ledger", box);
@@ -304,7 +304,7 @@ function ledgerTable({ store }) {
 
   return {
     root,
-    /** @param {import("../store.js").Changes} changes */
+    /** @param {import("nonsuch/store.js").Changes} changes */
     draw: (changes) => {
       if (!changes.any("ledger")) return;
       const rows = [...store.table("ledger")].reverse();
