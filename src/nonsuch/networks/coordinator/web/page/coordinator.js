@@ -1,14 +1,14 @@
 // @ts-check
 /** A coordinator: its rounds (a header is sent, answers come), and its agents. */
 
-import { html, panel, put, say, svg, sync, table, tableLine } from "../dom.js";
-import { byName, count, median, percent, plural, seconds, shortId, speed } from "../format.js";
-import { READABLE_SECONDS, paced } from "../frames.js";
-import { moment } from "../moment.js";
-import { program } from "../program.js";
-import { linear, ticks } from "../scale.js";
-import { bars, figures, plot } from "./plot.js";
-import { noBlock, node } from "./words.js";
+import { html, panel, put, say, svg, sync, table, tableLine } from "nonsuch/dom.js";
+import { byName, count, median, percent, plural, seconds, shortId, speed } from "nonsuch/format.js";
+import { READABLE_SECONDS, paced } from "nonsuch/frames.js";
+import { moment } from "nonsuch/moment.js";
+import { program } from "nonsuch/program.js";
+import { linear, ticks } from "nonsuch/scale.js";
+import { bars, figures, plot } from "nonsuch/draw/plot.js";
+import { noBlock, node } from "nonsuch/draw/words.js";
 
 const MARGIN = { top: 10, right: 12, bottom: 24, left: 58 };
 const HEIGHT = 170;
@@ -30,9 +30,9 @@ const ROUND = [
 ];
 const AGENT = ["Agent", "Address", "#Answers", "#Accepted", "#Stale", "#Refused", "#Rate"];
 
-/** @typedef {import("../store.js").Row} Row */
+/** @typedef {import("nonsuch/store.js").Row} Row */
 
-/** @type {import("../views.js").Part} */
+/** @type {import("nonsuch/views.js").Part} */
 export function coordinator(page, root) {
   const { store } = page;
   const summary = figures(["Round", "Time per round", "Answers", "Stale", "Agents"]);
@@ -54,14 +54,14 @@ export function coordinator(page, root) {
   });
 }
 
-/** @param {import("../store.js").Store} store */
+/** @param {import("nonsuch/store.js").Store} store */
 const sorted = (store) =>
   [...store.table("rounds").values()].sort((left, right) => left.height - right.height);
 
 /** @param {Row} round */
 const took = (round) => (round.solved == null ? null : round.solved - round.at);
 
-/** @param {import("../store.js").Store} store @param {import("./plot.js").Figures} tiles */
+/** @param {import("nonsuch/store.js").Store} store @param {import("nonsuch/draw/plot.js").Figures} tiles */
 function summarise(store, tiles) {
   const rounds = sorted(store);
   const solved = rounds.map(took).filter((one) => one != null);
@@ -83,13 +83,13 @@ function summarise(store, tiles) {
   tiles.set("Agents", count(agents), speed(...known));
 }
 
-/** A bar a round, in its winner's colour. @param {import("../views.js").Page} page */
+/** A bar a round, in its winner's colour. @param {import("nonsuch/views.js").Page} page */
 function roundTimes(page) {
   const chart = plot(page, { height: HEIGHT, margin: MARGIN });
   const group = svg("g");
   chart.inner.append(group);
 
-  /** @param {import("../store.js").Changes} changes */
+  /** @param {import("nonsuch/store.js").Changes} changes */
   function draw(changes) {
     if (!changes.any("rounds") && !chart.resized()) return;
     const rounds = sorted(page.store)
@@ -130,7 +130,7 @@ function roundTimes(page) {
   return { root: chart.root, draw };
 }
 
-/** @param {import("../views.js").Page} page */
+/** @param {import("nonsuch/views.js").Page} page */
 function roundTable({ store, colours }) {
   const { box, body } = table("Rounds, the newest first", ROUND);
   const root = panel("Rounds", box);
@@ -162,7 +162,7 @@ function roundTable({ store, colours }) {
 
   return {
     root,
-    /** @param {import("../store.js").Changes} changes */
+    /** @param {import("nonsuch/store.js").Changes} changes */
     draw: (changes) => {
       if (changes.any("rounds"))
         sync(
@@ -176,7 +176,7 @@ function roundTable({ store, colours }) {
   };
 }
 
-/** @param {import("../views.js").Page} page */
+/** @param {import("nonsuch/views.js").Page} page */
 function agentTable({ store, colours }) {
   const { box, body } = table("Agents", AGENT);
   const note = html("p", { class: "quiet caption" });
@@ -184,7 +184,7 @@ function agentTable({ store, colours }) {
   const heading = /** @type {Element} */ (box.querySelectorAll("th")[1]);
   return {
     root,
-    /** @param {import("../store.js").Changes} changes */
+    /** @param {import("nonsuch/store.js").Changes} changes */
     draw: (changes) => {
       if (!changes.any("agents", "nodes")) return;
       const rows = [...store.table("agents")].sort(([left], [right]) => byName(left, right));
