@@ -47,7 +47,7 @@
  */
 
 /** Networks whose views are in the shared page. */
-const SHARED = ["gossip", "peer"];
+const SHARED = ["peer"];
 
 /** @type {Map<string, {sheet: HTMLLinkElement, view: Promise<View>}>} */
 const loaded = new Map();

@@ -1,9 +1,9 @@
 // @ts-check
 /** The slider for the share of all messages that is lost. */
 
-import { html, say } from "../dom.js";
+import { html, say } from "nonsuch/dom.js";
 
-/** @type {import("../views.js").Part} */
+/** @type {import("nonsuch/views.js").Part} */
 export function lossSlider({ store, act }, root) {
   const output = html("output", {}, "0 %");
   const slider = html("input", { type: "range", min: 0, max: 90, step: 1, value: 0 });
