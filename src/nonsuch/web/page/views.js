@@ -46,9 +46,6 @@
  * @typedef {(changes: import("./store.js").Changes, elapsed: number) => boolean | void} Draw
  */
 
-/** Networks whose views are in the shared page. */
-const SHARED = ["peer"];
-
 /** @type {Map<string, {sheet: HTMLLinkElement, view: Promise<View>}>} */
 const loaded = new Map();
 
@@ -77,9 +74,7 @@ function begin(network) {
 
 /** @param {string} network @returns {Promise<View>} */
 async function imported(network) {
-  const { default: view } = await import(
-    SHARED.includes(network) ? `./draw/${network}_view.js` : `./${folderOf(network)}/view.js`
-  );
+  const { default: view } = await import(`./${folderOf(network)}/view.js`);
   if (typeof view !== "object" || !view) throw new Error("its default export is not an object");
   return view.draw ? view : { ...(await import("./draw/chain.js")).PLAIN, ...view };
 }
