@@ -167,7 +167,7 @@ export function plural(number, noun, nouns = `${noun}s`) {
 /**
  * The number in a node's name, or its first letter, to show on a block. Of an address it is the last
  * number of the host; on this machine, the end of the port. The port of a named host is left out, and
- * so is the Bitcoin address of a worker, "bc1qw508…v8f3t4.garage".
+ * so is the payout address of a worker, "bc1qw508…v8f3t4.garage".
  * @param {string} name
  */
 export function badge(name) {
