@@ -5,6 +5,9 @@ from __future__ import annotations
 import hashlib
 import random
 
+from nonsuch.registry import BUILT_IN
+from nonsuch.web.picture import Picture
+from nonsuch.web.rows import About
 from tests.browser.stage import Row
 
 __all__ = [
@@ -24,29 +27,18 @@ __all__ = [
 STARTED = 1_790_000_000.0
 """When all of them began, Unix seconds."""
 
-ROLES = {
-    "pool": ("miner", "miner", "pool"),
-    "gossip": ("gossip", "miner", ""),
-    "peer": ("peer", "peer", ""),
-    "race": ("race", "node", "keeper"),
-    "coordinator": ("agent", "agent", "coordinator"),
-    "bitcoin": ("miner", "miner", "pool"),
-    "contest": ("", "", "pool"),
-}
-"""The role that can be added, its noun, and the role of the hub."""
-
 Table = dict[str, Row]
 Tables = dict[str, Table]
 
 
 def about(network: str, **more: object) -> Table:
     """What is watched."""
-    role, noun, hub = ROLES.get(network, ("", "", ""))
+    plan = Picture(About(network)).about if network in BUILT_IN else About(network)
     row: dict[str, object] = {
         "network": network,
-        "role": role,
-        "noun": noun,
-        "hub": hub,
+        "role": plan.role,
+        "noun": plan.noun,
+        "hub": plan.hub,
         "title": f"A {network} of the tests",
         "virtual": False,
         "speed": 1,

@@ -16,6 +16,7 @@ from http import HTTPStatus
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 
+from nonsuch import registry
 from nonsuch.web.guard import POLICY
 from nonsuch.web.static import PAGE, TYPES, File, Page
 
@@ -134,7 +135,8 @@ class Stage:
 
 @functools.cache
 def _page_of(network: str) -> Page:
-    return Page(network=network)
+    known = {**registry.built_in(), "study": registry.STUDY}.get(network)
+    return Page(network=network, view=known.page if known else None)
 
 
 def _event(message: Row) -> bytes:

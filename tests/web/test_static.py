@@ -7,13 +7,10 @@ from pathlib import Path
 
 import pytest
 
-import nonsuch.networks
+from nonsuch import registry
 from nonsuch.web.static import PAGE, Page
 
-NETWORKS = [
-    *sorted(path.parent.name for path in Path(*nonsuch.networks.__path__).glob("*/__init__.py")),
-    "study",
-]
+NETWORKS = (*registry.BUILT_IN, "study")
 OWN_PAGES = ("learn", "mine")
 """The lesson and the page that mines are no parts of the dashboard."""
 
@@ -30,17 +27,33 @@ def test_the_code_of_the_dashboard_names_no_network() -> None:
         assert not names.findall(path.read_text(encoding="utf-8")), path
 
 
+def _page(network: str) -> Page:
+    return Page(network=network, view=registry.find(network).page)
+
+
 @pytest.mark.parametrize("network", NETWORKS)
 def test_each_network_has_a_view_that_only_its_dashboard_serves(network: str) -> None:
     name = f"networks/{network}/view.js"
-    file = Page(network=network).find(name)
+    file = _page(network).find(name)
     assert file is not None
     assert b"headline" in file.body
     assert Page(network="other").find(name) is None
+
+
+def test_a_view_is_read_when_it_is_first_needed(tmp_path: Path) -> None:
+    page = Page(network="toy", view=tmp_path)
+    (tmp_path / "view.js").write_bytes(b"// late")
+    file = page.find("networks/toy/view.js")
+    assert file is not None
+    assert file.body == b"// late"
+
+
+def test_a_declared_view_that_is_missing_is_not_replaced_by_the_chain(tmp_path: Path) -> None:
+    assert Page(network="toy", view=tmp_path / "typo").find("networks/toy/view.js") is None
 
 
 @pytest.mark.parametrize(
     "name", ["", "pool", "./view.js", "../../main.js", "../page/view.js", "../__init__.py"]
 )
 def test_a_view_is_served_by_exact_names(name: str) -> None:
-    assert Page(network="pool").find(f"networks/pool/{name}") is None
+    assert _page("pool").find(f"networks/pool/{name}") is None

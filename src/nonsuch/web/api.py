@@ -239,7 +239,8 @@ class Dashboard(Guard):
         self.feed = feed
         self.mining = mining
         self.links = Links(access, has_mining=mining is not None)
-        files = Page(page, first, typed, feed.picture.about.network)
+        network = feed.picture.about.network
+        files = Page(page, first, typed, network, registry.find(network).page)
         self.api = _api(feed, fleet, access, files, mining, self.links)
         super().__init__(self.api, access)
 

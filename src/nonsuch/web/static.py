@@ -43,8 +43,8 @@ _WORKER = "mine/worker.js"
 
 _INLINE = re.compile(rb'<script(?: type="importmap")?>(.*?)</script>', re.DOTALL)
 
-_EMPTY_VIEW = {"view.js": b"export default {};\n", "view.css": b""}
-"""The files that the page loads of every network (`views.js`), for a network that lacks them."""
+_NO_VIEW = b"export default {};\n"
+"""The `view.js` of a network that has none. The page then shows a chain (`views.js`)."""
 
 
 def policy_for(page: bytes) -> str:
@@ -96,19 +96,12 @@ def _read(folder: Path) -> dict[str, bytes]:
         raise LocalError(f"cannot read the page in {folder}: {error.strerror}") from None
 
 
-def _folder_of(network: str) -> Path | None:
-    """The folder with the view of a network, if it has one."""
-    package = PAGE.parents[1]
-    folder = (package if network == "study" else package / "networks") / network / "web" / "page"
-    return folder if folder.is_dir() else None
-
-
 class Page:
     """All files of a folder. The one for an empty name is `first`, or else the dashboard.
 
     `program` is what readers type before the name of a command, and `network` is what the dashboard
-    shows. The files of its view have the names `networks/NETWORK/…`, and are read when a browser
-    first asks for one. Raises `LocalError` if the files are unreadable.
+    shows. The files in the folder of its `view` get the names `networks/NETWORK/…`, and are read
+    when a browser first asks for one. Raises `LocalError` if the files are unreadable.
     """
 
     def __init__(
@@ -117,16 +110,18 @@ class Page:
         first: str = "",
         program: str = "nonsuch",
         network: str = "",
+        view: Path | None = None,
     ) -> None:
         self._pages = {**_PAGES, "": first or _PAGES[""]}
         self._network = network
+        self._view_folder = view
         self._known = f'data-network="{escape(network)}" data-program="{escape(program)}"'
         self._files = {name: self._file(name, body) for name, body in _read(folder).items()}
 
     @functools.cached_property
     def _view(self) -> dict[str, File]:
-        folder = _folder_of(self._network)
-        bodies = _EMPTY_VIEW | (_read(folder) if folder else {})
+        folder = self._view_folder
+        bodies = {"view.css": b""} | (_read(folder) if folder else {"view.js": _NO_VIEW})
         return {name: self._file(name, body) for name, body in bodies.items()}
 
     def _file(self, name: str, body: bytes) -> File:

@@ -19,4 +19,5 @@ NETWORK = Network(
     simulated=".fleets:Simulated",
     scenarios={"bitcoin": "nonsuch.scenarios.bitcoin:Play"},
     picture="nonsuch.web.pictures.bitcoin:BitcoinPart",
+    view="web/page",
 )

@@ -11,4 +11,5 @@ NETWORK = Network(
     plan=".plan:PLAN",
     scenarios={"contest": ".scenarios:Play"},
     picture=".web.picture:ContestPart",
+    view="web/page",
 )

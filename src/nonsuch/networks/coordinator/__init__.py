@@ -15,4 +15,5 @@ NETWORK = Network(
     scenarios={"coordinator": ".scenarios.coordinator:Play"},
     picture=".web.picture:CoordinatorPart",
     records={"coordinator": ".records"},
+    view="web/page",
 )

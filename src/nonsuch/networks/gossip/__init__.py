@@ -16,4 +16,5 @@ NETWORK = Network(
     },
     picture=".web.picture:GossipPart",
     records={"gossip miner": ".messages"},
+    view="web/page",
 )

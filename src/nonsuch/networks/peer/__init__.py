@@ -17,4 +17,5 @@ NETWORK = Network(
         "peer-published": "nonsuch.scenarios.peer_mixed:Play",
     },
     records={"peer of a dialect": "nonsuch.networks.peer.dialect_records", "peer": ".records"},
+    view="web/page",
 )

@@ -26,4 +26,5 @@ NETWORK = Network(
     scenarios={"pool": "nonsuch.scenarios.pool:Play", "relay": "nonsuch.scenarios.relay:Play"},
     picture="nonsuch.web.pictures.pool:PoolPart",
     records={"pool": ".records"},
+    view="web/page",
 )

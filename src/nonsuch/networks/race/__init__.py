@@ -18,4 +18,5 @@ NETWORK = Network(
     scenarios={"race": ".scenarios.race:Play"},
     picture=".web.picture:RacePart",
     records={"race node": ".records"},
+    view="web/page",
 )

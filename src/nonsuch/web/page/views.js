@@ -1,7 +1,7 @@
 // @ts-check
 /**
  * Loads the view of a network: the default export of `view.js` in the network's own folder, and its
- * `view.css`. The server has an empty one in place of each that the network lacks.
+ * `view.css`. For a network without them, the server has empty ones.
  *
  * This module imports nothing, so that the view begins to load before the rest of the page is there.
  *
