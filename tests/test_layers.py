@@ -35,7 +35,7 @@ MAY_IMPORT = {
     "node": {"work", "errors"},
     "effects": {"node"},
     "search": {"text", "basics", "work", "errors"},
-    "chain": {"basics", "work", "errors"},
+    "chain": {"reporting", "basics", "work", "errors"},
     "core": {"chain", "reporting", "node", "errors"},
     "networks": {
         *("registry", "core", "settings", "reporting", "chain", "node"),

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from nonsuch.cli.neighbours import read_neighbours
 from nonsuch.errors import LocalError
+from nonsuch.networks.peer.cli.neighbours import read_neighbours
 
 PLAIN = "2\nB 6001\nC 192.0.2.7:6002\n"
 

@@ -8,10 +8,10 @@ from collections.abc import Iterator
 import pytest
 
 from nonsuch import LocalError
-from nonsuch.cli.peer import _is_yes
-from nonsuch.cli.requests import format_answer, parse_dialect_request, parse_request
 from nonsuch.networks.peer import messages
 from nonsuch.networks.peer.block import TIMESTAMP_MAX, Template, Transaction
+from nonsuch.networks.peer.cli.peer import _is_yes
+from nonsuch.networks.peer.cli.requests import format_answer, parse_dialect_request, parse_request
 from nonsuch.networks.peer.dialects import messages as dialect
 
 BLOCK = dialect.Block(1, "2023-05-01 10:00:00.000000", (), 100, "genesis", "")

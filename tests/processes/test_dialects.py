@@ -14,8 +14,8 @@ from collections.abc import Callable
 import pytest
 
 from nonsuch.errors import LocalError
+from nonsuch.networks.peer.scenarios.mixed import WIRES
 from nonsuch.networks.peer.submitting import submit_transaction
-from nonsuch.scenarios.peer_mixed import WIRES
 from tests.ports import free_port
 from tests.processes.conftest import EVENT_SECONDS, Network, Process
 

@@ -11,9 +11,9 @@ from nonsuch.networks.peer.block import Block, Transaction
 from nonsuch.networks.peer.clocks import Clocks
 from nonsuch.networks.peer.ledger import Ledger
 from nonsuch.networks.peer.links import State
+from nonsuch.networks.peer.scenarios.cheats import CHEATS
+from nonsuch.networks.peer.scenarios.peer import Broken, Play
 from nonsuch.networks.peer.sync import Sync
-from nonsuch.scenarios.peer import Broken, Play
-from nonsuch.scenarios.peer_cheats import CHEATS
 from tests.scenarios.histories import hashes_elsewhere
 
 SEEDS = 20

@@ -10,21 +10,21 @@ from collections.abc import Mapping
 import pytest
 
 from nonsuch.networks.peer import facts
-from nonsuch.networks.peer.dialect import DialectPeer
-from nonsuch.networks.peer.dialect_proofs import Proofs
 from nonsuch.networks.peer.dialects.messages import Transaction
-from nonsuch.networks.peer.settings import PeerSettings
-from nonsuch.node import LOCAL, Received
-from nonsuch.scenarios.cores import Plain
-from nonsuch.scenarios.peer_mixed import WIRES, Broken, Play
-from nonsuch.scenarios.peer_published import (
+from nonsuch.networks.peer.dialects.peer import DialectPeer
+from nonsuch.networks.peer.dialects.proofs import Proofs
+from nonsuch.networks.peer.scenarios.mixed import WIRES, Broken, Play
+from nonsuch.networks.peer.scenarios.published import (
     PROGRAMS,
     PublishedClient,
     PublishedMiner,
     PublishedPeer,
     PublishedPicklePeer,
 )
-from nonsuch.scenarios.peer_shares import Share, chances, is_likely
+from nonsuch.networks.peer.scenarios.shares import Share, chances, is_likely
+from nonsuch.networks.peer.settings import PeerSettings
+from nonsuch.node import LOCAL, Received
+from nonsuch.scenarios.cores import Plain
 from nonsuch.sim.network import LAN
 from nonsuch.sim.world import World
 

@@ -69,12 +69,6 @@ _WAYS = {
         services.POOL.port,
         is_secret=True,
     ),
-    "peer": Way(
-        "peers",
-        WITHOUT_TOKEN,
-        r"printf '1\n{name} {place}\n' > peers.txt; {program} peer NAME 6000 peers.txt",
-        same=("network", "target", "dialect"),
-    ),
     "bitcoin": _LESSON,
     "bitcoin pool": _STRATUM,
 }

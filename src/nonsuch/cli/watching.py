@@ -19,6 +19,7 @@ from msgspec import structs
 
 from nonsuch import LocalError
 from nonsuch.chain.block import Block
+from nonsuch.chain.facts import BlockAccepted
 from nonsuch.chain.tree import BlockTree
 from nonsuch.cli.access import read_token
 from nonsuch.cli.joining import typed_elsewhere
@@ -181,8 +182,6 @@ class ChainView:
 
     def new(self, tree: BlockTree[B]) -> Iterator[object]:
         """Facts about the new blocks of the best chain, the tip last; of many, only the last."""
-        from nonsuch.web.pictures.chain import BlockAccepted
-
         first = max(tree.lowest, tree.height + 1 - BLOCKS_SHOWN)
         best = {height: tree.best(height).block for height in range(first, tree.height + 1)}
         before, self._shown = self._shown, {height: each.id for height, each in best.items()}

@@ -15,8 +15,8 @@ import pytest
 
 from nonsuch.networks.peer import facts, messages
 from nonsuch.networks.peer.block import BLOCK_TRANSACTIONS, Block, BlockForm, Template, Transaction
-from nonsuch.networks.peer.dialect import DialectPeer
 from nonsuch.networks.peer.dialects import messages as dialect
+from nonsuch.networks.peer.dialects.peer import DialectPeer
 from nonsuch.networks.peer.original_chain import OriginalChain
 from nonsuch.networks.peer.records import BlockKept
 from nonsuch.networks.peer.settings import PeerSettings

@@ -15,12 +15,11 @@ from typing import TypeVar
 import msgspec
 import pytest
 
-from nonsuch.cli.peer import _Speech
 from nonsuch.errors import LocalError
-from nonsuch.networks.peer import dialect_records as records
 from nonsuch.networks.peer import facts
 from nonsuch.networks.peer.block import BLOCK_TRANSACTIONS
-from nonsuch.networks.peer.dialect import DialectPeer
+from nonsuch.networks.peer.cli.peer import _Speech
+from nonsuch.networks.peer.dialects import journal as records
 from nonsuch.networks.peer.dialects.messages import (
     ANSWER_BYTES_MAX,
     BLOCKS_MAX,
@@ -39,6 +38,7 @@ from nonsuch.networks.peer.dialects.messages import (
     UpdateProof,
     Verdict,
 )
+from nonsuch.networks.peer.dialects.peer import DialectPeer
 from nonsuch.networks.peer.dialects.pickle import PickleClientWire, PickleServerWire
 from nonsuch.networks.peer.dialects.text import TextClientWire, TextServerWire
 from nonsuch.networks.peer.links import Session

@@ -13,7 +13,7 @@ from pathlib import Path
 
 import pytest
 
-from nonsuch.networks.peer.dialect import DialectPeer
+from nonsuch.networks.peer.dialects.peer import DialectPeer
 from nonsuch.networks.peer.dialects.pickle import PickleServerWire
 from nonsuch.networks.peer.dialects.text import TextServerWire
 from nonsuch.networks.peer.settings import PeerSettings

@@ -3,14 +3,8 @@
 from __future__ import annotations
 
 from nonsuch import reporting
-
-
-class Restored(reporting.Fact, frozen=True):
-    """The chain was read from the store."""
-
-    blocks: int
-    height: int
-    tip: str
+from nonsuch.chain.facts import Reorganised as Reorganised
+from nonsuch.chain.facts import Restored as Restored
 
 
 class GenesisSeen(reporting.Fact, frozen=True):
@@ -39,16 +33,6 @@ class BlockAccepted(_Block, frozen=True):
 
     peer: str
     best: bool
-
-
-class Reorganised(reporting.Fact, frozen=True):
-    """Another branch has more work: `left` blocks left the chain, and `joined` blocks joined it."""
-
-    left: int
-    joined: int
-    fork_height: int
-    tip: str
-    height: int
 
 
 class BeginningMissing(reporting.Fact, frozen=True):

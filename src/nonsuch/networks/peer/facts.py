@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from nonsuch import reporting
+from nonsuch.chain.facts import Reorganised as Reorganised
 
 
 class Restored(reporting.Fact, frozen=True):
@@ -114,16 +115,6 @@ class BlockAccepted(_Block, frozen=True):
     """A block of another peer is now the last of the chain."""
 
     peer: str
-
-
-class Reorganised(reporting.Fact, frozen=True):
-    """Another branch is better: `left` blocks left the chain, and `joined` blocks joined it."""
-
-    left: int
-    joined: int
-    fork_height: int
-    tip: str
-    height: int
 
 
 class ChainRefused(reporting.Fact, frozen=True):

@@ -11,10 +11,10 @@ from nonsuch.networks.peer.block import MICROSECONDS
 from nonsuch.networks.peer.messages import SubmitTransaction
 from nonsuch.networks.peer.peer import Peer
 from nonsuch.networks.peer.plan import PLAN
+from nonsuch.networks.peer.scenarios.cheats import Cheat
 from nonsuch.networks.peer.settings import PeerSettings
 from nonsuch.networks.peer.submitting import submit_transaction
 from nonsuch.node import LOCAL, Core, Received
-from nonsuch.scenarios.peer_cheats import Cheat
 from nonsuch.scenarios.plans import ORIGIN_SECONDS, Member
 
 

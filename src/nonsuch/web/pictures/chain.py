@@ -16,14 +16,11 @@ from __future__ import annotations
 
 from collections import Counter
 
-import msgspec
-
 from nonsuch.basics.recent import Recent
-from nonsuch.networks.peer import facts as peer
+from nonsuch.chain.facts import BlockAccepted, BlockMined, Reorganised, Restored
 from nonsuch.text.words import plural
 from nonsuch.web.observations import Observation
 from nonsuch.web.pictures.board import Board, Part
-from nonsuch.web.pictures.sentences import general
 from nonsuch.web.rows import GONE, Block, BlockTotals, NodeState, Reorg, TravelKind
 from nonsuch.web.tables import Single, Table
 
@@ -39,51 +36,8 @@ HEIGHT_MAX = 2**53
 """Larger heights are ignored."""
 
 
-class BlockMined(msgspec.Struct, frozen=True):
-    """A node found a block. Without `parent`, the parent is the node's tip."""
-
-    block: str
-    height: int
-    parent: str = ""
-    data: str = ""
-
-
-class BlockAccepted(msgspec.Struct, frozen=True):
-    """A node accepted another node's block. Peers report only blocks that become their tip.
-
-    The block came from `peer`.
-    """
-
-    block: str
-    height: int
-    parent: str = ""
-    data: str = ""
-    best: bool = True
-    peer: str = ""
-
-
-class Restored(msgspec.Struct, frozen=True):
-    """A node has read this many blocks from its disk."""
-
-    blocks: int
-    height: int
-    tip: str
-
-
-class Reorganised(msgspec.Struct, frozen=True):
-    """A node has `left` blocks above `fork_height`, and has `joined` others in their place."""
-
-    left: int
-    joined: int
-    fork_height: int
-    height: int
-    tip: str
-
-
 class ChainPart(Part):
-    """The tables of a chain, for gossip and for peers."""
-
-    reported = (peer,)
+    """The tables of a chain, from the facts of `nonsuch.chain.facts`."""
 
     def __init__(self, board: Board) -> None:
         super().__init__(board)
@@ -127,9 +81,6 @@ class ChainPart(Part):
         if fact.best:
             self._move(now, fact.block, fact.height)
 
-    def _transaction_accepted(self, now: Observation, fact: peer.TransactionAccepted) -> None:
-        self._came(now, fact.peer, "message")
-
     def _came(self, now: Observation, sender: str, kind: TravelKind) -> None:
         """Show what has come to a node, if its sender is known."""
         if sender:
@@ -149,50 +100,6 @@ class ChainPart(Part):
         blocks = f"{plural(fact.left, 'block')} given up, {fact.joined:,} taken in their place"
         after = f" went over to another branch at height {fact.fork_height:,}: {blocks}."
         self._board.tell_of(now, after, "bad")
-
-    def _neighbour_reached(self, now: Observation, fact: peer.NeighbourReached) -> None:
-        if fact.attempts > 1:
-            self._board.tell_of(now, " reached a neighbour, after some attempts.")
-
-    def _is_alone(self, now: Observation) -> bool:
-        """Whether the node is cut off. Then it loses all neighbours, which is told once."""
-        row = self._board.nodes.get(now.node)
-        if row is None or not row.cut:
-            return False
-        after = " has lost its neighbours, because it is cut off."
-        self._board.tell_of(now, after, "bad", cause="cut")
-        return True
-
-    def _neighbour_lost(self, now: Observation, fact: peer.NeighbourLost) -> None:
-        if self._is_alone(now):
-            return
-        # In a controlled network, a neighbour has a different address for each node.
-        neighbour = self._board.named(fact.address) or "a neighbour"
-        self._board.tell_of(now, f" lost {neighbour}: {fact.why}.", "bad")
-
-    def _clocks_differ(self, now: Observation, fact: peer.ClocksDiffer) -> None:
-        found = f" compared its clock with others ({fact.peer})"
-        self._board.tell_of(now, f"{found}: {fact.advice}.", "bad", cause=fact.peer)
-
-    def _peer_joined(self, now: Observation, fact: peer.PeerJoined) -> None:
-        if fact.name in self._board.nodes.rows:
-            self._board.learn_address(fact.name, fact.address)
-        name = fact.name or f"A peer at {fact.address}"
-        reporter = self._board.about.row.reporter
-        after = f" connected to {reporter}." if reporter else " found a neighbour."
-        self._board.tell_of(now, after, of=name)
-
-    def _peer_dropped(self, now: Observation, fact: peer.PeerDropped) -> None:
-        if self._is_alone(now):
-            return
-        whose = self._board.named(fact.address) or "a neighbour"
-        after = f" ended the connection of {whose}: {fact.reason}."
-        self._board.tell_of(now, after, "bad", cause=f"{whose}: {general(fact.reason)}")
-
-    def _chain_refused(self, now: Observation, fact: peer.ChainRefused) -> None:
-        whose = self._board.named(fact.peer) or fact.peer
-        after = f" refused the chain of {whose}: {fact.reason}."
-        self._board.tell_of(now, after, "bad", cause=f"{whose}: {general(fact.reason)}")
 
     # Blocks.
 

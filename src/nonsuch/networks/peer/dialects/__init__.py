@@ -1,1 +1,1 @@
-"""The wires of other programs of this network: requests without frames, answers without names."""
+"""A peer for other programs of this network: their wires, and a core that follows their rule."""

@@ -21,10 +21,10 @@ from nonsuch.networks.peer.client import Client
 from nonsuch.networks.peer.ledger import Ledger
 from nonsuch.networks.peer.peer import Peer
 from nonsuch.networks.peer.plan import PLAN
+from nonsuch.networks.peer.scenarios.cheats import CHEATS, Cheat
 from nonsuch.networks.peer.settings import PeerSettings
 from nonsuch.node import LOCAL, Clock, Core, Received
 from nonsuch.scenarios.base import BaseStory, Broken, Scenario, some_clock
-from nonsuch.scenarios.peer_cheats import CHEATS, Cheat
 from nonsuch.scenarios.plans import ORIGIN_SECONDS
 from nonsuch.work.target import Target
 

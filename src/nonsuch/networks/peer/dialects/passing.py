@@ -16,12 +16,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from nonsuch.networks.peer.dialects.messages import (
-    Entry,
-    GetProof,
-    Transaction,
-    parse_request,
-)
+from nonsuch.networks.peer.dialects.messages import Entry, GetProof, Transaction, parse_request
 from nonsuch.networks.peer.links import Session
 from nonsuch.node import LOCAL
 

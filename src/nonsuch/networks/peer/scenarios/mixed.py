@@ -20,16 +20,12 @@ from collections.abc import Callable, Mapping
 from functools import partial
 
 from nonsuch.networks.peer import facts
-from nonsuch.networks.peer.dialect import DialectPeer
 from nonsuch.networks.peer.dialects.messages import Block
+from nonsuch.networks.peer.dialects.peer import DialectPeer
 from nonsuch.networks.peer.dialects.pickle import PICKLE, PickleClientWire, PickleServerWire
 from nonsuch.networks.peer.dialects.text import TEXT, TextClientWire, TextServerWire
 from nonsuch.networks.peer.plan import PLAN
-from nonsuch.networks.peer.settings import PeerSettings
-from nonsuch.node import LOCAL, Core, Received, Wire
-from nonsuch.scenarios.base import BaseStory, Broken, Scenario
-from nonsuch.scenarios.cores import Plain
-from nonsuch.scenarios.peer_published import (
+from nonsuch.networks.peer.scenarios.published import (
     PROGRAMS,
     PublishedClient,
     PublishedMiner,
@@ -37,7 +33,11 @@ from nonsuch.scenarios.peer_published import (
     PublishedPicklePeer,
     next_proof,
 )
-from nonsuch.scenarios.peer_shares import Share, chances, is_likely
+from nonsuch.networks.peer.scenarios.shares import Share, chances, is_likely
+from nonsuch.networks.peer.settings import PeerSettings
+from nonsuch.node import LOCAL, Core, Received, Wire
+from nonsuch.scenarios.base import BaseStory, Broken, Scenario
+from nonsuch.scenarios.cores import Plain
 from nonsuch.scenarios.plans import ORIGIN_SECONDS
 from nonsuch.sim.connection import Wires
 from nonsuch.sim.network import LAN

@@ -34,33 +34,23 @@ from functools import partial
 from nonsuch.chain.mempool import Mempool
 from nonsuch.chain.validation import InvalidBlock
 from nonsuch.errors import LocalError, RemoteProtocolError
-from nonsuch.networks.peer import dialect_records as records
 from nonsuch.networks.peer import facts
 from nonsuch.networks.peer.block import BLOCK_TRANSACTIONS
 from nonsuch.networks.peer.commands import TOO_FAST, is_near
-from nonsuch.networks.peer.dialect_dates import Dates
-from nonsuch.networks.peer.dialect_ledger import DialectLedger
-from nonsuch.networks.peer.dialect_passing import Passing
-from nonsuch.networks.peer.dialect_proofs import Proofs
-from nonsuch.networks.peer.dialect_reading import Reading
+from nonsuch.networks.peer.dialects import journal as records
 from nonsuch.networks.peer.dialects import messages
+from nonsuch.networks.peer.dialects.dates import Dates
+from nonsuch.networks.peer.dialects.ledger import DialectLedger
+from nonsuch.networks.peer.dialects.passing import Passing
+from nonsuch.networks.peer.dialects.proofs import Proofs
+from nonsuch.networks.peer.dialects.reading import Reading
 from nonsuch.networks.peer.dialects.text import TEXT
 from nonsuch.networks.peer.links import REFUSAL_COST, BasePeer, Session
 from nonsuch.networks.peer.original import proves
-from nonsuch.networks.peer.original_chain import (
-    OriginalChain,
-    is_transaction,
-)
+from nonsuch.networks.peer.original_chain import OriginalChain, is_transaction
 from nonsuch.networks.peer.settings import PeerSettings
 from nonsuch.networks.peer.statistics import Standing
-from nonsuch.node import (
-    LOCAL,
-    Disconnected,
-    Finish,
-    Searched,
-    Started,
-    Stopping,
-)
+from nonsuch.node import LOCAL, Disconnected, Finish, Searched, Started, Stopping
 
 CHAIN_COST = 100
 """What an invalid chain costs. It may be due to a bug in an honest program."""

@@ -10,7 +10,7 @@ has the same proof; a block of another peer ends it, and the miner programs sear
 
 from __future__ import annotations
 
-from nonsuch.networks.peer import dialect_records as records
+from nonsuch.networks.peer.dialects import journal as records
 from nonsuch.networks.peer.links import BasePeer
 from nonsuch.networks.peer.original import proves
 from nonsuch.node import Cancel, Search, Searched

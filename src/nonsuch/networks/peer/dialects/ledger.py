@@ -11,9 +11,9 @@ from collections.abc import Iterable, Iterator
 from nonsuch.chain.mempool import Mempool, TransactionRefused
 from nonsuch.chain.validation import InvalidBlock
 from nonsuch.errors import LocalError
-from nonsuch.networks.peer import dialect_records as records
 from nonsuch.networks.peer import facts
 from nonsuch.networks.peer.block import BLOCK_TRANSACTIONS
+from nonsuch.networks.peer.dialects import journal as records
 from nonsuch.networks.peer.dialects.messages import POOL_MAX, Block, Entry
 from nonsuch.networks.peer.links import BasePeer
 from nonsuch.networks.peer.original import GENESIS_INDEX

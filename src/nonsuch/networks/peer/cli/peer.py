@@ -14,18 +14,10 @@ from nonsuch import LocalError
 from nonsuch.cli import EXIT_NO, EXIT_SIGNAL, options
 from nonsuch.cli.access import check_strangers, parse_address
 from nonsuch.cli.inputs import chosen_target
+from nonsuch.cli.joining import WITHOUT_TOKEN, Way, joined
 from nonsuch.cli.lines import read_lines
 from nonsuch.cli.logs import add_nonce_text, fact_logger
-from nonsuch.cli.neighbours import read_neighbours
 from nonsuch.cli.options import argument, option
-from nonsuch.cli.requests import (
-    DIALECT_WORDS,
-    WORDS,
-    format_answer,
-    parse_dialect_request,
-    parse_request,
-    read_status,
-)
 from nonsuch.cli.serving import (
     NAME_CHARACTERS_MAX,
     Service,
@@ -41,12 +33,22 @@ from nonsuch.live.driver import Node
 from nonsuch.live.journal import Journal
 from nonsuch.live.run import run
 from nonsuch.live.tcp import Address, Listener
-from nonsuch.networks.peer import dialect_records, facts, messages, records
+from nonsuch.networks.peer import facts, messages, records
 from nonsuch.networks.peer.block import BLOCK_TRANSACTIONS, MICROSECONDS, BlockForm, Header
+from nonsuch.networks.peer.cli.neighbours import read_neighbours
+from nonsuch.networks.peer.cli.requests import (
+    DIALECT_WORDS,
+    WORDS,
+    format_answer,
+    parse_dialect_request,
+    parse_request,
+    read_status,
+)
 from nonsuch.networks.peer.client import Answer, Client, Request
-from nonsuch.networks.peer.dialect import DialectPeer
+from nonsuch.networks.peer.dialects import journal as dialect_records
 from nonsuch.networks.peer.dialects import messages as dialects
 from nonsuch.networks.peer.dialects.messages import ANSWER_BYTES_MAX
+from nonsuch.networks.peer.dialects.peer import DialectPeer
 from nonsuch.networks.peer.dialects.pickle import PICKLE, PickleClientWire, PickleServerWire
 from nonsuch.networks.peer.dialects.text import TEXT, TextClientWire, TextServerWire
 from nonsuch.networks.peer.peer import Peer
@@ -75,6 +77,14 @@ Dialect = Annotated[str, option("NAME", "Protocol: nonsuch, or pickle or text fo
 SETTINGS = options.options_of(PeerSettings())
 
 
+@joined(
+    Way(
+        "peers",
+        WITHOUT_TOKEN,
+        r"printf '1\n{name} {place}\n' > peers.txt; {program} peer NAME 6000 peers.txt",
+        same=("network", "target", "dialect"),
+    )
+)
 def peer(
     name: Annotated[str, argument("ID", "Name of this peer, such as A")],
     port: Annotated[int, options.port_argument("Port on which it listens")],

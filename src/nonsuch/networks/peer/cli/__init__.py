@@ -1,0 +1,1 @@
+"""The commands of a peer and of its client."""

@@ -1,0 +1,1 @@
+"""Peers in virtual time: with faults, liars, and models of published programs."""
