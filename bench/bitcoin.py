@@ -40,14 +40,13 @@ import msgspec
 from pool import PoolProcess, report
 
 from nonsuch import Target, search
-from nonsuch.bitcoind.embedded import EmbeddedNode
-from nonsuch.bitcoind.server import COOKIE_USER, RpcServer
 from nonsuch.live.driver import Node
 from nonsuch.live.run import open_files_max
 from nonsuch.live.tcp import Address
 from nonsuch.networks.bitcoin.base58 import to_base58check
+from nonsuch.networks.bitcoin.bitcoind.embedded import EmbeddedNode
+from nonsuch.networks.bitcoin.bitcoind.server import COOKIE_USER, RpcServer
 from nonsuch.networks.bitcoin.difficulty import bdiff_target
-from nonsuch.networks.bitcoin.headers import Part, Work
 from nonsuch.networks.bitcoin.messages import (
     Authorize,
     Notify,
@@ -56,8 +55,9 @@ from nonsuch.networks.bitcoin.messages import (
     Subscribe,
     Subscribed,
 )
-from nonsuch.networks.bitcoin.miner import Miner
-from nonsuch.networks.bitcoin.miner_link import Login
+from nonsuch.networks.bitcoin.miner.headers import Part, Work
+from nonsuch.networks.bitcoin.miner.link import Login
+from nonsuch.networks.bitcoin.miner.miner import Miner
 from nonsuch.networks.bitcoin.stratum import MinerWire
 from nonsuch.work.goals import Shares
 from nonsuch.work.presets import bitcoin

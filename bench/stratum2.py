@@ -24,8 +24,8 @@ from bitcoin import CROWD, DIFFICULTY, SHARE_ROUNDS, SHARES_EACH, exact_seconds,
 from pool import PoolProcess, report
 
 from nonsuch.live.run import open_files_max
-from nonsuch.networks.bitcoin.headers import Part
 from nonsuch.networks.bitcoin.messages import Notify
+from nonsuch.networks.bitcoin.miner.headers import Part
 from nonsuch.networks.bitcoin.stratum2 import messages as v2
 from nonsuch.networks.bitcoin.stratum2.wires import EncryptedMinerWire
 

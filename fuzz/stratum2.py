@@ -20,17 +20,17 @@ from random import Random
 
 from fuzz.mutation import mutate, run
 from nonsuch.errors import RemoteProtocolError
-from nonsuch.networks.bitcoin.miner import Miner
-from nonsuch.networks.bitcoin.miner_link import Login
+from nonsuch.networks.bitcoin.miner.link import Login
+from nonsuch.networks.bitcoin.miner.miner import Miner
 from nonsuch.networks.bitcoin.node import NewTemplate
-from nonsuch.networks.bitcoin.pool import Pool
-from nonsuch.networks.bitcoin.pool_settings import PoolSettings
+from nonsuch.networks.bitcoin.pool.pool import Pool
+from nonsuch.networks.bitcoin.pool.settings import PoolSettings
+from nonsuch.networks.bitcoin.scenarios.node import SimulatedNode
 from nonsuch.networks.bitcoin.stratum2 import codec, noise
 from nonsuch.networks.bitcoin.stratum2 import messages as v2
 from nonsuch.networks.bitcoin.stratum2.keys import PoolAddress
 from nonsuch.networks.bitcoin.stratum2.wires import EitherPoolWire, EncryptedMinerWire
 from nonsuch.node import LOCAL, Connected, Core, Event, Received, Send, Started, Tick, Wire
-from nonsuch.scenarios.bitcoin_node import SimulatedNode
 from nonsuch.sim.world import World
 
 EDGES = (0, 1, 2, 8, 9, 0x20, 0x21, 0x7F, 0x80, 0xFF)

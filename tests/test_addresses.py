@@ -7,13 +7,13 @@ import socket
 
 import pytest
 
-from nonsuch.bitcoind import rpc
-from nonsuch.bitcoind.rpc import RpcNode
 from nonsuch.cli.commands import run
 from nonsuch.errors import LocalError
 from nonsuch.live import httpclient
 from nonsuch.live.sockets.connecting import resolved
 from nonsuch.live.sockets.interfaces import look_up
+from nonsuch.networks.bitcoin.bitcoind import rpc
+from nonsuch.networks.bitcoin.bitcoind.rpc import RpcNode
 from nonsuch.text.addresses import checked_host, is_number, own_host, read_place, read_url
 
 NUMBERS = [

@@ -2,7 +2,7 @@
 
 import pytest
 
-from nonsuch.bitcoind import rpc
+from nonsuch.networks.bitcoin.bitcoind import rpc
 
 
 @pytest.fixture(autouse=True)

@@ -5,9 +5,9 @@ import contextlib
 import json
 from collections.abc import AsyncIterator, Callable
 
-from nonsuch.bitcoind.embedded import EmbeddedNode
-from nonsuch.bitcoind.rpc import RpcNode
-from nonsuch.bitcoind.server import COOKIE_USER, RpcServer
+from nonsuch.networks.bitcoin.bitcoind.embedded import EmbeddedNode
+from nonsuch.networks.bitcoin.bitcoind.rpc import RpcNode
+from nonsuch.networks.bitcoin.bitcoind.server import COOKIE_USER, RpcServer
 from tests.ports import free_port
 
 PASSWORD = "secret"

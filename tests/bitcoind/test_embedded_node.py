@@ -13,13 +13,13 @@ pytest.importorskip(
     "pbk", reason="py-bitcoinkernel has no wheel for this Python", exc_type=ImportError
 )
 
-from nonsuch.bitcoind import regtest
-from nonsuch.bitcoind.embedded import EmbeddedNode
-from nonsuch.bitcoind.interface import NodeUnusable
-from nonsuch.bitcoind.methods import Methods, RpcError
-from nonsuch.bitcoind.payments import ANYONE
-from nonsuch.bitcoind.server import RpcServer, write_cookie
 from nonsuch.errors import LocalError
+from nonsuch.networks.bitcoin.bitcoind import regtest
+from nonsuch.networks.bitcoin.bitcoind.embedded import EmbeddedNode
+from nonsuch.networks.bitcoin.bitcoind.interface import NodeUnusable
+from nonsuch.networks.bitcoin.bitcoind.methods import Methods, RpcError
+from nonsuch.networks.bitcoin.bitcoind.payments import ANYONE
+from nonsuch.networks.bitcoin.bitcoind.server import RpcServer, write_cookie
 from nonsuch.networks.bitcoin.coinbase import height_push
 from nonsuch.networks.bitcoin.template import Template, read_template
 from tests.bitcoind.nodes import served

@@ -11,13 +11,13 @@ pytest.importorskip(
     "pbk", reason="py-bitcoinkernel has no wheel for this Python", exc_type=ImportError
 )
 
-from nonsuch.bitcoind.embedded import EmbeddedNode
-from nonsuch.bitcoind.following import follow
-from nonsuch.bitcoind.interface import METHODS, BitcoinNode, NodeUnusable, Verdict
-from nonsuch.bitcoind.methods import Methods
-from nonsuch.bitcoind.payments import ANYONE
-from nonsuch.bitcoind.readiness import check_node
-from nonsuch.bitcoind.server import RpcServer
+from nonsuch.networks.bitcoin.bitcoind.embedded import EmbeddedNode
+from nonsuch.networks.bitcoin.bitcoind.following import follow
+from nonsuch.networks.bitcoin.bitcoind.interface import METHODS, BitcoinNode, NodeUnusable, Verdict
+from nonsuch.networks.bitcoin.bitcoind.methods import Methods
+from nonsuch.networks.bitcoin.bitcoind.payments import ANYONE
+from nonsuch.networks.bitcoin.bitcoind.readiness import check_node
+from nonsuch.networks.bitcoin.bitcoind.server import RpcServer
 from nonsuch.networks.bitcoin.node import (
     BlockAsked,
     BlockJudged,

@@ -18,14 +18,14 @@ pytest.importorskip(
 
 import pbk
 
-from nonsuch.bitcoind import consensus
-from nonsuch.bitcoind.embedded import EmbeddedNode
-from nonsuch.bitcoind.interface import NodeUnusable
-from nonsuch.bitcoind.kept import MAGIC
-from nonsuch.bitcoind.methods import Methods, RpcError
-from nonsuch.bitcoind.payments import ANYONE
-from nonsuch.bitcoind.regtest import Regtest
 from nonsuch.errors import LocalError
+from nonsuch.networks.bitcoin.bitcoind import consensus
+from nonsuch.networks.bitcoin.bitcoind.embedded import EmbeddedNode
+from nonsuch.networks.bitcoin.bitcoind.interface import NodeUnusable
+from nonsuch.networks.bitcoin.bitcoind.kept import MAGIC
+from nonsuch.networks.bitcoin.bitcoind.methods import Methods, RpcError
+from nonsuch.networks.bitcoin.bitcoind.payments import ANYONE
+from nonsuch.networks.bitcoin.bitcoind.regtest import Regtest
 from tests.live.disks import FullDisk
 
 Usage = namedtuple("Usage", "free")
@@ -230,7 +230,7 @@ def test_the_temporary_files_of_a_killed_node_are_removed_by_the_next(
     other = tmp_path / "temporary"
     killed = """
 import os
-from nonsuch.bitcoind.regtest import Regtest
+from nonsuch.networks.bitcoin.bitcoind.regtest import Regtest
 Regtest()
 os._exit(1)
 """

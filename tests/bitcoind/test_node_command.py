@@ -13,12 +13,12 @@ pytest.importorskip(
     "pbk", reason="py-bitcoinkernel has no wheel for this Python", exc_type=ImportError
 )
 
-from nonsuch.bitcoind.rpc import RpcNode
+from nonsuch.networks.bitcoin.bitcoind.rpc import RpcNode
 
 COMMAND = """
 import sys
 from pathlib import Path
-from nonsuch.cli.bitcoin import node
+from nonsuch.networks.bitcoin.cli.bitcoin import node
 folder = Path(sys.argv[1])
 sys.exit(node(data=folder, cookie=folder / "cookie", port=0, transactions=2, json=True))
 """

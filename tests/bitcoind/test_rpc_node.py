@@ -10,10 +10,10 @@ from pathlib import Path
 import pytest
 from msgspec import Raw
 
-from nonsuch.bitcoind import rpc
-from nonsuch.bitcoind.interface import NodeUnusable, NodeWrong, Verdict
-from nonsuch.bitcoind.rpc import RpcNode
 from nonsuch.errors import LocalError
+from nonsuch.networks.bitcoin.bitcoind import rpc
+from nonsuch.networks.bitcoin.bitcoind.interface import NodeUnusable, NodeWrong, Verdict
+from nonsuch.networks.bitcoin.bitcoind.rpc import RpcNode
 from nonsuch.networks.bitcoin.block import hash_text
 from nonsuch.networks.bitcoin.template import read_template
 from nonsuch.work.puzzle import sha256d

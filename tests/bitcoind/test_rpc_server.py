@@ -4,9 +4,9 @@ import asyncio
 
 import pytest
 
-from nonsuch.bitcoind import server as server_module
-from nonsuch.bitcoind.server import RpcServer
 from nonsuch.live import httpserver
+from nonsuch.networks.bitcoin.bitcoind import server as server_module
+from nonsuch.networks.bitcoin.bitcoind.server import RpcServer
 from tests.bitcoind.nodes import served
 
 LOGIN = "Authorization: Basic X19jb29raWVfXzpzZWNyZXQ="

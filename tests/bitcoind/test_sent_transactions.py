@@ -16,14 +16,14 @@ pytest.importorskip(
     "pbk", reason="py-bitcoinkernel has no wheel for this Python", exc_type=ImportError
 )
 
-from nonsuch.bitcoind import mempool, rehearsal
-from nonsuch.bitcoind.embedded import EmbeddedNode
-from nonsuch.bitcoind.methods import Methods, RpcError
-from nonsuch.bitcoind.payments import ANYONE
-from nonsuch.bitcoind.templates import Builder
-from nonsuch.bitcoind.transactions import InvalidTransaction, read_transaction
 from nonsuch.errors import LocalError
 from nonsuch.networks.bitcoin.address import output_script
+from nonsuch.networks.bitcoin.bitcoind import mempool, rehearsal
+from nonsuch.networks.bitcoin.bitcoind.embedded import EmbeddedNode
+from nonsuch.networks.bitcoin.bitcoind.methods import Methods, RpcError
+from nonsuch.networks.bitcoin.bitcoind.payments import ANYONE
+from nonsuch.networks.bitcoin.bitcoind.templates import Builder
+from nonsuch.networks.bitcoin.bitcoind.transactions import InvalidTransaction, read_transaction
 from nonsuch.work.puzzle import sha256d
 from tests.networks.bitcoin.answers import Transaction
 from tests.networks.bitcoin.test_bitcoin_kernel import job_of, mined

@@ -7,10 +7,10 @@ import gc
 
 import pytest
 
-from nonsuch.bitcoind import spares
-from nonsuch.bitcoind.interface import NodeUnusable, NodeWrong, Verdict
-from nonsuch.bitcoind.spares import SparedNode
-from nonsuch.networks.bitcoin.pool_facts import NodeChanged, SpareFailed
+from nonsuch.networks.bitcoin.bitcoind import spares
+from nonsuch.networks.bitcoin.bitcoind.interface import NodeUnusable, NodeWrong, Verdict
+from nonsuch.networks.bitcoin.bitcoind.spares import SparedNode
+from nonsuch.networks.bitcoin.pool.facts import NodeChanged, SpareFailed
 from nonsuch.networks.bitcoin.template import Template
 from tests.networks.bitcoin.answers import template
 

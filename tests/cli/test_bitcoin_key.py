@@ -10,8 +10,8 @@ from pathlib import Path
 import pytest
 
 from nonsuch import LocalError
-from nonsuch.cli.bitcoinkey import KeyMade, KeyNotKept, Versions
 from nonsuch.errors import RemoteProtocolError
+from nonsuch.networks.bitcoin.cli.key import KeyMade, KeyNotKept, Versions
 from tests.cli.conftest import run_here
 
 pytest.importorskip("coincurve", reason="it has no wheel for this Python", exc_type=ImportError)

@@ -5,9 +5,9 @@ from pathlib import Path
 import pytest
 
 from nonsuch import LocalError
-from nonsuch.cli.bitcoinaccess import nodes_at
-from nonsuch.cli.bitcoinpool import journal_names
 from nonsuch.cli.serving import journal_path
+from nonsuch.networks.bitcoin.cli.access import nodes_at
+from nonsuch.networks.bitcoin.cli.pool import journal_names
 
 
 def test_blocks_of_a_test_chain_are_not_in_the_journal_of_the_real_one() -> None:

@@ -8,9 +8,9 @@ import json
 import pytest
 from rich.console import Console
 
-from nonsuch.cli import bitcoinminer
 from nonsuch.cli.access import Place
-from nonsuch.networks.bitcoin.miner_tally import MinerStatistics
+from nonsuch.networks.bitcoin.cli import miner as bitcoinminer
+from nonsuch.networks.bitcoin.miner.tally import MinerStatistics
 from nonsuch.networks.coordinator import cli as coordinator
 from nonsuch.networks.coordinator.facts import BlockAccepted
 from nonsuch.networks.coordinator.statistics import CoordinatorStatistics, SessionStatistics

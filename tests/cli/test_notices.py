@@ -9,11 +9,11 @@ import socket
 import pytest
 
 from nonsuch import LocalError
-from nonsuch.cli import notifying
-from nonsuch.cli.bitcoinaccess import NodeAwaited
-from nonsuch.cli.notices import HELD_SECONDS, Notices
-from nonsuch.cli.notifying import NoticeFailed, Notifying
-from nonsuch.networks.bitcoin import pool_facts as facts
+from nonsuch.networks.bitcoin.cli import notifying
+from nonsuch.networks.bitcoin.cli.access import NodeAwaited
+from nonsuch.networks.bitcoin.cli.notices import HELD_SECONDS, Notices
+from nonsuch.networks.bitcoin.cli.notifying import NoticeFailed, Notifying
+from nonsuch.networks.bitcoin.pool import facts
 from tests.live.services import Telegram, served
 from tests.processes.conftest import EVENT_SECONDS
 

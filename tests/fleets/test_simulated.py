@@ -11,6 +11,7 @@ import pytest
 from nonsuch import solve
 from nonsuch.errors import LocalError
 from nonsuch.fleets.simulated import SimulatedFleet
+from nonsuch.networks.bitcoin.web import rows as bitcoin_rows
 from nonsuch.networks.gossip.miner import Miner
 from nonsuch.networks.race.web import rows as race_rows
 from nonsuch.web import recording as recording_module
@@ -59,9 +60,9 @@ class Watched:
     def node(self, name: str) -> rows.Node:
         return self.fleet.feed.picture.board.nodes.rows[name]
 
-    def bitcoin(self) -> rows.BitcoinTotals:
+    def bitcoin(self) -> bitcoin_rows.BitcoinTotals:
         (totals,) = self.table("bitcoin_totals").values()
-        assert isinstance(totals, rows.BitcoinTotals)
+        assert isinstance(totals, bitcoin_rows.BitcoinTotals)
         return totals
 
     def jobs(self) -> list[rows.Job]:
@@ -313,7 +314,9 @@ async def test_a_bitcoin_pool_outlives_its_node_and_loses_blocks_to_a_longer_bra
     pool.pass_time(200)
     assert pool.bitcoin().won > won
     workers = {
-        key: row for key, row in pool.table("workers").items() if isinstance(row, rows.Worker)
+        key: row
+        for key, row in pool.table("workers").items()
+        if isinstance(row, bitcoin_rows.Worker)
     }
     assert {"miner-2", "miner-3", "miner-4", "miner-5"} <= workers.keys()
     assert len({row.pays for row in workers.values()}) == len(workers)

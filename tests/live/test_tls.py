@@ -16,13 +16,13 @@ from typing import TypeVar
 
 import pytest
 
-from nonsuch.bitcoind.interface import NodeWrong
-from nonsuch.bitcoind.rpc import RpcNode
 from nonsuch.errors import LocalError
 from nonsuch.live import tcp
 from nonsuch.live.driver import Node
 from nonsuch.live.sockets import listening
 from nonsuch.live.tcp import Address, Connection
+from nonsuch.networks.bitcoin.bitcoind.interface import NodeWrong
+from nonsuch.networks.bitcoin.bitcoind.rpc import RpcNode
 from nonsuch.node import (
     Close,
     Connected,

@@ -22,8 +22,9 @@ import pytest
 
 from nonsuch import Target, solve
 from nonsuch.live.journal import Journal
+from nonsuch.networks.bitcoin.web.rows import FoundBlock, Week
 from nonsuch.web.observations import Observation
-from nonsuch.web.rows import About, FoundBlock, Job, Node, Shard, Told, Week
+from nonsuch.web.rows import About, Job, Node, Shard, Told
 from tests.ports import free_port, free_ports, taken
 from tests.processes.conftest import exact
 from tests.processes.decoys import PROGRAM, decoys

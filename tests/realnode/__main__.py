@@ -3,7 +3,8 @@
     python3 dev.py realnode [--long] [ARGS]
 
 `--long` adds cases that take minutes, and a full block; ARGS go to pytest. The node is the
-`bitcoind` on the PATH. Without one, Debian's package is unpacked into the environment.
+`networks/bitcoin/bitcoind` on the PATH. Without one, Debian's package is unpacked into the
+environment.
 
 The exit status is 1 if a test has failed, and 69 if there is no node.
 """

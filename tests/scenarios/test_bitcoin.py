@@ -12,9 +12,9 @@ from nonsuch.networks.bitcoin.block import Job
 from nonsuch.networks.bitcoin.coinbase import Coinbase
 from nonsuch.networks.bitcoin.difficulty import REGTEST_BITS
 from nonsuch.networks.bitcoin.node import FoundBlock
-from nonsuch.scenarios.bitcoin import Broken, Play, Story
-from nonsuch.scenarios.bitcoin_miners import WorkLog
-from nonsuch.scenarios.bitcoin_node import SimulatedNode
+from nonsuch.networks.bitcoin.scenarios.bitcoin import Broken, Play, Story
+from nonsuch.networks.bitcoin.scenarios.miners import WorkLog
+from nonsuch.networks.bitcoin.scenarios.node import SimulatedNode
 from nonsuch.sim.world import World
 from nonsuch.work.puzzle import sha256d
 

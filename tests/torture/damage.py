@@ -18,10 +18,10 @@ from pathlib import Path
 from typing import NamedTuple
 from unittest import mock
 
-from nonsuch.bitcoind.kept import CHAIN, LOCK, KeptBlocks
 from nonsuch.errors import LocalError
 from nonsuch.fleets.localhost import KEPT, LocalHost
 from nonsuch.live.journal import Journal
+from nonsuch.networks.bitcoin.bitcoind.kept import CHAIN, LOCK, KeptBlocks
 from nonsuch.networks.pool.messages import PuzzleForm
 from nonsuch.networks.pool.records import JobOpened, ShardDone, decode_record, encode_record
 from nonsuch.networks.race.cli.ledger import _read as read_ledger

@@ -14,10 +14,10 @@ from importlib.util import find_spec
 from itertools import pairwise
 from pathlib import Path
 
-from nonsuch.bitcoind.kept import POOL_JOURNAL, KeptBlocks
 from nonsuch.live.journal import Journal
+from nonsuch.networks.bitcoin.bitcoind.kept import POOL_JOURNAL, KeptBlocks
 from nonsuch.networks.bitcoin.block import HEADER_BYTES, hash_text
-from nonsuch.networks.bitcoin.pool_records import BlockKept, decode_record, encode_record
+from nonsuch.networks.bitcoin.pool.records import BlockKept, decode_record, encode_record
 from nonsuch.search.backends import FEATURES_VARIABLE, NO_FEATURES
 from nonsuch.work.puzzle import sha256d
 from tests.ports import free_ports

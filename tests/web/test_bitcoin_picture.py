@@ -6,14 +6,15 @@ from collections.abc import Iterable
 
 import pytest
 
-from nonsuch.bitcoind.facts import BlockRefused
-from nonsuch.networks.bitcoin import miner_facts
-from nonsuch.networks.bitcoin import pool_facts as facts
+from nonsuch.networks.bitcoin.bitcoind.facts import BlockRefused
+from nonsuch.networks.bitcoin.miner import facts as miner_facts
 from nonsuch.networks.bitcoin.node import BlockJudged, NodeTold
-from nonsuch.networks.bitcoin.pool import DESCRIBED_MAX
-from nonsuch.networks.bitcoin.pool_settings import PoolSettings
+from nonsuch.networks.bitcoin.pool import facts
+from nonsuch.networks.bitcoin.pool.pool import DESCRIBED_MAX
+from nonsuch.networks.bitcoin.pool.settings import PoolSettings
+from nonsuch.networks.bitcoin.web import rows as bitcoin_rows
+from nonsuch.networks.bitcoin.web.picture import BLOCKS_MAX, WORKERS_MAX
 from nonsuch.web import fleet, rows
-from nonsuch.web.pictures.bitcoin import BLOCKS_MAX, WORKERS_MAX
 from tests.networks.bitcoin.devices import OWNER, SOLO, PoolBench
 from tests.networks.bitcoin.test_sharing import FRIENDS, SHARING, sharing_pool
 from tests.web.test_pictures import Story, reported
@@ -26,21 +27,21 @@ class Watched(PoolBench):
         self.story = reported("bitcoin", "pool", "pool")
         super().__init__(settings, records)
 
-    def look(self) -> rows.BitcoinTotals:
+    def look(self) -> bitcoin_rows.BitcoinTotals:
         """The dashboard gets the new facts, and reads the statistics."""
         for fact in self.facts:
             self.story.tells("pool", fact)
         self.facts.clear()
         self.story.tells("pool", self.core.statistics(self.now))
-        return self.story.table("bitcoin_totals", rows.BitcoinTotals)["totals"]
+        return self.story.table("bitcoin_totals", bitcoin_rows.BitcoinTotals)["totals"]
 
     @property
-    def workers(self) -> dict[str, rows.Worker]:
-        return self.story.table("workers", rows.Worker)
+    def workers(self) -> dict[str, bitcoin_rows.Worker]:
+        return self.story.table("workers", bitcoin_rows.Worker)
 
     @property
-    def found(self) -> list[rows.FoundBlock]:
-        return list(self.story.table("found_blocks", rows.FoundBlock).values())
+    def found(self) -> list[bitcoin_rows.FoundBlock]:
+        return list(self.story.table("found_blocks", bitcoin_rows.FoundBlock).values())
 
 
 def test_a_worker_has_the_shares_of_its_miners_and_a_reason() -> None:
@@ -63,7 +64,7 @@ def test_a_worker_has_the_shares_of_its_miners_and_a_reason() -> None:
     first.leave()
     second.leave()
     pool.look()
-    left = rows.Worker(pays=OWNER, best=alice.best, seen=100, reward=totals.reward)
+    left = bitcoin_rows.Worker(pays=OWNER, best=alice.best, seen=100, reward=totals.reward)
     assert pool.workers["alice"] == left
     assert pool.story.nodes["alice"].state == "left"
 
@@ -109,7 +110,7 @@ def test_the_chart_of_a_week_has_the_pool_and_its_busiest_workers() -> None:
     miner = pool.join(f"{OWNER}.garage")
     miner.say(miner.share())
     pool.story.tells("pool", pool.core.week(pool.now))
-    weeks = pool.story.table("weeks", rows.Week)
+    weeks = pool.story.table("weeks", bitcoin_rows.Week)
     assert list(weeks) == ["", "bc1qw508…v8f3t4.garage"]
     assert weeks[""] == weeks["bc1qw508…v8f3t4.garage"]
     assert len(weeks[""].rates) == 169
@@ -181,17 +182,17 @@ def test_in_a_fleet_a_worker_is_the_miner_that_was_started() -> None:
     story.tells("miner-1", miner_facts.ShareRefused("1", 21, "too late"))
     story.tells("bitcoin-node", BlockRefused("00", "duplicate"))
     story.tells("pool", pool.core.statistics(pool.now + 1))
-    assert list(story.table("workers", rows.Worker)) == ["miner-1"]
-    assert [row.worker for row in story.table("found_blocks", rows.FoundBlock).values()] == [
-        "miner-1"
-    ]
+    assert list(story.table("workers", bitcoin_rows.Worker)) == ["miner-1"]
+    assert [
+        row.worker for row in story.table("found_blocks", bitcoin_rows.FoundBlock).values()
+    ] == ["miner-1"]
     assert 0 < (story.nodes["miner-1"].rate or 0) != 5e7
     assert (story.nodes["miner-1"].mined, set(story.nodes)) == (
         1,
         {"bitcoin-node", "pool", "miner-1"},
     )
     story.tells("", fleet.ProcessKilled("pool"))
-    assert not story.table("workers", rows.Worker)
+    assert not story.table("workers", bitcoin_rows.Worker)
     assert story.table("pool_totals", rows.PoolTotals)["totals"].miners == 0
 
 
@@ -238,7 +239,7 @@ def test_a_refused_block_is_shown_with_the_reason() -> None:
     assert story.told[-1] == "Block 7 of alice still waits for the Bitcoin node: no route."
     story.tells("pool", facts.BlockRefused("00", 7, "alice", "bad-txns"))
     assert story.told[-1] == "The Bitcoin node refused block 7 of alice: bad-txns."
-    assert story.table("found_blocks", rows.FoundBlock)["00"].state == "refused"
+    assert story.table("found_blocks", bitcoin_rows.FoundBlock)["00"].state == "refused"
 
 
 def test_the_parts_of_friends_that_share_a_block_are_shown() -> None:
@@ -248,7 +249,7 @@ def test_the_parts_of_friends_that_share_a_block_are_shown() -> None:
     totals = pool.look()
     assert totals.share_window == SHARING.share_window
     assert 0 < totals.share_filled < 1
-    parts = pool.story.table("shared_parts", rows.SharedPart)
+    parts = pool.story.table("shared_parts", bitcoin_rows.SharedPart)
     assert {name: row.part for name, row in parts.items()} == {
         address: pytest.approx(shares / 4, rel=1e-6) for address, shares in FRIENDS.items()
     }

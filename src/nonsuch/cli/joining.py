@@ -55,12 +55,6 @@ class Way(NamedTuple):
     also: tuple[str, Way] | None = None
 
 
-_STRATUM = Way("miners", "--host 0.0.0.0 lets", "stratum+{tcp}://{place}")
-_LESSON = _STRATUM._replace(
-    command="{program} bitcoin miner {place} --user NAME",
-    port=services.STRATUM.port,
-    remark="devices, such as a Bitaxe, connect to port {port} of {host}",
-)
 _WAYS = {
     "pool": Way(
         "miners",
@@ -69,8 +63,6 @@ _WAYS = {
         services.POOL.port,
         is_secret=True,
     ),
-    "bitcoin": _LESSON,
-    "bitcoin pool": _STRATUM,
 }
 """By command. The options of a command are read from its context."""
 

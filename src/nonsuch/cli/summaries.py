@@ -9,12 +9,10 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable
 
-from nonsuch.text.words import format_count, format_duration, format_part, format_rate, plural
+from nonsuch.text.words import format_duration, format_part, format_rate, plural
 from nonsuch.web.picture import Picture
-from nonsuch.web.pictures.bitcoin import BitcoinPart
 from nonsuch.web.pictures.pool import PoolPart
 from nonsuch.web.rows import Job
-from nonsuch.web.tables import TOTALS
 
 FIRST_SECONDS = 4.0
 """When the first summary comes: people wait some five seconds before they suspect a fault."""
@@ -56,8 +54,6 @@ def summary(picture: Picture) -> str:
     match picture.part:
         case PoolPart() as part:
             return _pool(part, picture)
-        case BitcoinPart() as part:
-            return _bitcoin(part)
         case _:
             return picture.part.summary()
 
@@ -78,14 +74,3 @@ def _job(job: Job) -> str:
     rate = f" at {format_rate(job.rate)}" if job.rate else ""
     left = f", {format_duration(job.seconds_left)} left" if job.seconds_left else ""
     return f"Job {job.message[:MESSAGE_CHARACTERS]!r}: {done} done{rate}{left}"
-
-
-def _bitcoin(part: BitcoinPart) -> str:
-    total = part.totals.row
-    if not total.height:
-        return "The Bitcoin node has not described a block yet."
-    miners = part.miners.get(TOTALS)
-    who = "" if miners is None else f" by {plural(miners.miners, 'miner')}"
-    fast = "" if miners is None or not miners.rate else f" at about {format_rate(miners.rate)}"
-    counts = f"{format_count(total.shares)} shares, {plural(total.won, 'block')} won"
-    return f"Block {total.height:,} is searched{who}{fast}; {counts}."

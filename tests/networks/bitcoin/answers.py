@@ -5,7 +5,7 @@ import struct
 from collections.abc import Sequence
 from typing import NamedTuple
 
-from nonsuch.bitcoind.transactions import read_block
+from nonsuch.networks.bitcoin.bitcoind.transactions import read_block
 from nonsuch.networks.bitcoin.coinbase import compact_size
 from nonsuch.networks.bitcoin.template import Template, read_template
 from nonsuch.work.puzzle import sha256d

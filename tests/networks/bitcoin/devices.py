@@ -8,7 +8,6 @@ from collections.abc import Callable, Iterable, Iterator
 from itertools import count
 
 from nonsuch.networks.bitcoin.block import HashShare
-from nonsuch.networks.bitcoin.jobs import EXTRANONCE2_BYTES
 from nonsuch.networks.bitcoin.messages import (
     NO_ID,
     Authorize,
@@ -19,18 +18,12 @@ from nonsuch.networks.bitcoin.messages import (
     Subscribed,
 )
 from nonsuch.networks.bitcoin.node import BlockAsked, ChainAsked, FoundBlock, NewTemplate
-from nonsuch.networks.bitcoin.pool import Pool
-from nonsuch.networks.bitcoin.pool_settings import PoolSettings
+from nonsuch.networks.bitcoin.pool.jobs import EXTRANONCE2_BYTES
+from nonsuch.networks.bitcoin.pool.pool import Pool
+from nonsuch.networks.bitcoin.pool.settings import PoolSettings
 from nonsuch.networks.bitcoin.stratum import MinerWire, PoolWire
 from nonsuch.networks.bitcoin.template import Template
-from nonsuch.node import (
-    LOCAL,
-    Connected,
-    Disconnected,
-    Effect,
-    Received,
-    Started,
-)
+from nonsuch.node import LOCAL, Connected, Disconnected, Effect, Received, Started
 from nonsuch.work.puzzle import sha256d
 from nonsuch.work.target import Target
 from tests.networks.bench import Bench

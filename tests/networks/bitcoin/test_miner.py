@@ -11,9 +11,7 @@ import pytest
 
 from nonsuch.chain.validation import InsufficientWork
 from nonsuch.errors import LocalError
-from nonsuch.networks.bitcoin import miner_facts as facts
 from nonsuch.networks.bitcoin.difficulty import bdiff_target
-from nonsuch.networks.bitcoin.headers import Part, Work
 from nonsuch.networks.bitcoin.messages import (
     Accepted,
     Answer,
@@ -35,15 +33,17 @@ from nonsuch.networks.bitcoin.messages import (
     SubscribeExtranonce,
     SuggestDifficulty,
 )
-from nonsuch.networks.bitcoin.miner import (
+from nonsuch.networks.bitcoin.miner import facts
+from nonsuch.networks.bitcoin.miner.headers import Part, Work
+from nonsuch.networks.bitcoin.miner.link import SILENCE_SECONDS, Link, Login
+from nonsuch.networks.bitcoin.miner.miner import (
     BATCH_SHARES,
     OLD_SECONDS,
     SLOTS_MAX,
     UNANSWERED_MAX,
     Miner,
 )
-from nonsuch.networks.bitcoin.miner_link import SILENCE_SECONDS, Link, Login
-from nonsuch.networks.bitcoin.miner_tally import REFUSED_TOLD
+from nonsuch.networks.bitcoin.miner.tally import REFUSED_TOLD
 from nonsuch.networks.bitcoin.stratum import MinerWire
 from nonsuch.node import (
     LOCAL,

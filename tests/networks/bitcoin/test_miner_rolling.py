@@ -5,7 +5,6 @@ import struct
 import msgspec
 import pytest
 
-from nonsuch.networks.bitcoin import miner_facts as facts
 from nonsuch.networks.bitcoin.messages import (
     Accepted,
     Authorize,
@@ -19,8 +18,9 @@ from nonsuch.networks.bitcoin.messages import (
     Subscribe,
     Subscribed,
 )
-from nonsuch.networks.bitcoin.miner_link import ANSWER_SECONDS, Login
-from nonsuch.networks.bitcoin.miner_rolling import LATE_MAX
+from nonsuch.networks.bitcoin.miner import facts
+from nonsuch.networks.bitcoin.miner.link import ANSWER_SECONDS, Login
+from nonsuch.networks.bitcoin.miner.rolling import LATE_MAX
 from nonsuch.node import Cancel, Close, Disconnected
 from nonsuch.work.puzzle import sha256d
 from tests.networks.bitcoin.test_miner import FIRST, JOB, SIZE, Bench, later, said, searches, told

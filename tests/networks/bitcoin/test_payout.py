@@ -8,9 +8,9 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from nonsuch.errors import LocalError
-from nonsuch.networks.bitcoin import pool_facts as facts
 from nonsuch.networks.bitcoin.messages import Code, Refused
-from nonsuch.networks.bitcoin.payout import InvalidAccount, check_user, own_payee, payee_of
+from nonsuch.networks.bitcoin.pool import facts
+from nonsuch.networks.bitcoin.pool.payout import InvalidAccount, check_user, own_payee, payee_of
 from tests.networks.bitcoin.devices import OWNER, OWNER_SCRIPT, PoolBench
 
 DATA = json.loads(

@@ -8,11 +8,11 @@ import math
 import msgspec
 import pytest
 
-from nonsuch.bitcoind.transactions import read_transaction
 from nonsuch.errors import LocalError
+from nonsuch.networks.bitcoin.bitcoind.transactions import read_transaction
 from nonsuch.networks.bitcoin.difficulty import HASHES
-from nonsuch.networks.bitcoin.pool_settings import PoolSettings
-from nonsuch.networks.bitcoin.report import AddressReport
+from nonsuch.networks.bitcoin.pool.report import AddressReport
+from nonsuch.networks.bitcoin.pool.settings import PoolSettings
 from tests.networks.bitcoin.devices import CLASS, OWNER, Device, PoolBench
 
 MINER = "3P14159f73E4gFr7JterCCQh9QjiTjiZrG"

@@ -8,25 +8,24 @@ from collections import Counter
 import msgspec
 import pytest
 
-from nonsuch.bitcoind.interface import mined
-from nonsuch.bitcoind.transactions import read_block
 from nonsuch.core import BaseCore
-from nonsuch.networks.bitcoin import pool_facts as facts
-from nonsuch.networks.bitcoin import share_window
 from nonsuch.networks.bitcoin.address import shown_address
+from nonsuch.networks.bitcoin.bitcoind.interface import mined
+from nonsuch.networks.bitcoin.bitcoind.transactions import read_block
 from nonsuch.networks.bitcoin.difficulty import HASHES
 from nonsuch.networks.bitcoin.messages import Authorize, Subscribe
 from nonsuch.networks.bitcoin.node import ChainTold
-from nonsuch.networks.bitcoin.pool_records import WindowWork, decode_record, encode_record
-from nonsuch.networks.bitcoin.pool_settings import PoolSettings
-from nonsuch.networks.bitcoin.share_audit import SharedBlock, shared_blocks, unexplained_blocks
-from nonsuch.networks.bitcoin.share_window import (
+from nonsuch.networks.bitcoin.pool import facts, share_window
+from nonsuch.networks.bitcoin.pool.records import WindowWork, decode_record, encode_record
+from nonsuch.networks.bitcoin.pool.settings import PoolSettings
+from nonsuch.networks.bitcoin.pool.share_audit import SharedBlock, shared_blocks, unexplained_blocks
+from nonsuch.networks.bitcoin.pool.share_window import (
     ADDRESSES_MAX,
     SLICE_RECORDS_MAX,
     SLICES,
     ShareWindow,
 )
-from nonsuch.networks.bitcoin.split import DRAWS, OUTPUT_MIN, Split, drawn, parts_of
+from nonsuch.networks.bitcoin.pool.split import DRAWS, OUTPUT_MIN, Split, drawn, parts_of
 from nonsuch.node import Persist
 from nonsuch.study.experiment import Ratio
 from nonsuch.study.statistics import estimate

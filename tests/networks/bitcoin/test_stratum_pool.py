@@ -10,14 +10,11 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from nonsuch.bitcoind.transactions import read_block
 from nonsuch.core import BaseCore
 from nonsuch.effects import EffectQueue
 from nonsuch.errors import LocalError, RemoteProtocolError
-from nonsuch.networks.bitcoin import pool_facts as facts
+from nonsuch.networks.bitcoin.bitcoind.transactions import read_block
 from nonsuch.networks.bitcoin.difficulty import HASHES
-from nonsuch.networks.bitcoin.found_blocks import BLOCKS_KEPT_MAX
-from nonsuch.networks.bitcoin.jobs import SCRIPTS_MAX, SERIAL_BITS, Work
 from nonsuch.networks.bitcoin.messages import (
     Accepted,
     Authorize,
@@ -40,18 +37,16 @@ from nonsuch.networks.bitcoin.node import (
     NewTemplate,
     NodeTold,
 )
-from nonsuch.networks.bitcoin.pool import SEEN_MAX
-from nonsuch.networks.bitcoin.pool_records import (
-    BlockKept,
-    BlockPaid,
-    decode_record,
-    encode_record,
-)
-from nonsuch.networks.bitcoin.pool_settings import PoolSettings
+from nonsuch.networks.bitcoin.pool import facts
+from nonsuch.networks.bitcoin.pool.found_blocks import BLOCKS_KEPT_MAX
+from nonsuch.networks.bitcoin.pool.jobs import SCRIPTS_MAX, SERIAL_BITS, Work
+from nonsuch.networks.bitcoin.pool.pool import SEEN_MAX
+from nonsuch.networks.bitcoin.pool.records import BlockKept, BlockPaid, decode_record, encode_record
+from nonsuch.networks.bitcoin.pool.settings import PoolSettings
+from nonsuch.networks.bitcoin.pool.vardiff import Vardiff
+from nonsuch.networks.bitcoin.pool.workers import RECORDS_MIN, WORKERS_MAX, Workers
 from nonsuch.networks.bitcoin.stratum import OTHER_VERSION
 from nonsuch.networks.bitcoin.template import timed
-from nonsuch.networks.bitcoin.vardiff import Vardiff
-from nonsuch.networks.bitcoin.workers import RECORDS_MIN, WORKERS_MAX, Workers
 from nonsuch.node import LOCAL, Erred, Persist, Received, Send, Tick
 from nonsuch.work.target import Target
 from tests.networks.bitcoin.answers import template

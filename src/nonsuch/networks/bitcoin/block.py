@@ -21,7 +21,7 @@ import msgspec
 
 from nonsuch.networks.bitcoin.coinbase import Coinbase, Outputs, compact_size
 from nonsuch.networks.bitcoin.merkle import merkle_root
-from nonsuch.networks.bitcoin.split import Split
+from nonsuch.networks.bitcoin.pool.split import Split
 from nonsuch.networks.bitcoin.template import BYTE_WEIGHT, Template
 
 HEADER_BYTES = 80

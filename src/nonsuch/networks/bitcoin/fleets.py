@@ -7,8 +7,6 @@ import random
 from abc import abstractmethod
 from collections.abc import Callable
 
-from nonsuch.bitcoind.regtest import kernel
-from nonsuch.bitcoind.rpc import RpcNode
 from nonsuch.core import BaseCore
 from nonsuch.errors import LocalError
 from nonsuch.fleets.controlled import Controlled
@@ -19,16 +17,18 @@ from nonsuch.live.driver import Node
 from nonsuch.live.run import answered_in_time
 from nonsuch.live.tcp import Address
 from nonsuch.networks.bitcoin.address import shown_address
+from nonsuch.networks.bitcoin.bitcoind.regtest import kernel
+from nonsuch.networks.bitcoin.bitcoind.rpc import RpcNode
 from nonsuch.networks.bitcoin.difficulty import DIFFICULTY_MIN, HASHES, REGTEST_BITS
-from nonsuch.networks.bitcoin.miner import Miner
-from nonsuch.networks.bitcoin.miner_link import Login
+from nonsuch.networks.bitcoin.miner.link import Login
+from nonsuch.networks.bitcoin.miner.miner import Miner
 from nonsuch.networks.bitcoin.plan import PLAN
-from nonsuch.networks.bitcoin.pool import Pool
-from nonsuch.networks.bitcoin.pool_settings import PoolSettings
+from nonsuch.networks.bitcoin.pool.pool import Pool
+from nonsuch.networks.bitcoin.pool.settings import PoolSettings
+from nonsuch.networks.bitcoin.scenarios.miners import Cheat
+from nonsuch.networks.bitcoin.scenarios.node import Follower, SimulatedNode
 from nonsuch.networks.bitcoin.stratum import MinerWire
 from nonsuch.node import Core
-from nonsuch.scenarios.bitcoin_miners import Cheat
-from nonsuch.scenarios.bitcoin_node import Follower, SimulatedNode
 from nonsuch.scenarios.plans import Member, Plan
 from nonsuch.sim.world import World
 from nonsuch.text.words import plural

@@ -1,7 +1,7 @@
 """What a pool and its Bitcoin node tell each other, inside one process.
 
 The core gets these messages from `LOCAL`, and sends `FoundBlock`, `BlockAsked` and `ChainAsked`
-there. `bitcoind/following.py` speaks with the node.
+there. `networks/bitcoin/bitcoind/following.py` speaks with the node.
 """
 
 from __future__ import annotations

@@ -7,10 +7,10 @@ import math
 import pytest
 from msgspec.structs import replace
 
-from nonsuch.networks.bitcoin import pool_facts as facts
 from nonsuch.networks.bitcoin.messages import Accepted
-from nonsuch.networks.bitcoin.pool import SEEN_MAX
-from nonsuch.networks.bitcoin.pool_records import PoolKeyed, decode_record, encode_record
+from nonsuch.networks.bitcoin.pool import facts
+from nonsuch.networks.bitcoin.pool.pool import SEEN_MAX
+from nonsuch.networks.bitcoin.pool.records import PoolKeyed, decode_record, encode_record
 from nonsuch.networks.bitcoin.stratum2 import messages as v2
 from nonsuch.networks.bitcoin.stratum2.channels import CHANNELS_MAX, UNREAD_BYTES_MAX
 from nonsuch.node import Persist, Send

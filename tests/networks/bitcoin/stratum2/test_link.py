@@ -8,14 +8,14 @@ import pytest
 from msgspec.structs import replace
 
 from nonsuch.errors import LocalError
-from nonsuch.networks.bitcoin import miner_facts as facts
-from nonsuch.networks.bitcoin.miner import Miner
-from nonsuch.networks.bitcoin.miner_link import Login
+from nonsuch.networks.bitcoin.miner import facts
+from nonsuch.networks.bitcoin.miner.link import Login
+from nonsuch.networks.bitcoin.miner.miner import Miner
+from nonsuch.networks.bitcoin.scenarios.bitcoin import Play
 from nonsuch.networks.bitcoin.stratum2 import messages as v2
 from nonsuch.networks.bitcoin.stratum2.keys import PoolAddress, key_text
 from nonsuch.networks.bitcoin.stratum2.wires import EitherPoolWire, EncryptedMinerWire
 from nonsuch.node import Connected, Dial, Disconnected, Received, Search, Searched, Started
-from nonsuch.scenarios.bitcoin import Play
 from tests.networks.bench import Bench
 from tests.networks.bitcoin.stratum2.peers import ANY_TARGET, DATA, KEY, RANDOM, RESPONDER
 

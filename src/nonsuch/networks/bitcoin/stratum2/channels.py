@@ -20,17 +20,17 @@ from typing import ClassVar
 from nonsuch.chain.budget import ErrorBudget
 from nonsuch.core import Server, Unexpected
 from nonsuch.networks.bitcoin.block import VERSION_MASK
-from nonsuch.networks.bitcoin.channel import MINER, REQUEST_COST, Channel, Session, Stage
 from nonsuch.networks.bitcoin.difficulty import DIFFICULTY_MIN, HASHES, bdiff_target
-from nonsuch.networks.bitcoin.jobs import EXTRANONCE2_BYTES, Work
 from nonsuch.networks.bitcoin.merkle import merkle_root
 from nonsuch.networks.bitcoin.messages import NO_ID, Authorize
-from nonsuch.networks.bitcoin.miners import Miners
-from nonsuch.networks.bitcoin.payout import InvalidAccount, Payee
-from nonsuch.networks.bitcoin.pool_settings import PoolSettings
+from nonsuch.networks.bitcoin.pool.channel import MINER, REQUEST_COST, Channel, Session, Stage
+from nonsuch.networks.bitcoin.pool.jobs import EXTRANONCE2_BYTES, Work
+from nonsuch.networks.bitcoin.pool.miners import Miners
+from nonsuch.networks.bitcoin.pool.payout import InvalidAccount, Payee
+from nonsuch.networks.bitcoin.pool.settings import PoolSettings
+from nonsuch.networks.bitcoin.pool.vardiff import rounded
 from nonsuch.networks.bitcoin.stratum2 import messages as v2
 from nonsuch.networks.bitcoin.stratum2.messages import NUMBER_MAX, Error, Needs
-from nonsuch.networks.bitcoin.vardiff import rounded
 from nonsuch.work.puzzle import sha256d
 from nonsuch.work.target import Target
 

@@ -1,0 +1,87 @@
+"""Why a block is refused, in the words of Bitcoin Core.
+
+The consensus code inside this process only gives the class of a mistake, so this module looks for
+the mistakes that programs for mining make. It never decides whether a block is valid.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+from nonsuch.networks.bitcoin.bitcoind.blocks import Entry, ParsedBlock
+from nonsuch.networks.bitcoin.bitcoind.regtest import Regtest
+from nonsuch.networks.bitcoin.bitcoind.templates import COMMITMENT, TARGET, subsidy
+from nonsuch.networks.bitcoin.bitcoind.transactions import NO_OUTPUT, read_block
+from nonsuch.networks.bitcoin.block import hash_text
+from nonsuch.networks.bitcoin.coinbase import SCRIPT_BYTES_MAX, height_push
+from nonsuch.networks.bitcoin.difficulty import REGTEST_BITS
+from nonsuch.work.puzzle import sha256d
+
+_UNKNOWN = "rejected"
+"""BIP 22: the answer without a better one."""
+
+_CLASSES = {
+    "CACHED_INVALID": "duplicate-invalid",
+    "MISSING_PREV": "prev-blk-not-found",
+    "INVALID_PREV": "bad-prevblk",
+    "TIME_FUTURE": "time-too-new",
+}
+
+VERSION_MIN = 4
+"""BIP 65: older versions are refused."""
+
+
+def reason(
+    verdict: str, block: ParsedBlock, chain: Regtest, known_fees: Mapping[bytes, int]
+) -> str:
+    """The answer of `submitblock` to a block with this verdict.
+
+    `known_fees` has the fees of transactions by their ids.
+    """
+    parent = chain.find(hash_text(block.header[4:36]))
+    match verdict:
+        case "INVALID_HEADER" if parent is not None:
+            return _of_header(block, parent, chain.median(parent))
+        case "MUTATED":
+            return _of_witnesses(block, chain)
+        case "CONSENSUS" if parent is not None:
+            return _of_coinbase(block, parent.height + 1, known_fees)
+        case _:
+            return _CLASSES.get(verdict, _UNKNOWN)
+
+
+def _of_header(block: ParsedBlock, parent: Entry, median: int) -> str:
+    own = Entry.of(block.header, parent.height + 1, is_active=False)
+    if own.bits != REGTEST_BITS or not TARGET.admits(
+        int.from_bytes(sha256d(block.header), "little")
+    ):
+        return "high-hash"
+    if own.timestamp <= median:
+        return "time-too-old"
+    if own.version < VERSION_MIN:
+        return f"bad-version(0x{own.version % 2**32:08x})"
+    return _UNKNOWN
+
+
+def _of_witnesses(block: ParsedBlock, chain: Regtest) -> str:
+    if not chain.is_root_right(block.data):
+        return "bad-txnmrklroot"
+    return "bad-witness-merkle-match" if COMMITMENT in block.coinbase else "unexpected-witness"
+
+
+def _of_coinbase(block: ParsedBlock, height: int, known_fees: Mapping[bytes, int]) -> str:
+    if not block.coinbase:
+        return "bad-blk-length"
+    coinbase, *others = read_block(block.data)
+    if [each.spent for each in coinbase.inputs] != [NO_OUTPUT]:
+        return "bad-cb-missing"
+    script = coinbase.inputs[0].script
+    if not 2 <= len(script) <= SCRIPT_BYTES_MAX:
+        return "bad-cb-length"
+    if not script.startswith(height_push(height)):
+        return "bad-cb-height"
+    if any(each.id not in known_fees for each in others):
+        return _UNKNOWN
+    allowed = subsidy(height) + sum(known_fees[each.id] for each in others)
+    paid = sum(each.value for each in coinbase.outputs)
+    return "bad-cb-amount" if paid > allowed else _UNKNOWN

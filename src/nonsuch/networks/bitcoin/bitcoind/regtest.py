@@ -1,0 +1,300 @@
+"""A regtest chain inside this process, judged by Bitcoin Core's own consensus code.
+
+Only the blocks are kept. The code judges them again at each start, which takes a second for each
+1,000 blocks.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import sys
+from collections import deque
+from collections.abc import Iterator, Sequence
+from importlib import import_module
+from pathlib import Path
+from types import ModuleType
+from typing import TYPE_CHECKING
+
+import msgspec
+
+from nonsuch.errors import LocalError
+from nonsuch.networks.bitcoin.bitcoind.blocks import Entry, ParsedBlock
+from nonsuch.networks.bitcoin.bitcoind.consensus import Consensus
+from nonsuch.networks.bitcoin.bitcoind.kept import KeptBlocks
+from nonsuch.networks.bitcoin.bitcoind.transactions import read_block
+from nonsuch.networks.bitcoin.bitcoind.withdrawn import WITHDRAWN_MAX, Withdrawn
+from nonsuch.networks.bitcoin.block import HEADER_BYTES, hash_text
+from nonsuch.networks.bitcoin.coinbase import compact_size
+
+if TYPE_CHECKING:
+    import pbk
+
+MEDIAN_BLOCKS = 11
+"""Bitcoin Core, CBlockIndex::nMedianTimeSpan."""
+
+SEEN_MAX = 10_000
+"""Blocks whose branches are still known after the chain was built again."""
+
+VALID = "UNSET"
+"""The consensus code's name for a block without mistakes."""
+
+
+class InvalidBlock(LocalError):
+    """These bytes are not a block."""
+
+
+class _NotDamaged(Exception):
+    """The blocks cannot be read again for a reason that lies outside of their file."""
+
+
+class Regtest:
+    """A chain that is kept in a folder, or in no place."""
+
+    def __init__(self, folder: Path | None = None) -> None:
+        self._kernel = kernel()
+        self._folder = folder
+        self._withdrawn = Withdrawn()
+        self._seen: deque[str] = deque(maxlen=SEEN_MAX)
+        self._is_stuck = False
+        with contextlib.ExitStack() as undone:
+            self._kept = None if folder is None else KeptBlocks(folder)
+            if self._kept is not None:
+                undone.callback(self._kept.close)
+            self._consensus = Consensus(self._kernel, folder)
+            undone.callback(self._consensus.close)
+            if self._kept is not None:
+                self._restore(self._kept)
+            undone.pop_all()
+
+    def _restore(self, kept: KeptBlocks) -> None:
+        try:
+            kept.read(self._take_again)
+        except _NotDamaged as error:
+            raise LocalError(f"cannot use the chain in {kept.folder}: {error}") from None
+
+    def _take_again(self, block: bytes) -> None:
+        """Take a block that was valid before. Raises `InvalidBlock` if it has changed."""
+        parsed = self._block(block)
+        try:
+            self._take(parsed)
+        except LocalError as error:
+            raise _NotDamaged(str(error)) from None
+        verdict = self._consensus.verdicts.get(str(parsed.block_hash), VALID)
+        if verdict == "TIME_FUTURE":
+            raise _NotDamaged("it has a block from the future; set the clock of this machine")
+        if verdict != VALID:
+            raise InvalidBlock(f"its next block is invalid ({verdict})")
+
+    def _take(self, block: pbk.Block) -> bool:
+        is_new = self._consensus.judge(block)
+        if is_new:
+            self._seen.append(str(block.block_hash))
+        return is_new
+
+    def close(self) -> None:
+        """Free the chain. One without a folder is lost."""
+        self._consensus.close()
+        if self._kept is not None:
+            self._kept.close()
+
+    @property
+    def _manager(self) -> pbk.ChainstateManager:
+        return self._consensus.manager
+
+    # The chain.
+
+    @property
+    def height(self) -> int:
+        """The height of the last block."""
+        return int(self._manager.get_active_chain().height)
+
+    @property
+    def tip(self) -> Entry:
+        """The last block."""
+        return self.at(self.height)
+
+    def at(self, height: int) -> Entry:
+        """The block at a height of the best chain."""
+        return self._entry(self._manager.get_active_chain().block_tree_entries[height])
+
+    def find(self, block_hash: str) -> Entry | None:
+        """A block of any branch; None if it is not known."""
+        if withdrawn := self._withdrawn.find(block_hash):
+            return withdrawn[0]
+        entry = self._find(block_hash)
+        return None if entry is None else self._entry(entry)
+
+    def data(self, block_hash: str) -> bytes:
+        """A whole block that is known."""
+        if withdrawn := self._withdrawn.find(block_hash):
+            return withdrawn[1]
+        return bytes(self._manager.blocks[self._find(block_hash)])
+
+    def median(self, entry: Entry) -> int:
+        """The median time of a block and the ten before it, which the next one must exceed."""
+        times = [entry.timestamp]
+        while len(times) < MEDIAN_BLOCKS and (before := self.find(entry.parent)):
+            entry = before
+            times.append(entry.timestamp)
+        return sorted(times)[len(times) // 2]
+
+    def _find(self, block_hash: str) -> pbk.BlockTreeEntry | None:
+        key = self._kernel.BlockHash(bytes.fromhex(block_hash)[::-1])
+        with contextlib.suppress(KeyError):
+            return self._manager.block_tree_entries[key]
+        return None
+
+    def _entry(self, entry: pbk.BlockTreeEntry) -> Entry:
+        active = self._manager.get_active_chain().block_tree_entries
+        return Entry.of(bytes(entry.block_header), int(entry.height), is_active=entry in active)
+
+    # Blocks.
+
+    def add(self, block: bytes, about: str = "") -> str | None:
+        """Have the kernel judge a block, and add it if it is valid.
+
+        Returns the name of its verdict, which is UNSET for a valid block. Returns None without one:
+        for a known block, and for a block of a branch that is not longer than the best. The kernel
+        judges such a branch when it becomes longer; `about` is then the hash of an earlier block.
+        """
+        parsed = self._block(block)
+        block_hash = str(parsed.block_hash)
+        if self._withdrawn.find(block_hash):
+            return "CACHED_INVALID"
+        if self._withdrawn.find(hash_text(block[4:36])):
+            return "INVALID_PREV"
+        if self._is_stuck:
+            self._build([*self._valid()])
+        try:
+            is_new = self._take(parsed)
+        except LocalError:
+            self._is_stuck = True
+            raise
+        verdict = self._consensus.verdicts.get(block_hash)
+        if self._kept is not None and is_new and verdict in (None, VALID):
+            self._kept.add(block)
+        return self._consensus.verdicts.get(about or block_hash)
+
+    def write(self) -> None:
+        """Write the new blocks to the disk. Raises `LocalError` if it is full; then try again."""
+        if self._kept is not None:
+            self._kept.write()
+
+    def check(self) -> None:
+        """Keep the file of the chain in its place. Raises `LocalError` if that is impossible."""
+        if self._kept is not None:
+            self._kept.check()
+
+    def invalidate(self, block_hash: str) -> None:
+        """Build the chain again without a block that is known, and without those after it."""
+        entry = self.find(block_hash)
+        assert entry is not None, "the caller has looked"
+        if not entry.height or self.height - entry.height >= WITHDRAWN_MAX:
+            raise LocalError(
+                f"only the last {WITHDRAWN_MAX} blocks of the chain can be declared invalid, and"
+                " never the first one"
+            )
+        self._withdrawn.declare(block_hash)
+        try:
+            self._build([*self._valid()])
+        except LocalError:
+            self._withdrawn.release(block_hash)
+            raise
+
+    def _build(self, blocks: Sequence[bytes]) -> None:
+        """Build the chain again from these blocks. It stays as it is if that is impossible."""
+        new = Consensus(self._kernel, self._folder)
+        try:
+            for block in blocks:
+                new.judge(self._block(block))
+            if self._kept is not None:
+                self._kept.replace(blocks)
+        except LocalError:
+            new.close()
+            raise
+        self._consensus.close()
+        self._consensus, self._is_stuck = new, False
+
+    def reconsider(self, block_hash: str) -> None:
+        """Declare a block valid again, and those before and after it."""
+        for block in self._withdrawn.release(block_hash):
+            self.add(block)
+
+    def _valid(self) -> Iterator[bytes]:
+        """All blocks that are not declared invalid: the best chain first, then the branches."""
+        others = {each: self._find(each) for each in self._seen}
+        branches = (self._entry(each) for each in others.values() if each is not None)
+        chain = [self.at(height) for height in range(1, self.height + 1)]
+        rest = [each for each in branches if not each.is_active]
+        for entry in (*chain, *sorted(rest, key=lambda each: each.height)):
+            data = self.data(entry.hash)
+            if not self._withdrawn.takes(msgspec.structs.replace(entry, is_active=False), data):
+                yield data
+
+    def parse(self, block: bytes) -> ParsedBlock:
+        """The parts of a block. Raises `InvalidBlock` for other bytes."""
+        parsed = self._block(block)
+        size = len(parsed.transactions)
+        coinbase = bytes(parsed.transactions[0]) if size else b""
+        count, rest = compact_size(size), block[HEADER_BYTES:]
+        rest = rest[len(count) + len(coinbase) :]
+        return ParsedBlock(block[:HEADER_BYTES], count, coinbase, rest)
+
+    def fees(self, block_hash: str) -> tuple[int, ...]:
+        """What each transaction of a block left to the miner; the coinbase is not among them.
+
+        Nothing is known of a block that was never in the best chain.
+        """
+        entry = self._find(block_hash)
+        if entry is None or not entry.height:
+            return ()
+        try:
+            spent = self._manager.block_spent_outputs[entry].transactions
+        except RuntimeError:
+            return ()
+        before = (sum(int(coin.output.amount) for coin in each.coins) for each in spent)
+        others = read_block(self.data(block_hash))[1:]
+        after = (sum(each.value for each in moved.outputs) for moved in others)
+        return tuple(given - kept for given, kept in zip(before, after, strict=True))
+
+    def is_root_right(self, block: bytes) -> bool:
+        """Whether the Merkle root of a block fits its transactions."""
+        kernel = self._kernel
+        parameters = kernel.ChainParameters(kernel.ChainType.REGTEST)
+        flags = kernel.BlockCheckFlags.MERKLE
+        state = self._block(block).check(parameters.consensus_params, flags)
+        return bool(state.block_validation_result != kernel.BlockValidationResult.MUTATED)
+
+    def _block(self, block: bytes) -> pbk.Block:
+        try:
+            return self._kernel.Block(block)
+        except RuntimeError:
+            raise InvalidBlock("these bytes are not a block") from None
+
+    def active(self, first: int = 1) -> Iterator[bytes]:
+        """All blocks of the best chain from a height on."""
+        for height in range(first, self.height + 1):
+            yield self.data(self.at(height).hash)
+
+
+def kernel() -> ModuleType:
+    """The package with Bitcoin Core's consensus code.
+
+    Raises `LocalError`, which says what to install, if this system does not have it.
+    """
+    try:
+        return import_module("pbk")
+    except (ImportError, OSError):
+        pass
+    raise LocalError(
+        f"the regtest node inside this program is not installed: {_how_to_install()},"
+        " or run nonsuch bitcoin pool, which uses a node of your own with --node"
+    )
+
+
+def _how_to_install() -> str:
+    if sys.maxsize < 2**32:
+        return "use a 64-bit system"
+    if sys.version_info >= (3, 14):  # pip takes no wheel of an older Python; dev.py does.
+        return "start it with dev.py in a checkout, install nonsuch[bitcoin] with Python 3.13"
+    return "install nonsuch[bitcoin]"

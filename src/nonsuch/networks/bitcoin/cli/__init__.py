@@ -1,0 +1,1 @@
+"""The commands below `nonsuch bitcoin`."""

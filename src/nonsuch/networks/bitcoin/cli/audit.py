@@ -1,0 +1,120 @@
+"""`nonsuch bitcoin audit`: compare the blocks of a pool that miners share with its journal."""
+
+from __future__ import annotations
+
+import asyncio
+import tempfile
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Annotated
+
+from nonsuch import LocalError
+from nonsuch.cli import EXIT_NO, options
+from nonsuch.cli.serving import journal_path
+from nonsuch.cli.terminal import output, printable
+from nonsuch.live.journal.backups import back_up
+from nonsuch.networks.bitcoin.address import shown_address
+from nonsuch.networks.bitcoin.bitcoind.interface import NodeUnusable
+from nonsuch.networks.bitcoin.bitcoind.rpc import RpcNode
+from nonsuch.networks.bitcoin.bitcoind.transactions import read_block
+from nonsuch.networks.bitcoin.cli.access import CookieFile, NodeUrl, PasswordFile, node_at
+from nonsuch.networks.bitcoin.cli.pool import journal_names
+from nonsuch.networks.bitcoin.pool.records import BlockKept, decode_record
+from nonsuch.networks.bitcoin.pool.share_audit import (
+    EARLIER_ADDRESSES_MAX,
+    SharedBlock,
+    shared_blocks,
+    unexplained_blocks,
+)
+from nonsuch.networks.bitcoin.template import about_coins, bitcoins
+from nonsuch.protocols import services
+from nonsuch.text.words import format_count
+
+PARENT = slice(4, 36)
+"""Where a header has the hash of the previous block."""
+
+
+def audit(
+    node: NodeUrl,
+    cookie: CookieFile = None,
+    password_file: PasswordFile = None,
+    port: Annotated[int, options.port("Port of the pool")] = services.STRATUM.port,
+    journal: Annotated[
+        str | None, options.option("PATH", "Journal of the pool", usual="that of --port")
+    ] = None,
+) -> int:
+    """Check that each block of a pool with --share has paid what its journal says.
+
+    The node gives the blocks. For each address, a line has its part of the work, and what it was
+    paid. The pool can keep running. The exit code is 1 if a block has a problem.
+
+    Example: nonsuch bitcoin audit --node http://127.0.0.1:8332 --cookie .cookie
+    """
+    return asyncio.run(_audit(node_at(node, cookie, password_file), journal, port))
+
+
+async def _audit(node: RpcNode, journal: str | None, port: int) -> int:
+    await node.open()
+    path = journal_path(journal, *journal_names(node.chain), port)
+    if path is None:
+        raise LocalError("an audit needs the journal of the pool: name its file, not 'off'")
+    if not path.exists():
+        raise LocalError(f"there is no journal {path}: name that of the pool (--journal PATH)")
+    records = tuple(_records(path))
+    blocks = shared_blocks(records)
+    for lost in unexplained_blocks(records):
+        output.print(printable(_title(lost)))
+        output.print(
+            "verdict  unknown: the pool was killed before its journal had the work for this block"
+        )
+    if not blocks:
+        output.print(printable(f"{path}: no block that miners share"))
+    elif about := about_coins(node.chain):
+        output.print(printable(f"note     {about}"))
+    has_problem = False
+    for each in blocks:
+        is_paid = await node.has(each.block.hash)
+        problems = await _problems(node, each) if is_paid else ()
+        has_problem = has_problem or bool(problems)
+        for line in _lines(each, node.chain):
+            output.print(printable(line))
+        for problem in problems:
+            output.print(printable(f"problem  {problem}"))
+        if not problems:
+            verdict = "paid as the journal says" if is_paid else "not in the chain: pays nothing"
+            output.print(f"verdict  {verdict}")
+    return EXIT_NO if has_problem else 0
+
+
+def _records(journal: Path) -> Iterator[object]:
+    """The records of a journal that a pool may be writing."""
+    with tempfile.TemporaryDirectory() as folder:
+        contents = back_up(journal, Path(folder) / "copy")
+    return map(decode_record, contents.records)
+
+
+async def _problems(node: RpcNode, shared: SharedBlock) -> tuple[str, ...]:
+    """What is wrong with a block of the chain."""
+    try:
+        data = await node.block(shared.block.hash)
+    except NodeUnusable as error:
+        return (f"the node does not give the block; a pruned node has no old ones ({error})",)
+    outputs = ((each.value, each.script) for each in read_block(data)[0].outputs)
+    return shared.problems(data[PARENT], outputs)
+
+
+def _title(block: BlockKept) -> str:
+    return f"block    {format_count(block.height)}  {block.hash}"
+
+
+def _lines(shared: SharedBlock, chain: str) -> Iterator[str]:
+    yield _title(shared.block)
+    for each in shared.payments:
+        why = "" if each.paid == each.earned else f"  (earned {bitcoins(each.earned)}; lots drawn)"
+        address = shown_address(each.script, chain) or f"script {each.script.hex()}"
+        yield f"{each.part:8.3%}  {bitcoins(each.paid)} BTC  {address}{why}"
+    if shared.may_lack_addresses:
+        yield (
+            "note     an earlier version made this block: it counted only the"
+            f" {EARLIER_ADDRESSES_MAX} addresses with the most work"
+        )

@@ -1,0 +1,229 @@
+"""`nonsuch bitcoin pool`: a Stratum pool for real miners, in front of a Bitcoin node."""
+
+from __future__ import annotations
+
+import asyncio
+import socket
+from typing import Annotated
+
+import msgspec
+
+from nonsuch.cli import options
+from nonsuch.cli.access import server_tls
+from nonsuch.cli.facts import Stopped
+from nonsuch.cli.joining import Way, joined
+from nonsuch.cli.logs import Logger, fact_logger
+from nonsuch.cli.options import option
+from nonsuch.cli.serving import (
+    Job,
+    Service,
+    connections_possible,
+    journal_path,
+    new_rng,
+    open_journal,
+    origin_seconds,
+    serve_metrics,
+    show,
+    tell_time,
+)
+from nonsuch.cli.terminal import live_line
+from nonsuch.cli.watching import Page, Watching, dashboard_token
+from nonsuch.live.children import has_parent
+from nonsuch.live.driver import Node
+from nonsuch.live.journal import Journal
+from nonsuch.live.tcp import Listener
+from nonsuch.networks.bitcoin.bitcoind.following import follow
+from nonsuch.networks.bitcoin.bitcoind.interface import BitcoinNode
+from nonsuch.networks.bitcoin.bitcoind.spares import SparedNode
+from nonsuch.networks.bitcoin.cli.access import (
+    CookieFiles,
+    NodeUrls,
+    PasswordFile,
+    nodes_at,
+    wait_for,
+)
+from nonsuch.networks.bitcoin.cli.key import KeyFile, Versions
+from nonsuch.networks.bitcoin.cli.notifying import Commands, Notifying, Urls
+from nonsuch.networks.bitcoin.node import ToNode
+from nonsuch.networks.bitcoin.pool import records
+from nonsuch.networks.bitcoin.pool.payout import own_payee
+from nonsuch.networks.bitcoin.pool.pool import Pool
+from nonsuch.networks.bitcoin.pool.settings import LEAST_DIFFICULTY, PoolSettings
+from nonsuch.networks.bitcoin.pool.statistics import PoolStatistics
+from nonsuch.node import LOCAL, Received
+from nonsuch.protocols import services
+from nonsuch.search.sharehash import generated_hash
+from nonsuch.text.words import format_count, format_rate, plural
+
+SETTINGS = options.options_of(PoolSettings(chain="regtest"))
+
+REPORT_SECONDS = 1.0
+
+MinerPort = Annotated[int, options.port("Port for miners")]
+
+
+@joined(Way("miners", "--host 0.0.0.0 lets", "stratum+{tcp}://{place}"))
+def pool(
+    node: NodeUrls,
+    address: str = SETTINGS.address,
+    tag: str = SETTINGS.tag,
+    share: Annotated[
+        bool, options.flag("Blocks that pay all miners for their work", "--share")
+    ] = False,
+    share_window: float = SETTINGS.share_window,
+    cookie: CookieFiles = None,
+    password_file: PasswordFile = None,
+    host: options.Host = "127.0.0.1",
+    port: MinerPort = services.STRATUM.port,
+    difficulty: Annotated[
+        float, option("NUMBER", "First share difficulty of a miner", least=LEAST_DIFFICULTY)
+    ] = PoolSettings(chain="regtest").difficulty,
+    block_seconds: float = SETTINGS.block_seconds,
+    connections: int = SETTINGS.connections_max,
+    journal: Annotated[
+        str | None, options.journal("shares and blocks", "one for each chain and port")
+    ] = None,
+    key_file: KeyFile = None,
+    tls_cert: options.TlsCertificate = None,
+    tls_key: options.TlsKey = None,
+    dashboard: options.Dashboard = None,
+    token_file: options.DashboardTokenFile = None,
+    metrics: options.Metrics = None,
+    notify: Urls = None,
+    notify_command: Commands = None,
+    verbose: Annotated[bool, options.verbose("refused shares and difficulties")] = False,
+    json: options.JsonLines = False,
+) -> int:
+    """Miners search for blocks, and the finder of a block gets its whole reward.
+
+    The reward goes to the address in the miner's user name, or without one to --address. Any device
+    that speaks Stratum v1 can connect; its password may choose a difficulty (d=512). With the extra
+    `stratum2`, the same port speaks Stratum V2, and the pool prints its key. Found blocks and the
+    shares of each worker are on disk before the pool answers.
+
+    With --share, each block pays each address in proportion to its part of the last work of the
+    pool: of 1e18 hashes, or --share-window. `nonsuch bitcoin audit` checks what was paid.
+
+    Example: nonsuch bitcoin pool --node http://127.0.0.1:8332 --cookie .cookie --address ADDRESS
+    """
+    token = dashboard_token(dashboard, token_file)
+    log = fact_logger(json=json, verbose=verbose)
+    notifying = Notifying(notify, notify_command, log)
+    tls = server_tls(tls_cert, tls_key)
+    own_payee(address, "regtest")  # Tell of a typing error before the node names its chain.
+    nodes = nodes_at(node, cookie, password_file)
+    versions = Versions(key_file, journal_path(journal) if journal else None, log, tls)
+    spared = SparedNode(nodes, notifying.log)
+    source = nodes[0] if len(nodes) == 1 else spared
+    if not wait_for(source, notifying.log, notifying.send):
+        log(Stopped())
+        return 0
+    notifying.set_chain(source.chain)
+    settings = PoolSettings(
+        chain=source.chain,
+        address=address,
+        tag=tag,
+        share=share,
+        share_window=share_window,
+        difficulty=difficulty,
+        block_seconds=block_seconds,
+        connections_max=connections_possible(connections, log),
+    )
+    core = Pool(settings, new_rng(), origin_seconds(), generated_hash(), versions.key)
+    title = f"Bitcoin pool on {socket.gethostname()}"
+    watching = Watching(
+        dashboard,
+        Page("bitcoin", "pool", "pool", title, host, token, json=json),
+        notifying.log,
+        look=lambda now: [core.statistics(now), core.week(now)],
+    )
+    return run_pool(
+        source,
+        core,
+        log,
+        serve_metrics(metrics, core.measured, log, core.report),
+        notifying.run,
+        versions.run,
+        *([lambda _node: spared.watch()] if len(nodes) > 1 else []),
+        *([lambda _node: _report(core, log)] if has_parent() else []),
+        listener=versions.listener(host, port),
+        journal=open_journal(journal, records, "Stratum pool", *journal_names(source.chain), port),
+        watching=watching,
+        crowd=True,
+    )
+
+
+def journal_names(chain: str) -> tuple[str, ...]:
+    """The names of the pool's usual journal. A test chain has a file of its own.
+
+    Its blocks and shares would be wrong in the statistics of the real chain.
+    """
+    return ("bitcoin-pool",) if chain == "main" else ("bitcoin-pool", chain)
+
+
+def run_pool(
+    source: BitcoinNode,
+    core: Pool,
+    log: Logger,
+    *jobs: Job,
+    listener: Listener,
+    journal: Journal | None,
+    watching: Watching,
+    crowd: bool = False,
+) -> int:
+    """Run a pool in front of a Bitcoin node until a signal, and return the exit code.
+
+    `jobs` run beside it, and `watching` is its dashboard. For `crowd` see `live.run`.
+    """
+    blocks: asyncio.Queue[ToNode] = asyncio.Queue()
+
+    async def follow_node(node: Node) -> None:
+        await follow(source, lambda message: node.deliver((Received(LOCAL, message),)), blocks)
+
+    def ask_node(message: object) -> None:
+        assert isinstance(message, ToNode)
+        blocks.put_nowait(message)
+
+    return Service(
+        core,
+        log,
+        follow_node,
+        tell_time,
+        show(lambda now: _line(core.statistics(now)), live_line),
+        *jobs,
+        watching=watching,
+        listeners=[listener],
+        journal=journal,
+        local=ask_node,
+    ).run(crowd=crowd)
+
+
+async def _report(core: Pool, log: Logger) -> None:
+    """Log what a dashboard asks for, if `nonsuch up` has started this pool.
+
+    Only the first report has the blocks found: there are facts of all later ones. The last week
+    changes every five minutes.
+    """
+    clock = asyncio.get_running_loop().time
+    log(core.statistics(clock()))
+    log(week := core.week(clock()))
+    while True:
+        await asyncio.sleep(REPORT_SECONDS)
+        log(msgspec.structs.replace(core.statistics(clock()), blocks_described=()))
+        before, week = week, core.week(clock())
+        if week is not before:
+            log(week)
+
+
+def _line(now: PoolStatistics) -> str:
+    """The line that shows what the pool does."""
+    if not now.height:
+        return "waiting for the Bitcoin node"
+    parts = [
+        f"{now.chain} block {format_count(now.height)}",
+        plural(now.miners, "miner"),
+        f"about {format_rate(now.rate)}",
+        plural(now.shares, "share"),
+        f"{plural(now.blocks_in_chain, 'block')} won",
+    ]
+    return " · ".join([*parts, "the node does not answer"] if now.node_trouble else parts)

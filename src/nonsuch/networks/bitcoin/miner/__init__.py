@@ -1,0 +1,1 @@
+"""The core of a miner for any Stratum pool."""

@@ -1,0 +1,398 @@
+"""A Stratum pool: miners of any size search blocks for a Bitcoin node, and are paid by the block.
+
+    node ──NewTemplate──▶ work ──Notify──▶ miner ──Submit──▶ hashed ──▶ a block? ──▶ disk ──▶ node
+                                                               │
+                                                               └──▶ a share ──▶ disk ──▶ counted
+
+Shares earn nothing, unless the miners share their blocks (`share_window`). They show that a miner
+works, and how fast: its difficulty follows its speed (`miners`). Each share is judged by the
+difficulty of its own job, because a new one counts from the next job on.
+
+**Versions.** `requests` answers the first messages of Stratum v1, and `stratum2.channels` those of
+Stratum V2. Jobs, shares and blocks are the same for both.
+
+**Jobs.** All miners get a job when the chain has a new tip, and then every `job_seconds`, so that
+they do not take the pool for dead. If the node does not answer, they go on with its last template.
+
+**The disk.** Only the answers to shares wait for it, so that none is accepted and then lost. All
+other messages go at once: a slow disk must not delay the job of a new block.
+
+**Errors.** A refused share is answered with the reason. An honest miner sends some, so only more
+than `error_budget` in an hour end its connection. Other requests count in the same way.
+"""
+
+from __future__ import annotations
+
+import random
+from collections import Counter
+from collections.abc import Iterable
+from itertools import islice
+
+from nonsuch.core import Server
+from nonsuch.errors import LocalError
+from nonsuch.networks.bitcoin import messages
+from nonsuch.networks.bitcoin.block import HashShare
+from nonsuch.networks.bitcoin.difficulty import share_difficulty
+from nonsuch.networks.bitcoin.messages import Code
+from nonsuch.networks.bitcoin.node import BlockJudged, ChainTold, NewTemplate, NodeTold
+from nonsuch.networks.bitcoin.pool import facts
+from nonsuch.networks.bitcoin.pool.channel import REQUEST_COST, Channel, Session, Stage, Terms
+from nonsuch.networks.bitcoin.pool.found_blocks import Find, FoundBlocks
+from nonsuch.networks.bitcoin.pool.jobs import MARK_BYTES, Jobs, read_job
+from nonsuch.networks.bitcoin.pool.miners import Miners
+from nonsuch.networks.bitcoin.pool.records import (
+    KEY_SUBJECT,
+    BlockKept,
+    BlockPaid,
+    BlockShared,
+    PoolKeyed,
+    PoolMarked,
+    SharesCounted,
+    WindowWork,
+    WorkerRecent,
+)
+from nonsuch.networks.bitcoin.pool.report import Report, Reporter, measured
+from nonsuch.networks.bitcoin.pool.requests import Requests, only_channel
+from nonsuch.networks.bitcoin.pool.settings import PoolSettings
+from nonsuch.networks.bitcoin.pool.share_window import ShareWindow
+from nonsuch.networks.bitcoin.pool.shares import (
+    EasyBlock,
+    Share,
+    ShareRefusal,
+    acceptance,
+    chosen_in,
+    find_of,
+    ordinary_rank,
+)
+from nonsuch.networks.bitcoin.pool.statistics import MeasuredPool, PoolStatistics, PoolWeek
+from nonsuch.networks.bitcoin.pool.vardiff import Vardiff
+from nonsuch.networks.bitcoin.pool.workers import Workers
+from nonsuch.networks.bitcoin.stratum2 import messages as v2
+from nonsuch.networks.bitcoin.stratum2.channels import Channels, NumberedChannel
+from nonsuch.networks.bitcoin.template import Template
+from nonsuch.node import Connected, Disconnected, Started
+
+SEEN_MAX = 4096
+"""Shares of a miner that are compared with new ones. Its older jobs then become stale."""
+
+DESCRIBED_MAX = 100
+"""Miners, and workers, that the statistics list one by one."""
+
+NEVER = float("inf")
+
+_SHARES_OF_CHANNELS = v2.ExtendedShare, v2.StandardShare
+
+
+class Pool(Server[Session]):
+    """The core of a Stratum pool.
+
+    `rng` chooses the first extranonce, the first job's number, the mark in the pool's blocks, and
+    the lots of `share_window`.
+    `hash_share` recognizes ordinary shares faster than `hashlib`; see `shares`. `key` is the
+    pool's public key as people type it, if its wires speak Stratum V2.
+
+    For `origin_seconds` see `BaseCore`. Raises `LocalError` if the settings do not fit each other.
+    """
+
+    def __init__(
+        self,
+        settings: PoolSettings,
+        rng: random.Random,
+        origin_seconds: float = 0.0,
+        hash_share: HashShare | None = None,
+        key: str = "",
+    ) -> None:
+        super().__init__(
+            settings.connections_max,
+            settings.error_budget,
+            dropped=lambda address, reason: self._miners.refusal(address, reason),
+            hello_seconds=settings.hello_seconds,
+            silent_seconds=settings.idle_seconds,
+            origin_seconds=origin_seconds,
+        )
+        self._settings = settings
+        self._hash_share = hash_share
+        self._key = key
+        self._jobs = Jobs(self, settings, rng)
+        self._window = ShareWindow(self, settings.share_window, rng) if settings.share else None
+        self._jobs.window = self._window
+        self._miners: Miners = Miners(self, settings, self._jobs, rng)
+        self._requests = Requests(self, self._miners)
+        self._channels = Channels(self, settings, self._miners)
+        self._workers = Workers(self)
+        self._reporter = Reporter(settings, self._workers)
+        self._blocks = FoundBlocks(self, settings, rng.randbytes(MARK_BYTES))
+        self._refused: Counter[str] = Counter()
+        self._trouble = ""
+        self._began = 0.0
+
+    def on_started(self, event: Started) -> None:
+        """Restore the shares and the blocks."""
+        self._began = self.now
+        self._miners.look_for_silence()
+        for record in event.records:
+            if isinstance(record, SharesCounted):
+                self._workers.add(record)
+            elif isinstance(record, WorkerRecent):
+                self._workers.restore(record)
+            elif isinstance(record, BlockKept | BlockPaid | BlockShared | PoolMarked):
+                self._blocks.restore(record)
+            elif isinstance(record, WindowWork) and self._window is not None:
+                self._window.restore(record)
+        self._jobs.mark = self._blocks.mark
+        self._workers.begin()
+        if len(self._workers) or len(self._blocks):
+            self._blocks.send_again(all_open=True)
+            restored = len(self._workers), self._workers.shares, len(self._blocks)
+            self.emit(facts.Restored(*restored))
+        self._keep_key(event.records)
+
+    def _keep_key(self, records: Iterable[object]) -> None:
+        """Remember the public key, and report if the pool had another one before."""
+        before = next((each.key for each in records if isinstance(each, PoolKeyed)), "")
+        if self._key and self._key != before:
+            self.replace(KEY_SUBJECT, PoolKeyed(self._key))
+            if before:
+                self.emit(facts.KeyChanged(before, self._key))
+
+    # The node.
+
+    def on_local(self, message: object) -> None:
+        """Take what the node says."""
+        match message:
+            case NewTemplate(template=template):
+                self._on_template(template)
+            case NodeTold(why=why):
+                self._on_told(why)
+            case BlockJudged():
+                self._blocks.judge(message)
+            case ChainTold(blocks=blocks):
+                self._blocks.add_missed(blocks)
+            case _:
+                pass
+
+    def _on_template(self, template: Template) -> None:
+        """Use a template: at once if the chain has a new tip, otherwise for the next jobs."""
+        try:
+            is_new = self._jobs.take(template)
+        except LocalError as error:
+            self._on_told(str(error))
+            return
+        difficulty = template.target.difficulty
+        if is_new:
+            # On regtest every hash of a share is far below the target.
+            self._miners.highest = NEVER if self._settings.is_regtest else difficulty
+            self._miners.send_jobs(is_clean=True)
+        self._on_told("")
+        if is_new:
+            count, reward = template.transaction_count, template.reward
+            self.emit(facts.NextBlock(template.height, difficulty, count, reward))
+            self._blocks.chain_changed(template)
+
+    def _on_told(self, why: str) -> None:
+        before, self._trouble = self._trouble, why
+        if why and why != before:
+            self.emit(facts.NodeLost(why))
+        elif not why:
+            if before:
+                self.emit(facts.NodeReached())
+            self._blocks.send_again()
+
+    # Connections.
+
+    def on_connected(self, event: Connected) -> None:
+        """A miner, or something else, has connected."""
+        self.admit(Session(event.peer, event.address, self.now))
+
+    def silence_allowed(self, session: Session) -> float:
+        """Stratum V2 has no ping, so a proxy is silent while its miners are off. That of the
+        reference implementation ends if its pool hangs up. TCP notices a machine that is gone."""
+        return NEVER if session.stage is Stage.SET_UP else super().silence_allowed(session)
+
+    def on_disconnected(self, event: Disconnected) -> None:
+        """A device that does not trust the pool's key cannot say so: it only hangs up."""
+        session = self.sessions.get(event.peer)
+        if session is not None and session.stage is Stage.KEY_SHOWN:
+            self._miners.report_refusal(
+                session.address,
+                "it hung up when it saw the pool's key for Stratum V2, so it probably has another"
+                f" one; type {self._key} into its settings",
+            )
+        super().on_disconnected(event)
+
+    def left(self, session: Session, why: str) -> None:
+        """All its miners have left."""
+        for channel in session.channels.values():
+            self._miners.leave(channel, why)
+
+    # Requests.
+
+    def take(self, session: Session, message: object) -> None:
+        """Take a share or another request."""
+        if isinstance(message, messages.Submit):
+            if refusal := self._take_share(only_channel(session), read_job(message.job), message):
+                raise refusal
+        elif isinstance(message, _SHARES_OF_CHANNELS):
+            self._take_in_channel(session, message)
+        elif isinstance(message, v2.Message):
+            self._channels.answer(session, message)
+        else:
+            self._requests.answer(session, message)
+            self.charge(session, REQUEST_COST, "too many requests")
+
+    # Shares.
+
+    def _take_in_channel(
+        self, session: Session, share: v2.StandardShare | v2.ExtendedShare
+    ) -> None:
+        """Take a share of Stratum V2. Raises a `ShareRefusal` if its channel is not open."""
+        channel = session.channels.get(share.channel)
+        if not isinstance(channel, NumberedChannel):
+            unknown = ShareRefusal(Code.UNAUTHORIZED, f"the channel {share.channel} is not open")
+            self._refuse(session.number, "", share, unknown)
+            raise unknown
+        if refusal := self._take_share(channel, channel.job_number(share.job), share):
+            self._channels.charge(session, channel, refusal.cost, str(refusal))
+
+    def _take_share(self, channel: Channel, number: int, share: Share) -> ShareRefusal | None:
+        """Answer a share of the job `number`. Returns why it is refused, if it is."""
+        try:
+            self._on_share(channel, number, share)
+        except ShareRefusal as refusal:
+            if refusal.code is Code.STALE:
+                channel.stale += 1
+            else:
+                channel.refused += 1
+            self._refuse(channel.peer, channel.worker, share, refusal)
+            return refusal
+        return None
+
+    def _on_share(self, channel: Channel, number: int, share: Share) -> None:
+        """Accept a share, or raise a `ShareRefusal`."""
+        if channel.vardiff is None or channel.rewarded is None:
+            raise ShareRefusal(Code.UNAUTHORIZED, "authorize and subscribe first")
+        work, terms = self._jobs.find(number), channel.terms_of(number)
+        if work is None or terms is None:
+            why = f"the job {share.job} is unknown or has ended"
+            raise ShareRefusal(Code.STALE, why, v2.Error.JOB)
+        is_stale = number < self._jobs.clean_from or number < channel.clean_from
+        chosen = chosen_in(share, work, number, terms, channel)
+        job, rank = work.job(channel.rewarded.script), None
+        if self._hash_share is not None and not is_stale:
+            rank = ordinary_rank(job, chosen, terms, channel, self._hash_share)
+        if rank is None:
+            find = find_of(job, chosen, channel.worker, channel.rewarded)
+            self._judge(channel, terms, find, is_stale=is_stale)
+            rank = find.rank
+        self._accept(channel, channel.vardiff, terms.difficulty, rank, share)
+
+    def _judge(self, channel: Channel, terms: Terms, find: Find, *, is_stale: bool) -> None:
+        """First see whether a share is a block. Raises a `ShareRefusal` if it is nothing."""
+        is_block = find.job.template.target.admits(find.rank)
+        if is_block and self._blocks.wants(find):
+            self._blocks.add(find)
+            return
+        if is_stale:
+            raise ShareRefusal(Code.STALE, "a newer job has replaced this one")
+        if find.rank in channel.seen:
+            raise ShareRefusal(Code.DUPLICATE, "this share was sent before")
+        if not terms.target.admits(find.rank):
+            reached = share_difficulty(find.rank)
+            kind = EasyBlock if is_block and isinstance(channel, NumberedChannel) else ShareRefusal
+            raise kind(
+                Code.LOW_DIFFICULTY, f"difficulty {reached:.3g} is below {terms.difficulty:.3g}"
+            )
+        if is_block:
+            self._blocks.offer(find)
+
+    def _accept(
+        self, channel: Channel, vardiff: Vardiff, difficulty: float, rank: int, share: Share
+    ) -> None:
+        """Count a share, answer it once it is on disk, and adapt the difficulty."""
+        reached = share_difficulty(rank)
+        best = self._workers.best
+        is_best = self._workers.count(channel.worker, difficulty, reached)
+        if self._window is not None and channel.payee is not None:
+            self._window.add(channel.payee.script, difficulty)
+        self.send(channel.peer, acceptance(share, difficulty))
+        if is_best:
+            self.emit(facts.BestImproved(channel.worker, reached, reached > best))
+        self.counts["shares"] += 1
+        channel.shares += 1
+        channel.best = max(channel.best, reached)
+        self._remember(channel, rank)
+        self._miners.set_difficulty(channel, vardiff.after_share(difficulty, self.now))
+
+    def _remember(self, channel: Channel, rank: int) -> None:
+        """Remember a share, to know it again. If there are too many, end the miner's older jobs."""
+        channel.seen.add(rank)
+        if len(channel.seen) >= SEEN_MAX:
+            channel.seen.clear()
+            self._miners.send_job(channel, is_clean=True)
+            channel.clean_from = channel.job
+
+    def _refuse(self, peer: int, worker: str, share: Share, refusal: ShareRefusal) -> None:
+        self._refused[refusal.cause] += 1
+        self.send(peer, refusal.answer_to(share))
+        self.emit(facts.ShareRefused(worker, refusal.cause, str(refusal)))
+
+    # For users of the pool.
+
+    def statistics(self, now: float) -> PoolStatistics:
+        """The state of the pool at this moment."""
+        work, counts, window = self._jobs.current, self._blocks.counts, self._window
+        miners = self._miners
+        connected = Counter(each.worker for each in miners)
+        outcomes = ("won", "lost", "refused", "unreached")
+        rates = (each.vardiff.hashes_per_second(now) for each in miners if each.vardiff is not None)
+        return PoolStatistics(
+            chain=self._settings.chain,
+            seconds=now - self._began,
+            height=0 if work is None else work.template.height,
+            difficulty=0.0 if work is None else work.template.target.difficulty,
+            node_trouble=self._trouble,
+            connections=len(self.sessions),
+            miners=len(miners),
+            rate=sum(rates),
+            shares=self.counts["shares"],
+            refused=dict(self._refused),
+            blocks_found=counts["found"],
+            blocks={outcome: counts[outcome] for outcome in outcomes},
+            blocks_in_chain=self._blocks.in_chain,
+            dropped=self.counts["dropped"],
+            workers=len(self._workers),
+            miners_described=tuple(each.statistics(now) for each in islice(miners, DESCRIBED_MAX)),
+            workers_described=self._reporter.workers(DESCRIBED_MAX, work, connected),
+            blocks_described=self._blocks.statistics(),
+            sharing=None if window is None else self._reporter.sharing(window, work),
+        )
+
+    def report(self, now: float, address: str = "") -> Report:
+        """What is mined for each address, or for one. Raises `LocalError` if it is invalid."""
+        return self._reporter.report(
+            self.origin_seconds + now,
+            self._miners,
+            self._jobs.current,
+            self._trouble,
+            self._blocks.statistics(),
+            address,
+        )
+
+    def week(self, now: float) -> PoolWeek:
+        """The hash rates of the last week, for a chart."""
+        return self._workers.week(self.origin_seconds + now)
+
+    def measured(self, now: float) -> MeasuredPool:
+        """The state of the pool and its workers, for metrics."""
+        return measured(self.statistics(now), self.report(now))
+
+    def check_invariants(self) -> None:
+        """Assert every invariant."""
+        super().check_invariants()
+        self._jobs.check()
+        self._blocks.check()
+        if self._window is not None:
+            self._window.check()
+        sessions = self.sessions.values()
+        self._miners.check(each for session in sessions for each in session.channels.values())
+        assert all(len(each.seen) < SEEN_MAX for each in self._miners)

@@ -1,0 +1,336 @@
+"""A Stratum pool, a Bitcoin node and miners of five sizes, with random faults for half a minute.
+
+One or two miners speak Stratum V2, and the others Stratum v1.
+
+A seed draws the network, the kind of chain, the miners' addresses and the faults. The pool crashes,
+often just after a miner has found a block, and starts again from its journal. Miners crash, freeze
+and are cut off, sometimes all at once. The node answers late or not at all, and its chain changes.
+Then all faults end, and these must hold:
+
+* the pool finds blocks again, and all miners search the next block of the node's chain;
+* every accepted share is on the pool's disk, and none is there twice;
+* every block that was found is at the node, is valid, and pays the right addresses: its finder, or
+  in some seeds all miners for the work that the journal has;
+* the pool knows which of its blocks are in the node's chain;
+* no two miners have searched the same header, and no miner has searched one twice;
+* the pool has refused no shares but stale ones;
+* every core's own `check_invariants` held after every event.
+"""
+
+from __future__ import annotations
+
+from collections import Counter, defaultdict
+from collections.abc import Callable, Iterable, Sequence
+from functools import partial
+
+from nonsuch.networks.bitcoin.difficulty import HASHES, REGTEST_BITS
+from nonsuch.networks.bitcoin.miner import facts as miner_facts
+from nonsuch.networks.bitcoin.miner.link import Login
+from nonsuch.networks.bitcoin.miner.miner import Miner
+from nonsuch.networks.bitcoin.plan import PLAN
+from nonsuch.networks.bitcoin.pool import facts as pool_facts
+from nonsuch.networks.bitcoin.pool.pool import Pool
+from nonsuch.networks.bitcoin.pool.records import BlockKept, SharesCounted, WindowWork
+from nonsuch.networks.bitcoin.pool.settings import PoolSettings
+from nonsuch.networks.bitcoin.pool.share_audit import shared_blocks, unexplained_blocks
+from nonsuch.networks.bitcoin.scenarios.miners import PLAIN_WIRES, LoggedMiner, WorkLog
+from nonsuch.networks.bitcoin.scenarios.node import Follower, SimulatedNode
+from nonsuch.networks.bitcoin.stratum2.keys import PoolAddress
+from nonsuch.scenarios.base import SYNC_SECONDS, BaseStory, Broken, Scenario, some_clock
+from nonsuch.sim.connection import Wires
+from nonsuch.sim.world import Ranks, Told
+from nonsuch.work.target import Target
+
+MENDED_SECONDS = 150.0
+"""After the faults, longest time until the pool finds a block, and until all miners have work.
+Miners wait up to 30 seconds before they connect again."""
+
+REST_SECONDS = 20.0
+"""Time for the last shares and blocks to reach the disk and the node."""
+
+POOL = "pool"
+
+HASH_RATES = (1.0, 3.0, 10.0, 30.0, 100.0)
+WORKERS = 4
+"""In some seeds, the fastest machine searches on this number of workers."""
+
+BLOCK_WORK = 1000
+"""Expected hashes for a block: all miners together need some seven seconds."""
+
+SHARING_EACH = 3
+"""In every third seed, the miners share their blocks."""
+
+STRATUM2_EACH = 3
+"""Every third miner speaks Stratum V2; the seed says which."""
+
+WINDOWS = (2.0 * BLOCK_WORK, 1e9)
+"""The window of their work is soon full, or never."""
+
+DIFFICULTY = 16 / HASHES
+DIFFICULTY_MIN = 4 / HASHES
+
+ANSWER_SECONDS_MAX = (0.1, 2.0)
+"""The node is fast or slow."""
+
+CHUNK_NONCES = 32
+"""Nonces that are hashed together. Most searches end early, because there is a new job."""
+
+ADVANCED_SECONDS = 2.0
+"""How often miners are told how far a search is. Few events make a seed fast."""
+
+OWNER = "bc1p0xlxvlhemja6c4dqv22uapctqupfhlxm9h8z3k2e72q4k9hcz7vqzk5jj0"
+OWNER_SCRIPT = "512079be667ef9dcbbac55a06295ce870b07029bfcdb2dce28d959f2815b16f81798"
+SCRIPTS = {
+    "bc1qw508d6qejxtdg4y5r3zarvary0c5xw7kv8f3t4": "0014751e76e8199196d454941c45d1b3a323f1433bd6",
+    "1A1zP1eP5QGefi2DMPTfTL5SLmv7DivfNa": "76a91462e907b15cbf27d5425399ebf6f0fb50ebb88f1888ac",
+    "alice": OWNER_SCRIPT,
+}
+"""The output scripts that the blocks of these accounts must pay. The addresses are from BIP 350 and
+from the first block."""
+
+
+class Story(BaseStory, frozen=True):
+    """The result of a successful run: blocks of the pool, stale shares, and starts from disk.
+
+    `shared` are the blocks that pay several addresses.
+    """
+
+    blocks: int
+    shared: int
+    stale: int
+    restored: int
+
+
+class Play(Scenario[Story]):
+    """One run of the scenario. `stratum2` are the wires for the miners that speak Stratum V2."""
+
+    network = "bitcoin"
+    plan = PLAN
+    trouble_seconds = 30.0
+    faults_max = 16
+
+    def __init__(self, seed: int, stratum2: Wires = PLAIN_WIRES) -> None:
+        super().__init__(seed, Ranks(CHUNK_NONCES))
+        rng, world = self.rng, self.world
+        world.sync_seconds_mean = rng.choice(SYNC_SECONDS)
+        world.advanced_seconds = ADVANCED_SECONDS
+        self._settings = PoolSettings(
+            chain=rng.choice(["main", "main", "regtest"]),
+            address=OWNER,
+            difficulty=DIFFICULTY,
+            difficulty_min=DIFFICULTY_MIN,
+            share_seconds=3.0,
+            job_seconds=rng.choice([5.0, 30.0]),
+            block_seconds=5.0,
+            share=seed % SHARING_EACH == 0,
+            share_window=WINDOWS[seed // SHARING_EACH % 2],
+        )
+        bits = REGTEST_BITS if self._settings.is_regtest else Target.from_work(BLOCK_WORK).bits
+        self._node = SimulatedNode(world, bits, rng.choice(ANSWER_SECONDS_MAX))
+        self._log = WorkLog(self._on_found)
+        self._finders: dict[str, str] = {}
+        names = self.member_names(len(HASH_RATES))
+        self._users = {name: f"{rng.choice(list(SCRIPTS))}.{name}" for name in names}
+        self._cluster = names[-1] if rng.random() < 0.3 else None
+        self._add_nodes(names[seed % STRATUM2_EACH :: STRATUM2_EACH], stratum2)
+
+    def _add_nodes(self, speakers: Sequence[str], stratum2: Wires) -> None:
+        """Add the pool and the miners. The `speakers` speak Stratum V2."""
+        world = self.world
+        world.add(POOL, self._pool, listens=True, local=self._tell_node, **some_clock(world.rng))
+        for (name, user), rate in zip(self._users.items(), HASH_RATES, strict=True):
+            difficulty = self.rng.choice([None, None, 2 * DIFFICULTY])
+            rolls, address, wires = difficulty is not None, None, self.plan.wires
+            if name in speakers:  # Without a difficulty, it would name the rate of a real machine.
+                difficulty, wires = difficulty or DIFFICULTY, stratum2
+                address = PoolAddress(POOL, 0)
+            login = Login(user, difficulty=difficulty, rolls_versions=rolls)
+            world.add(
+                name,
+                partial(self._miner, login, address),
+                hash_rate=rate,
+                dials=POOL,
+                wires=wires,
+                **some_clock(world.rng),
+            )
+        self._set_workers(HASH_RATES[-1] / WORKERS)
+
+    def _pool(self) -> Pool:
+        pool = Pool(self._settings, self.world.new_rng())
+        self._follower = Follower(self._node, POOL, pool)
+        return pool
+
+    def _tell_node(self, message: object) -> None:
+        self._follower.send(message)
+
+    def _miner(self, login: Login, stratum2: PoolAddress | None) -> LoggedMiner:
+        return LoggedMiner(Miner(login, self.world.new_rng(), stratum2), login.user, self._log)
+
+    def _set_workers(self, rate: float) -> None:
+        if self._cluster is not None:
+            self.world.set_workers(self._cluster, [rate] * WORKERS)
+
+    def play(self) -> Story:
+        """See `Scenario`."""
+        node = self._node
+        self.run_faults()
+        node.leave(0)
+        self.end_faults((POOL, *self._users))
+        before = len(node.mined)
+        self.wait_until(
+            lambda: len(node.mined) > before, MENDED_SECONDS, "the pool finds no more blocks"
+        )
+        self._rest()
+        self.wait_until(
+            lambda: not self.progress(), MENDED_SECONDS, "miners do not search the next block"
+        )
+        self._judge_shares()
+        self._judge_blocks()
+        return Story(
+            *self.story_fields(),
+            len(node.mined),
+            sum(len(each.outputs) > 1 for each in node.mined.values()),
+            self.count_facts(pool_facts.ShareRefused),
+            self.count_facts(pool_facts.Restored),
+        )
+
+    def _rest(self) -> None:
+        """Stop all searches, so that the last shares and blocks arrive."""
+        for name in self._users:
+            self.world.set_hash_rate(name, 0)
+        self._set_workers(0)
+        self.world.run(self.world.seconds + REST_SECONDS)
+
+    # Faults.
+
+    def draw_fault(self) -> Callable[[], object]:
+        """See `Scenario`."""
+        rng, node = self.rng, self._node
+        nodes = [POOL, *self._users]
+        victim = rng.choice(nodes)
+        seconds = rng.uniform(0.1, 10)
+        silent = rng.random() < 0.5
+
+        acts: list[Callable[[], object]] = [
+            partial(self.crash, victim, seconds, silent=silent),
+            partial(self.freeze, victim, seconds),
+            partial(self.partition, {victim}, nodes, seconds, silent=silent),
+            self._cut_all,
+            partial(self.plan_crash, seconds),
+            partial(node.leave, seconds),
+            node.reorganise,
+            node.grow,
+            node.grow,
+        ]
+        return rng.choice(acts)
+
+    def _cut_all(self) -> None:
+        """Cut all connections, so that all miners come back at once."""
+        for name in self._users:
+            self.world.cut(name, POOL)
+
+    def hear(self, told: Told) -> None:
+        """Check each refused share."""
+        fact = told.fact
+        if isinstance(fact, pool_facts.ShareRefused) and fact.cause != "stale":
+            raise Broken(f"the share of an honest miner was refused: {fact}")
+
+    def _on_found(self, block: str, user: str) -> None:
+        """A miner has found a block: perhaps crash the pool soon."""
+        self._finders[block] = user
+        self.decided(POOL)
+
+    # Checks.
+
+    def progress(self) -> list[str]:
+        """The miners that do not search the block after the node's last one."""
+        parents = {name: self.world.core_of(name, LoggedMiner).parent for name in self._users}
+        return [name for name, parent in parents.items() if parent != self._node.tip]
+
+    def _judge_shares(self) -> None:
+        """Check that the accepted shares of each miner are on disk, and not more than it sent."""
+        kept: Counter[str] = Counter()
+        for record in self.world.records(POOL):
+            if isinstance(record, SharesCounted):
+                kept[record.worker] += record.shares
+        accepted = Counter(
+            self._users[name] for name, _ in self.facts_of(miner_facts.ShareAccepted)
+        )
+        for user in self._users.values():
+            if not accepted[user] <= kept[user] <= self._log.sent[user]:
+                raise Broken(
+                    f"{user} sent {self._log.sent[user]} shares, the pool accepted"
+                    f" {accepted[user]}, and its disk has {kept[user]}"
+                )
+
+    def _judge_blocks(self) -> None:
+        """Check that the node and the disk have all blocks, and what became of each."""
+        mined = self._node.mined
+        found = {fact.block for _, fact in self.facts_of(pool_facts.BlockFound)}
+        if not self._settings.is_regtest:  # There, only some of many possible blocks are sent.
+            found |= self._log.blocks
+        if lost := sorted(found - set(mined)):
+            raise Broken(f"the node never got these blocks: {', '.join(lost)}")
+        records = self.world.records(POOL)
+        kept = {each.hash: each for each in records if isinstance(each, BlockKept)}
+        if lost := sorted(block for block in mined if self._node.has(block) and block not in kept):
+            raise Broken(f"the chain has these blocks, and the disk has not: {', '.join(lost)}")
+        for record in kept.values():
+            result = "won" if self._node.has(record.hash) else "lost"
+            if record.result != result:
+                raise Broken(f"the block {record.hash} is {result}, not {record.result}")
+        if self._settings.share:
+            self._judge_window(records)
+            self._judge_shared(records)
+        else:
+            self._judge_finders()
+
+    def _judge_finders(self) -> None:
+        """Check that each block pays the miner that has found it."""
+        for block, mined in self._node.mined.items():
+            user = self._finders[block]
+            if [script for _, script in mined.outputs] != [_script_of(user)]:
+                raise Broken(f"the block {block} of {user} pays {mined.outputs}")
+
+    def _judge_window(self, records: Iterable[object]) -> None:
+        """Check that the window has the work of all shares, or the latest if there is more."""
+        shares: defaultdict[bytes, float] = defaultdict(float)
+        window: defaultdict[bytes, float] = defaultdict(float)
+        for record in records:
+            if isinstance(record, SharesCounted):
+                shares[_script_of(record.worker)] += record.work * HASHES
+            elif isinstance(record, WindowWork):
+                for script, work in record.works:
+                    window[script] += work * HASHES
+        pool, length = self.world.core_of(POOL, Pool), self._settings.share_window
+        is_full = sum(window.values()) >= length
+        sharing = pool.statistics(pool.now).sharing
+        filled = min(1.0, sum(window.values()) / length)
+        if sharing is None or abs(sharing.filled - filled) * length > 1:
+            raise Broken(f"the window on disk is not that of the pool: {filled}, {sharing}")
+        for script, work in shares.items():
+            missing = work - window[script]
+            if missing < -1 or (missing > 1 and not is_full):
+                raise Broken(f"the shares on disk have the work {shares}, and the window {window}")
+
+    def _judge_shared(self, records: Sequence[object]) -> None:
+        """Check that each block pays all addresses for the work that the journal has."""
+        unknown = {each.hash for each in unexplained_blocks(records)}
+        shared = {each.block.hash: each for each in shared_blocks(records)}
+        for block, mined in self._node.mined.items():
+            if block not in shared:
+                if self._node.has(block) and block not in unknown:
+                    raise Broken(f"the journal does not say whom the block {block} must pay")
+                continue
+            works = dict(shared[block].shared.works)
+            reward, total = sum(value for value, _ in mined.outputs), sum(works.values())
+            paid = {script: value for value, script in mined.outputs}
+            if problems := shared[block].problems(self._node.parent_of(block), mined.outputs):
+                raise Broken(f"the block {block}: {', '.join(problems)}")
+            if any(abs(paid.get(each, 0) - reward * works[each] / total) > 1 for each in works):
+                raise Broken(f"the block {block} pays {paid} for the work {works}")
+
+
+def _script_of(user: str) -> bytes:
+    """The script that the work of this user earns for."""
+    return bytes.fromhex(SCRIPTS[user.partition(".")[0]])

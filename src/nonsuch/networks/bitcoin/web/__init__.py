@@ -1,0 +1,1 @@
+"""The dashboard of a Stratum pool."""

@@ -1,0 +1,404 @@
+"""The picture of a Stratum pool: its workers, the next block, and the blocks that were found.
+
+Facts say what happens. The pool's statistics, which its dashboard reads once a second, describe the
+connected miners, and blocks from before the last start. A worker is the user name of one or more
+miners. In a fleet, the pool's process writes its statistics into its log, and a worker has the name
+of its miner.
+"""
+
+from __future__ import annotations
+
+import re
+from collections import Counter
+
+from nonsuch.networks.bitcoin.pool import facts
+from nonsuch.networks.bitcoin.pool.report import SHARED_SHOWN_MAX
+from nonsuch.networks.bitcoin.pool.statistics import (
+    BlockStatistics,
+    MinerStatistics,
+    PoolStatistics,
+    PoolWeek,
+    Sharing,
+    WorkerStatistics,
+)
+from nonsuch.networks.bitcoin.pool.workers import WEEKS_MAX
+from nonsuch.networks.bitcoin.template import SATOSHIS
+from nonsuch.networks.bitcoin.web import rows as bitcoin_rows
+from nonsuch.text.words import format_count, format_rate, plural
+from nonsuch.web import rows
+from nonsuch.web.observations import Observation
+from nonsuch.web.pictures.board import RATE_SECONDS_MAX, Board, Part, Rates
+from nonsuch.web.pictures.sentences import Again, general
+from nonsuch.web.reports import SEEN_MAX, NodeSeen, NodesSeen
+from nonsuch.web.tables import TOTALS, Single, Table
+
+WORKERS_MAX = 1_000
+"""Workers with a row. The pool describes fewer."""
+
+BLOCKS_MAX = 200
+"""Found blocks with a row. The pool keeps 100 on disk."""
+
+NAME_CHARACTERS_MAX = 100
+"""Longer names of workers are cut."""
+
+LOOK_SECONDS_MAX = 2.0
+"""The dashboard reads the statistics once a second, but on a busy machine it may miss one."""
+
+_ADDRESS = re.compile(r"[0-9A-Za-z]{30,}")
+"""Nearly all addresses are longer: they have 34 to 62 characters."""
+
+_Judged = facts.BlockWon | facts.BlockLost | facts.BlockRefused | facts.BlockUnsent
+
+_STATES: dict[str, bitcoin_rows.FoundState] = {"won": "won", "lost": "lost", "refused": "refused"}
+"""What became of a block, by its result in the statistics. All others are still on the way."""
+
+
+class BitcoinPart(Part):
+    """The tables of a Stratum pool."""
+
+    reported = (facts,)
+
+    def __init__(self, board: Board) -> None:
+        super().__init__(board)
+        self._described_at: float | None = None
+        self._found: Counter[str] = Counter()
+        self._kept: Counter[str] = Counter()
+        self.workers = Table("workers", bitcoin_rows.Worker, WORKERS_MAX)
+        self.blocks = Table("found_blocks", bitcoin_rows.FoundBlock, BLOCKS_MAX)
+        self.rates = Rates()
+        self.weeks = Table("weeks", bitcoin_rows.Week, WEEKS_MAX + 1)
+        self.shared = Table("shared_parts", bitcoin_rows.SharedPart, SHARED_SHOWN_MAX)
+        self.miners = Table("pool_totals", rows.PoolTotals, 1)
+        self.totals = Single("bitcoin_totals", bitcoin_rows.BitcoinTotals())
+        for handler in self.handlers.values():
+            handler.hears = self._may_be_pool
+
+    def summary(self) -> str:
+        """See `Part`."""
+        total = self.totals.row
+        if not total.height:
+            return "The Bitcoin node has not described a block yet."
+        miners = self.miners.get(TOTALS)
+        who = "" if miners is None else f" by {plural(miners.miners, 'miner')}"
+        fast = "" if miners is None or not miners.rate else f" at about {format_rate(miners.rate)}"
+        counts = f"{format_count(total.shares)} shares, {plural(total.won, 'block')} won"
+        return f"Block {total.height:,} is searched{who}{fast}; {counts}."
+
+    def _may_be_pool(self, name: str) -> bool:
+        """Miners and Bitcoin nodes of the fleet have facts with the same names as the pool's."""
+        row = self._board.nodes.get(name)
+        return row is None or row.role == "pool" or not self._board.is_own(name)
+
+    # The Bitcoin node.
+
+    def _restored(self, now: Observation, fact: facts.Restored) -> None:
+        known = f"{plural(fact.workers, 'worker')} with {plural(fact.shares, 'share')}"
+        after = f" read its journal: {known}, and {plural(fact.blocks, 'block')}."
+        self._board.tell_of(now, after)
+
+    def _next_block(self, now: Observation, fact: facts.NextBlock) -> None:
+        total = self.totals.change()
+        total.height, total.difficulty = fact.height, fact.difficulty
+        total.reward, total.transactions = fact.reward, fact.transactions
+        if node := self._node():
+            self._board.travel(now, node, "", "work")
+        there = (name for name, row in self.workers.rows.items() if row.miners)
+        self._board.travel_to_all(now, there)
+
+    def _node(self) -> str:
+        """The Bitcoin node, if it is one of the fleet; otherwise empty."""
+        nodes = self._board.nodes.rows.values()
+        return next((row.name for row in nodes if row.role == "node"), "")
+
+    def _node_lost(self, now: Observation, fact: facts.NodeLost) -> None:
+        total = self.totals.change()
+        if not total.trouble:
+            total.trouble_since = now.at
+        total.trouble = fact.why.rstrip(".")
+        after = f" lost its Bitcoin node: {total.trouble}. The miners keep their jobs."
+        self._board.tell_of(now, after, "fault", cause=general(fact.why))
+
+    def _node_reached(self, now: Observation, fact: facts.NodeReached) -> None:
+        total = self.totals.change()
+        total.trouble, total.trouble_since = "", None
+        self._board.tell_of(now, " reached its Bitcoin node again.", "good")
+
+    # Miners.
+
+    def _miner_joined(self, now: Observation, fact: facts.MinerJoined) -> None:
+        name = self._named(fact.worker)
+        self._board.set_linked(name, now.at, linked=True)
+        self._board.tell_moved(now, name, " joined", fact.miners)
+
+    def _miner_left(self, now: Observation, fact: facts.MinerLeft) -> None:
+        name = self._named(fact.worker)
+        self._board.set_linked(name, now.at, linked=False)
+        self._board.tell_moved(now, name, f" left ({fact.why})", fact.miners)
+
+    def _miner_refused(self, now: Observation, fact: facts.MinerRefused) -> None:
+        after = f" refused {fact.address}: {fact.reason}."
+        again = Again(" refused miners", f": {fact.reason}.")
+        self._board.tell_of(now, after, "bad", cause=general(fact.reason), again=again)
+
+    def _share_refused(self, now: Observation, fact: facts.ShareRefused) -> None:
+        if fact.cause == "stale":
+            return  # Honest miners send some after each new block.
+        name = self._named(fact.worker)
+        row = self.workers.get(name) or bitcoin_rows.Worker()
+        row.why = fact.reason
+        self.workers.put(name, row)
+        after = f" sent a share that does not count: {fact.reason}."
+        self._board.tell_of(now, after, "bad", of=name, cause=general(fact.reason))
+
+    def _worker_silent(self, now: Observation, fact: facts.WorkerSilent) -> None:
+        name = self._named(fact.worker)
+        row = self.workers.get(name)
+        if row is not None and row.miners:  # Otherwise the page has told that it left.
+            after = " is connected, but has sent no share for ten minutes."
+            self._board.tell_of(now, after, "bad", of=name)
+
+    def _best_improved(self, now: Observation, fact: facts.BestImproved) -> None:
+        if fact.difficulty > self.totals.row.best:
+            self.totals.change().best = fact.difficulty
+            name = self._named(fact.worker)
+            text = f"{name} sent a new best share: difficulty {shown_difficulty(fact.difficulty)}."
+            self._board.tell_frequent(now, name, text, "new best shares were sent")
+
+    # Blocks.
+
+    def _block_found(self, now: Observation, fact: facts.BlockFound) -> None:
+        row = self._block(fact.block, fact.height, fact.worker)
+        row.at, row.pays, row.reward = now.at, fact.pays, fact.reward
+        self._board.travel(now, row.worker, "", "block")
+        if node := self._node():
+            self._board.travel(now, "", node, "block")
+        if self.totals.row.trouble:
+            text = f"{row.worker} found block {fact.height:,}. It waits for the Bitcoin node."
+            self._board.tell(now.at, row.worker, text, "good")
+
+    def _block_won(self, now: Observation, fact: facts.BlockWon) -> None:
+        row = self._judged(fact, "won")
+        worth = "" if row.reward is None else f", worth {row.reward / SATOSHIS:.4g} BTC"
+        text = f"{row.worker} won block {fact.height:,}{worth}."
+        self._board.tell_frequent(now, row.worker, text, "blocks were won")
+
+    def _block_lost(self, now: Observation, fact: facts.BlockLost) -> None:
+        row = self._judged(fact, "lost", fact.why)
+        text = f"Block {fact.height:,} of {row.worker} is valid, but it lost: {row.why}."
+        self._board.tell(now.at, row.worker, text, "bad")
+
+    def _block_refused(self, now: Observation, fact: facts.BlockRefused) -> None:
+        row = self._judged(fact, "refused", fact.why)
+        text = f"The Bitcoin node refused block {fact.height:,} of {row.worker}: {row.why}."
+        self._board.tell(now.at, row.worker, text, "fault")
+
+    def _block_unsent(self, now: Observation, fact: facts.BlockUnsent) -> None:
+        row = self._judged(fact, "sent", fact.why)
+        text = f"Block {fact.height:,} of {row.worker} still waits for the Bitcoin node: {row.why}."
+        self._board.tell(now.at, row.worker, text, "fault")
+
+    def _block(self, block: str, height: int, worker: str) -> bitcoin_rows.FoundBlock:
+        """The row of a found block, which is counted if it is new. It is marked as changed."""
+        row = self.blocks.get(block)
+        if row is None:
+            row = bitcoin_rows.FoundBlock(block, height, self._named(worker))
+            self.totals.change().found += 1
+            self._found[row.worker] += 1
+            if len(self._found) > WORKERS_MAX:
+                oldest = next(iter(self._found))
+                del self._found[oldest], self._kept[oldest]
+        self.blocks.put(block, row)
+        return row
+
+    def _judged(
+        self, fact: _Judged, state: bitcoin_rows.FoundState, why: str = ""
+    ) -> bitcoin_rows.FoundBlock:
+        """Note what became of a block."""
+        row = self._block(fact.block, fact.height, fact.worker)
+        self._set_state(row, state, why)
+        return row
+
+    def _set_state(
+        self, row: bitcoin_rows.FoundBlock, state: bitcoin_rows.FoundState, why: str
+    ) -> None:
+        """Count a block that has won, and no longer count one that a longer branch has replaced."""
+        change = (state == "won") - (row.state == "won")
+        row.state, row.why = state, why.rstrip(".")
+        if change:
+            self.totals.change().won += change
+            self._kept[row.worker] += change
+
+    def settle(self) -> None:
+        """Show each worker's blocks, and its shares of the won blocks and of the hash rate."""
+        miners = self._board.of_role("miner")
+        # A row may be younger than the first block of its worker.
+        if all((row.mined, row.kept) == self._blocks_of(row.name) for row in miners):
+            return
+        rates = {row.name: row.rate or 0.0 for row in miners if row.state == "up"}
+        total = sum(rates.values())
+        for row in miners:
+            row.mined, row.kept = self._blocks_of(row.name)
+            row.share = row.share_low = row.share_high = None
+            row.share_expected = rates.get(row.name, 0.0) / total if total > 0 else None
+        self._board.share_out(miners, self.totals.row.won)
+
+    def _blocks_of(self, worker: str) -> tuple[int, int]:
+        """How many blocks a worker has found, and how many of them have won."""
+        return self._found[worker], max(0, self._kept[worker])
+
+    # The state of the pool, once a second.
+
+    def _described(self, now: Observation, fact: PoolStatistics) -> None:
+        total, causes = self.totals.change(), dict(fact.refused)
+        total.chain, total.shares = fact.chain, fact.shares
+        total.stale = causes.pop("stale", 0)
+        total.refused = sum(causes.values())
+        known = {self._named(each.worker): each for each in fact.workers_described}
+        total.best = max([total.best, *(each.best for each in known.values())])
+        self.miners.put(TOTALS, rows.PoolTotals(fact.miners, _about(fact.rate)))
+        miners: dict[str, list[MinerStatistics]] = {}
+        for miner in fact.miners_described[:SEEN_MAX]:
+            miners.setdefault(self._named(miner.worker), []).append(miner)
+        self._show_blocks(fact.blocks_described)
+        self._show_workers(now, miners, known)
+        self._show_nodes(now, miners)
+        if fact.sharing is not None:
+            self._show_sharing(fact.sharing)
+
+    def _show_sharing(self, sharing: Sharing) -> None:
+        """Show how miners share the next block."""
+        total = self.totals.change()
+        total.share_window, total.share_filled = sharing.hashes, sharing.filled
+        parts = {
+            each.address: bitcoin_rows.SharedPart(each.part, each.reward) for each in sharing.parts
+        }
+        self.shared.replace(parts)
+
+    def _show_blocks(self, blocks: tuple[BlockStatistics, ...]) -> None:
+        """Add the blocks that no fact has reported."""
+        for each in blocks:
+            if each.block not in self.blocks.rows:
+                row = self._block(each.block, each.height, each.worker)
+                self._set_state(row, _STATES.get(each.result, "sent"), each.why)
+                row.at, row.pays = each.found_at or None, each.pays
+                row.reward = each.reward or None
+
+    def _show_workers(
+        self,
+        now: Observation,
+        miners: dict[str, list[MinerStatistics]],
+        known: dict[str, WorkerStatistics],
+    ) -> None:
+        """Show the workers of these miners, and all others that have sent a share.
+
+        Most of the others have left, but a pool may also have too many miners to describe them all.
+        """
+        shown = {
+            name: bitcoin_rows.Worker(
+                pays=each.pays,
+                miners=each.miners,
+                best=each.best,
+                seen=each.seen_at,
+                won=self._blocks_of(name)[1],
+                reward=each.next_reward,
+            )
+            for name, each in known.items()
+            if each.seen_at
+        }
+        for name, some in miners.items():
+            before = self.workers.get(name) or bitcoin_rows.Worker()
+            ever = known.get(name)
+            row = shown[name] = bitcoin_rows.Worker(
+                pays=some[0].pays,
+                miners=len(some),
+                difficulty=max(each.difficulty for each in some),
+                shares=sum(each.shares for each in some),
+                stale=sum(each.stale for each in some),
+                refused=sum(each.refused for each in some),
+                best=max(0.0 if ever is None else ever.best, *(each.best for each in some)),
+                why=before.why,
+                seen=before.seen if ever is None else ever.seen_at or None,
+                won=self._blocks_of(name)[1],
+                reward=None if ever is None else ever.next_reward,
+            )
+            if row.shares > before.shares:
+                self._board.travel(now, name, "", "answer")
+        self.workers.replace(shown)
+
+    def _week(self, now: Observation, fact: PoolWeek) -> None:
+        """Show the last week of the pool, whose key is empty, and of its busiest workers."""
+        weeks = {self._named(name): rates for name, rates in fact.workers.items()}
+        self.weeks.replace(
+            {
+                name: bitcoin_rows.Week(fact.at, tuple(map(_about, rates)))
+                for name, rates in {"": fact.rates, **weeks}.items()
+            }
+        )
+
+    def _show_nodes(self, now: Observation, miners: dict[str, list[MinerStatistics]]) -> None:
+        """Show the workers among the nodes, with their speed."""
+        rates = {name: _about(sum(each.rate for each in some)) for name, some in miners.items()}
+        seen = (
+            NodeSeen(name, "miner", some[0].address, rate=rates[name])
+            for name, some in miners.items()
+        )
+        self._board.nodes_seen(now, NodesSeen(tuple(seen)))
+        lasted = self._seconds_since_look(now.at)
+        for name, rate in rates.items():
+            self.rates.add(name, rate, now.at, lasted)
+            row = self._board.nodes.get(name)
+            if row is not None and self._board.is_own(name) and (rate or row.lies):
+                # Also in a simulation, so that the whole page shows what the pool knows. Before its
+                # first share, a miner has its planned rate, but a liar does not search.
+                row.rate, row.measured = rate, False
+                self._board.touch(row)
+
+    def _seconds_since_look(self, now: float) -> float:
+        """How long the rates have had no report. In a simulation, a second has many seconds."""
+        before, self._described_at = self._described_at, now
+        if not self._board.about.row.virtual:
+            return LOOK_SECONDS_MAX
+        return 0.0 if before is None else min(max(0.0, now - before), RATE_SECONDS_MAX)
+
+    def state_changed(self, name: str, state: rows.NodeState, at: float) -> None:
+        """A pool that has ended has no miners. Otherwise it reports them itself."""
+        row = self._board.nodes.get(name)
+        if state == "dead" and row is not None and row.role == "pool":
+            self._described_at = None
+            for worker in list(self.workers.rows):
+                self.workers.drop(worker)
+                self._board.set_linked(worker, at, linked=False)
+            self.miners.put(TOTALS, rows.PoolTotals())
+
+    def _named(self, worker: str) -> str:
+        """The name to show for a worker: addresses are cut, as in `bc1qw508…v8f3t4.garage`.
+
+        A miner of the fleet has its own name, which follows its address.
+        """
+        device = worker.rpartition(".")[2]
+        row = self._board.nodes.get(device)
+        if row is not None and row.role == "miner" and self._board.is_own(device):
+            return device
+        return shown_worker(worker)
+
+    def check_invariants(self) -> None:
+        """Assert every invariant."""
+        assert self.totals.row.won >= 0
+        assert len(self._found) <= WORKERS_MAX
+        assert all(kept <= self.totals.row.won for kept in self._kept.values())
+
+
+def shown_worker(worker: str) -> str:
+    """A worker's name with a short address: `bc1qw508…v8f3t4.garage`."""
+    short = _ADDRESS.sub(lambda found: f"{found[0][:8]}…{found[0][-6:]}", worker)
+    return short[:NAME_CHARACTERS_MAX]
+
+
+def _about(rate: float) -> float:
+    """An estimated rate: two digits are enough."""
+    return float(f"{rate:.2g}")
+
+
+def shown_difficulty(difficulty: float) -> str:
+    """A difficulty in a sentence: 0.0012 or 1,234."""
+    return f"{difficulty:,.0f}" if difficulty >= 1 else f"{difficulty:.2g}"
