@@ -42,6 +42,7 @@ from nonsuch.networks.pool import facts, messages
 from nonsuch.networks.pool.miner import Miner
 from nonsuch.networks.pool.pool import BEATS_A_LEASE, Pool
 from nonsuch.networks.pool.records import ShardDone, encode_record
+from nonsuch.networks.pool.scenarios.cheats import CHEATS, Cheat
 from nonsuch.networks.pool.settings import PoolSettings
 from nonsuch.networks.pool.wire import PoolWire
 from nonsuch.node import (
@@ -63,7 +64,6 @@ from nonsuch.node import (
     Stopping,
     Tick,
 )
-from nonsuch.scenarios.cheats import CHEATS, Cheat
 from nonsuch.search.rehash import best_rehash
 from nonsuch.work.goals import Shares
 from nonsuch.work.presets import plain

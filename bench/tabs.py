@@ -26,13 +26,13 @@ import msgspec
 from nonsuch.live.driver import Node
 from nonsuch.live.tcp import Address, Listener
 from nonsuch.networks.pool import messages
+from nonsuch.networks.pool.web.mining import PoolMining
 from nonsuch.networks.pool.wire import PoolWire
 from nonsuch.node import Effect, Event, Received, Send
 from nonsuch.search.searcher import search
 from nonsuch.web.api import Dashboard
 from nonsuch.web.feed import Feed
 from nonsuch.web.fleet import Fleet
-from nonsuch.web.mining import Mining
 from nonsuch.web.mining.messages import Task
 from nonsuch.web.picture import Picture
 from nonsuch.web.rows import About
@@ -163,7 +163,7 @@ async def run_server(pool_port: int) -> None:
     about = About("pool")
     feed = Feed(Picture(about))
     pool = Address(HOST, pool_port, lambda: PoolWire(accepts_puzzles=True))
-    mining = Mining(pool, observe=feed.observe)
+    mining = PoolMining(pool, observe=feed.observe)
     serving = await serve(Dashboard(feed, Fleet(about), mining=mining), port=0)
     print(serving.port, flush=True)
     await asyncio.Event().wait()

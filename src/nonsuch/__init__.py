@@ -34,8 +34,8 @@ from nonsuch.work.ranges import RangeSet
 from nonsuch.work.target import Target
 
 if TYPE_CHECKING:
-    from nonsuch.client import submit, submit_async
     from nonsuch.live.solving import first_async, search_async, solve_async
+    from nonsuch.networks.pool.submitting import submit, submit_async
     from nonsuch.search.halt import Halt
     from nonsuch.search.searcher import Outcome, Progress, search
     from nonsuch.search.solve import first, solve
@@ -83,8 +83,8 @@ _LATER = {
     "search_async": "nonsuch.live.solving",
     "solve": "nonsuch.search.solve",
     "solve_async": "nonsuch.live.solving",
-    "submit": "nonsuch.client",
-    "submit_async": "nonsuch.client",
+    "submit": "nonsuch.networks.pool.submitting",
+    "submit_async": "nonsuch.networks.pool.submitting",
 }
 """Names whose modules are imported at the first use: they take most of the import time."""
 

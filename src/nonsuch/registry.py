@@ -61,6 +61,7 @@ class Network:
     - `simulated`: a class based on `SimulatedFleet`, for `nonsuch up --sim`;
     - `scenarios`: classes based on `Scenario`, by their names in `nonsuch simulate`;
     - `picture`: a class based on `Part`, which makes the dashboard's rows of its facts;
+    - `solver`: a function that has the network search for `nonsuch solve --pool`;
     - `records`: for each kind of node, the module that reads its journals of format 1.
 
     `view` is the folder in the package that has `view.js`, which draws the rows in the browser.
@@ -75,6 +76,7 @@ class Network:
     simulated: str = ""
     scenarios: Mapping[str, str] = field(default_factory=dict)
     picture: str = "nonsuch.web.pictures.chain:ChainPart"
+    solver: str = ""
     records: Mapping[str, str] = field(default_factory=dict)
     view: str = ""
 

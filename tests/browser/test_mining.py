@@ -14,11 +14,12 @@ from playwright.sync_api import Browser, BrowserContext, Page, expect
 
 from nonsuch import Puzzle, solve
 from nonsuch.networks.pool import facts
+from nonsuch.networks.pool.web.mining import PoolMining
 from nonsuch.web.api import Dashboard
 from nonsuch.web.feed import Feed
 from nonsuch.web.fleet import Fleet
 from nonsuch.web.guard import Access
-from nonsuch.web.mining import Mining, tabs
+from nonsuch.web.mining import tabs
 from nonsuch.web.picture import Picture
 from nonsuch.web.rows import About
 from nonsuch.web.server import serve
@@ -59,7 +60,7 @@ class Class:
                 about = About("pool", title="A pool")
                 feed = Feed(Picture(about))
                 self.pool.tell = feed.observe
-                mining = Mining(self.pool.address, TOKEN, feed.observe)
+                mining = PoolMining(self.pool.address, TOKEN, feed.observe)
                 app = Dashboard(feed, Fleet(about), self._access, mining=mining)
                 serving = await serve(app, port=0)
                 self.url = serving.url

@@ -16,6 +16,7 @@ from nonsuch.cli.commands import app
 from nonsuch.cli.dashboards import Dashboards
 from nonsuch.cli.parameters import completed, running
 from nonsuch.live.tcp import Address
+from nonsuch.networks.pool.web.mining import PoolMining
 from nonsuch.networks.pool.wire import PoolWire
 from nonsuch.web.feed import Feed
 from nonsuch.web.fleet import Fleet
@@ -115,8 +116,8 @@ async def test_the_link_for_other_devices_is_told_if_they_can_open_it() -> None:
     """No device calls here, so the pool need not run."""
     pool = Address("127.0.0.1", 1, lambda: PoolWire(accepts_puzzles=True))
     access = Access("0.0.0.0", token="open sesame")
-    lines = await told(access, Mining(pool))
+    lines = await told(access, PoolMining(pool))
     (link,) = [line for line in lines if line.startswith("mining ")]
     assert re.fullmatch(rf"mining     http://\S+:\d+/mine\?key={access.mining_key}", link)
-    assert not [line for line in await told(Access(), Mining(pool)) if "/mine" in line]
+    assert not [line for line in await told(Access(), PoolMining(pool)) if "/mine" in line]
     assert not [line for line in await told(access) if "/mine" in line]

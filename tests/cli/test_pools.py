@@ -6,10 +6,10 @@ import msgspec
 import pytest
 
 from nonsuch import PRESETS
-from nonsuch.cli import status, submit
 from nonsuch.cli.puzzles import Subject, Wanted
 from nonsuch.cli.serving import is_news
 from nonsuch.networks.pool import facts
+from nonsuch.networks.pool.cli import status, submit
 from nonsuch.networks.pool.messages import Answer
 
 NONCE = 2**53 + 1

@@ -9,8 +9,8 @@ import pytest
 from msgspec.structs import replace
 
 from nonsuch import LocalError
-from nonsuch.cli import pool, status
 from nonsuch.cli.access import Place
+from nonsuch.networks.pool.cli import pool, status
 from nonsuch.networks.pool.facts import Progressed
 from nonsuch.networks.pool.messages import Capacity, Hello
 from nonsuch.networks.pool.pool import Pool

@@ -14,12 +14,13 @@ from rich.console import Console
 from rich.text import Text
 
 import nonsuch
-from nonsuch.cli import submit, terminal
+from nonsuch.cli import terminal
 from nonsuch.cli.access import Access, Place
 from nonsuch.cli.commands import _complain
 from nonsuch.cli.facts import Listening
 from nonsuch.cli.logs import fact_logger
-from nonsuch.client import request_of
+from nonsuch.networks.pool.cli import submit
+from nonsuch.networks.pool.cli.progress import format_miners, format_silence
 from nonsuch.networks.pool.client import Client
 from nonsuch.networks.pool.facts import (
     BestImproved,
@@ -31,6 +32,7 @@ from nonsuch.networks.pool.facts import (
     ShardSearched,
 )
 from nonsuch.networks.pool.messages import Hello, Watch
+from nonsuch.networks.pool.submitting import request_of
 from nonsuch.search.solve import lowest_question
 
 if TYPE_CHECKING:
@@ -199,9 +201,9 @@ def test_a_pool_without_miners_is_told_from_one_whose_miners_cannot_work(
 
 
 def test_a_pool_that_does_not_answer_is_told_of_with_the_time() -> None:
-    assert terminal.format_silence(8.2) == "the pool has not answered for 8 s"
-    assert terminal.format_silence(130.0) == "the pool has not answered for 2 min 10 s"
-    assert terminal.format_miners(12, 7) == "12 miners, 7 silent"
+    assert format_silence(8.2) == "the pool has not answered for 8 s"
+    assert format_silence(130.0) == "the pool has not answered for 2 min 10 s"
+    assert format_miners(12, 7) == "12 miners, 7 silent"
 
 
 def test_a_log_for_programs_gives_nonces_as_text_too(capsys: pytest.CaptureFixture[str]) -> None:

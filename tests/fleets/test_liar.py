@@ -6,8 +6,8 @@ import random
 
 from nonsuch.networks.pool.messages import Hello, Refused
 from nonsuch.networks.pool.miner import Miner
+from nonsuch.networks.pool.scenarios.cheats import COOLDOWN_SECONDS, Cooldown
 from nonsuch.node import Connected, Dial, Disconnected, Received, Started, Tick
-from nonsuch.scenarios.cheats import COOLDOWN_SECONDS, Cooldown
 
 
 def test_a_liar_that_was_refused_waits_before_it_calls_again() -> None:

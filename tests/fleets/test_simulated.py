@@ -13,6 +13,7 @@ from nonsuch.errors import LocalError
 from nonsuch.fleets.simulated import SimulatedFleet
 from nonsuch.networks.bitcoin.web import rows as bitcoin_rows
 from nonsuch.networks.gossip.miner import Miner
+from nonsuch.networks.pool.web import rows as pool_rows
 from nonsuch.networks.race.web import rows as race_rows
 from nonsuch.web import recording as recording_module
 from nonsuch.web import rows
@@ -65,8 +66,8 @@ class Watched:
         assert isinstance(totals, bitcoin_rows.BitcoinTotals)
         return totals
 
-    def jobs(self) -> list[rows.Job]:
-        return [job for job in self.table("jobs").values() if isinstance(job, rows.Job)]
+    def jobs(self) -> list[pool_rows.Job]:
+        return [job for job in self.table("jobs").values() if isinstance(job, pool_rows.Job)]
 
 
 async def watched(network: str, nodes: int, folder: Path, *, traffic: bool = True) -> Watched:

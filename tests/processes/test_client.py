@@ -13,7 +13,8 @@ import threading
 import pytest
 
 import nonsuch
-from nonsuch import Hex, LocalError, Puzzle, Target, client
+from nonsuch import Hex, LocalError, Puzzle, Target
+from nonsuch.networks.pool import submitting as client
 from nonsuch.networks.pool.messages import Answer
 from nonsuch.protocols.frames import framed
 from nonsuch.protocols.tokens import key_of

@@ -16,8 +16,8 @@ from nonsuch.live.driver import Node
 from nonsuch.live.tcp import Address
 from nonsuch.networks.pool.messages import Hello, Result
 from nonsuch.networks.pool.miner import Miner
+from nonsuch.networks.pool.scenarios.cheats import CHEATS, Cheat
 from nonsuch.networks.pool.wire import HELLO_BYTES_MAX, PoolWire
-from nonsuch.scenarios.cheats import CHEATS, Cheat
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable, Iterator

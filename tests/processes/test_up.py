@@ -23,8 +23,9 @@ import pytest
 from nonsuch import Target, solve
 from nonsuch.live.journal import Journal
 from nonsuch.networks.bitcoin.web.rows import FoundBlock, Week
+from nonsuch.networks.pool.web.rows import Job, Shard
 from nonsuch.web.observations import Observation
-from nonsuch.web.rows import About, Job, Node, Shard, Told
+from nonsuch.web.rows import About, Node, Told
 from tests.ports import free_port, free_ports, taken
 from tests.processes.conftest import exact
 from tests.processes.decoys import PROGRAM, decoys

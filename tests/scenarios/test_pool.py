@@ -9,7 +9,7 @@ from functools import partial
 
 import pytest
 
-from nonsuch.networks.pool import evidence, facts, trust
+from nonsuch.networks.pool import facts
 from nonsuch.networks.pool.client import Client
 from nonsuch.networks.pool.liteminer import (
     LiteMinerClientWire,
@@ -19,12 +19,13 @@ from nonsuch.networks.pool.liteminer import (
 from nonsuch.networks.pool.messages import Hello, PuzzleForm, Submit
 from nonsuch.networks.pool.miner import Miner
 from nonsuch.networks.pool.pool import Pool
-from nonsuch.networks.pool.profiles import MinerRecord
+from nonsuch.networks.pool.scenarios import pool as scenario
+from nonsuch.networks.pool.scenarios.cheats import CHEATS, Cheat
+from nonsuch.networks.pool.scenarios.pool import Broken, Play, Story
+from nonsuch.networks.pool.server import evidence, trust
+from nonsuch.networks.pool.server.profiles import MinerRecord
 from nonsuch.networks.pool.settings import PoolSettings
 from nonsuch.node import LOCAL, Capacity, Core, Effect, Event, Received, Search
-from nonsuch.scenarios import pool as scenario
-from nonsuch.scenarios.cheats import CHEATS, Cheat
-from nonsuch.scenarios.pool import Broken, Play, Story
 from nonsuch.sim.network import HOSTILE, LAN, PERFECT, Conditions
 from nonsuch.sim.world import Ranks, World
 from nonsuch.work.presets import liteminer, plain

@@ -8,17 +8,17 @@ import pytest
 
 from nonsuch.networks.pool import facts
 from nonsuch.networks.pool.client import Client
-from nonsuch.networks.pool.job import Gather
 from nonsuch.networks.pool.messages import Hello, PuzzleForm, Submit
 from nonsuch.networks.pool.miner import Miner
 from nonsuch.networks.pool.pool import Pool
 from nonsuch.networks.pool.relay import Relay
+from nonsuch.networks.pool.scenarios import relay as scenario
+from nonsuch.networks.pool.scenarios.cheats import CHEATS, Cheat
+from nonsuch.networks.pool.scenarios.pool import Broken, Story
+from nonsuch.networks.pool.scenarios.relay import Play
+from nonsuch.networks.pool.server.job import Gather
 from nonsuch.networks.pool.settings import PoolSettings
 from nonsuch.node import Core, Disconnected, Effect, Event, Searched
-from nonsuch.scenarios import relay as scenario
-from nonsuch.scenarios.cheats import CHEATS, Cheat
-from nonsuch.scenarios.pool import Broken, Story
-from nonsuch.scenarios.relay import Play
 from nonsuch.sim.network import HOSTILE, LAN, PERFECT, Conditions
 from nonsuch.sim.world import Ranks, World
 from nonsuch.work.presets import plain

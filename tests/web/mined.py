@@ -11,12 +11,12 @@ from contextlib import asynccontextmanager, suppress
 import msgspec
 from msgspec.structs import replace
 
-from nonsuch.client import job_for, wait_for_answer
 from nonsuch.live.driver import Node
 from nonsuch.live.tcp import Address, Listener
 from nonsuch.networks.pool import facts
 from nonsuch.networks.pool.pool import Pool
 from nonsuch.networks.pool.settings import PoolSettings
+from nonsuch.networks.pool.submitting import job_for, wait_for_answer
 from nonsuch.networks.pool.wire import PoolWire
 from nonsuch.search.generators.layout import WORD_BITS
 from nonsuch.search.searcher import search

@@ -14,7 +14,8 @@ from nonsuch.networks.bitcoin.pool.pool import DESCRIBED_MAX
 from nonsuch.networks.bitcoin.pool.settings import PoolSettings
 from nonsuch.networks.bitcoin.web import rows as bitcoin_rows
 from nonsuch.networks.bitcoin.web.picture import BLOCKS_MAX, WORKERS_MAX
-from nonsuch.web import fleet, rows
+from nonsuch.networks.pool.web import rows
+from nonsuch.web import fleet
 from tests.networks.bitcoin.devices import OWNER, SOLO, PoolBench
 from tests.networks.bitcoin.test_sharing import FRIENDS, SHARING, sharing_pool
 from tests.web.test_pictures import Story, reported

@@ -8,11 +8,12 @@ from nonsuch.networks.coordinator import facts as coordinator
 from nonsuch.networks.gossip import facts as gossip
 from nonsuch.networks.peer import facts as peer
 from nonsuch.networks.pool import facts as pool
+from nonsuch.networks.pool.web.rows import Job
 from nonsuch.web import fleet
 from nonsuch.web.observations import observed_fact
 from nonsuch.web.picture import Picture
 from nonsuch.web.pictures.links import LINKED_MAX, TRAVELS_MAX
-from nonsuch.web.rows import About, Job, Neighbours, Traffic, Travel
+from nonsuch.web.rows import About, Neighbours, Traffic, Travel
 
 
 def began(network: str, role: str, *names: str, speed: float = 1.0) -> Picture:

@@ -11,9 +11,10 @@ import pytest
 
 from nonsuch import solve
 from nonsuch.networks.pool import facts
+from nonsuch.networks.pool.web.mining import PoolMining
 from nonsuch.web.feed import Feed
 from nonsuch.web.guard import Access
-from nonsuch.web.mining import Mining, tabs
+from nonsuch.web.mining import tabs
 from nonsuch.web.picture import Picture
 from nonsuch.work.presets import plain
 from tests.web.mined import MESSAGE, TOKEN, LivePool, MiningPage, a_pool, working
@@ -42,7 +43,7 @@ async def pool() -> AsyncIterator[LivePool]:
 async def stage(tmp_path: Path, pool: LivePool) -> AsyncIterator[Stage]:
     feed = Feed(Picture(ABOUT))
     pool.tell = feed.observe
-    mining = Mining(pool.address, TOKEN, feed.observe)
+    mining = PoolMining(pool.address, TOKEN, feed.observe)
     async with served(tmp_path, feed=feed, mining=mining) as stage:
         yield stage
 
@@ -167,7 +168,7 @@ async def test_the_pool_knows_how_many_workers_a_page_has(pool: LivePool, stage:
 
 
 async def test_a_page_hears_that_the_pool_refuses_it(tmp_path: Path, pool: LivePool) -> None:
-    async with served(tmp_path, mining=Mining(pool.address, "wrong")) as stage:
+    async with served(tmp_path, mining=PoolMining(pool.address, "wrong")) as stage:
         page = MiningPage(stage, PUZZLE)
         await page.open()
         while (state := await page.event())["pool"] != "refused":
@@ -178,7 +179,7 @@ async def test_a_page_hears_that_the_pool_refuses_it(tmp_path: Path, pool: LiveP
 async def test_nothing_of_a_page_is_left_when_the_dashboard_closes(
     tmp_path: Path, pool: LivePool
 ) -> None:
-    async with served(tmp_path, mining=Mining(pool.address, TOKEN)) as stage:
+    async with served(tmp_path, mining=PoolMining(pool.address, TOKEN)) as stage:
         page = MiningPage(stage, PUZZLE)
         await page.open()
         await pool.told(facts.MinerJoined)
@@ -359,7 +360,7 @@ async def key_of(stage: Stage) -> str:
 
 
 async def test_the_link_opens_mining_and_nothing_else(tmp_path: Path, pool: LivePool) -> None:
-    async with served(tmp_path, LOCKED, mining=Mining(pool.address, TOKEN)) as stage:
+    async with served(tmp_path, LOCKED, mining=PoolMining(pool.address, TOKEN)) as stage:
         cookie = await key_of(stage)
         assert TOKEN not in cookie
         for path in ("/mine", "/mine/worker.js", "/draw/chart.js"):
@@ -402,7 +403,7 @@ def test_the_key_comes_from_the_token_and_does_not_show_it() -> None:
 
 async def test_the_link_has_the_name_by_which_others_come(tmp_path: Path, pool: LivePool) -> None:
     access = Access(names=("pool.example",), token=TOKEN)
-    async with served(tmp_path, access, mining=Mining(pool.address, TOKEN)) as stage:
+    async with served(tmp_path, access, mining=PoolMining(pool.address, TOKEN)) as stage:
         bearer = {"authorization": f"Bearer {TOKEN}", "x_forwarded_proto": "https"}
         answer = await stage.ask("GET", "/api/invitation", host="pool.example", **bearer)
         assert json.loads(answer.body) == {

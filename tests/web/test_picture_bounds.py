@@ -14,10 +14,10 @@ from hypothesis import strategies as st
 
 from nonsuch.networks.gossip import facts as gossip
 from nonsuch.networks.pool import facts as pool
+from nonsuch.networks.pool.web.spans import SPANS_MAX
 from nonsuch.web.observations import Observation, observed_fact
 from nonsuch.web.picture import Changes, Picture
 from nonsuch.web.pictures import chain
-from nonsuch.web.pictures.spans import SPANS_MAX
 from nonsuch.web.rows import About
 from tests.web.strategies import NETWORKS, observations
 

@@ -17,6 +17,7 @@ from nonsuch.networks.pool import facts as pool
 from nonsuch.networks.pool.messages import Hello, Lease, PuzzleForm, Refused, Result, Submit
 from nonsuch.networks.pool.pool import Pool
 from nonsuch.networks.pool.settings import PoolSettings
+from nonsuch.networks.pool.web import rows as pool_rows
 from nonsuch.networks.race import facts as race
 from nonsuch.networks.race.ledger import Entry
 from nonsuch.networks.race.web import rows as race_rows
@@ -207,7 +208,7 @@ def pool_story() -> Story:
 
 
 def shards(story: Story) -> list[tuple[int | str, int | str, str, str]]:
-    table = story.table("shards", rows.Shard).values()
+    table = story.table("shards", pool_rows.Shard).values()
     return sorted((row.start, row.stop, row.state, row.node) for row in table)
 
 
@@ -221,7 +222,7 @@ def test_a_job_is_shared_searched_and_answered() -> None:
     story.tells("miner-1", pool.Worked(JOB, 0, 500, 0.5))
     proof = min(map(liteminer(MESSAGE.encode()).prove, range(500)), key=lambda each: each.merit)
     story.tells("pool", pool.BestImproved(JOB, proof.nonce, proof.hexdigest))
-    job = story.table("jobs", rows.Job)[JOB]
+    job = story.table("jobs", pool_rows.Job)[JOB]
     assert (job.message, job.total, job.done, job.state) == (MESSAGE, 1000, 500, "running")
     assert (job.best_nonce, job.best_hash) == (proof.nonce, proof.hexdigest)
     assert story.nodes["miner-1"].rate == 1000.0
@@ -238,7 +239,7 @@ def test_an_answer_with_another_hash_is_not_verified() -> None:
     story = pool_story()
     story.tells("pool", pool.JobAccepted(JOB, 0, 999, 2, MESSAGE, "liteminer"))
     story.tells("pool", pool.JobFinished(JOB, 7, 1000, 3.0, "00" * 32))
-    assert not story.table("jobs", rows.Job)[JOB].verified
+    assert not story.table("jobs", pool_rows.Job)[JOB].verified
 
 
 def test_a_miner_is_killed_and_its_leases_go_back() -> None:
@@ -270,8 +271,11 @@ def test_a_cheat_is_caught_and_its_work_done_again() -> None:
     story.tells("pool", pool.ShardVoided("miner-2", JOB, 0, 500))
     story.tells("pool", pool.Cheated("miner-2", "x", "left out 17 shares", 0, 17.0, 1, 500))
     assert shards(story) == [(0, 500, "redone", "miner-2"), (500, 999, "audited", "miner-1")]
-    assert story.table("jobs", rows.Job)[JOB].done == 499
-    assert [audit.passed for audit in story.table("audits", rows.Audit).values()] == [True, False]
+    assert story.table("jobs", pool_rows.Job)[JOB].done == 499
+    assert [audit.passed for audit in story.table("audits", pool_rows.Audit).values()] == [
+        True,
+        False,
+    ]
     assert story.told[-2:] == [
         "miner-1 scanned nonces 0–499 again: miner-2 had left out 17 shares.",
         "miner-2 was caught cheating: left out 17 shares; 500 nonces of its are searched again.",
@@ -381,7 +385,7 @@ def test_a_number_that_a_browser_would_round_is_a_text() -> None:
     story = pool_story()
     last = 2**64 - 2
     story.tells("pool", pool.JobAccepted(JOB, 0, last, 2, MESSAGE, "liteminer"))
-    assert story.table("jobs", rows.Job)[JOB].last == str(last)
+    assert story.table("jobs", pool_rows.Job)[JOB].last == str(last)
 
 
 def test_the_shards_of_the_latest_jobs_are_shown() -> None:
@@ -391,13 +395,13 @@ def test_the_shards_of_the_latest_jobs_are_shown() -> None:
         story.tells("pool", pool.JobAccepted(name, 0, 999, 2, MESSAGE, "liteminer"))
         story.tells("miner-1", pool.Worked(name, 0, 999, 0.5))
         story.tells("pool", pool.JobFinished(name, 7, 1000, 3.0, ""))
-    assert len(story.table("jobs", rows.Job)) == 200
-    assert {row.job for row in story.table("shards", rows.Shard).values()} == {
+    assert len(story.table("jobs", pool_rows.Job)) == 200
+    assert {row.job for row in story.table("shards", pool_rows.Shard).values()} == {
         f"job-{number}" for number in range(292, 300)
     }
     # What is told of one that has gone does not bring it back.
     story.tells("miner-1", pool.Worked("job-0", 0, 999, 0.5))
-    assert "job-0" not in story.table("jobs", rows.Job)
+    assert "job-0" not in story.table("jobs", pool_rows.Job)
 
 
 def test_the_time_left_fits_the_speed_from_the_first_shards_on() -> None:
@@ -406,13 +410,13 @@ def test_the_time_left_fits_the_speed_from_the_first_shards_on() -> None:
     story.tells("pool", pool.JobAccepted(JOB, 0, 9_999, 2, MESSAGE, "liteminer"))
     story.tells("miner-1", pool.Worked(JOB, 0, 100, 1.0))
     story.tells("miner-2", pool.Worked(JOB, 100, 200, 1.0), after=0.01)
-    assert story.table("jobs", rows.Job)[JOB].seconds_left is None
+    assert story.table("jobs", pool_rows.Job)[JOB].seconds_left is None
     story.tells("client", pool.Progressed(JOB, 1_000, 10_000, 200.0, 2, None))
-    assert story.table("jobs", rows.Job)[JOB].seconds_left == 45.0
+    assert story.table("jobs", pool_rows.Job)[JOB].seconds_left == 45.0
     # The pool has hashed a single nonce of this one.
     story.tells("pool", pool.JobAccepted("b", 0, 9_999, 2, MESSAGE, "liteminer"))
     story.tells("client", pool.Progressed("b", 1, 10_000, 10.0, 2, None))
-    assert story.table("jobs", rows.Job)["b"].seconds_left is None
+    assert story.table("jobs", pool_rows.Job)["b"].seconds_left is None
 
 
 def test_many_jobs_that_students_withdraw_do_not_remove_an_answer() -> None:
@@ -422,7 +426,7 @@ def test_many_jobs_that_students_withdraw_do_not_remove_an_answer() -> None:
     for number in range(300):
         story.tells("pool", pool.JobAccepted(f"job-{number}", 0, 999, 2, MESSAGE, "liteminer"))
         story.tells("pool", pool.JobEnded(f"job-{number}", "a client withdrew it"))
-    assert story.table("jobs", rows.Job)[JOB].hash == "00" * 32
+    assert story.table("jobs", pool_rows.Job)[JOB].hash == "00" * 32
 
 
 # A chain.
@@ -740,7 +744,7 @@ def test_a_pool_alone_reports_what_its_miners_do() -> None:
     story.tells("pool", pool.ShardSearched("lab", JOB, 0, 500, 2.0, 250.0))
     story.tells("pool", pool.ShardSearched("lab (2)", JOB, 500, 999, 1.0, 499.0))
     assert [story.nodes[name].rate for name in ("lab", "lab (2)")] == [250.0, 499.0]
-    assert story.table("jobs", rows.Job)[JOB].done == 999
+    assert story.table("jobs", pool_rows.Job)[JOB].done == 999
 
 
 def test_a_shard_that_the_pool_and_its_miner_report_counts_once() -> None:
@@ -751,7 +755,7 @@ def test_a_shard_that_the_pool_and_its_miner_report_counts_once() -> None:
             story.tells("miner-1", pool.Worked(JOB, start, start + 100, 0.5))
         fact = pool.ShardSearched("miner-1", JOB, start, start + 100, 0.5, 999.0)
         twice.tells("pool", fact, after=0.0)
-    one, other = (story.table("jobs", rows.Job)[JOB] for story in (once, twice))
+    one, other = (story.table("jobs", pool_rows.Job)[JOB] for story in (once, twice))
     assert (other.done, other.rate) == (one.done, one.rate) == (2000, 100.0)
     assert twice.nodes["miner-1"].rate == once.nodes["miner-1"].rate == 200.0
 
@@ -777,7 +781,7 @@ def test_a_job_from_the_journal_has_its_message_and_what_was_done() -> None:
     story = reported("pool", "pool", "pool")
     done = ((0, 300), (500, 600))
     story.tells("pool", pool.JobContinued(JOB, 0, 999, MESSAGE, "liteminer", done))
-    job = story.table("jobs", rows.Job)[JOB]
+    job = story.table("jobs", pool_rows.Job)[JOB]
     assert (job.message, job.total, job.done) == (MESSAGE, 1000, 400)
     assert shards(story) == [(0, 300, "done", ""), (500, 600, "done", "")]
 
@@ -795,11 +799,11 @@ def test_a_job_in_outline_shows_the_known_shards_and_the_progress_of_all() -> No
         (4_000, 6_000, "leased", ""),
     ]
     story.tells("pool", pool.ShardSearched("lab", JOB, 1_000, 2_000, 2.0, 500.0))
-    job = story.table("jobs", rows.Job)[JOB]
+    job = story.table("jobs", pool_rows.Job)[JOB]
     assert (job.done, job.rate, job.seconds_left) == (2_500, 100.0, 75.0)
     story.tells("pool", pool.JobFinished(JOB, 7, 10_000, 3.0, "00" * 32))
     story.tells("pool", pool.JobOutlined(JOB, 6_000, (), 2_500, 100.0))  # It comes too late.
-    job = story.table("jobs", rows.Job)[JOB]
+    job = story.table("jobs", pool_rows.Job)[JOB]
     assert (job.state, job.done) == ("done", 10_000)
 
 
@@ -817,7 +821,7 @@ def test_miners_that_left_make_room_and_do_not_fill_the_page() -> None:
     story.tells("pool", msgspec.structs.replace(now, miners=1_000, rate=5e6))
     assert len(story.nodes) == 1_000
     assert sum(row.state == "left" for row in story.nodes.values()) == 0
-    assert story.table("pool_totals", rows.PoolTotals)["totals"].miners == 1_000
+    assert story.table("pool_totals", pool_rows.PoolTotals)["totals"].miners == 1_000
     for number in range(500, 1_400):
         story.picture.fold(observed_fact(pool.MinerLeft(f"m{number}", "bye", 0, 0), "pool", 2.0))
     story.picture.check_invariants()
@@ -887,7 +891,7 @@ def test_a_job_without_miners_has_neither_a_speed_nor_a_time_left() -> None:
     for number in range(4):
         start = 500 * number
         story.tells("pool", pool.ShardSearched("anna", JOB, start, start + 500, 2.0, 250.0))
-    job = story.table("jobs", rows.Job)[JOB]
+    job = story.table("jobs", pool_rows.Job)[JOB]
     assert job.rate > 0 < job.seconds_left
     story.tells("pool", pool.MinerLeft("anna", "it hung up", 1, 1))
     assert job.rate > 0  # Ben searches.

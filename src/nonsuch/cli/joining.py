@@ -23,10 +23,9 @@ from nonsuch.cli.parameters import WITHOUT_VALUE, running
 from nonsuch.cli.terminal import errors, printable
 from nonsuch.live.children import has_parent
 from nonsuch.live.sockets.interfaces import Own, in_container, own_addresses, own_name_advice
-from nonsuch.protocols import services
 from nonsuch.protocols.tokens import key_of
 from nonsuch.text.addresses import ANY_ADDRESS, Place, is_loopback
-from nonsuch.text.program import program, program_elsewhere
+from nonsuch.text.program import program_elsewhere
 
 WITH_TOKEN = "--host 0.0.0.0 --token-file FILE lets"
 WITHOUT_TOKEN = "--host 0.0.0.0 --insecure lets"
@@ -53,18 +52,6 @@ class Way(NamedTuple):
     is_secret: bool = False
     remark: str = ""
     also: tuple[str, Way] | None = None
-
-
-_WAYS = {
-    "pool": Way(
-        "miners",
-        WITH_TOKEN,
-        "{program} miner {place} --name NAME",
-        services.POOL.port,
-        is_secret=True,
-    ),
-}
-"""By command. The options of a command are read from its context."""
 
 
 F = TypeVar("F")
@@ -117,9 +104,7 @@ def invitation(
     `own` are the addresses of this machine, by default as the system has them.
     """
     params = context.params
-    way = getattr(context.command.callback, "way", None) or _WAYS.get(
-        context.command_path.removeprefix(f"{program()} ")
-    )
+    way: Way | None = getattr(context.command.callback, "way", None)
     if way is None or not addresses:
         return []
     typed = params.get("host") or parse_address(str(params.get("address")), "ADDRESS").host

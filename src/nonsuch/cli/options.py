@@ -209,8 +209,6 @@ Device = Annotated[
 InsecureEngine = Annotated[
     bool, flag("Unencrypted connection to dask:// on other machines", "--insecure")
 ]
-PoolAddress = Annotated[str, argument("POOL", "Address of the pool: HOST:PORT, HOST or PORT")]
-JobName = Annotated[str, argument("JOB", "Job id that `submit` printed")]
 TokenFile = Annotated[Path | None, token_file("of the server")]
 Key = Annotated[str | None, option("KEY", "Key or token of the server, as text")]
 Host = Annotated[str, host("Address to listen on")]
@@ -223,7 +221,6 @@ TlsKey = Annotated[
 Insecure = Annotated[bool, flag("Access from other machines without a token", "--insecure")]
 Tls = Annotated[bool, flag("TLS, with a certificate that the system trusts", "--tls")]
 TlsAuthority = Annotated[Path | None, option("PATH", "TLS, with this trusted certificate (PEM)")]
-LiteMiner = Annotated[bool, flag("LiteMiner's protocol, for a pool of that program", "--liteminer")]
 JsonLines = Annotated[bool, flag("One JSON object per event, on its own line", "--json")]
 Metrics = Annotated[
     str | None, option("[HOST:]PORT", "Port for Prometheus metrics; other machines need HOST")
@@ -233,5 +230,4 @@ Dashboard = Annotated[
 ]
 DashboardTokenFile = Annotated[Path | None, token_file("of the dashboard")]
 Control = Annotated[bool, flag("Dashboard that can also give this node work", "--control")]
-Verbose = Annotated[bool, verbose("every shard and audit")]
 Json = Annotated[bool, flag("One JSON object instead of text", "--json")]

@@ -24,7 +24,6 @@ if TYPE_CHECKING:
     from rich.console import Console, RenderableType
 
     from nonsuch import Progress
-    from nonsuch.networks.pool.facts import Progressed
 
 QUIET_LINE_SECONDS = 10
 """Time between two lines of progress if standard error is not a terminal."""
@@ -147,20 +146,6 @@ def printable(text: str, keep: str = "") -> str:
     return "".join(c if c.isprintable() or c in keep else "·" for c in text)
 
 
-def format_silence(seconds: float) -> str:
-    """What to say if the pool has not answered for this long."""
-    shown = f"{seconds:.0f} s" if seconds < 59.5 else format_duration(seconds)
-    return f"the pool has not answered for {shown}"
-
-
-def format_miners(miners: int, silent: int, unable: int = 0) -> str:
-    """The miners of a pool: `12 miners, 7 silent, 1 cannot do this job`."""
-    parts = [f"{miners} miner{'' if miners == 1 else 's'}"]
-    parts += [f"{silent} silent"] if silent else []
-    parts += [f"{unable} cannot do this job"] if unable else []
-    return ", ".join(parts)
-
-
 @contextmanager
 def search_progress(expected: int | None) -> Iterator[Callable[[Progress], None]]:
     """A callback that shows a search's progress on standard error.
@@ -223,25 +208,6 @@ def is_shown_live() -> bool:
         return True
 
 
-@contextmanager
-def job_progress(expected: int | None) -> Iterator[Callable[[Progressed | None, float], None]]:
-    """The same as `search_progress` for the job of a pool.
-
-    The callback takes the pool's last report, if there is one, and for how many seconds the pool
-    has not answered; 0.0 if it answers.
-    """
-    with progress_display("connecting", expected) as show:
-
-        def tell(now: Progressed | None, silent_seconds: float) -> None:
-            done, total = (0, 0) if now is None else (now.done, now.total)
-            if silent_seconds:
-                show(done, total, lambda: format_silence(silent_seconds))
-            elif now is not None:
-                show(done, total, lambda: _describe_job(now, expected))
-
-        yield tell
-
-
 _Show = Callable[[int, int, Callable[[], str]], None]
 """Takes the number of nonces searched, their total, and a function that describes the progress."""
 
@@ -271,17 +237,6 @@ def progress_display(beginning: str, expected: int | None) -> Iterator[_Show]:
         yield show
 
 
-def _describe_job(progress: Progressed, expected: int | None) -> str:
-    if why := progress.why_waiting:
-        return f"{why}; the job waits for one"
-    miners = format_miners(progress.miners, progress.silent, progress.unable)
-    parts = _how_far(progress.done, progress.total, progress.rate, expected)
-    parts += [miners, f"{format_count(progress.done)} hashes"]
-    if progress.nonce is not None:
-        parts.append(f"best nonce {progress.nonce}")
-    return " · ".join(parts)
-
-
 class _QuietLines:
     """Progress for log files: one line every `QUIET_LINE_SECONDS`, none for a short search."""
 
@@ -295,14 +250,14 @@ class _QuietLines:
 
 
 def _describe(progress: Progress, expected: int | None) -> str:
-    parts = _how_far(progress.hashes, progress.total, progress.rate, expected)
+    parts = how_far(progress.hashes, progress.total, progress.rate, expected)
     parts.append(f"{format_count(progress.hashes)} hashes")
     if progress.best is not None:
         parts.append(f"best {progress.best.hexdigest[:20]}… at {progress.best.nonce}")
     return " · ".join(parts)
 
 
-def _how_far(hashes: int, total: int, rate: float, expected: int | None) -> list[str]:
+def how_far(hashes: int, total: int, rate: float, expected: int | None) -> list[str]:
     """The most important parts, which come first: a narrow terminal cuts the end of the line."""
     parts = [] if expected is not None else [format_part(hashes, total, 0)]
     if rate > 0:

@@ -235,7 +235,7 @@ class Dashboard(Guard):
         access = access or Access()
         typed = program() if is_loopback(access.host) else program_elsewhere()
         if mining is not None:
-            mining.read_jobs(feed)
+            mining.feed = feed
         self.feed = feed
         self.mining = mining
         self.links = Links(access, has_mining=mining is not None)

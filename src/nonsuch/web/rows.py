@@ -10,15 +10,11 @@ from typing import Literal
 
 import msgspec
 
-from nonsuch.web.tables import Whole
-
 NodeState = Literal["starting", "up", "silent", "frozen", "dead", "left", "cut"]
 GONE: frozenset[NodeState] = frozenset({"dead", "left"})
 """States of nodes that do not run, or have left the network."""
 
 Kind = Literal["info", "good", "bad", "fault"]
-JobState = Literal["running", "done", "ended"]
-ShardState = Literal["leased", "done", "returned", "redone", "audited", "failed"]
 TravelKind = Literal["block", "work", "answer", "message"]
 Direction = Literal["begin", "pause", "next", "again", "mute", "unmute"]
 
@@ -134,49 +130,7 @@ class Traffic(msgspec.Struct):
     messages: float = 0.0
 
 
-# Rows of a pool.
-
-
-class Job(msgspec.Struct):
-    """A job, and its answer if there is one."""
-
-    job: str
-    message: str = ""
-    first: Whole = 0
-    last: Whole = -1
-    state: JobState = "running"
-    done: Whole = 0
-    total: Whole = 0
-    rate: float = 0.0
-    best_nonce: Whole | None = None
-    best_hash: str | None = None
-    nonce: Whole | None = None
-    hash: str | None = None
-    verified: bool = False
-    submitted: float | None = None
-    finished: float | None = None
-    seconds_left: float | None = None
-
-
-class Shard(msgspec.Struct):
-    """The state of the nonces in [start, stop)."""
-
-    job: str
-    start: Whole
-    stop: Whole
-    state: ShardState
-    node: str
-    at: float
-
-
-class Best(msgspec.Struct):
-    """A hash that was the lowest of its job when it was found; with an origin, by its `rank`."""
-
-    job: str
-    at: float
-    nonce: Whole
-    hash: str
-    rank: str = ""
+# Rows of charts.
 
 
 class Rate(msgspec.Struct):
@@ -185,23 +139,6 @@ class Rate(msgspec.Struct):
     node: str
     at: float
     rate: float
-
-
-class PoolTotals(msgspec.Struct):
-    """All miners that are connected to a pool, including those without a row, and their rate."""
-
-    miners: int = 0
-    rate: float = 0.0
-
-
-class Audit(msgspec.Struct):
-    """The result of an audit: a shard was scanned again."""
-
-    at: float
-    node: str
-    auditor: str
-    passed: bool
-    text: str
 
 
 # Rows of a chain.

@@ -20,6 +20,7 @@ from nonsuch.networks.pool.messages import (
 )
 from nonsuch.networks.pool.miner import Miner
 from nonsuch.networks.pool.pool import Pool
+from nonsuch.networks.pool.scenarios.cheats import Cheat
 from nonsuch.networks.pool.settings import PoolSettings
 from nonsuch.networks.pool.statistics import PoolStatistics
 from nonsuch.node import (
@@ -34,7 +35,6 @@ from nonsuch.node import (
     Send,
     Started,
 )
-from nonsuch.scenarios.cheats import Cheat
 from nonsuch.work.goals import Shares
 from nonsuch.work.presets import liteminer, plain
 from nonsuch.work.puzzle import Puzzle

@@ -5,12 +5,13 @@ from collections.abc import Mapping
 
 import pytest
 
-from nonsuch.networks.pool import facts, serving
+from nonsuch.networks.pool import facts
 from nonsuch.networks.pool.client import Client
 from nonsuch.networks.pool.messages import Hello, PuzzleForm, Submit
 from nonsuch.networks.pool.miner import Miner
 from nonsuch.networks.pool.pool import Pool
 from nonsuch.networks.pool.relay import Relay
+from nonsuch.networks.pool.server import serving
 from nonsuch.networks.pool.settings import PoolSettings
 from nonsuch.sim.world import World
 from nonsuch.work.presets import plain

@@ -8,7 +8,6 @@ import msgspec
 import pytest
 
 from nonsuch.networks.pool import facts
-from nonsuch.networks.pool.jobs import SNAPSHOT_RECORDS
 from nonsuch.networks.pool.messages import (
     Answer,
     Ask,
@@ -28,7 +27,8 @@ from nonsuch.networks.pool.messages import (
 )
 from nonsuch.networks.pool.pool import ASK_WORDS, TOO_FAST
 from nonsuch.networks.pool.records import JobOpened, JobSnapshot, Life, ShardDone
-from nonsuch.networks.pool.roster import WORDS_MAX
+from nonsuch.networks.pool.server.jobs import SNAPSHOT_RECORDS
+from nonsuch.networks.pool.server.roster import WORDS_MAX
 from nonsuch.networks.pool.settings import PoolSettings
 from nonsuch.node import Emit, Persist, Send
 from nonsuch.work.presets import liteminer

@@ -46,7 +46,7 @@ from nonsuch.networks.pool.messages import (
 )
 from nonsuch.networks.pool.miner import Miner
 from nonsuch.networks.pool.pool import TOO_FAST, Pool
-from nonsuch.networks.pool.roster import WORDS_MAX
+from nonsuch.networks.pool.server.roster import WORDS_MAX
 from nonsuch.networks.pool.settings import PoolSettings
 from nonsuch.node import (
     Cancel,

@@ -6,9 +6,9 @@ from collections import Counter
 
 import pytest
 
-from nonsuch.networks.pool import dispatch, serving
 from nonsuch.networks.pool.messages import Capacity, Lease, Revoke
-from nonsuch.networks.pool.profiles import MinerRecord
+from nonsuch.networks.pool.server import dispatch, serving
+from nonsuch.networks.pool.server.profiles import MinerRecord
 from nonsuch.networks.pool.settings import PoolSettings
 from nonsuch.work.presets import liteminer
 from nonsuch.work.puzzle import Puzzle

@@ -10,11 +10,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from nonsuch.errors import LocalError
-from nonsuch.networks.pool import jobs
-from nonsuch.networks.pool.audits import Audit, AuditDesk
-from nonsuch.networks.pool.evidence import Scan, quota_for
 from nonsuch.networks.pool.facts import AuditPassed, Cheated
-from nonsuch.networks.pool.job import Job
 from nonsuch.networks.pool.messages import (
     Ask,
     Beat,
@@ -31,10 +27,14 @@ from nonsuch.networks.pool.messages import (
     Welcome,
     Withdraw,
 )
-from nonsuch.networks.pool.profiles import LeaseRecord, MinerRecord, Unaudited
 from nonsuch.networks.pool.records import JobOpened, JobSnapshot, ShardDone
 from nonsuch.networks.pool.relay import Relay
-from nonsuch.networks.pool.roster import Peer, Roster
+from nonsuch.networks.pool.server import jobs
+from nonsuch.networks.pool.server.audits import Audit, AuditDesk
+from nonsuch.networks.pool.server.evidence import Scan, quota_for
+from nonsuch.networks.pool.server.job import Job
+from nonsuch.networks.pool.server.profiles import LeaseRecord, MinerRecord, Unaudited
+from nonsuch.networks.pool.server.roster import Peer, Roster
 from nonsuch.networks.pool.settings import PoolSettings
 from nonsuch.networks.pool.statistics import PoolStatistics
 from nonsuch.node import (

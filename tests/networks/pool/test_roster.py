@@ -21,9 +21,9 @@ from nonsuch.networks.pool.messages import (
     Withdraw,
 )
 from nonsuch.networks.pool.pool import Pool
-from nonsuch.networks.pool.roster import WORDS_MAX
+from nonsuch.networks.pool.server.roster import WORDS_MAX
+from nonsuch.networks.pool.server.speed import KINDS_MAX, Speed
 from nonsuch.networks.pool.settings import PoolSettings
-from nonsuch.networks.pool.speed import KINDS_MAX, Speed
 from nonsuch.node import (
     Advanced,
     Close,

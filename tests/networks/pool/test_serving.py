@@ -8,9 +8,10 @@ from itertools import pairwise
 import pytest
 
 from nonsuch.live.tcp import WRITE_BYTES_MAX
-from nonsuch.networks.pool import facts, serving
+from nonsuch.networks.pool import facts
 from nonsuch.networks.pool.messages import MESSAGE_BYTES_MAX, Capacity, Lease, Result, Withdraw
-from nonsuch.networks.pool.profiles import PUZZLE_BYTES_UNREAD_MAX
+from nonsuch.networks.pool.server import serving
+from nonsuch.networks.pool.server.profiles import PUZZLE_BYTES_UNREAD_MAX
 from nonsuch.networks.pool.settings import PoolSettings
 from nonsuch.work.nonce import SquareDifference
 from nonsuch.work.presets import liteminer, plain

@@ -5,14 +5,15 @@ from __future__ import annotations
 import msgspec
 import pytest
 
-from nonsuch.networks.pool import audits, facts, trust
-from nonsuch.networks.pool.evidence import Scan
+from nonsuch.networks.pool import facts
 from nonsuch.networks.pool.messages import Capacity, Hello, Lease, Result
 from nonsuch.networks.pool.records import ShardDone
+from nonsuch.networks.pool.scenarios.cheats import CHEATS
+from nonsuch.networks.pool.server import audits, trust
+from nonsuch.networks.pool.server.evidence import Scan
+from nonsuch.networks.pool.server.trust import UNAUDITED_MAX
 from nonsuch.networks.pool.settings import PoolSettings
-from nonsuch.networks.pool.trust import UNAUDITED_MAX
 from nonsuch.node import Cancel, Emit, Search, Searched, Send
-from nonsuch.scenarios.cheats import CHEATS
 from nonsuch.work.goals import Shares
 from nonsuch.work.presets import liteminer, plain
 from nonsuch.work.shares import share_limit

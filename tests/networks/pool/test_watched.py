@@ -5,7 +5,8 @@ from __future__ import annotations
 import msgspec
 import pytest
 
-from nonsuch.networks.pool import facts, watched
+from nonsuch.networks.pool import facts
+from nonsuch.networks.pool.server import lease_reports as watched
 from nonsuch.node import LOCAL, Received, Search
 from nonsuch.work.goals import Lowest
 from tests.networks.bench import Disk

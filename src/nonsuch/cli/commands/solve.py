@@ -5,12 +5,13 @@ from __future__ import annotations
 import signal
 from collections.abc import Iterator
 from contextlib import AbstractContextManager, contextmanager, nullcontext
+from types import FunctionType
 from typing import Annotated
 
 import msgspec
 import typer
 
-from nonsuch import Halt, Outcome
+from nonsuch import Halt, Outcome, registry
 from nonsuch.cli import EXIT_NO, EXIT_SIGNAL, options
 from nonsuch.cli.options import option
 from nonsuch.cli.puzzles import Subject, Task, Wanted, expected_work
@@ -81,10 +82,10 @@ def solve(
     puzzle, nonces, goal = question = task.question(start, upto)
     if pool is not None:
         from nonsuch.cli.access import Access
-        from nonsuch.cli.submit import submit_question
 
         access = Access.found(pool, token_file, key=key, tls=tls, authority=tls_ca, what="--pool")
-        return submit_question(task, question, access, json=json)
+        network = registry.find(registry.USUAL)
+        return int(network.load(network.solver, FunctionType)(task, question, access, json=json))
     check_insecure(engine, insecure=insecure)
     halt = Halt()
     gpus = chosen_gpus(engine, threads, device) if engine in _HERE else None

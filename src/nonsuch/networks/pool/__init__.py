@@ -2,29 +2,30 @@
 
 from nonsuch.registry import Command, Network
 
-_STATUS = Command("nonsuch.cli.status:status", "Show the state of a pool or a job")
+_STATUS = Command(".cli.status:status", "Show the state of a pool or a job")
 
 NETWORK = Network(
     __name__,
     {
         "pool": Command(
-            "nonsuch.cli.pool:pool", "Run a pool, or a relay to another pool", {"status": _STATUS}
+            ".cli.pool:pool", "Run a pool, or a relay to another pool", {"status": _STATUS}
         ),
-        "miner": Command("nonsuch.cli.miner:miner", "Search nonces for a pool"),
+        "miner": Command(".cli.miner:miner", "Search nonces for a pool"),
         "submit": Command(
-            "nonsuch.cli.submit:submit",
+            ".cli.submit:submit",
             "Have a pool find a nonce",
             epilog="nonsuch.cli.options:preset_table",
         ),
         "status": _STATUS,
-        "cancel": Command("nonsuch.cli.status:cancel", "Withdraw a job from a pool"),
+        "cancel": Command(".cli.status:cancel", "Withdraw a job from a pool"),
     },
     section="Pool",
     plan=".plan:PLAN",
     processes=".fleets:Processes",
     simulated=".fleets:Simulated",
-    scenarios={"pool": "nonsuch.scenarios.pool:Play", "relay": "nonsuch.scenarios.relay:Play"},
-    picture="nonsuch.web.pictures.pool:PoolPart",
+    scenarios={"pool": ".scenarios.pool:Play", "relay": ".scenarios.relay:Play"},
+    picture=".web.picture:PoolPart",
+    solver=".cli.submit:submit_question",
     records={"pool": ".records"},
     view="web/page",
 )

@@ -10,7 +10,6 @@ from abc import abstractmethod
 from functools import cached_property, partial
 from typing import TYPE_CHECKING
 
-from nonsuch.client import job_for, wait_for_answer
 from nonsuch.errors import LocalError
 from nonsuch.fleets.controlled import Controlled
 from nonsuch.fleets.localhost import HOST
@@ -23,10 +22,11 @@ from nonsuch.networks.pool.messages import Hello, Submit
 from nonsuch.networks.pool.miner import Miner
 from nonsuch.networks.pool.plan import PLAN
 from nonsuch.networks.pool.pool import Pool
+from nonsuch.networks.pool.scenarios.cheats import Cheat, Cooldown
 from nonsuch.networks.pool.settings import PoolSettings
+from nonsuch.networks.pool.submitting import job_for, wait_for_answer
 from nonsuch.networks.pool.wire import PoolWire
 from nonsuch.node import Core
-from nonsuch.scenarios.cheats import Cheat, Cooldown
 from nonsuch.scenarios.plans import Member
 from nonsuch.web.observations import observed_fact
 
@@ -106,9 +106,9 @@ class Processes(_Pool, ProcessFleet):
 
     def mining(self, token: str) -> Mining:
         """See `Controlled`."""
-        from nonsuch.web.mining import Mining
+        from nonsuch.networks.pool.web.mining import PoolMining
 
-        return Mining(_address(self.host.port("pool")), token, self.observe)
+        return PoolMining(_address(self.host.port("pool")), token, self.observe)
 
     @cached_property
     def _tasks(self) -> set[asyncio.Future[None]]:

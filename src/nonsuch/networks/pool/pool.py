@@ -37,19 +37,19 @@ import msgspec
 
 from nonsuch.core import Unexpected
 from nonsuch.networks.pool import facts, messages, records
-from nonsuch.networks.pool.jobs import Jobs, NotNow
-from nonsuch.networks.pool.leases import Leases, Results
 from nonsuch.networks.pool.liteminer import LITEMINER
 from nonsuch.networks.pool.miner import Miner
-from nonsuch.networks.pool.presence import Presence
-from nonsuch.networks.pool.profiles import MinerRecord
-from nonsuch.networks.pool.roster import WORDS_MAX, Peer
-from nonsuch.networks.pool.serving import Serving
+from nonsuch.networks.pool.server.jobs import Jobs, NotNow
+from nonsuch.networks.pool.server.leases import Leases, Results
+from nonsuch.networks.pool.server.presence import Presence
+from nonsuch.networks.pool.server.profiles import MinerRecord
+from nonsuch.networks.pool.server.roster import WORDS_MAX, Peer
+from nonsuch.networks.pool.server.serving import Serving
+from nonsuch.networks.pool.server.state import State
+from nonsuch.networks.pool.server.trust import Trust
 from nonsuch.networks.pool.settings import PoolSettings
 from nonsuch.networks.pool.silence import BEATS_A_LEASE, answer_pause_seconds, answers_within
-from nonsuch.networks.pool.state import State
 from nonsuch.networks.pool.statistics import MinerStatistics, PoolStatistics
-from nonsuch.networks.pool.trust import Trust
 from nonsuch.node import Cancel, Connected, Search, Searched, Started
 from nonsuch.protocols.tokens import right_of
 from nonsuch.work.shares import Rehash, hashed_extremes

@@ -21,7 +21,7 @@ from __future__ import annotations
 
 import math
 
-from nonsuch.networks.pool.profiles import MinerRecord
+from nonsuch.networks.pool.server.profiles import MinerRecord
 
 BEATS_A_LEASE = 3
 """Beats of a miner in `lease_seconds`: two may be late before it counts as silent."""

@@ -10,30 +10,23 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import random
 import secrets
-import time
-from collections.abc import Callable, Sized
+from abc import ABC, abstractmethod
+from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from typing import Protocol, TypeVar
 
 import msgspec
 
-from nonsuch.basics.recent import Recent
 from nonsuch.errors import LocalError
 from nonsuch.live.driver import Node
 from nonsuch.live.tcp import Address
-from nonsuch.networks.pool import facts
-from nonsuch.networks.pool.messages import Hello
-from nonsuch.networks.pool.miner import Miner
 from nonsuch.node import LOCAL, Capacity, Core, Received
 from nonsuch.web.feed import Client, Feed, TooManyClients, as_event
 from nonsuch.web.fleet import UnknownNode
-from nonsuch.web.mining.engine import TabEngine, can_search
+from nonsuch.web.mining.engine import TabEngine
 from nonsuch.web.mining.messages import PoolState, Report, State, Visit
-from nonsuch.web.observations import Observation, observed_fact
-from nonsuch.web.rows import Job
-from nonsuch.web.tables import whole
+from nonsuch.web.observations import Observation
 from nonsuch.work.puzzle import Merit, Puzzle
 
 SILENCE_SECONDS = 5.0
@@ -48,14 +41,6 @@ STATE_SECONDS = 1.0
 AGAIN_SECONDS = 5.0
 """How long to wait after the pool has refused the miner, or the page has failed to search."""
 
-LEASE_SECONDS = 3.0
-"""Length of the leases. Each one costs this server the same, and phones have many workers."""
-
-RATE_GUESSED = 1_000_000.0
-"""Hashes a second of one worker of a slow phone. The pool soon measures the true rate."""
-
-JOBS_MAX = 16
-"""Jobs whose searched nonces are counted: those that take turns now."""
 
 TABS_MAX = 250
 """Pages that are remembered, and so pages that mine at once: some classes of thirty."""
@@ -72,7 +57,7 @@ class MinerCore(Core, Protocol):
     failure: str | None
 
 
-class Tab:
+class Tab(ABC):
     """A page that may mine, with the name that its person has chosen, or the pool.
 
     The pool knows the `person` again if another page of the same browser mines later.
@@ -93,9 +78,6 @@ class Tab:
         self._heard_at = 0.0
         self._pool: PoolState = "connecting"
         self._why = ""
-        self._job = ""
-        self._done = Recent[str, int](JOBS_MAX)
-        self._declined: Sized = ()
         self._best: tuple[Merit, str] | None = None
 
     @property
@@ -180,17 +162,8 @@ class Tab:
         self._send(self._state())
 
     def _state(self) -> State:
-        job = self._mining.job(self._job)
-        return State(
-            name=self.name,
-            pool=self._pool,
-            why=self._why,
-            job="" if job is None else job.message,
-            done=whole(self._done.get(self._job, 0)),
-            total=0 if job is None else job.total,
-            best="" if self._best is None else self._best[1],
-            declined=len(self._declined),
-        )
+        best = "" if self._best is None else self._best[1]
+        return State(name=self.name, pool=self._pool, why=self._why, best=best)
 
     # Its miner.
 
@@ -204,15 +177,9 @@ class Tab:
                 async with asyncio.timeout(AGAIN_SECONDS):
                     await over.wait()
 
+    @abstractmethod
     def _core(self, size: int) -> MinerCore:
         """A miner for this page, which has `size` workers."""
-        rate = RATE_GUESSED * size
-        token, person, self.name = self._mining.token, self.person, self._wanted
-        hello = Hello("miner", token=token, name=self.name, threads=size, rate=rate, person=person)
-        rng = random.Random(secrets.randbits(64))
-        miner = Miner(hello, rng, lease_seconds=LEASE_SECONDS, can_search=can_search)
-        self._declined = miner.declined
-        return miner
 
     async def _run(self) -> str:
         """Run a miner until it cannot go on. Returns the reason."""
@@ -236,21 +203,9 @@ class Tab:
         size = Capacity(self._engine.slots(), self._engine.workers())
         node.deliver((Received(LOCAL, size),))
 
+    @abstractmethod
     def _observe(self, fact: object) -> None:
-        match fact:
-            case facts.PoolReached():
-                self._set_pool("reached")
-            case facts.Renamed(name=name):
-                self.name = name
-            case facts.ConnectionLost(why=why):
-                self._set_pool("lost", why)
-            case facts.ShardTaken(job=job):
-                self._job = job
-            case facts.Worked(job=job, start=start, stop=stop):
-                self._done[job] = self._done.get(job, 0) + stop - start
-            case _:
-                pass
-        self._mining.observe(observed_fact(fact, self.name, time.time()))
+        """Called for each fact of its miner."""
 
     def _set_pool(self, state: PoolState, why: str = "") -> None:
         self._pool, self._why = state, why
@@ -269,13 +224,12 @@ class Mining:
     """Lets the pages of a dashboard mine for the pool at `pool`. Use it in one event loop only.
 
     `pool` is where this process reaches the pool, and `token` is the pool's. `observe` gets the
-    facts of the pages' miners; leave it out if the pool itself reports what they do.
-
-        served = await Dashboards(access, port, say).open(feed, fleet, Mining(pool, token))
+    facts of the pages' miners; leave it out if the pool itself reports what they do. The dashboard
+    sets its `feed`.
     """
 
-    kind = Tab
-    """The class of its pages."""
+    kind: type[Tab]
+    """The class of its pages, which a network's own class names."""
 
     def __init__(
         self,
@@ -288,19 +242,9 @@ class Mining:
         self.observe = observe
         # One thread for all pages: it starts with its first use.
         self.beside = ThreadPoolExecutor(1, thread_name_prefix="nonsuch-mining")
-        self._feed: Feed | None = None
+        self.feed: Feed | None = None
         self._tabs: dict[str, Tab] = {}
         self._is_over = False
-
-    def read_jobs(self, feed: Feed) -> None:
-        """Take the texts and sizes of jobs from the picture of this feed."""
-        self._feed = feed
-
-    def job(self, name: str) -> Job | None:
-        """The row of a job that the dashboard knows."""
-        jobs = {} if self._feed is None else self._feed.picture.whole().get("jobs", {})
-        row = jobs.get(name)
-        return row if isinstance(row, Job) else None
 
     def visit(self, visit: Visit, _host: str = "") -> Tab:
         """The page of this visit from a host, known or new.

@@ -24,6 +24,7 @@ from nonsuch.networks.bitcoin.pool.statistics import (
 from nonsuch.networks.bitcoin.pool.workers import WEEKS_MAX
 from nonsuch.networks.bitcoin.template import SATOSHIS
 from nonsuch.networks.bitcoin.web import rows as bitcoin_rows
+from nonsuch.networks.pool.web import rows as pool_rows
 from nonsuch.text.words import format_count, format_rate, plural
 from nonsuch.web import rows
 from nonsuch.web.observations import Observation
@@ -68,7 +69,7 @@ class BitcoinPart(Part):
         self.rates = Rates()
         self.weeks = Table("weeks", bitcoin_rows.Week, WEEKS_MAX + 1)
         self.shared = Table("shared_parts", bitcoin_rows.SharedPart, SHARED_SHOWN_MAX)
-        self.miners = Table("pool_totals", rows.PoolTotals, 1)
+        self.miners = Table("pool_totals", pool_rows.PoolTotals, 1)
         self.totals = Single("bitcoin_totals", bitcoin_rows.BitcoinTotals())
         for handler in self.handlers.values():
             handler.hears = self._may_be_pool
@@ -255,7 +256,7 @@ class BitcoinPart(Part):
         total.refused = sum(causes.values())
         known = {self._named(each.worker): each for each in fact.workers_described}
         total.best = max([total.best, *(each.best for each in known.values())])
-        self.miners.put(TOTALS, rows.PoolTotals(fact.miners, _about(fact.rate)))
+        self.miners.put(TOTALS, pool_rows.PoolTotals(fact.miners, _about(fact.rate)))
         miners: dict[str, list[MinerStatistics]] = {}
         for miner in fact.miners_described[:SEEN_MAX]:
             miners.setdefault(self._named(miner.worker), []).append(miner)
@@ -368,7 +369,7 @@ class BitcoinPart(Part):
             for worker in list(self.workers.rows):
                 self.workers.drop(worker)
                 self._board.set_linked(worker, at, linked=False)
-            self.miners.put(TOTALS, rows.PoolTotals())
+            self.miners.put(TOTALS, pool_rows.PoolTotals())
 
     def _named(self, worker: str) -> str:
         """The name to show for a worker: addresses are cut, as in `bc1qw508…v8f3t4.garage`.

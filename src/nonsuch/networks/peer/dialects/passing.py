@@ -9,7 +9,8 @@ given to this peer, as published peers do it, and does not pass them on. In `pic
 shows what waits.
 
 **Which transactions came from a user?** A published peer that sends us a transaction disconnects
-after the answer. `nonsuch ask` sends `gp` first (`client.py` says why), which identifies it.
+after the answer. `nonsuch ask` sends `gp` first (`networks/pool/submitting.py` says why), which
+identifies it.
 """
 
 from __future__ import annotations

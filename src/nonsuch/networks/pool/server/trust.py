@@ -20,10 +20,10 @@ before them, and drop its suspicion.
 from __future__ import annotations
 
 from nonsuch.networks.pool import facts, records
-from nonsuch.networks.pool.audits import Audit, Verdict
-from nonsuch.networks.pool.evidence import Quota, Scan, quota_for
-from nonsuch.networks.pool.profiles import MinerRecord, Unaudited
-from nonsuch.networks.pool.state import State
+from nonsuch.networks.pool.server.audits import Audit, Verdict
+from nonsuch.networks.pool.server.evidence import Quota, Scan, quota_for
+from nonsuch.networks.pool.server.profiles import MinerRecord, Unaudited
+from nonsuch.networks.pool.server.state import State
 
 UNAUDITED_MAX = 128
 """Shards of a miner in a row without an audit, or without pieces that add up to one. When a miner

@@ -15,12 +15,12 @@ from collections.abc import Iterable
 
 from nonsuch.errors import RemoteProtocolError
 from nonsuch.networks.pool import facts, messages
-from nonsuch.networks.pool.audits import Audit
-from nonsuch.networks.pool.evidence import Scan, quota_for, scan_of
-from nonsuch.networks.pool.job import Job
-from nonsuch.networks.pool.profiles import LeaseRecord, MinerRecord
-from nonsuch.networks.pool.state import State
-from nonsuch.networks.pool.watched import Reports
+from nonsuch.networks.pool.server.audits import Audit
+from nonsuch.networks.pool.server.evidence import Scan, quota_for, scan_of
+from nonsuch.networks.pool.server.job import Job
+from nonsuch.networks.pool.server.lease_reports import Reports
+from nonsuch.networks.pool.server.profiles import LeaseRecord, MinerRecord
+from nonsuch.networks.pool.server.state import State
 from nonsuch.node import Cancel, Search, Searched
 from nonsuch.work.goals import Shares
 from nonsuch.work.leases import Shard

@@ -24,11 +24,13 @@ from nonsuch.cli.serving import (
     show,
     tell_capacity,
 )
-from nonsuch.cli.terminal import format_silence, live_line
+from nonsuch.cli.terminal import live_line
 from nonsuch.errors import check_text
 from nonsuch.live.sockets.dialling import OtherService
 from nonsuch.networks.contest.cli.player import play_contest
 from nonsuch.networks.pool import facts
+from nonsuch.networks.pool.cli.options import LiteMiner, PoolAddress, Verbose
+from nonsuch.networks.pool.cli.progress import format_silence
 from nonsuch.networks.pool.liteminer import LiteMinerMinerWire
 from nonsuch.networks.pool.messages import WORKERS_MAX, Hello
 from nonsuch.networks.pool.miner import Miner
@@ -43,7 +45,7 @@ RATE_SHARDS = 8
 
 
 def miner(
-    pool: options.PoolAddress = f"127.0.0.1:{POOL_PORT}",
+    pool: PoolAddress = f"127.0.0.1:{POOL_PORT}",
     threads: options.SlotThreads = None,
     engine: options.Engine = None,
     device: options.Device = None,
@@ -54,9 +56,9 @@ def miner(
     key: options.Key = None,
     tls: options.Tls = False,
     tls_ca: options.TlsAuthority = None,
-    liteminer: options.LiteMiner = False,
+    liteminer: LiteMiner = False,
     insecure: options.InsecureEngine = False,
-    verbose: options.Verbose = False,
+    verbose: Verbose = False,
     json: options.JsonLines = False,
 ) -> int:
     """The miner searches what the pool gives it, until Ctrl-C.

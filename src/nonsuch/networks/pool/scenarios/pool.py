@@ -31,10 +31,10 @@ from nonsuch.networks.pool.messages import Hello, PuzzleForm, Submit, target_byt
 from nonsuch.networks.pool.miner import Miner
 from nonsuch.networks.pool.plan import PLAN
 from nonsuch.networks.pool.pool import Pool
+from nonsuch.networks.pool.scenarios.cheats import CHEATS, Cheat
 from nonsuch.networks.pool.settings import PoolSettings
 from nonsuch.node import Core, Wire
 from nonsuch.scenarios.base import STREAMS, BaseStory, Broken, Scenario, some_clock
-from nonsuch.scenarios.cheats import CHEATS, Cheat
 from nonsuch.sim.network import TORTURE, Conditions, Wires
 from nonsuch.sim.world import Ranks
 from nonsuch.work.presets import liteminer, plain

@@ -12,13 +12,13 @@ from collections import Counter, deque
 
 from nonsuch.core import Server
 from nonsuch.networks.pool import facts, messages
-from nonsuch.networks.pool.audits import Audit, AuditDesk
-from nonsuch.networks.pool.dispatch import Dispatcher
-from nonsuch.networks.pool.evidence import Scan
-from nonsuch.networks.pool.job import Job
-from nonsuch.networks.pool.profiles import LeaseRecord, MinerRecord
 from nonsuch.networks.pool.records import JobClosed, Record
-from nonsuch.networks.pool.roster import Peer, Roster
+from nonsuch.networks.pool.server.audits import Audit, AuditDesk
+from nonsuch.networks.pool.server.dispatch import Dispatcher
+from nonsuch.networks.pool.server.evidence import Scan
+from nonsuch.networks.pool.server.job import Job
+from nonsuch.networks.pool.server.profiles import LeaseRecord, MinerRecord
+from nonsuch.networks.pool.server.roster import Peer, Roster
 from nonsuch.networks.pool.settings import PoolSettings
 
 REASON_CHARACTERS_MAX = 500

@@ -15,8 +15,8 @@ from typing import NamedTuple
 
 import msgspec
 
-from nonsuch.networks.pool.job import Job
 from nonsuch.networks.pool.messages import Result
+from nonsuch.networks.pool.server.job import Job
 from nonsuch.work.puzzle import Merit, Proof, Puzzle
 from nonsuch.work.shares import (
     FalseEvidence,

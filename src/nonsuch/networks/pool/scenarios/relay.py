@@ -12,9 +12,9 @@ from collections.abc import Callable
 
 from nonsuch.networks.pool.messages import Hello
 from nonsuch.networks.pool.relay import Relay
+from nonsuch.networks.pool.scenarios import pool
+from nonsuch.networks.pool.scenarios.cheats import Cheat
 from nonsuch.node import Core
-from nonsuch.scenarios import pool
-from nonsuch.scenarios.cheats import Cheat
 
 HASH_RATE = 500.0
 """Hash rate of the relay's own machine. It searches if no miner can audit another."""

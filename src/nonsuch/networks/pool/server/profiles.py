@@ -11,9 +11,9 @@ from typing import Literal
 
 import msgspec
 
-from nonsuch.networks.pool.evidence import Quota
-from nonsuch.networks.pool.job import Job
-from nonsuch.networks.pool.speed import Speed
+from nonsuch.networks.pool.server.evidence import Quota
+from nonsuch.networks.pool.server.job import Job
+from nonsuch.networks.pool.server.speed import Speed
 from nonsuch.work.leases import Shard
 from nonsuch.work.shares import Drift
 

@@ -14,7 +14,7 @@ import math
 from bisect import bisect_left, bisect_right, insort
 from collections.abc import Callable, Collection
 
-from nonsuch.web.rows import Shard, ShardState
+from nonsuch.networks.pool.web.rows import Shard, ShardState
 from nonsuch.web.tables import Table, whole
 
 SPANS_MAX = 4_000

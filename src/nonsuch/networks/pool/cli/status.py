@@ -14,10 +14,12 @@ from nonsuch.cli import EXIT_NO, options
 from nonsuch.cli.access import POOL_PORT, Access
 from nonsuch.cli.logs import add_nonce_text
 from nonsuch.cli.options import argument, flag
-from nonsuch.cli.submit import ask_pool
-from nonsuch.cli.terminal import format_miners, output, print_result, printable
+from nonsuch.cli.terminal import output, print_result, printable
 from nonsuch.errors import check_text
 from nonsuch.networks.pool import facts
+from nonsuch.networks.pool.cli.options import JobName, PoolAddress
+from nonsuch.networks.pool.cli.progress import format_miners
+from nonsuch.networks.pool.cli.submit import ask_pool
 from nonsuch.networks.pool.messages import Ask, JobId, Watch, Withdraw
 from nonsuch.networks.pool.statistics import PoolStatistics
 from nonsuch.node import FIRST_CONTACT_SECONDS
@@ -31,7 +33,7 @@ JOB_CHARACTERS_SHOWN = 40
 
 
 def status(
-    pool: options.PoolAddress = f"127.0.0.1:{POOL_PORT}",
+    pool: PoolAddress = f"127.0.0.1:{POOL_PORT}",
     job: Annotated[str | None, argument("JOB", "Job id that `submit` printed")] = None,
     wait: Annotated[bool, flag("Wait until the job is finished", "--wait")] = False,
     token_file: options.TokenFile = None,
@@ -57,8 +59,8 @@ def status(
 
 
 def cancel(
-    pool: options.PoolAddress,
-    job: options.JobName,
+    pool: PoolAddress,
+    job: JobName,
     token_file: options.TokenFile = None,
     key: options.Key = None,
     tls: options.Tls = False,

@@ -27,10 +27,10 @@ from typing import NamedTuple
 
 import msgspec
 
-from nonsuch.networks.pool.evidence import Quota, Scan
-from nonsuch.networks.pool.job import Job
-from nonsuch.networks.pool.profiles import MinerRecord, Unaudited
-from nonsuch.networks.pool.roster import Roster
+from nonsuch.networks.pool.server.evidence import Quota, Scan
+from nonsuch.networks.pool.server.job import Job
+from nonsuch.networks.pool.server.profiles import MinerRecord, Unaudited
+from nonsuch.networks.pool.server.roster import Roster
 from nonsuch.networks.pool.settings import PoolSettings
 from nonsuch.work.puzzle import Merit
 from nonsuch.work.shares import expected_shares

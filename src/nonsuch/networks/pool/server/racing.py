@@ -16,11 +16,11 @@ from collections import deque
 from collections.abc import Iterator
 from itertools import islice
 
-from nonsuch.networks.pool.dispatch import TAIL_SECONDS
-from nonsuch.networks.pool.job import Job
-from nonsuch.networks.pool.leases import Leases
-from nonsuch.networks.pool.profiles import LeaseRecord, MinerRecord
-from nonsuch.networks.pool.state import State
+from nonsuch.networks.pool.server.dispatch import TAIL_SECONDS
+from nonsuch.networks.pool.server.job import Job
+from nonsuch.networks.pool.server.leases import Leases
+from nonsuch.networks.pool.server.profiles import LeaseRecord, MinerRecord
+from nonsuch.networks.pool.server.state import State
 
 COPIES_MAX = 2
 """Leases on one shard at once; a late shard may have more."""

@@ -11,12 +11,12 @@ from __future__ import annotations
 
 from itertools import chain, islice
 
-from nonsuch.networks.pool.audits import OWN_RATE, Audit
-from nonsuch.networks.pool.dispatch import TAIL_SECONDS
-from nonsuch.networks.pool.leases import Leases
-from nonsuch.networks.pool.profiles import MinerRecord
-from nonsuch.networks.pool.racing import COPY_GAIN, Racing
-from nonsuch.networks.pool.state import State
+from nonsuch.networks.pool.server.audits import OWN_RATE, Audit
+from nonsuch.networks.pool.server.dispatch import TAIL_SECONDS
+from nonsuch.networks.pool.server.leases import Leases
+from nonsuch.networks.pool.server.profiles import MinerRecord
+from nonsuch.networks.pool.server.racing import COPY_GAIN, Racing
+from nonsuch.networks.pool.server.state import State
 
 SERVED_AT_ONCE = 500
 """Leases given in one event. They can travel while the next ones are prepared."""

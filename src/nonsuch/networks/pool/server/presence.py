@@ -8,11 +8,11 @@ people can see that it is missing. A peer that is silent for `idle_seconds` is d
 from __future__ import annotations
 
 from nonsuch.networks.pool import facts
-from nonsuch.networks.pool.leases import Leases
-from nonsuch.networks.pool.profiles import MinerRecord
-from nonsuch.networks.pool.roster import Peer
+from nonsuch.networks.pool.server.leases import Leases
+from nonsuch.networks.pool.server.profiles import MinerRecord
+from nonsuch.networks.pool.server.roster import Peer
+from nonsuch.networks.pool.server.state import State
 from nonsuch.networks.pool.silence import idle_silence_seconds
-from nonsuch.networks.pool.state import State
 
 
 class Presence:

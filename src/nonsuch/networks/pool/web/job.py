@@ -8,8 +8,8 @@ from __future__ import annotations
 from collections import deque
 from typing import NamedTuple
 
-from nonsuch.web.pictures.spans import Spans
-from nonsuch.web.rows import Job, Shard
+from nonsuch.networks.pool.web.rows import Job, Shard
+from nonsuch.networks.pool.web.spans import Spans
 from nonsuch.web.tables import Table, whole
 from nonsuch.work.ranges import RangeSet
 

@@ -11,10 +11,10 @@ from collections.abc import Callable, Iterable
 
 from nonsuch.chain.budget import Budget
 from nonsuch.networks.pool import facts
-from nonsuch.networks.pool.job import Job
 from nonsuch.networks.pool.messages import Status
-from nonsuch.networks.pool.profiles import LeaseRecord
-from nonsuch.networks.pool.state import State
+from nonsuch.networks.pool.server.job import Job
+from nonsuch.networks.pool.server.profiles import LeaseRecord
+from nonsuch.networks.pool.server.state import State
 from nonsuch.reporting import Fact
 
 LEASES_A_SECOND_MAX = 1_000

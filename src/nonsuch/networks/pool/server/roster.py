@@ -19,11 +19,11 @@ from nonsuch.basics.recent import Recent
 from nonsuch.chain.budget import Budget
 from nonsuch.core import Session
 from nonsuch.errors import RemoteError
-from nonsuch.networks.pool.job import Job
 from nonsuch.networks.pool.liteminer import LITEMINER
 from nonsuch.networks.pool.messages import PUZZLE_VERSION, Capacity, Hello
-from nonsuch.networks.pool.profiles import LeaseRecord, MinerRecord
-from nonsuch.networks.pool.speed import Speed
+from nonsuch.networks.pool.server.job import Job
+from nonsuch.networks.pool.server.profiles import LeaseRecord, MinerRecord
+from nonsuch.networks.pool.server.speed import Speed
 from nonsuch.protocols.tokens import Right
 from nonsuch.text.addresses import host_of
 

@@ -21,6 +21,7 @@ from nonsuch.cli.access import (
     read_token,
     server_tls,
 )
+from nonsuch.cli.joining import WITH_TOKEN, Way, joined
 from nonsuch.cli.logs import fact_logger
 from nonsuch.cli.options import flag, option
 from nonsuch.cli.serving import (
@@ -33,10 +34,12 @@ from nonsuch.cli.serving import (
     serve_metrics,
     show,
 )
-from nonsuch.cli.terminal import format_miners, live_line
+from nonsuch.cli.terminal import live_line
 from nonsuch.cli.watching import Page, Watching, check_dashboard
 from nonsuch.live.tcp import Address, Listener
 from nonsuch.networks.pool import facts, records
+from nonsuch.networks.pool.cli.options import Verbose
+from nonsuch.networks.pool.cli.progress import format_miners
 from nonsuch.networks.pool.liteminer import LiteMinerPoolWire
 from nonsuch.networks.pool.messages import Hello
 from nonsuch.networks.pool.pool import Pool
@@ -44,6 +47,7 @@ from nonsuch.networks.pool.relay import Relay
 from nonsuch.networks.pool.settings import PoolSettings
 from nonsuch.networks.pool.statistics import PoolStatistics
 from nonsuch.networks.pool.wire import PoolWire
+from nonsuch.protocols import services
 from nonsuch.search.rehash import best_rehash
 from nonsuch.text.addresses import Place, is_loopback
 from nonsuch.text.words import format_part, format_rate, plural
@@ -60,6 +64,15 @@ SESSION_BYTES = 8
 SETTINGS = options.options_of(PoolSettings())
 
 
+@joined(
+    Way(
+        "miners",
+        WITH_TOKEN,
+        "{program} miner {place} --name NAME",
+        services.POOL.port,
+        is_secret=True,
+    )
+)
 def pool(
     host: options.Host = "127.0.0.1",
     port: Annotated[int, options.port("Port for miners and clients")] = POOL_PORT,
@@ -94,7 +107,7 @@ def pool(
     dashboard: options.Dashboard = None,
     control: options.Control = False,
     metrics: options.Metrics = None,
-    verbose: options.Verbose = False,
+    verbose: Verbose = False,
     json: options.JsonLines = False,
 ) -> int:
     """The pool takes jobs from clients, and shares them out among its miners.
@@ -220,7 +233,7 @@ class _Jobs(Fleet):
 
     async def submit(self, message: str, upto: int) -> str:
         """See `Fleet`."""
-        from nonsuch.client import job_for, submit_job
+        from nonsuch.networks.pool.submitting import job_for, submit_job
 
         job = job_for(message, upto)
         await submit_job(job, self._pool, self._token)
@@ -229,9 +242,9 @@ class _Jobs(Fleet):
 
 def _mining(pool: Address, token: str) -> Mining:
     """What lets browsers mine for the pool. Their facts come from the pool itself."""
-    from nonsuch.web.mining import Mining
+    from nonsuch.networks.pool.web.mining import PoolMining
 
-    return Mining(pool, token)
+    return PoolMining(pool, token)
 
 
 def _own_address(place: Place, certificate: Path | None) -> Address:

@@ -9,8 +9,8 @@ from __future__ import annotations
 import msgspec
 
 from nonsuch.basics.recent import Recent
-from nonsuch.networks.pool.job import Job
 from nonsuch.networks.pool.messages import Capacity
+from nonsuch.networks.pool.server.job import Job
 
 RATE_WEIGHT = 0.5
 """The weight of the latest shard in a miner's rate."""

@@ -18,11 +18,11 @@ from msgspec.structs import replace
 
 from nonsuch.errors import LocalError, RemoteError
 from nonsuch.networks.pool import facts, messages, records
-from nonsuch.networks.pool.job import Gather, Job
-from nonsuch.networks.pool.leases import Leases
 from nonsuch.networks.pool.liteminer import LITEMINER
-from nonsuch.networks.pool.roster import Peer
-from nonsuch.networks.pool.state import REASON_CHARACTERS_MAX, State
+from nonsuch.networks.pool.server.job import Gather, Job
+from nonsuch.networks.pool.server.leases import Leases
+from nonsuch.networks.pool.server.roster import Peer
+from nonsuch.networks.pool.server.state import REASON_CHARACTERS_MAX, State
 from nonsuch.networks.pool.statistics import JobStatistics
 from nonsuch.node import LOCAL, Advanced, Search
 from nonsuch.work.ranges import RangeSet

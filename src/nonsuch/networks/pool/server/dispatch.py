@@ -16,11 +16,11 @@ from __future__ import annotations
 
 import heapq
 
-from nonsuch.networks.pool.job import Job
-from nonsuch.networks.pool.profiles import MinerRecord
-from nonsuch.networks.pool.roster import Roster
+from nonsuch.networks.pool.server.job import Job
+from nonsuch.networks.pool.server.profiles import MinerRecord
+from nonsuch.networks.pool.server.roster import Roster
+from nonsuch.networks.pool.server.speed import Speed
 from nonsuch.networks.pool.settings import PoolSettings
-from nonsuch.networks.pool.speed import Speed
 
 FIRST_NONCES = 2**10
 """First shard of a miner that gives no rate. A fast miner needs a millisecond for it, and a very

@@ -18,13 +18,15 @@ from nonsuch.basics.recent import Recent
 from nonsuch.errors import LocalError
 from nonsuch.networks.pool import facts
 from nonsuch.networks.pool.statistics import PoolStatistics
-from nonsuch.text.words import plural
+from nonsuch.networks.pool.web import rows as pool_rows
+from nonsuch.networks.pool.web.job import DONE_RANGES_MAX, Searched, WatchedJob
+from nonsuch.networks.pool.web.rows import Job
+from nonsuch.networks.pool.web.spans import SPANS_MAX
+from nonsuch.text.words import format_duration, format_part, format_rate, plural
 from nonsuch.web import rows
 from nonsuch.web.observations import Observation
 from nonsuch.web.pictures.board import Board, Part, Rates
-from nonsuch.web.pictures.job import DONE_RANGES_MAX, Searched, WatchedJob
 from nonsuch.web.pictures.sentences import Again, general
-from nonsuch.web.pictures.spans import SPANS_MAX
 from nonsuch.web.tables import TOTALS, Table, whole
 from nonsuch.work.presets import PRESETS
 
@@ -53,7 +55,7 @@ SLOTS_COUNTED_MAX = 128
 
 AUDITS_MAX = 200
 
-_OVER: dict[rows.ShardState, frozenset[rows.ShardState]] = {
+_OVER: dict[pool_rows.ShardState, frozenset[pool_rows.ShardState]] = {
     "leased": frozenset({"leased", "returned", "redone", "failed"}),
     "done": frozenset({"leased", "returned", "redone", "failed", "done"}),
     "returned": frozenset({"leased", "returned"}),
@@ -65,6 +67,9 @@ _OVER: dict[rows.ShardState, frozenset[rows.ShardState]] = {
 
 _IDLE: frozenset[rows.NodeState] = rows.GONE | {"frozen", "silent"}
 """States in which a miner's speed counts as 0."""
+
+SUMMARY_CHARACTERS = 40
+"""Characters of a job's message in a summary."""
 
 
 class PoolPart(Part):
@@ -79,13 +84,24 @@ class PoolPart(Part):
         self._gone = Recent[str, WatchedJob](JOBS_GONE_MAX)
         self._speeds: dict[str, deque[Searched]] = {}
         self._caught = ""
-        self.jobs = Table("jobs", rows.Job, JOBS_MAX)
+        self.jobs = Table("jobs", pool_rows.Job, JOBS_MAX)
         # Each job keeps within its limit, but may exceed it for a moment during a change.
-        self.shards = Table("shards", rows.Shard, 2 * JOBS_PAINTED_MAX * SPANS_MAX)
-        self.best = Table("best", rows.Best, BEST_MAX)
+        self.shards = Table("shards", pool_rows.Shard, 2 * JOBS_PAINTED_MAX * SPANS_MAX)
+        self.best = Table("best", pool_rows.Best, BEST_MAX)
         self.rates = Rates()
-        self.audits = Table("audits", rows.Audit, AUDITS_MAX)
-        self.totals = Table("pool_totals", rows.PoolTotals, 1)
+        self.audits = Table("audits", pool_rows.Audit, AUDITS_MAX)
+        self.totals = Table("pool_totals", pool_rows.PoolTotals, 1)
+
+    def summary(self) -> str:
+        """See `Part`."""
+        rows = self._board.nodes.rows.values()
+        miners = sum(row.role == "miner" and row.state == "up" and row.linked for row in rows)
+        who = f"{plural(miners, 'miner')} {'is' if miners == 1 else 'are'} connected"
+        running = [job for job in self.jobs.rows.values() if job.state == "running"]
+        if not running:
+            return f"No job is running; {who}."
+        more = f"; {plural(len(running) - 1, 'other job')}" if len(running) > 1 else ""
+        return f"{_progress(running[-1])}; {who}{more}."
 
     # Facts of the pool.
 
@@ -183,7 +199,7 @@ class PoolPart(Part):
         job.best += 1
         nonce = whole(fact.nonce)
         job.row.best_nonce, job.row.best_hash = nonce, fact.hash
-        row = rows.Best(fact.job, now.at, nonce, fact.hash, fact.rank)
+        row = pool_rows.Best(fact.job, now.at, nonce, fact.hash, fact.rank)
         self.best.put(f"{fact.job}:{job.best}", row)
 
     def _job_finished(self, now: Observation, fact: facts.JobFinished) -> None:
@@ -217,7 +233,7 @@ class PoolPart(Part):
     def _audit_passed(self, now: Observation, fact: facts.AuditPassed) -> None:
         self._paint(fact.job, fact.start, fact.stop, "audited", fact.miner, now.at)
         text = f"{fact.auditor} scanned {_shard(fact.start, fact.stop)} again: nothing was missing."
-        self.audits.append(rows.Audit(now.at, fact.miner, fact.auditor, True, text))
+        self.audits.append(pool_rows.Audit(now.at, fact.miner, fact.auditor, True, text))
 
     def _audit_failed(self, now: Observation, fact: facts.AuditFailed) -> None:
         self._paint(fact.job, fact.start, fact.stop, "failed", fact.miner, now.at)
@@ -226,7 +242,7 @@ class PoolPart(Part):
             f"{fact.auditor} scanned {_shard(fact.start, fact.stop)} again:"
             f" {fact.miner} had left out {missed}."
         )
-        self.audits.append(rows.Audit(now.at, fact.miner, fact.auditor, False, text))
+        self.audits.append(pool_rows.Audit(now.at, fact.miner, fact.auditor, False, text))
         self._board.tell(now.at, fact.miner, text, "fault")
 
     def _shard_voided(self, now: Observation, fact: facts.ShardVoided) -> None:
@@ -271,7 +287,7 @@ class PoolPart(Part):
         self._board.tell_of(now, after, of=fact.miner, again=Again(" came back"))
 
     def _described(self, now: Observation, fact: PoolStatistics) -> None:
-        row = rows.PoolTotals(fact.miners, fact.rate)
+        row = pool_rows.PoolTotals(fact.miners, fact.rate)
         if row != self.totals.get(TOTALS):
             self.totals.put(TOTALS, row)
 
@@ -450,7 +466,7 @@ class PoolPart(Part):
         job = self._jobs.get(name) or self._gone.get(name)
         if job is None:
             self._make_room()
-            job = self._jobs[name] = WatchedJob(rows.Job(name), self.shards)
+            job = self._jobs[name] = WatchedJob(pool_rows.Job(name), self.shards)
             self.jobs.put(name, job.row)
             self._hide_shards()
         self.jobs.touch(name)
@@ -476,7 +492,7 @@ class PoolPart(Part):
         job.spans.forget()
 
     def _paint(
-        self, name: str, start: int, stop: int, state: rows.ShardState, node: str, at: float
+        self, name: str, start: int, stop: int, state: pool_rows.ShardState, node: str, at: float
     ) -> None:
         job = self._job(name)
         is_late = job.over and state in ("leased", "returned")
@@ -509,3 +525,10 @@ def _verified(job: WatchedJob, fact: facts.JobFinished) -> bool:
         return preset.build(job.row.message.encode()).prove(fact.nonce).hexdigest == fact.hash
     except LocalError:
         return False
+
+
+def _progress(job: Job) -> str:
+    done = format_part(int(job.done), int(job.total), 0)
+    rate = f" at {format_rate(job.rate)}" if job.rate else ""
+    left = f", {format_duration(job.seconds_left)} left" if job.seconds_left else ""
+    return f"Job {job.message[:SUMMARY_CHARACTERS]!r}: {done} done{rate}{left}"

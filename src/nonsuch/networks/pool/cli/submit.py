@@ -18,15 +18,17 @@ from nonsuch.cli.inputs import MessageMissing
 from nonsuch.cli.options import flag
 from nonsuch.cli.person import own_name, own_person
 from nonsuch.cli.puzzles import Subject, Task, Wanted, expected_work
-from nonsuch.cli.terminal import errors, job_progress, output, print_result, printable
-from nonsuch.client import check_answered, doubt_of, request_of
+from nonsuch.cli.terminal import errors, output, print_result, printable
 from nonsuch.live.driver import Node
 from nonsuch.live.run import run
 from nonsuch.live.tcp import Wire
 from nonsuch.networks.pool import facts
+from nonsuch.networks.pool.cli.options import LiteMiner, PoolAddress
+from nonsuch.networks.pool.cli.progress import job_progress
 from nonsuch.networks.pool.client import Client, Wish
 from nonsuch.networks.pool.liteminer import LiteMinerClientWire
 from nonsuch.networks.pool.messages import Answer, Hello, Submit, target_of
+from nonsuch.networks.pool.submitting import check_answered, doubt_of, request_of
 from nonsuch.networks.pool.wire import PoolWire
 from nonsuch.node import FIRST_CONTACT_SECONDS
 from nonsuch.search.solve import Question
@@ -40,7 +42,7 @@ LOOK_SECONDS = 0.5
 
 
 def submit(
-    pool: options.PoolAddress,
+    pool: PoolAddress,
     message: options.Message = None,
     upto: options.Upto = None,
     start: options.Start = None,
@@ -64,7 +66,7 @@ def submit(
     key: options.Key = None,
     tls: options.Tls = False,
     tls_ca: options.TlsAuthority = None,
-    liteminer: options.LiteMiner = False,
+    liteminer: LiteMiner = False,
     json: options.Json = False,
 ) -> int:
     """With --upto alone, the answer is the nonce with the lowest hash.

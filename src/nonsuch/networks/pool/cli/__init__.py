@@ -1,0 +1,1 @@
+"""The commands of a pool, its miners and its clients."""

@@ -1,0 +1,54 @@
+"""What people read about a job and the miners of its pool."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+
+from nonsuch.cli.terminal import how_far, progress_display
+from nonsuch.networks.pool.facts import Progressed
+from nonsuch.text.words import format_count, format_duration, plural
+
+
+def format_silence(seconds: float) -> str:
+    """What to say if the pool has not answered for this long."""
+    shown = f"{seconds:.0f} s" if seconds < 59.5 else format_duration(seconds)
+    return f"the pool has not answered for {shown}"
+
+
+def format_miners(miners: int, silent: int, unable: int = 0) -> str:
+    """The miners of a pool: `12 miners, 7 silent, 1 cannot do this job`."""
+    parts = [plural(miners, "miner")]
+    parts += [f"{silent} silent"] if silent else []
+    parts += [f"{unable} cannot do this job"] if unable else []
+    return ", ".join(parts)
+
+
+@contextmanager
+def job_progress(expected: int | None) -> Iterator[Callable[[Progressed | None, float], None]]:
+    """The same as `search_progress` for the job of a pool.
+
+    The callback takes the pool's last report, if there is one, and for how many seconds the pool
+    has not answered; 0.0 if it answers.
+    """
+    with progress_display("connecting", expected) as show:
+
+        def tell(now: Progressed | None, silent_seconds: float) -> None:
+            done, total = (0, 0) if now is None else (now.done, now.total)
+            if silent_seconds:
+                show(done, total, lambda: format_silence(silent_seconds))
+            elif now is not None:
+                show(done, total, lambda: _describe_job(now, expected))
+
+        yield tell
+
+
+def _describe_job(progress: Progressed, expected: int | None) -> str:
+    if why := progress.why_waiting:
+        return f"{why}; the job waits for one"
+    miners = format_miners(progress.miners, progress.silent, progress.unable)
+    parts = how_far(progress.done, progress.total, progress.rate, expected)
+    parts += [miners, f"{format_count(progress.done)} hashes"]
+    if progress.nonce is not None:
+        parts.append(f"best nonce {progress.nonce}")
+    return " · ".join(parts)

@@ -1,0 +1,1 @@
+"""A pool, its relays, miners and clients in virtual time, with faults and cheats."""

@@ -1,0 +1,1 @@
+"""The dashboard of a pool, and browsers that mine for it."""
