@@ -122,7 +122,7 @@ def _blamed(package: str, place: str) -> Iterator[None]:
         ) from error
 
 
-STUDY = Network("nonsuch.study", picture="nonsuch.web.pictures.study:StudyPart", view="web/page")
+STUDY = Network("nonsuch.study", picture=".web.picture:StudyPart", view="web/page")
 """A dashboard shows a study as it shows a network."""
 
 

@@ -16,10 +16,10 @@ from pathlib import Path
 
 import pytest
 
-from nonsuch.cli.study import _kept
-from nonsuch.cli.studyasked import planned, split
-from nonsuch.cli.studyserving import command_of
 from nonsuch.study import verify
+from nonsuch.study.cli.arguments import planned, split
+from nonsuch.study.cli.serving import command_of
+from nonsuch.study.cli.study import _kept
 from nonsuch.study.experiments import EXPERIMENTS
 from nonsuch.study.finding import built_in
 from nonsuch.study.workers import Task, TimedRun

@@ -13,9 +13,9 @@ from xml.dom import minidom
 import pytest
 
 from nonsuch import __version__
-from nonsuch.cli import studyoutput
-from nonsuch.cli.studytables import Table
-from nonsuch.cli.studytex import tex_text
+from nonsuch.study.cli import output as studyoutput
+from nonsuch.study.cli.latex import tex_text
+from nonsuch.study.cli.tables import Table
 from nonsuch.study.code import code_hash
 from nonsuch.study.finding import find
 from tests.cli.test_study import COIN

@@ -10,9 +10,9 @@ import pytest
 from nonsuch import LocalError
 from nonsuch.study.experiments.selfish import SelfishMining
 from nonsuch.study.values import Given, points_of
+from nonsuch.study.web.fleet import StudyFleet
+from nonsuch.study.web.plot import StudyPlot
 from nonsuch.study.workers import Job
-from nonsuch.web.studies import StudyFleet
-from nonsuch.web.studyplot import StudyPlot
 from tests.study.coin import Coin
 
 

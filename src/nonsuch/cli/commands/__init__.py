@@ -47,9 +47,9 @@ _GENERAL = {
             ".simulate:simulate", "Test a network in virtual time", epilog=".simulate:names"
         ),
         "study": Command(
-            "nonsuch.cli.study:study",
+            "nonsuch.study.cli.study:study",
             "Measure delays, attacks and difficulty rules",
-            epilog="nonsuch.cli.studyasked:parameters_text",
+            epilog="nonsuch.study.cli.arguments:parameters_text",
             takes_unknown=True,
         ),
     },

@@ -18,13 +18,13 @@ from nonsuch.study.experiment import Experiment, Point, Run, failure
 from nonsuch.study.history import History, play_history, why_no_history
 from nonsuch.study.plots.graph import title_of
 from nonsuch.study.running import seed_of
+from nonsuch.study.web import rows
+from nonsuch.study.web.picture import BlockSent, BlockWithheld, HistoryBegun, StudyDrawn
 from nonsuch.study.workers import Job
-from nonsuch.web import rows
 from nonsuch.web.feed import Feed
 from nonsuch.web.fleet import Fleet
 from nonsuch.web.observations import Observation, observed_fact
 from nonsuch.web.picture import Picture
-from nonsuch.web.pictures.study import BlockSent, BlockWithheld, HistoryBegun, StudyDrawn
 from nonsuch.web.recording import FORMAT, VERSION, Header, Recording
 from nonsuch.web.replay import SPEED_MAX, SPEED_MIN, Replay
 from nonsuch.web.rows import About

@@ -13,8 +13,8 @@ from functools import partial
 from typing import TYPE_CHECKING, TypeVar
 
 from nonsuch.cli.options import option_of
-from nonsuch.cli.studytables import cells_of
 from nonsuch.search.engines.loop import Loop
+from nonsuch.study.cli.tables import cells_of
 from nonsuch.study.experiment import Experiment, Point, Run
 from nonsuch.study.files import is_statement
 from nonsuch.study.running import Progress
@@ -56,8 +56,8 @@ class StudyPage:
     """
 
     def __init__(self, name: str, jobs: Sequence[Job], seed: int, dashboards: Dashboards) -> None:
-        from nonsuch.web.studies import StudyFleet  # These import much.
-        from nonsuch.web.studyplot import StudyPlot
+        from nonsuch.study.web.fleet import StudyFleet  # These import much.
+        from nonsuch.study.web.plot import StudyPlot
 
         self._plot = StudyPlot(jobs, seed, cells_of)
         command = partial(command_of, name, jobs[0].experiment)

@@ -12,8 +12,8 @@ from nonsuch.study.experiment import Measure, Run
 from nonsuch.study.plots import graph
 from nonsuch.study.table import Entry, Result, best_estimate, theories_of
 from nonsuch.study.values import chosen, varied
+from nonsuch.study.web import rows
 from nonsuch.study.workers import Job
-from nonsuch.web import rows
 
 DIGITS = 4
 """Decimal places of a place on an axis: a tenth of a pixel."""

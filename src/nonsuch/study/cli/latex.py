@@ -6,7 +6,7 @@ import re
 from collections.abc import Iterable, Iterator, Sequence
 from html.entities import html5
 
-from nonsuch.cli.studytables import Table, has_words
+from nonsuch.study.cli.tables import Table, has_words
 from nonsuch.text.encodings import escape_controls
 
 _GREEK = (

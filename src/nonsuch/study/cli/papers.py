@@ -5,8 +5,8 @@ from __future__ import annotations
 import textwrap
 from collections.abc import Sequence
 
-from nonsuch.cli.studyoutput import Report
-from nonsuch.cli.studytables import (
+from nonsuch.study.cli.output import Report
+from nonsuch.study.cli.tables import (
     HELP_WIDTH,
     Table,
     cells_of,

@@ -17,14 +17,14 @@ from nonsuch.cli.access import read_token
 from nonsuch.cli.dashboards import Aliases, DashboardPort, Dashboards, Host, Say
 from nonsuch.cli.inputs import check_processes
 from nonsuch.cli.options import argument, flag, option
-from nonsuch.cli.studyasked import Plan, planned, planned_paper, single_point, split
-from nonsuch.cli.studyoutput import Outputs, study_report
-from nonsuch.cli.studypapers import paper_report
-from nonsuch.cli.studyserving import StudyPage
-from nonsuch.cli.studytables import checks_table, description_of, history_table, names_table
 from nonsuch.cli.terminal import errors, output, print_result, progress_display
 from nonsuch.live.files import state_folder
 from nonsuch.live.run import run_until_signal
+from nonsuch.study.cli.arguments import Plan, planned, planned_paper, single_point, split
+from nonsuch.study.cli.output import Outputs, study_report
+from nonsuch.study.cli.papers import paper_report
+from nonsuch.study.cli.serving import StudyPage
+from nonsuch.study.cli.tables import checks_table, description_of, history_table, names_table
 from nonsuch.study.code import code_hash, program_text
 from nonsuch.study.finding import built_in
 from nonsuch.study.keeping import Kept, kept_path

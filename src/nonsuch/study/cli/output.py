@@ -9,11 +9,11 @@ from pathlib import Path
 from typing import NamedTuple
 
 from nonsuch import LocalError
-from nonsuch.cli.studyasked import Plan
-from nonsuch.cli.studytables import Table, results_table, table_text
-from nonsuch.cli.studytex import tex_text
 from nonsuch.cli.terminal import errors, output, print_result
 from nonsuch.live.files import write_common
+from nonsuch.study.cli.arguments import Plan
+from nonsuch.study.cli.latex import tex_text
+from nonsuch.study.cli.tables import Table, results_table, table_text
 from nonsuch.study.plots.file import svg_text
 from nonsuch.study.plots.graph import across_of, check_lines
 from nonsuch.study.table import Cell, Result, csv_text, rows_of

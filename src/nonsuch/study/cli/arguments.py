@@ -9,7 +9,7 @@ from typing import NamedTuple
 
 from nonsuch import LocalError
 from nonsuch.cli.options import option_of
-from nonsuch.cli.studytables import parameters_table
+from nonsuch.study.cli.tables import parameters_table
 from nonsuch.study.experiment import Experiment, Parameter, Value
 from nonsuch.study.files import Statement, is_statement, read_statement
 from nonsuch.study.finding import find

@@ -1,0 +1,1 @@
+"""The command `nonsuch study`, and what it prints and writes."""

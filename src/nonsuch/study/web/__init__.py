@@ -1,0 +1,1 @@
+"""The dashboard of a study: its plot, and the blocks of a chosen run."""
