@@ -731,7 +731,7 @@ def check(arguments: list[str]) -> int:
         ["ruff", "check", *(["--fix"] if fix else [])],
         ["ruff", "format", *([] if fix else ["--check"])],
         ["mypy"],
-        ["deno", "check", "--quiet", "src/nonsuch"],
+        ["deno", "check", "--quiet", "src/nonsuch", "examples/**/view.js"],
         ["deno", "lint", "--quiet", *(["--fix"] if fix else [])],
     ]
     os.environ.setdefault("DENO_DIR", str(DEVELOPER.folder / "deno"))  # its cache
