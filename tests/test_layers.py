@@ -105,7 +105,6 @@ def area_of(name: str) -> str:
         return PARTS.get(part, name.split(".")[1])
     # `from nonsuch import Target` names no area; neither does `import nonsuch`.
     area = name.split(".")[1] if "." in name else FACADE
-    area = {"client": "drivers", "bitcoind": "drivers"}.get(area, area)
     is_object = name.count(".") == 1 and area not in MAY_IMPORT
     return FACADE if is_object else area
 
@@ -143,9 +142,11 @@ def forbidden_ours(module: str, home: str, name: str) -> str:
     if module == "nonsuch.work.ranges":
         return "work/ranges.py imports nothing of ours"
     ours, theirs = owner_of(module), owner_of(name)
-    is_sideways = "study" not in (ours, theirs) and ours and theirs and ours != theirs
-    if is_sideways and (module, theirs) not in SIDEWAYS:
-        return "networks never import each other; what they share moves down"
+    if ours not in ("", "study") and theirs not in ("", "study", ours):
+        if (module, theirs) not in SIDEWAYS:
+            return "networks never import each other; what they share moves down"
+    elif theirs and not ours and home not in (FACADE, "faces", "samples"):
+        return "shared code finds a network through the registry"
     if area != home and area not in MAY_IMPORT[home]:
         return f"{home} may not import {area}"
     return ""
@@ -264,11 +265,22 @@ def test_importing_the_public_names_does_not_import_asyncio() -> None:
         ("nonsuch.errors", "from nonsuch.work import Target", "errors may not import work"),
         ("nonsuch.node", "from nonsuch.search.halt import Halt", "node may not import search"),
         ("nonsuch.sim.world", "import nonsuch.live.tcp", "sim may not import live"),
-        ("nonsuch.live.tcp", "import nonsuch.networks.pool.wire", "live may not import networks"),
+        ("nonsuch.live.tcp", "import nonsuch.networks.pool.wire", "through the registry"),
         ("nonsuch.web.app", "import nonsuch.cli", "web may not import cli"),
         ("nonsuch.networks.race.node", "from ..pool import wire", "networks never import each"),
         ("nonsuch.networks.race.node", "import nonsuch.networks.pool", "networks never import"),
         ("nonsuch.networks.race.node", "from nonsuch.networks import pool", "networks never"),
+        ("nonsuch.networks.race.cli.node", "import nonsuch.networks.pool.cli", "networks never"),
+        ("nonsuch.networks.race.node", "from .cli import node", "networks may not import cli"),
+        ("nonsuch.networks.race.node", "from . import plan", "networks may not import scenarios"),
+        ("nonsuch.networks.race.node", "from .ledgers import entries", "may not import drivers"),
+        ("nonsuch.networks.race.plan", "import nonsuch.web.rows", "scenarios may not import web"),
+        ("nonsuch.networks.race.client", "import asyncio", "a core leaves"),
+        ("nonsuch.study.engine", "from .cli import tables", "study may not import cli"),
+        ("nonsuch.cli.options", "import nonsuch.networks.pool.wire", "through the registry"),
+        ("nonsuch.fleets.liar", "import nonsuch.networks.pool.fleets", "through the registry"),
+        ("nonsuch.scenarios.base", "from nonsuch.networks import pool", "through the registry"),
+        ("nonsuch.web.api", "import nonsuch.study.web.rows", "through the registry"),
         ("nonsuch.work.ranges", "from nonsuch.errors import LocalError", "nothing of ours"),
         ("nonsuch.work.ranges", "from .target import Target", "nothing of ours"),
         (
@@ -318,6 +330,7 @@ def test_a_relative_import_in_a_package_starts_at_the_package() -> None:
         ("nonsuch.search.codegen", "from llvmlite import ir\nimport threading, time"),
         ("nonsuch.networks.pool.pool", "from . import wire\nimport nonsuch.networks.pool.wire"),
         ("nonsuch.networks.pool.dialects.go", "from nonsuch.networks.pool.messages import Join"),
+        ("nonsuch.networks.pool.cli.pool", "import asyncio, nonsuch.web.api\nfrom . import miner"),
         ("nonsuch.live.tcp", "import asyncio, socket\nfrom nonsuch.node import Event"),
         ("nonsuch.work.ranges", "from collections.abc import Iterator"),
     ],

@@ -7,7 +7,6 @@ from pathlib import Path
 
 import pytest
 
-from nonsuch.cli.summaries import summary
 from nonsuch.web.picture import Picture
 from nonsuch.web.rows import About
 from tests.parts import simulated_of
@@ -27,6 +26,11 @@ LATER = {
     "bitcoin": r"Block [\d,]+ is searched by 3 miners at about [\d.]+ k?H/s;"
     r" \d+ shares, \d+ blocks won.",
 }
+
+
+def summary(picture):
+    picture.take()
+    return picture.part.summary()
 
 
 @pytest.mark.parametrize("network", FIRST)

@@ -21,10 +21,10 @@ from nonsuch.networks.peer.scenarios.published import (
     PublishedPeer,
     PublishedPicklePeer,
 )
-from nonsuch.networks.peer.scenarios.shares import Share, chances, is_likely
 from nonsuch.networks.peer.settings import PeerSettings
 from nonsuch.node import LOCAL, Received
 from nonsuch.scenarios.cores import Plain
+from nonsuch.scenarios.shares import Share, chances, is_likely
 from nonsuch.sim.network import LAN
 from nonsuch.sim.world import World
 

@@ -14,8 +14,8 @@ from nonsuch.networks.bitcoin.pool.pool import DESCRIBED_MAX
 from nonsuch.networks.bitcoin.pool.settings import PoolSettings
 from nonsuch.networks.bitcoin.web import rows as bitcoin_rows
 from nonsuch.networks.bitcoin.web.picture import BLOCKS_MAX, WORKERS_MAX
-from nonsuch.networks.pool.web import rows
 from nonsuch.web import fleet
+from nonsuch.web.rows import PoolTotals
 from tests.networks.bitcoin.devices import OWNER, SOLO, PoolBench
 from tests.networks.bitcoin.test_sharing import FRIENDS, SHARING, sharing_pool
 from tests.web.test_pictures import Story, reported
@@ -194,7 +194,7 @@ def test_in_a_fleet_a_worker_is_the_miner_that_was_started() -> None:
     )
     story.tells("", fleet.ProcessKilled("pool"))
     assert not story.table("workers", bitcoin_rows.Worker)
-    assert story.table("pool_totals", rows.PoolTotals)["totals"].miners == 0
+    assert story.table("pool_totals", PoolTotals)["totals"].miners == 0
 
 
 def test_only_an_honest_miner_has_its_planned_speed_before_its_first_share() -> None:

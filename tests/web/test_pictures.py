@@ -27,7 +27,7 @@ from nonsuch.web import fleet, reports, rows
 from nonsuch.web.observations import Observation, observed_fact
 from nonsuch.web.picture import Picture
 from nonsuch.web.pictures import chain
-from nonsuch.web.rows import About
+from nonsuch.web.rows import About, PoolTotals
 from nonsuch.work.presets import liteminer, plain
 
 R = TypeVar("R", bound=msgspec.Struct)
@@ -821,7 +821,7 @@ def test_miners_that_left_make_room_and_do_not_fill_the_page() -> None:
     story.tells("pool", msgspec.structs.replace(now, miners=1_000, rate=5e6))
     assert len(story.nodes) == 1_000
     assert sum(row.state == "left" for row in story.nodes.values()) == 0
-    assert story.table("pool_totals", pool_rows.PoolTotals)["totals"].miners == 1_000
+    assert story.table("pool_totals", PoolTotals)["totals"].miners == 1_000
     for number in range(500, 1_400):
         story.picture.fold(observed_fact(pool.MinerLeft(f"m{number}", "bye", 0, 0), "pool", 2.0))
     story.picture.check_invariants()

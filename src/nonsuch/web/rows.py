@@ -130,7 +130,7 @@ class Traffic(msgspec.Struct):
     messages: float = 0.0
 
 
-# Rows of charts.
+# Rows of pools.
 
 
 class Rate(msgspec.Struct):
@@ -139,6 +139,13 @@ class Rate(msgspec.Struct):
     node: str
     at: float
     rate: float
+
+
+class PoolTotals(msgspec.Struct):
+    """All miners that are connected to a pool, including those without a row, and their rate."""
+
+    miners: int = 0
+    rate: float = 0.0
 
 
 # Rows of a chain.

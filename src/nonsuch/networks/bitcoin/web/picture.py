@@ -23,14 +23,13 @@ from nonsuch.networks.bitcoin.pool.statistics import (
 )
 from nonsuch.networks.bitcoin.pool.workers import WEEKS_MAX
 from nonsuch.networks.bitcoin.template import SATOSHIS
-from nonsuch.networks.bitcoin.web import rows as bitcoin_rows
-from nonsuch.networks.pool.web import rows as pool_rows
+from nonsuch.networks.bitcoin.web import rows
 from nonsuch.text.words import format_count, format_rate, plural
-from nonsuch.web import rows
 from nonsuch.web.observations import Observation
 from nonsuch.web.pictures.board import RATE_SECONDS_MAX, Board, Part, Rates
 from nonsuch.web.pictures.sentences import Again, general
 from nonsuch.web.reports import SEEN_MAX, NodeSeen, NodesSeen
+from nonsuch.web.rows import NodeState, PoolTotals
 from nonsuch.web.tables import TOTALS, Single, Table
 
 WORKERS_MAX = 1_000
@@ -50,7 +49,7 @@ _ADDRESS = re.compile(r"[0-9A-Za-z]{30,}")
 
 _Judged = facts.BlockWon | facts.BlockLost | facts.BlockRefused | facts.BlockUnsent
 
-_STATES: dict[str, bitcoin_rows.FoundState] = {"won": "won", "lost": "lost", "refused": "refused"}
+_STATES: dict[str, rows.FoundState] = {"won": "won", "lost": "lost", "refused": "refused"}
 """What became of a block, by its result in the statistics. All others are still on the way."""
 
 
@@ -64,13 +63,13 @@ class BitcoinPart(Part):
         self._described_at: float | None = None
         self._found: Counter[str] = Counter()
         self._kept: Counter[str] = Counter()
-        self.workers = Table("workers", bitcoin_rows.Worker, WORKERS_MAX)
-        self.blocks = Table("found_blocks", bitcoin_rows.FoundBlock, BLOCKS_MAX)
+        self.workers = Table("workers", rows.Worker, WORKERS_MAX)
+        self.blocks = Table("found_blocks", rows.FoundBlock, BLOCKS_MAX)
         self.rates = Rates()
-        self.weeks = Table("weeks", bitcoin_rows.Week, WEEKS_MAX + 1)
-        self.shared = Table("shared_parts", bitcoin_rows.SharedPart, SHARED_SHOWN_MAX)
-        self.miners = Table("pool_totals", pool_rows.PoolTotals, 1)
-        self.totals = Single("bitcoin_totals", bitcoin_rows.BitcoinTotals())
+        self.weeks = Table("weeks", rows.Week, WEEKS_MAX + 1)
+        self.shared = Table("shared_parts", rows.SharedPart, SHARED_SHOWN_MAX)
+        self.miners = Table("pool_totals", PoolTotals, 1)
+        self.totals = Single("bitcoin_totals", rows.BitcoinTotals())
         for handler in self.handlers.values():
             handler.hears = self._may_be_pool
 
@@ -145,7 +144,7 @@ class BitcoinPart(Part):
         if fact.cause == "stale":
             return  # Honest miners send some after each new block.
         name = self._named(fact.worker)
-        row = self.workers.get(name) or bitcoin_rows.Worker()
+        row = self.workers.get(name) or rows.Worker()
         row.why = fact.reason
         self.workers.put(name, row)
         after = f" sent a share that does not count: {fact.reason}."
@@ -198,11 +197,11 @@ class BitcoinPart(Part):
         text = f"Block {fact.height:,} of {row.worker} still waits for the Bitcoin node: {row.why}."
         self._board.tell(now.at, row.worker, text, "fault")
 
-    def _block(self, block: str, height: int, worker: str) -> bitcoin_rows.FoundBlock:
+    def _block(self, block: str, height: int, worker: str) -> rows.FoundBlock:
         """The row of a found block, which is counted if it is new. It is marked as changed."""
         row = self.blocks.get(block)
         if row is None:
-            row = bitcoin_rows.FoundBlock(block, height, self._named(worker))
+            row = rows.FoundBlock(block, height, self._named(worker))
             self.totals.change().found += 1
             self._found[row.worker] += 1
             if len(self._found) > WORKERS_MAX:
@@ -211,17 +210,13 @@ class BitcoinPart(Part):
         self.blocks.put(block, row)
         return row
 
-    def _judged(
-        self, fact: _Judged, state: bitcoin_rows.FoundState, why: str = ""
-    ) -> bitcoin_rows.FoundBlock:
+    def _judged(self, fact: _Judged, state: rows.FoundState, why: str = "") -> rows.FoundBlock:
         """Note what became of a block."""
         row = self._block(fact.block, fact.height, fact.worker)
         self._set_state(row, state, why)
         return row
 
-    def _set_state(
-        self, row: bitcoin_rows.FoundBlock, state: bitcoin_rows.FoundState, why: str
-    ) -> None:
+    def _set_state(self, row: rows.FoundBlock, state: rows.FoundState, why: str) -> None:
         """Count a block that has won, and no longer count one that a longer branch has replaced."""
         change = (state == "won") - (row.state == "won")
         row.state, row.why = state, why.rstrip(".")
@@ -256,7 +251,7 @@ class BitcoinPart(Part):
         total.refused = sum(causes.values())
         known = {self._named(each.worker): each for each in fact.workers_described}
         total.best = max([total.best, *(each.best for each in known.values())])
-        self.miners.put(TOTALS, pool_rows.PoolTotals(fact.miners, _about(fact.rate)))
+        self.miners.put(TOTALS, PoolTotals(fact.miners, _about(fact.rate)))
         miners: dict[str, list[MinerStatistics]] = {}
         for miner in fact.miners_described[:SEEN_MAX]:
             miners.setdefault(self._named(miner.worker), []).append(miner)
@@ -270,9 +265,7 @@ class BitcoinPart(Part):
         """Show how miners share the next block."""
         total = self.totals.change()
         total.share_window, total.share_filled = sharing.hashes, sharing.filled
-        parts = {
-            each.address: bitcoin_rows.SharedPart(each.part, each.reward) for each in sharing.parts
-        }
+        parts = {each.address: rows.SharedPart(each.part, each.reward) for each in sharing.parts}
         self.shared.replace(parts)
 
     def _show_blocks(self, blocks: tuple[BlockStatistics, ...]) -> None:
@@ -295,7 +288,7 @@ class BitcoinPart(Part):
         Most of the others have left, but a pool may also have too many miners to describe them all.
         """
         shown = {
-            name: bitcoin_rows.Worker(
+            name: rows.Worker(
                 pays=each.pays,
                 miners=each.miners,
                 best=each.best,
@@ -307,9 +300,9 @@ class BitcoinPart(Part):
             if each.seen_at
         }
         for name, some in miners.items():
-            before = self.workers.get(name) or bitcoin_rows.Worker()
+            before = self.workers.get(name) or rows.Worker()
             ever = known.get(name)
-            row = shown[name] = bitcoin_rows.Worker(
+            row = shown[name] = rows.Worker(
                 pays=some[0].pays,
                 miners=len(some),
                 difficulty=max(each.difficulty for each in some),
@@ -331,7 +324,7 @@ class BitcoinPart(Part):
         weeks = {self._named(name): rates for name, rates in fact.workers.items()}
         self.weeks.replace(
             {
-                name: bitcoin_rows.Week(fact.at, tuple(map(_about, rates)))
+                name: rows.Week(fact.at, tuple(map(_about, rates)))
                 for name, rates in {"": fact.rates, **weeks}.items()
             }
         )
@@ -361,7 +354,7 @@ class BitcoinPart(Part):
             return LOOK_SECONDS_MAX
         return 0.0 if before is None else min(max(0.0, now - before), RATE_SECONDS_MAX)
 
-    def state_changed(self, name: str, state: rows.NodeState, at: float) -> None:
+    def state_changed(self, name: str, state: NodeState, at: float) -> None:
         """A pool that has ended has no miners. Otherwise it reports them itself."""
         row = self._board.nodes.get(name)
         if state == "dead" and row is not None and row.role == "pool":
@@ -369,7 +362,7 @@ class BitcoinPart(Part):
             for worker in list(self.workers.rows):
                 self.workers.drop(worker)
                 self._board.set_linked(worker, at, linked=False)
-            self.miners.put(TOTALS, pool_rows.PoolTotals())
+            self.miners.put(TOTALS, PoolTotals())
 
     def _named(self, worker: str) -> str:
         """The name to show for a worker: addresses are cut, as in `bc1qw508…v8f3t4.garage`.

@@ -30,10 +30,10 @@ from nonsuch.networks.gossip.plan import PLAN
 from nonsuch.networks.gossip.scenarios.published import FIELDS, Published, PublishedBlock
 from nonsuch.networks.gossip.scenarios.watch import STILL_SECONDS, Made, Watch
 from nonsuch.networks.gossip.settings import GossipSettings
-from nonsuch.networks.peer.scenarios.shares import Share, is_likely
 from nonsuch.node import LOCAL, Core, Received
 from nonsuch.scenarios.base import BaseStory, Broken, S, Scenario, some_clock
 from nonsuch.scenarios.cores import Plain
+from nonsuch.scenarios.shares import Share, is_likely
 from nonsuch.sim.conditions import LAN, Conditions
 from nonsuch.sim.datagrams import Datagrams
 from nonsuch.sim.world import Ranks, Told

@@ -33,12 +33,12 @@ from nonsuch.networks.peer.scenarios.published import (
     PublishedPicklePeer,
     next_proof,
 )
-from nonsuch.networks.peer.scenarios.shares import Share, chances, is_likely
 from nonsuch.networks.peer.settings import PeerSettings
 from nonsuch.node import LOCAL, Core, Received, Wire
 from nonsuch.scenarios.base import BaseStory, Broken, Scenario
 from nonsuch.scenarios.cores import Plain
 from nonsuch.scenarios.plans import ORIGIN_SECONDS
+from nonsuch.scenarios.shares import Share, chances, is_likely
 from nonsuch.sim.connection import Wires
 from nonsuch.sim.network import LAN
 

@@ -18,15 +18,14 @@ from nonsuch.basics.recent import Recent
 from nonsuch.errors import LocalError
 from nonsuch.networks.pool import facts
 from nonsuch.networks.pool.statistics import PoolStatistics
-from nonsuch.networks.pool.web import rows as pool_rows
+from nonsuch.networks.pool.web import rows
 from nonsuch.networks.pool.web.job import DONE_RANGES_MAX, Searched, WatchedJob
-from nonsuch.networks.pool.web.rows import Job
 from nonsuch.networks.pool.web.spans import SPANS_MAX
 from nonsuch.text.words import format_duration, format_part, format_rate, plural
-from nonsuch.web import rows
 from nonsuch.web.observations import Observation
 from nonsuch.web.pictures.board import Board, Part, Rates
 from nonsuch.web.pictures.sentences import Again, general
+from nonsuch.web.rows import GONE, Kind, Node, NodeState, PoolTotals
 from nonsuch.web.tables import TOTALS, Table, whole
 from nonsuch.work.presets import PRESETS
 
@@ -55,7 +54,7 @@ SLOTS_COUNTED_MAX = 128
 
 AUDITS_MAX = 200
 
-_OVER: dict[pool_rows.ShardState, frozenset[pool_rows.ShardState]] = {
+_OVER: dict[rows.ShardState, frozenset[rows.ShardState]] = {
     "leased": frozenset({"leased", "returned", "redone", "failed"}),
     "done": frozenset({"leased", "returned", "redone", "failed", "done"}),
     "returned": frozenset({"leased", "returned"}),
@@ -65,7 +64,7 @@ _OVER: dict[pool_rows.ShardState, frozenset[pool_rows.ShardState]] = {
 }
 """Which states may replace which. A lease that is reported late does not replace a result."""
 
-_IDLE: frozenset[rows.NodeState] = rows.GONE | {"frozen", "silent"}
+_IDLE: frozenset[NodeState] = GONE | {"frozen", "silent"}
 """States in which a miner's speed counts as 0."""
 
 SUMMARY_CHARACTERS = 40
@@ -84,13 +83,13 @@ class PoolPart(Part):
         self._gone = Recent[str, WatchedJob](JOBS_GONE_MAX)
         self._speeds: dict[str, deque[Searched]] = {}
         self._caught = ""
-        self.jobs = Table("jobs", pool_rows.Job, JOBS_MAX)
+        self.jobs = Table("jobs", rows.Job, JOBS_MAX)
         # Each job keeps within its limit, but may exceed it for a moment during a change.
-        self.shards = Table("shards", pool_rows.Shard, 2 * JOBS_PAINTED_MAX * SPANS_MAX)
-        self.best = Table("best", pool_rows.Best, BEST_MAX)
+        self.shards = Table("shards", rows.Shard, 2 * JOBS_PAINTED_MAX * SPANS_MAX)
+        self.best = Table("best", rows.Best, BEST_MAX)
         self.rates = Rates()
-        self.audits = Table("audits", pool_rows.Audit, AUDITS_MAX)
-        self.totals = Table("pool_totals", pool_rows.PoolTotals, 1)
+        self.audits = Table("audits", rows.Audit, AUDITS_MAX)
+        self.totals = Table("pool_totals", PoolTotals, 1)
 
     def summary(self) -> str:
         """See `Part`."""
@@ -142,7 +141,7 @@ class PoolPart(Part):
         if not back or not board.add_kill_consequence(fact.miner, back):
             why = f" ({fact.why}){', and leases went back into the queue' if back else ''}."
             again = Again(" left the pool", why)
-            kind: rows.Kind = "fault" if back else "info"
+            kind: Kind = "fault" if back else "info"
             board.tell_of(now, f" left the pool{why}", kind, of=fact.miner, again=again)
 
     def _cut_off(self, miner: str, at: float) -> None:
@@ -199,7 +198,7 @@ class PoolPart(Part):
         job.best += 1
         nonce = whole(fact.nonce)
         job.row.best_nonce, job.row.best_hash = nonce, fact.hash
-        row = pool_rows.Best(fact.job, now.at, nonce, fact.hash, fact.rank)
+        row = rows.Best(fact.job, now.at, nonce, fact.hash, fact.rank)
         self.best.put(f"{fact.job}:{job.best}", row)
 
     def _job_finished(self, now: Observation, fact: facts.JobFinished) -> None:
@@ -233,7 +232,7 @@ class PoolPart(Part):
     def _audit_passed(self, now: Observation, fact: facts.AuditPassed) -> None:
         self._paint(fact.job, fact.start, fact.stop, "audited", fact.miner, now.at)
         text = f"{fact.auditor} scanned {_shard(fact.start, fact.stop)} again: nothing was missing."
-        self.audits.append(pool_rows.Audit(now.at, fact.miner, fact.auditor, True, text))
+        self.audits.append(rows.Audit(now.at, fact.miner, fact.auditor, True, text))
 
     def _audit_failed(self, now: Observation, fact: facts.AuditFailed) -> None:
         self._paint(fact.job, fact.start, fact.stop, "failed", fact.miner, now.at)
@@ -242,7 +241,7 @@ class PoolPart(Part):
             f"{fact.auditor} scanned {_shard(fact.start, fact.stop)} again:"
             f" {fact.miner} had left out {missed}."
         )
-        self.audits.append(pool_rows.Audit(now.at, fact.miner, fact.auditor, False, text))
+        self.audits.append(rows.Audit(now.at, fact.miner, fact.auditor, False, text))
         self._board.tell(now.at, fact.miner, text, "fault")
 
     def _shard_voided(self, now: Observation, fact: facts.ShardVoided) -> None:
@@ -287,7 +286,7 @@ class PoolPart(Part):
         self._board.tell_of(now, after, of=fact.miner, again=Again(" came back"))
 
     def _described(self, now: Observation, fact: PoolStatistics) -> None:
-        row = pool_rows.PoolTotals(fact.miners, fact.rate)
+        row = PoolTotals(fact.miners, fact.rate)
         if row != self.totals.get(TOTALS):
             self.totals.put(TOTALS, row)
 
@@ -378,11 +377,11 @@ class PoolPart(Part):
         if new and not job.over and not job.outlined:
             job.measure(new, at)
 
-    def _searched(self, row: rows.Node, shard: Searched) -> None:
+    def _searched(self, row: Node, shard: Searched) -> None:
         """Update the speed of a miner after a shard."""
         latest = self._speeds.get(row.name)
         if latest is None:
-            if row.state in rows.GONE or row.name not in self._board.nodes.rows:
+            if row.state in GONE or row.name not in self._board.nodes.rows:
                 return
             shards = max(RATE_SHARDS, SLOT_ROUNDS * min(row.slots, SLOTS_COUNTED_MAX))
             latest = self._speeds[row.name] = deque(maxlen=shards)
@@ -409,7 +408,7 @@ class PoolPart(Part):
         self._board.touch(row)
         self.rates.add(name, rate, now, lasted)
 
-    def state_changed(self, name: str, state: rows.NodeState, at: float) -> None:
+    def state_changed(self, name: str, state: NodeState, at: float) -> None:
         """A node that does not run has speed 0. Without the pool, no miner works for a job."""
         row = self._board.nodes.get(name)
         if row is not None and row.role == "pool" and state == "dead":
@@ -422,7 +421,7 @@ class PoolPart(Part):
 
     def _lose_pool(self, at: float) -> None:
         for row in list(self._board.nodes.rows.values()):
-            if row.role == "miner" and row.state not in rows.GONE:
+            if row.role == "miner" and row.state not in GONE:
                 self._cut_off(row.name, at)
         self._rest_without_miners()
 
@@ -466,7 +465,7 @@ class PoolPart(Part):
         job = self._jobs.get(name) or self._gone.get(name)
         if job is None:
             self._make_room()
-            job = self._jobs[name] = WatchedJob(pool_rows.Job(name), self.shards)
+            job = self._jobs[name] = WatchedJob(rows.Job(name), self.shards)
             self.jobs.put(name, job.row)
             self._hide_shards()
         self.jobs.touch(name)
@@ -492,7 +491,7 @@ class PoolPart(Part):
         job.spans.forget()
 
     def _paint(
-        self, name: str, start: int, stop: int, state: pool_rows.ShardState, node: str, at: float
+        self, name: str, start: int, stop: int, state: rows.ShardState, node: str, at: float
     ) -> None:
         job = self._job(name)
         is_late = job.over and state in ("leased", "returned")
@@ -527,7 +526,7 @@ def _verified(job: WatchedJob, fact: facts.JobFinished) -> bool:
         return False
 
 
-def _progress(job: Job) -> str:
+def _progress(job: rows.Job) -> str:
     done = format_part(int(job.done), int(job.total), 0)
     rate = f" at {format_rate(job.rate)}" if job.rate else ""
     left = f", {format_duration(job.seconds_left)} left" if job.seconds_left else ""

@@ -55,13 +55,6 @@ class Best(msgspec.Struct):
     rank: str = ""
 
 
-class PoolTotals(msgspec.Struct):
-    """All miners that are connected to a pool, including those without a row, and their rate."""
-
-    miners: int = 0
-    rate: float = 0.0
-
-
 class Audit(msgspec.Struct):
     """The result of an audit: a shard was scanned again."""
 
