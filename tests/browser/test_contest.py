@@ -7,14 +7,14 @@ from playwright.sync_api import Page, expect
 
 from nonsuch.networks.contest.marks import points_text
 from tests.browser.conftest import Visit
-from tests.browser.pictures import NAMES, STARTED, contest
+from tests.browser.pictures import NAMES, STARTED, about, contest, node
 from tests.browser.stage import Stage
 from tests.browser.test_access import _serious
 
 LINK = {"link": "http://192.168.1.20:8000/", "address": "192.168.1.20:8000", "key": ""}
 
 
-def opened(stage: Stage, visit: Visit, width: int, *, may_change: bool = False) -> Page:
+def opened(stage: Stage, visit: Visit, width: int, *, may_change: bool = False, **tables) -> Page:
     """The page in the middle of a contest."""
     stage.tell(STARTED + 33, {"about": {"about": {"network": "none"}}})
     page = visit(width=width, anew=True)
@@ -25,7 +25,7 @@ def opened(stage: Stage, visit: Visit, width: int, *, may_change: bool = False) 
     page.route(
         "**/api/link.svg", lambda route: route.fulfill(body=code, content_type="image/svg+xml")
     )
-    stage.seek(STARTED + 33, contest())
+    stage.seek(STARTED + 33, contest() | tables)
     expect(page.locator(".people tbody tr")).to_have_count(len(NAMES))
     return page
 
@@ -128,3 +128,10 @@ def test_in_an_attack_theory_stands_beside_the_result(stage: Stage, visit: Visit
     stage.seek(STARTED + 40, contest(task="attack"))
     expect(page.get_by_role("columnheader", name="Theory")).to_be_visible()
     assert "8 %\t9 %\t3 %" in row(page, "Anna Müller")
+
+
+def test_a_fleet_shows_its_nodes_beside_the_table(stage: Stage, visit: Visit) -> None:
+    nodes = {"anna": node("anna", "miner")}
+    page = opened(stage, visit, 1280, about=about("contest"), nodes=nodes)
+    expect(page.locator("#nodes")).to_be_visible()
+    expect(page.locator(".joining")).to_be_hidden()

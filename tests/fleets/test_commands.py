@@ -24,7 +24,7 @@ from nonsuch.web.fleet import Unsupported
 from tests.parts import processes_of
 from tests.ports import free_port
 
-NETWORKS: list[str] = ["pool", "gossip", "peer", "race", "coordinator", "bitcoin"]
+NETWORKS: list[str] = ["pool", "gossip", "peer", "race", "coordinator", "bitcoin", "contest"]
 
 
 def parse(arguments: tuple[str, ...]) -> dict[str, object]:

@@ -23,6 +23,7 @@ import pytest
 from nonsuch import Target, solve
 from nonsuch.live.journal import Journal
 from nonsuch.networks.bitcoin.web.rows import FoundBlock, Week
+from nonsuch.networks.contest.web.rows import Person
 from nonsuch.networks.pool.web.rows import Job, Shard
 from nonsuch.web.observations import Observation
 from nonsuch.web.rows import About, Node, Told
@@ -52,6 +53,7 @@ class Tables(msgspec.Struct):
     shards: dict[str, Shard] = {}
     found_blocks: dict[str, FoundBlock] = {}
     weeks: dict[str, Week] = {}
+    people: dict[str, Person] = {}
 
     def job(self, message: str) -> Job | None:
         """The job with this message."""
@@ -644,6 +646,25 @@ def test_agents_have_their_names_from_the_beginning(up: Start) -> None:
     rounds.see_until(lambda now: {"agent-1", "agent-2"} <= told_to_join(now))
     assert not any("127.0.0.1" in told.text for told in rounds.see().told.values())
     rounds.stop()
+
+
+def test_a_contest_is_directed_and_keeps_its_points_when_it_is_killed(up: Start) -> None:
+    lesson = up("--network", "contest", "--nodes", "1", "--control")
+    lesson.see_until(lambda now: any(each.points for each in now.people.values()))
+    assert lesson.do("contest", {"to": "mute", "person": "player1"}) == "player1 is muted."
+    lesson.do("contest", {"to": "next"})
+    lesson.see_told("task 3 begins")
+    points = lesson.see_until(lambda now: now.people["player1"].muted).people["player1"].points
+    lesson.do("nodes/contest/kill")
+    assert lesson.see().people["player1"].presence == "left"
+    lesson.do("nodes/contest/restart")
+    player = lesson.see_until(lambda now: now.people["player1"].presence != "left").people[
+        "player1"
+    ]
+    assert (player.points, player.muted) == (points, True)
+    lesson.do("contest", {"to": "pause"})
+    lesson.see_told("has paused the contest")
+    lesson.stop()
 
 
 def test_peers_find_each_other_at_the_first_attempt(start: Start) -> None:

@@ -117,6 +117,9 @@ class ProcessFleet(Controlled):
     names_callers: ClassVar = False
     """True if the hub knows its callers only by their addresses; see `LocalHost`."""
 
+    hub_reads: ClassVar = False
+    """True if the fleet writes to the hub's standard input."""
+
     uses: ClassVar[tuple[str, ...]] = ()
     """Options of `nonsuch up` that only some networks use: "device" and "token_file"."""
 
@@ -240,7 +243,8 @@ class ProcessFleet(Controlled):
     async def _prepare(self, member: Member) -> Member:
         name, host, is_member = member.name, self.host, member.role == self.plan.role
         ports = tuple([await host.port_to(name, each) for each in member.calls])
-        child, lying = Child(name, (*self.arguments(member, ports), "--json")), None
+        reads = self.hub_reads and name == self.plan.hub
+        child, lying = Child(name, (*self.arguments(member, ports), "--json"), reads=reads), None
         port = host.port(name) if self.members_listen or not is_member else 0
         if is_member and self._about.liar:
             shared = host.threads, self.rate, self.target, host.token_variable

@@ -58,11 +58,12 @@ OUTPUT_VARIABLES = {"PYTHONUNBUFFERED": "1", "PYTHONIOENCODING": "utf-8"}
 
 @dataclass(frozen=True, slots=True)
 class Child:
-    """A process to start: `nonsuch ARGUMENTS…`, and its name."""
+    """A process to start: `nonsuch ARGUMENTS…`, and its name. If it `reads`, it has an input."""
 
     name: str
     arguments: tuple[str, ...]
     program: tuple[str, ...] = command_of("nonsuch")
+    reads: bool = False
 
 
 class Children:
@@ -107,7 +108,7 @@ class Children:
                     lambda: process,
                     *child.program,
                     *child.arguments,
-                    stdin=asyncio.subprocess.DEVNULL,
+                    stdin=asyncio.subprocess.PIPE if child.reads else asyncio.subprocess.DEVNULL,
                     stderr=asyncio.subprocess.STDOUT,
                     process_group=0,
                     pass_fds=(self._reading,),
@@ -148,6 +149,10 @@ class Children:
     def thaw(self, name: str) -> None:
         """Let a frozen child continue."""
         self._named(name).signal(signal.SIGCONT)
+
+    def write(self, name: str, line: str) -> None:
+        """Write a line to the standard input of a child that `reads`."""
+        self._named(name).write(f"{line}\n".encode())
 
     def _named(self, name: str) -> _Process:
         if name not in self._processes:
@@ -198,6 +203,12 @@ class _Process(asyncio.SubprocessProtocol):
         if self._transport is not None and self._transport.get_returncode() is None:
             self._signal(number)
 
+    def write(self, data: bytes) -> None:
+        """Write to the child's standard input, unless the child has ended."""
+        pipe = self._transport and self._transport.get_pipe_transport(0)
+        if pipe is not None and not pipe.is_closing():
+            cast(asyncio.WriteTransport, pipe).write(data)
+
     def _signal(self, number: int) -> None:
         with contextlib.suppress(ProcessLookupError, PermissionError):  # the latter on macOS
             os.killpg(self.number, number)
@@ -222,7 +233,7 @@ class _Process(asyncio.SubprocessProtocol):
             self._hear(self._name, line[at : at + LINE_BYTES_MAX].decode(errors="replace"))
 
     def pipe_connection_lost(self, fd: int, exc: Exception | None) -> None:
-        if self._rest:
+        if self._rest and fd != 0:
             self._say(self._rest)
             self._rest = b""
 

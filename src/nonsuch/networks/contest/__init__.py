@@ -9,6 +9,8 @@ NETWORK = Network(
     {"contest": Command(".cli.contest:contest", "Run a contest for a class", _BELOW)},
     section="Classes and experiments",
     plan=".plan:PLAN",
+    processes=".fleets:Processes",
+    simulated=".fleets:Simulated",
     scenarios={"contest": ".scenarios:Play"},
     picture=".web.picture:ContestPart",
     view="web/page",

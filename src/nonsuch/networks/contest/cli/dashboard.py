@@ -5,7 +5,9 @@ Without a page, the lecturer types what its buttons say.
 
 from __future__ import annotations
 
+import asyncio
 import sys
+from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -14,44 +16,25 @@ from nonsuch.cli.dashboards import new_token
 from nonsuch.cli.lines import read_lines
 from nonsuch.cli.logs import Logger
 from nonsuch.cli.terminal import errors, printable
-from nonsuch.cli.watching import Page, Watching
+from nonsuch.cli.watching import LOOK_SECONDS, Page, Watching
 from nonsuch.errors import LocalError
+from nonsuch.live.children import has_parent
 from nonsuch.live.driver import Node
 from nonsuch.live.files import write_private
 from nonsuch.live.tcp import Address
-from nonsuch.networks.contest import controls
 from nonsuch.networks.contest.contest import Contest
 from nonsuch.networks.contest.lines import PlayerWire
+from nonsuch.networks.contest.web.directing import BUTTONS, control_of, reports_of
 from nonsuch.node import LOCAL, Received
 from nonsuch.text.addresses import Place, own_host
 from nonsuch.web.fleet import Fleet
-from nonsuch.web.reports import BLOCKS_MAX, BlockSeen, ChainSeen
 from nonsuch.web.rows import About, Direction
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable
-
     from nonsuch.web.mining import Mining
 
 TOKEN = "token"
 """The file in the folder of a contest that has the token of its page."""
-
-_DONE: dict[Direction, tuple[controls.Control, str]] = {
-    "begin": (controls.Begin(), "The contest goes on."),
-    "pause": (controls.Pause(), "The contest is paused: blocks do not count now."),
-    "next": (controls.NextTask(), "The next task begins."),
-    "again": (controls.NewRound(), "A new round begins, with all points at zero."),
-}
-
-_BUTTONS: dict[str, Direction] = {
-    "start": "begin",
-    "pause": "pause",
-    "next": "next",
-    "new": "again",
-    "mute": "mute",
-    "unmute": "unmute",
-}
-"""By the first word on a button."""
 
 _TYPED = "start, pause, next task, new round, mute NAME, unmute NAME"
 
@@ -102,7 +85,7 @@ class _Directed(Watching):
             dashboard,
             page,
             log,
-            look=self._seen,
+            look=partial(reports_of, core),
             fleet=lambda about, _: _Director(about, self),
             mining=self._mining,
             is_optional=not dashboard,
@@ -111,10 +94,19 @@ class _Directed(Watching):
     async def serve(self, node: Node) -> None:
         """Serve the dashboard until the node stops, or read what the lecturer types."""
         self._node = node
-        if self._is_headless:
-            await self._read()
-        else:
+        if not self._is_headless:
             await super().serve(node)
+        elif has_parent():
+            await asyncio.gather(self._read(), self._report())
+        else:
+            await self._read()
+
+    async def _report(self) -> None:
+        """Log the table again and again, for the dashboard of `nonsuch up`."""
+        while True:
+            for fact in reports_of(self._core, asyncio.get_running_loop().time()):
+                self.log(fact)
+            await asyncio.sleep(LOOK_SECONDS)
 
     async def _read(self) -> None:
         if sys.stdin is None or sys.stdin.closed:
@@ -127,10 +119,10 @@ class _Directed(Watching):
 
     def _take(self, button: str, word: str = "", *_: str) -> str:
         """Do what a line says; what people read about it."""
-        if button not in _BUTTONS:
+        if button not in BUTTONS:
             return f"{button[:40]!r} is unknown; type {_TYPED}"
         try:
-            return self.direct(_BUTTONS[button], word)
+            return self.direct(BUTTONS[button], word)
         except LocalError as error:
             return str(error)
 
@@ -144,37 +136,13 @@ class _Directed(Watching):
 
         return ContestMining(Address(*contest, PlayerWire), self._core.people)
 
-    def _seen(self, now: float) -> Iterable[object]:
-        yield self._core.statistics(now)
-        yield ChainSeen(tuple(self._blocks()))
-
-    def _blocks(self) -> Iterable[BlockSeen]:
-        for entry in self._core.marks.last(BLOCKS_MAX):
-            block = entry.block
-            if block.name not in self._core.people.by_word:
-                continue  # The contest itself has begun the chain.
-            yield BlockSeen(block.id.hex(), block.parent.hex(), entry.height, block.name, block.at)
-
     def direct(self, direction: Direction, word: str) -> str:
         """Tell the core what the lecturer wants; what people read about it."""
-        if direction in ("mute", "unmute"):
-            is_muted, name = direction == "mute", self._name_of(word)
-            self._deliver(controls.Mute(word, is_muted))
-            return f"{name} is muted." if is_muted else f"{name} can take part again."
-        control, sentence = _DONE[direction]
-        self._deliver(control)
-        return sentence
-
-    def _deliver(self, control: controls.Control) -> None:
+        names = {each.word: each.person.name for each in self._core.people}
+        control, sentence = control_of(direction, word, names)
         assert self._node is not None
         self._node.deliver((Received(LOCAL, control),))
-
-    def _name_of(self, word: str) -> str:
-        """The name of a person. Raises `LocalError` for an unknown one."""
-        player = self._core.people.by_word.get(word)
-        if player is None:
-            raise LocalError(f"there is no person {word[:40]!r} in this contest")
-        return player.person.name
+        return sentence
 
 
 class _Director(Fleet):

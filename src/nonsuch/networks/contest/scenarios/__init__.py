@@ -22,7 +22,7 @@ from functools import partial
 
 from nonsuch.networks.contest import controls, facts
 from nonsuch.networks.contest.contest import Contest
-from nonsuch.networks.contest.people import Person, word_of
+from nonsuch.networks.contest.people import Person
 from nonsuch.networks.contest.plan import PLAN
 from nonsuch.networks.contest.player import AnswerCounted, ContestPlayer
 from nonsuch.networks.contest.records import Answer
@@ -192,7 +192,7 @@ class Play(Scenario[Story]):
             self._referee.follow(answer)
         counts = Counter(each.name for each in kept)
         for name, count in self._heard.items():
-            if count > counts[word_of(name)]:
+            if count > counts[name]:
                 raise Broken(f"{name} has heard OK for an answer that is not on the disk")
 
     def _judge_points(self) -> None:

@@ -7,16 +7,18 @@ recording of these descriptions shows all of it again.
 from __future__ import annotations
 
 import math
+from typing import ClassVar
 
 from nonsuch.networks.contest import facts
-from nonsuch.networks.contest.marks import ATTACK
+from nonsuch.networks.contest.marks import ATTACK, points_text
+from nonsuch.networks.contest.player import ContestLost, ContestReached
 from nonsuch.networks.contest.statistics import ContestStatistics, PersonStatistics
 from nonsuch.networks.contest.web.rows import ContestTotals, Person
 from nonsuch.text.words import plural
 from nonsuch.web.observations import Observation
 from nonsuch.web.pictures.board import Board, Part
 from nonsuch.web.reports import BLOCKS_MAX, ChainSeen
-from nonsuch.web.rows import Block
+from nonsuch.web.rows import GONE, Block, NodeState
 from nonsuch.web.tables import TOTALS, Single, Table
 
 PEOPLE_MAX = 2_000
@@ -29,6 +31,8 @@ MAJORITY = 0.5
 class ContestPart(Part):
     """The tables of a contest."""
 
+    nouns: ClassVar = {"miner": "player"}
+
     def __init__(self, board: Board) -> None:
         from nonsuch.study.theory import selfish  # It takes longer than all other pictures.
 
@@ -38,7 +42,26 @@ class ContestPart(Part):
         self.blocks = Table("blocks", Block, BLOCKS_MAX)
         self.totals = Single("contest_totals", ContestTotals())
 
+    def summary(self) -> str:
+        """See `Part`."""
+        total = self.totals.row
+        best = min(self.people.rows.values(), key=lambda row: row.rank, default=None)
+        if best is None or not best.points:
+            return self.no_block()
+        leader = f"{best.name} has the most points: {points_text(best.points)}"
+        return f"Height {total.height:,}: {plural(total.here, 'player')} connected; {leader}."
+
+    def state_changed(self, name: str, state: NodeState, at: float) -> None:
+        """A contest that has ended cannot report that its players have left."""
+        if name == self._board.about.row.hub and state in GONE:
+            for word, row in self.people.rows.items():
+                if row.presence != "absent":
+                    row.presence = "left"
+                    self.people.touch(word)
+
     def _described(self, now: Observation, fact: ContestStatistics) -> None:
+        if (node := self._board.nodes.get(now.node)) is not None and node.state in GONE:
+            return  # The last lines of a process may come after its end.
         totals = ContestTotals(
             fact.round,
             fact.number,
@@ -99,6 +122,14 @@ class ContestPart(Part):
 
     def _paused(self, now: Observation, fact: facts.TaskPaused) -> None:
         self._board.tell(now.at, "", "The lecturer has paused the contest.")
+
+    def _reached(self, now: Observation, fact: ContestReached) -> None:
+        self._board.set_linked(now.node, now.at, linked=True)
+        self._board.tell_of(now, " reached the contest.")
+
+    def _lost(self, now: Observation, fact: ContestLost) -> None:
+        self._board.set_linked(now.node, now.at, linked=False)
+        self._board.tell_of(now, " lost the contest.", "bad")
 
     def _replaced(self, now: Observation, fact: facts.ChainReplaced) -> None:
         text = f"{fact.name} had a longer branch: {plural(fact.blocks, 'block')} left the chain."

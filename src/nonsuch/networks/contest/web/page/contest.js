@@ -38,7 +38,8 @@ export function contest(page, root) {
   const joining = joinBox(page);
   const head = html("div", { class: "task-line" }, task, about, buttons.root);
   const beside = html("div", { class: "beside" }, joining.root, refusals.root);
-  root.append(html("div", { class: "contest" }, head, self.root, chain, table.root, beside));
+  const kind = store.about.reporter ? "contest projected" : "contest";
+  root.append(html("div", { class: kind }, head, self.root, chain, table.root, beside));
 
   /** @param {string} word */
   function choose(word) {

@@ -1,6 +1,7 @@
 // @ts-check
 /** What the dashboard shows and says of a contest. */
 
+import { maySteer } from "nonsuch/actions.js";
 import { contest } from "./contest.js";
 
 /** @type {import("nonsuch/views.js").View} */
@@ -12,7 +13,8 @@ export default {
     "The coloured line is the chain: the newest blocks, and the people who have found them.",
   ],
   tries: [
-    "Type the command beside the table in a terminal, and then HELP.",
+    [maySteer, "Kill the contest (⋯ beside its name), and restart it: all points are still there."],
+    [({ join }) => Boolean(join), "Type the command beside the table in a terminal, and then HELP."],
     "Click your name: your row stays on top, with the reason if a block was refused.",
     "Compare two people: is the difference of their blocks larger than what luck explains?",
   ],
