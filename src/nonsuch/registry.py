@@ -94,7 +94,7 @@ class Network:
             found: object = import_module(module, self.package)
             found = getattr(found, name) if name else found
             if not isinstance(found, kind):
-                raise TypeError(f"it must be a {kind.__name__}, not a {type(found).__name__}")
+                raise TypeError(f"it must be a {kind.__name__}, not {type(found).__name__}")
         return found
 
     def load_class(self, place: str, base: type[T]) -> type[T]:
@@ -151,11 +151,10 @@ def plug_ins() -> Mapping[str, Network]:
 
 def _checked(network: object) -> Network:
     if not isinstance(network, Network):
-        raise TypeError(f"it must be a Network, not a {type(network).__name__}")
-    if not all(isinstance(each, Command) for each in network.commands.values()):
-        raise TypeError("each of its commands must be a Command")
-    if not all(isinstance(each, str) for each in network.scenarios.values()):
-        raise TypeError("each of its scenarios must be a place, such as '.scenario:Play'")
+        raise TypeError(f"it must be a Network, not {type(network).__name__}")
+    for kind, parts in ((Command, network.commands), (str, network.scenarios)):
+        if not all(type(name) is str and isinstance(each, kind) for name, each in parts.items()):
+            raise TypeError(f"each value of {parts} must be a {kind.__name__}, with a text as key")
     return network
 
 
