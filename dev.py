@@ -768,7 +768,7 @@ def files(arguments: list[str]) -> int:
             return CANNOT_SET_UP
         for path in sorted((ROOT / folder).rglob("*.py")):
             text = ast.get_docstring(ast.parse(path.read_text(encoding="utf-8"))) or ""
-            lines.append(f"{path.relative_to(ROOT).as_posix():<52}{text.partition(chr(10))[0]}")
+            lines.append(f"{path.relative_to(ROOT).as_posix():<59} {text.partition(chr(10))[0]}")
     print("\n".join(lines))  # At once, so that `head` may end the pipe early.
     return 0
 

@@ -234,7 +234,8 @@ def test_the_map_shows_exactly_the_folders_that_exist() -> None:
     drawn = [block.text for block in blocks(ARCHITECTURE, "text")]
     (mapped,) = (folders(text) for text in drawn if text.startswith("src/nonsuch/\n"))
     there = {path.parent.relative_to(ROOT).as_posix() for path in PACKAGE.rglob("*.py")}
-    assert sorted(mapped) == sorted(f"{folder}/" for folder in there)
+    parts = re.compile(r".*/(networks/\w+|study)/(cli|scenarios|web)")  # A table explains these.
+    assert sorted(mapped) == sorted(f"{folder}/" for folder in there if not parts.fullmatch(folder))
 
 
 def test_the_list_of_files_says_what_each_is_for() -> None:
@@ -248,7 +249,7 @@ def test_every_file_that_the_map_names_exists() -> None:
     named = re.findall(r"(?:\w+/)+\w+\.(?:py|js)\b", ARCHITECTURE)
     assert named
     for name in named:
-        assert (PACKAGE / name).exists() or (ROOT / name).exists(), name
+        assert any((at / name).exists() for at in (PACKAGE, ROOT, PACKAGE / "networks/pool")), name
 
 
 def test_the_latest_release_in_the_changelog_has_this_version() -> None:

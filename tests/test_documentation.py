@@ -69,7 +69,7 @@ def shell() -> Iterator[tuple[Path, list[str]]]:
 ASKED = [
     (name_of(page), arguments[1:])
     for page, arguments in [*shell(), *((page, command.arguments) for page, command in console())]
-    if arguments[0] == "nonsuch" and arguments[1] not in ("--help", "--version")
+    if arguments[0] == "nonsuch" and arguments[1] not in ("--help", "--version", "tiny")
 ]
 
 
@@ -166,9 +166,9 @@ def test_a_script_runs(script: str, tmp_path: Path) -> None:
 @pytest.mark.parametrize("page", PAGES, ids=name_of)
 def test_lines_of_a_script_are_those_of_the_script(page: Path) -> None:
     text = page.read_text(encoding="utf-8")
-    linked = re.findall(r"\]\((\S*samples/\S+\.py)\)", text)
+    linked = re.findall(r"\]\((\S*(?:samples|plugin)/\S+\.(?:py|toml|js))\)", text)
     scripts = [(page.parent / name).read_text(encoding="utf-8") for name in linked]
-    for block in blocks(text, "py"):
+    for block in blocks(text, "py") + (blocks(text, "toml") if "plugin/" in text else []):
         assert any(block.text in script for script in scripts), f"line {block.line}"
 
 

@@ -100,13 +100,13 @@ def segment(lines: list[bytes], node: ast.expr) -> str:
 
 
 def modules(area: str) -> Iterator[str]:
-    """The modules of a package, or the one module that is named."""
+    """The modules of a package, or the one module that is named. Of a network, those of nodes."""
     module = importlib.import_module(area)
     if not hasattr(module, "__path__"):
         yield area
         return
     for each in pkgutil.walk_packages(module.__path__, f"{area}."):
-        if not each.ispkg:
+        if not each.ispkg and not re.search(r"\.(cli|fleets|scenarios|web)\b", each.name):
             yield each.name
 
 

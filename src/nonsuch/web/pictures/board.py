@@ -87,7 +87,11 @@ def _kind_handled(method: FunctionType) -> type[msgspec.Struct] | None:
 
 
 class Part:
-    """The tables for one kind of network."""
+    """The tables for one kind of network: each attribute that is a `Table` goes to the browser.
+
+    Each method with the parameters `now` and `fact` handles the facts with the name and the fields
+    of the type of `fact`.
+    """
 
     reported: ClassVar[tuple[ModuleType, ...]] = ()
     """The modules with facts that have a sentence of their own."""
