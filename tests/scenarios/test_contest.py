@@ -11,8 +11,8 @@ from nonsuch.networks.contest.contest import Contest
 from nonsuch.networks.contest.judge import Judge
 from nonsuch.networks.contest.marks import Marks
 from nonsuch.networks.contest.records import FIRST_RULES
-from nonsuch.networks.contest.scenarios import Play, Story
 from nonsuch.networks.contest.scenarios.cheats import CHEATS
+from nonsuch.networks.contest.scenarios.contest import Play, Story
 from nonsuch.scenarios.base import Broken
 from tests.scenarios.histories import hashes_elsewhere
 

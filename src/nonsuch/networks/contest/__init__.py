@@ -11,7 +11,7 @@ NETWORK = Network(
     plan=".plan:PLAN",
     processes=".fleets:Processes",
     simulated=".fleets:Simulated",
-    scenarios={"contest": ".scenarios:Play"},
+    scenarios={"contest": ".scenarios.contest:Play"},
     picture=".web.picture:ContestPart",
     view="web/page",
 )
