@@ -5,8 +5,8 @@
 What must hold for the frames between a node and its keeper, at both ends: any bytes, cut into any
 segments, give messages, a wait for more, or RemoteProtocolError, and never anything else. The
 result does not depend on the segments. Decoded messages can be encoded and decoded again. For bare
-text, a node's wire returns what it got, and a client's wire one reply or one error. If this does
-not hold, the input is printed in hex and the exit code is 1.
+text, a node's wire returns what it got. If this does not hold, the input is printed in hex and the
+exit code is 1.
 """
 
 from __future__ import annotations
@@ -32,11 +32,10 @@ from nonsuch.networks.race.messages import (
     Message,
     Refused,
     Replaced,
-    Reply,
     Welcome,
     Won,
 )
-from nonsuch.networks.race.wire import REPLY_BYTES_MAX, ClientWire, KeeperWire, TextWire
+from nonsuch.networks.race.wire import KeeperWire, TextWire
 
 INPUT_BYTES_MAX = 4096
 
@@ -56,7 +55,6 @@ def fuzz_one(data: bytes) -> None:
         assert all(isinstance(piece, Fragment) for piece in heard)
         assert b"".join(piece.data for piece in heard if isinstance(piece, Fragment)) == data
     assert TextWire().end() == [End()]
-    assert {reply(segments) for segments in segmentations} == {reply([data])}
 
 
 def outcome(segments: Iterable[bytes], dialled: bool) -> list[bytes] | str:
@@ -74,20 +72,6 @@ def outcome(segments: Iterable[bytes], dialled: bool) -> list[bytes] | str:
         assert [wire.encode(each) for each in KeeperWire(dialled=True).feed(again)] == [again]
         assert isinstance(message, Message)
     return said
-
-
-def reply(segments: Iterable[bytes]) -> str | None:
-    """The reply that a client gets; None if it is invalid."""
-    wire = ClientWire()
-    try:
-        for segment in segments:
-            assert wire.feed(segment) == []
-    except RemoteProtocolError:
-        return None
-    (said,) = wire.end()
-    assert isinstance(said, Reply)
-    assert len(said.text) <= REPLY_BYTES_MAX
-    return said.text
 
 
 def number(random: Random) -> int:

@@ -61,7 +61,7 @@ async def test_what_is_wrong_with_a_node_is_one_line_that_says_what_to_do(
         return answer if method == "getblocktemplate" else result(CHAIN)
 
     async with answering(answered) as url:
-        node = await RpcNode.connect(url, user="anna", password="secret")
+        node = await RpcNode.connect(url.replace("//", "//anna@"), password="secret")
         with pytest.raises(NodeUnusable, match=said) as failed:
             await node.template()
     assert str(failed.value).isprintable()

@@ -23,7 +23,7 @@ from nonsuch.live.journal import Journal
 from nonsuch.networks.race import facts
 from nonsuch.networks.race import serving as desk
 from nonsuch.networks.race.cli.owner import LedgerOwner, LedgerUnusable
-from nonsuch.networks.race.ledger import Entry, LedgerDamaged
+from nonsuch.networks.race.ledger import Entry
 from nonsuch.networks.race.ledgers import ledger_file as ledgers
 from nonsuch.networks.race.ledgers import open_ledger
 from nonsuch.networks.race.messages import (
@@ -142,7 +142,7 @@ async def test_a_watching_node_hears_that_it_has_lost_although_the_file_was_not_
     assert isinstance(won.answer, Won)
     assert isinstance(lost, Told)
     assert isinstance(lost.answer, Lost)
-    assert (won.seat, lost.seat, lost.answer.winner) == (2, 1, "Node2")
+    assert (won.connection, lost.connection, lost.answer.winner) == (2, 1, "Node2")
     assert len(open_ledger(str(tmp_path / "ledger.json")).read()) == 1
 
 
@@ -270,7 +270,7 @@ def test_an_invalid_entry_is_reported_with_its_file(name: str, tmp_path: Path, r
         entries.append({"node": "Node1"})
     ledger.close()
     place = str(tmp_path / "ledger")
-    with pytest.raises(LedgerDamaged, match=f"^{place}: entry 1 of the ledger has no text"):
+    with pytest.raises(LocalError, match=f"^{place}: entry 1 of the ledger has no text"):
         LedgerOwner(name, Log())
     assert f"{place}: entry 1 of the ledger has no text" in run("race", "ledger", name).errors
 
@@ -295,8 +295,8 @@ async def test_nodes_that_ask_more_than_can_wait_are_sent_away(
             owner.hear(Asked(2, Leave()))
             fcntl.flock(lock, fcntl.LOCK_UN)
             await core.until(lambda: len(core.messages) >= 4)
-    seats = [each.seat for each in core.messages[2:] if isinstance(each, Told)]
-    assert seats == [1, 3]
+    connections = [each.connection for each in core.messages[2:] if isinstance(each, Told)]
+    assert connections == [1, 3]
 
 
 def test_a_ledger_of_another_program_is_shown_without_impossible_times(

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import ast
-import asyncio
 import hashlib
 import json
 import pickle
@@ -13,9 +12,6 @@ from collections.abc import Callable
 
 import pytest
 
-from nonsuch.errors import LocalError
-from nonsuch.networks.peer.scenarios.mixed import WIRES
-from nonsuch.networks.peer.submitting import submit_transaction
 from tests.ports import free_port
 from tests.processes.conftest import EVENT_SECONDS, Network, Process
 
@@ -177,18 +173,6 @@ def test_ask_sees_the_pool_that_a_published_neighbour_may_not_see(network: Netwo
     asked = network.start("ask", str(port), "hb", "--dialect", "pickle")
     assert (asked.wait(), asked.output) == (0, "1 block · 1 waiting\n")
     server.close()
-
-
-def test_a_dashboard_gives_a_peer_of_a_dialect_transactions(
-    network: Network, dialect: Dialect
-) -> None:
-    port = free_port()
-    ours = start(network, dialect, port)
-    place, wire = ("127.0.0.1", port), WIRES[dialect.name][0]
-    asyncio.run(submit_transaction("user0001", "hello", *place, dialect=wire))
-    ours.wait_for("transaction accepted", content="hello")
-    with pytest.raises(LocalError, match="refused"):
-        asyncio.run(submit_transaction("user0001", "a | b", *place, dialect=wire))
 
 
 def test_a_pickle_that_would_run_something_runs_nothing(network: Network) -> None:

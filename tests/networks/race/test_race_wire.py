@@ -38,8 +38,6 @@ from nonsuch.networks.race.messages import (
 from nonsuch.networks.race.wire import (
     ANSWER_BYTES_MAX,
     QUESTION_BYTES_MAX,
-    REPLY_BYTES_MAX,
-    ClientWire,
     KeeperWire,
     TextWire,
 )
@@ -149,19 +147,6 @@ def test_bare_text_is_told_as_it_comes_with_its_end() -> None:
     assert wire.end() == [End()]
     assert wire.encode(Reply(ACCEPTED)) == b"Transaction received. Processing POW..."
     assert wire.encode(End()) == b""
-
-
-def test_a_client_hears_one_reply() -> None:
-    wire = ClientWire()
-    assert wire.encode(Fragment(b"text")) == b"text"
-    assert wire.encode(End()) == b""
-    assert wire.feed(b"Transaction received.") == []
-    assert wire.feed(b" Processing POW...") == []
-    assert wire.end() == [Reply(ACCEPTED)]
-    with pytest.raises(RemoteProtocolError):
-        wire.feed(b"x" * (REPLY_BYTES_MAX + 1))
-    with pytest.raises(RemoteProtocolError):
-        wire.feed(b"x")
 
 
 @given(st.binary(max_size=300))

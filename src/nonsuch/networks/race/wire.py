@@ -8,14 +8,10 @@ from __future__ import annotations
 
 import msgspec
 
-from nonsuch.errors import RemoteProtocolError
 from nonsuch.networks.race import messages
 from nonsuch.networks.race.messages import End, Fragment, Hello, Message, Reply
 from nonsuch.protocols.frames import FrameWire
 from nonsuch.protocols.services import KEEPER
-
-REPLY_BYTES_MAX = 4096
-"""Longest reply of a node, which is one line."""
 
 ANSWER_BYTES_MAX = 4096
 """Four times the length of a hello or an answer with the longest texts."""
@@ -44,34 +40,6 @@ class TextWire:
     def encode(self, message: object) -> bytes:
         """The bytes of a reply; empty for anything else."""
         return message.text.encode() if isinstance(message, Reply) else b""
-
-
-class ClientWire:
-    """A client's end. Everything until the node ends the connection is the reply."""
-
-    __slots__ = ("_buffer",)
-
-    name = "text"
-
-    def __init__(self) -> None:
-        self._buffer = b""
-
-    def feed(self, data: bytes) -> list[object]:
-        """Take more of the reply. Raises `RemoteProtocolError` if it is too long."""
-        if len(self._buffer) + len(data) > REPLY_BYTES_MAX:
-            self._buffer = bytes(REPLY_BYTES_MAX)  # So every later call fails too.
-            raise RemoteProtocolError(f"the reply has more than {REPLY_BYTES_MAX} bytes")
-        self._buffer += data
-        return []
-
-    def end(self) -> list[object]:
-        """The node has closed the connection: the reply is complete."""
-        text, self._buffer = self._buffer.decode(errors="replace"), b""
-        return [Reply(text)]
-
-    def encode(self, message: object) -> bytes:
-        """The bytes of a piece of a transaction; empty for anything else."""
-        return message.data if isinstance(message, Fragment) else b""
 
 
 class KeeperWire(FrameWire[Message]):

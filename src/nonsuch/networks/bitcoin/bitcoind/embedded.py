@@ -105,10 +105,6 @@ class EmbeddedNode:
                 while not is_so():
                     await self._grown.wait()
 
-    async def best(self) -> str:
-        """The hash of the last block."""
-        return self.blocks.tip.hash
-
     async def submit(self, block: str) -> Verdict:
         """Add a block in hex, and say what became of it."""
         try:

@@ -207,13 +207,11 @@ class _Login(NamedTuple):
 class RpcNode:
     """A node at a URL such as `http://127.0.0.1:8332`. Make one with `connect`."""
 
-    def __init__(
-        self, url: str, *, user: str = "", password: str = "", cookie: Path | None = None
-    ) -> None:
+    def __init__(self, url: str, *, password: str = "", cookie: Path | None = None) -> None:
         # The URL may have a password, so the message does not show it.
         found = read_url(url, _PORTS, f"the node's address is not valid; {_WRITE}")
         name, _, secret = found.login.partition(":")
-        self.user = user or unquote(name)
+        self.user = unquote(name)
         self._login = _Login(self.user, unquote(secret) or password, cookie)
         self._client = HttpClient(found)
         self._authorization = ""
@@ -224,11 +222,9 @@ class RpcNode:
         self.work = 0
 
     @classmethod
-    async def connect(
-        cls, url: str, *, user: str = "", password: str = "", cookie: Path | None = None
-    ) -> RpcNode:
+    async def connect(cls, url: str, *, password: str = "", cookie: Path | None = None) -> RpcNode:
         """Ask a node for its chain. Raises `NodeUnusable` if it does not answer."""
-        node = cls(url, user=user, password=password, cookie=cookie)
+        node = cls(url, password=password, cookie=cookie)
         await node.open()
         return node
 

@@ -96,7 +96,6 @@ class _Job(NamedTuple):
 
     client: str
     submit: Submit
-    puzzle: Puzzle
     answer: int | None
 
 
@@ -163,7 +162,7 @@ class Play(Scenario[Story]):
             answer = next((nonce for nonce in nonces if target.admits(ranks[nonce])), None)
         data = None if target is None else target_bytes(target)
         submit = Submit(f"job-{client}", PuzzleForm.of(puzzle), first, last, data)
-        return _Job(client, submit, puzzle, answer)
+        return _Job(client, submit, answer)
 
     def _last(self) -> int:
         """The last nonce of a job."""
@@ -175,7 +174,7 @@ class Play(Scenario[Story]):
         puzzle, last = liteminer(b"message %d" % self.rng.randrange(MESSAGES)), self._last()
         ranks = _ranks(puzzle)
         submit = Submit("job", PuzzleForm.of(puzzle), 0, last)
-        return _Job(LITEMINER_CLIENT, submit, puzzle, min(range(last + 1), key=ranks.__getitem__))
+        return _Job(LITEMINER_CLIENT, submit, min(range(last + 1), key=ranks.__getitem__))
 
     def _add_nodes(self) -> None:
         world, rng = self.world, self.rng

@@ -18,7 +18,7 @@ from nonsuch.cli import options
 from nonsuch.cli.options import argument, option
 from nonsuch.cli.terminal import errors, output, printable
 from nonsuch.live.files import write_common
-from nonsuch.networks.race.ledger import Ledger, has_own_hash
+from nonsuch.networks.race.ledger import LedgerIndex, has_own_hash
 from nonsuch.networks.race.ledgers import open_ledger
 from nonsuch.networks.race.ledgers.entries import Entry
 from nonsuch.text.words import plural
@@ -91,7 +91,7 @@ def _read(name: str) -> list[Entry]:
     with closing(open_ledger(name)) as opened:
         entries = opened.read()
     try:
-        Ledger(entries)  # It raises an error that names an invalid entry.
+        LedgerIndex(entries)  # It raises an error that names an invalid entry.
     except LocalError as error:
         raise LocalError(f"{path}: {error}") from None
     return entries

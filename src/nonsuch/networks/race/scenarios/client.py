@@ -6,8 +6,7 @@ from collections.abc import Sequence
 from functools import partial
 
 from nonsuch.core import BaseCore
-from nonsuch.networks.race.messages import Reply
-from nonsuch.node import Connected, Dial, Disconnected, Received, Started
+from nonsuch.node import Connected, Dial, Disconnected, Started
 
 
 class Client(BaseCore):
@@ -16,7 +15,6 @@ class Client(BaseCore):
     def __init__(self, pieces: Sequence[tuple[float, object]]) -> None:
         super().__init__()
         self._pieces = pieces
-        self.reply = ""
 
     def on_started(self, event: Started) -> None:
         """Connect."""
@@ -28,11 +26,6 @@ class Client(BaseCore):
         for wait_seconds, piece in self._pieces:
             when += wait_seconds
             self.at(when, partial(self.send, event.peer, piece))
-
-    def on_received(self, event: Received) -> None:
-        """Keep the reply."""
-        if isinstance(event.message, Reply):
-            self.reply = event.message.text
 
     def on_disconnected(self, event: Disconnected) -> None:
         """Every reply ends its connection."""
