@@ -27,6 +27,8 @@ import math
 from collections import deque
 from collections.abc import Callable
 
+import msgspec
+
 from nonsuch.chain.orphans import Awaiting
 from nonsuch.chain.tree import BlockTree
 from nonsuch.core import BaseCore
@@ -50,28 +52,20 @@ TIPS_MAX = 1024
 """Tips of our chain that are remembered, to know how it has grown."""
 
 
-class Adoption:
-    """Watches one tree, and calls `adopt` with the missing parent of a branch to accept.
+class Adoption(msgspec.Struct, eq=False):
+    """Watches one tree, and calls `_adopt` with the missing parent of a branch to accept.
 
-    `work` is that of a block: all have the same. `gap_since` says when a gap began (`gaps.py`).
+    `_work` is that of a block: all have the same. `_gap_since` says when a gap began (`gaps.py`).
     """
 
-    def __init__(
-        self,
-        core: BaseCore,
-        tree: BlockTree[Block],
-        work: int,
-        adopt: Callable[[bytes], None],
-        gap_since: Callable[[], float],
-    ) -> None:
-        self._core = core
-        self._tree = tree
-        self._work = work
-        self._adopt = adopt
-        self._gap_since = gap_since
-        self._tips: deque[tuple[float, int]] = deque(maxlen=TIPS_MAX)
-        self._joined: deque[float] = deque(maxlen=JOINED_BLOCKS + 1)
-        self._balance = 0
+    _core: BaseCore
+    _tree: BlockTree[Block]
+    _work: int
+    _adopt: Callable[[bytes], None]
+    _gap_since: Callable[[], float]
+    _tips: deque[tuple[float, int]] = msgspec.field(default_factory=lambda: deque(maxlen=TIPS_MAX))
+    _joined: deque[float] = msgspec.field(default_factory=lambda: deque(maxlen=JOINED_BLOCKS + 1))
+    _balance: int = 0
 
     def grown(self, *, own: bool, was_away: bool) -> None:
         """Note that a block of ours, or of another miner, has joined the tree."""

@@ -271,18 +271,6 @@ Request = SubmitTransaction | AskTemplate | OfferProof | AskChain | AskStatus | 
 Answer = Verdict | Template | Reward | Chain | Status | Stopped
 """What a peer answers."""
 
-Message = (
-    Hello
-    | Welcome
-    | Refused
-    | Heartbeat
-    | AskHeaders
-    | Headers
-    | AskBlocks
-    | Blocks
-    | AnnounceBlock
-    | AskTransactions
-    | Transactions
-    | Request
-    | Answer
-)
+_OfBlocks = AskHeaders | Headers | AskBlocks | Blocks | AnnounceBlock
+_OfTransactions = AskTransactions | Transactions
+Message = Hello | Welcome | Refused | Heartbeat | _OfBlocks | _OfTransactions | Request | Answer

@@ -15,6 +15,8 @@ import socket
 import ssl
 from collections.abc import Callable
 
+import msgspec
+
 from nonsuch.errors import LocalError, check_text
 from nonsuch.live.driver import Node
 from nonsuch.live.run import answered_in_time
@@ -238,21 +240,14 @@ async def _withdraw(hello: Hello, job: str, address: Address) -> bool:
     return core.heard
 
 
-class _Watcher:
+class _Watcher(msgspec.Struct, eq=False):
     """Passes the progress of a job on, and logs once why a call waits."""
 
-    def __init__(
-        self,
-        core: Client,
-        place: Place,
-        question: Question,
-        progress: Callable[[Progress], None] | None,
-    ) -> None:
-        self._core = core
-        self._place = place
-        self._question = question
-        self._progress = progress
-        self._is_told = False
+    _core: Client
+    _place: Place
+    _question: Question
+    _progress: Callable[[Progress], None] | None
+    _is_told: bool = False
 
     def __call__(self, fact: object) -> None:
         status = self._core.status

@@ -143,14 +143,7 @@ class Notices:
         self._held.pop("node", None)
 
 
-_Block = (
-    facts.BlockFound
-    | facts.BlockWon
-    | facts.BlockLost
-    | facts.BlockRefused
-    | facts.BlockUnsent
-    | facts.BlockMatured
-)
+_Block = facts.BlockFound | facts.Judged | facts.BlockMatured
 
 
 def _of_block(fact: _Block) -> str:

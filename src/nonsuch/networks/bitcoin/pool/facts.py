@@ -176,3 +176,7 @@ class BlockMatured(_Block, frozen=True):
     """The block has 100 confirmations, so its reward can be spent."""
 
     sentence = reporting.Sentence(" can spend the reward of block {height}.", "good")
+
+
+Judged = BlockWon | BlockLost | BlockRefused | BlockUnsent
+"""What can become of a block that the pool sends to the node."""

@@ -42,6 +42,7 @@ from nonsuch.networks.bitcoin.pool.records import (
     BlockKept,
     BlockPaid,
     BlockShared,
+    OfBlocks,
     PoolMarked,
 )
 from nonsuch.networks.bitcoin.pool.settings import PoolSettings
@@ -112,21 +113,19 @@ class FoundBlocks:
     def __len__(self) -> int:
         return len(self._blocks)
 
-    def restore(self, record: BlockKept | BlockPaid | BlockShared | PoolMarked) -> None:
+    def restore(self, record: OfBlocks) -> None:
         """Read a record from disk."""
         if isinstance(record, PoolMarked):
             self.mark, self._missed_from = record.mark, record.height
-            return
-        if isinstance(record, BlockShared):
+        elif isinstance(record, BlockShared):
             self._shared[record.number] = record
-            return
-        if isinstance(record, BlockPaid):
+        elif isinstance(record, BlockPaid):
             self._paid[record.number] = record
-            return
-        self._blocks[record.number] = record
-        self._number = max(self._number, record.number)
-        if record.result == "won":
-            self._won_before.add(record.number)
+        else:
+            self._blocks[record.number] = record
+            self._number = max(self._number, record.number)
+            if record.result == "won":
+                self._won_before.add(record.number)
 
     def wants(self, find: Find) -> bool:
         """Whether this block must go to the node at once. On regtest none must; see `offer`."""

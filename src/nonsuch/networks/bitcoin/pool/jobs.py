@@ -15,6 +15,8 @@ from __future__ import annotations
 
 import random
 
+import msgspec
+
 from nonsuch.basics.recent import Recent
 from nonsuch.core import BaseCore
 from nonsuch.errors import LocalError
@@ -69,45 +71,22 @@ def shared_for(program: str) -> Payee:
     return SHARED_SHORT if _SHORT_PROGRAM in program.lower() else SHARED
 
 
-class Work:
+class Work(msgspec.Struct, eq=False):
     """A template that was sent to all miners at `timestamp`. `serial` is the last one used.
 
-    `works` is the work of each output script, if the miners share a block. For `total` see `Split`.
+    `_works` is the work of each output script, if the miners share a block; `Split` has `_total`.
     """
 
-    __slots__ = (
-        "_jobs",
-        "_mark",
-        "_notices",
-        "_tag",
-        "_total",
-        "_works",
-        "number",
-        "serial",
-        "template",
-        "timestamp",
-    )
-
-    def __init__(
-        self,
-        number: int,
-        template: Template,
-        timestamp: int,
-        tag: bytes,
-        mark: bytes,
-        works: dict[bytes, float] | None = None,
-        total: float = 0.0,
-    ) -> None:
-        self.number = number
-        self.template = template
-        self.timestamp = timestamp
-        self.serial = 0
-        self._tag = tag
-        self._mark = mark
-        self._works = works or {}
-        self._total = total
-        self._jobs: dict[bytes, Job] = {}
-        self._notices: dict[tuple[bytes, int, bool], Notify] = {}
+    number: int
+    template: Template
+    timestamp: int
+    _tag: bytes
+    _mark: bytes
+    _works: dict[bytes, float] = {}
+    _total: float = 0.0
+    serial: int = 0
+    _jobs: dict[bytes, Job] = {}
+    _notices: dict[tuple[bytes, int, bool], Notify] = {}
 
     def job(self, script: bytes) -> Job:
         """The job whose reward goes to an output script. Raises `LocalError` if it is too long."""

@@ -42,11 +42,8 @@ from nonsuch.networks.bitcoin.pool.jobs import MARK_BYTES, Jobs, read_job
 from nonsuch.networks.bitcoin.pool.miners import Miners
 from nonsuch.networks.bitcoin.pool.records import (
     KEY_SUBJECT,
-    BlockKept,
-    BlockPaid,
-    BlockShared,
+    OfBlocks,
     PoolKeyed,
-    PoolMarked,
     SharesCounted,
     WindowWork,
     WorkerRecent,
@@ -135,7 +132,7 @@ class Pool(Server[Session]):
                 self._workers.add(record)
             elif isinstance(record, WorkerRecent):
                 self._workers.restore(record)
-            elif isinstance(record, BlockKept | BlockPaid | BlockShared | PoolMarked):
+            elif isinstance(record, OfBlocks):
                 self._blocks.restore(record)
             elif isinstance(record, WindowWork) and self._window is not None:
                 self._window.restore(record)

@@ -150,15 +150,9 @@ def window_subject(number: int) -> str:
     return f"window-{number}"
 
 
-Record: TypeAlias = (
-    SharesCounted
-    | BlockKept
-    | BlockPaid
-    | PoolMarked
-    | WorkerRecent
-    | WindowWork
-    | BlockShared
-    | PoolKeyed
-)
+OfBlocks: TypeAlias = BlockKept | BlockPaid | BlockShared | PoolMarked
+"""The records from which the found blocks are restored."""
+
+Record: TypeAlias = SharesCounted | WorkerRecent | WindowWork | PoolKeyed | OfBlocks
 
 encode_record, decode_record = record_codec(Record)

@@ -47,7 +47,6 @@ LOOK_SECONDS_MAX = 2.0
 _ADDRESS = re.compile(r"[0-9A-Za-z]{30,}")
 """Nearly all addresses are longer: they have 34 to 62 characters."""
 
-_Judged = facts.BlockWon | facts.BlockLost | facts.BlockRefused | facts.BlockUnsent
 
 _STATES: dict[str, rows.FoundState] = {"won": "won", "lost": "lost", "refused": "refused"}
 """What became of a block, by its result in the statistics. All others are still on the way."""
@@ -210,7 +209,7 @@ class BitcoinPart(Part):
         self.blocks.put(block, row)
         return row
 
-    def _judged(self, fact: _Judged, state: rows.FoundState, why: str = "") -> rows.FoundBlock:
+    def _judged(self, fact: facts.Judged, state: rows.FoundState, why: str = "") -> rows.FoundBlock:
         """Note what became of a block."""
         row = self._block(fact.block, fact.height, fact.worker)
         self._set_state(row, state, why)

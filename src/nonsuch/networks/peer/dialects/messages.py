@@ -55,6 +55,7 @@ NUMBER_MAX = 2**64 - 1
 _PROOF_DIGITS_MAX = len(str(NUMBER_MAX))
 
 Text = Annotated[str, Meta(max_length=TEXT_CHARACTERS_MAX)]
+_Texts = Annotated[tuple[Text, ...], Meta(max_length=BLOCK_TRANSACTIONS_MAX)]
 Number = Annotated[int, Meta(ge=0)]  # The readers check `NUMBER_MAX`.
 
 
@@ -116,16 +117,7 @@ Request = (
 # Answers.
 
 
-class Block(
-    msgspec.Struct,
-    frozen=True,
-    omit_defaults=True,
-    rename={
-        "transactions": "transaction",
-        "previous_hash": "previousHash",
-        "current_hash": "currentHash",
-    },
-):
+class Block(msgspec.Struct, frozen=True, omit_defaults=True, rename="camel"):
     """A block. `index` is 1 for the genesis; `timestamp` is `YYYY-MM-DD HH:MM:SS.ffffff`.
 
     `transactions` are `tx|sender|content`. In `pickle`, a published peer adds to each the time at
@@ -135,11 +127,11 @@ class Block(
 
     index: Number
     timestamp: Text
-    transactions: Annotated[tuple[Text, ...], Meta(max_length=BLOCK_TRANSACTIONS_MAX)]
+    transactions: _Texts = msgspec.field(name="transaction")
     proof: Number
     previous_hash: Text
     current_hash: Text
-    times: Annotated[tuple[Text, ...], Meta(max_length=BLOCK_TRANSACTIONS_MAX)] = ()
+    times: _Texts = ()
 
 
 Entry = tuple[Text, Text]

@@ -45,9 +45,7 @@ QUOTED_CHARACTERS_MAX = 10 * TEXT_CHARACTERS_MAX
 """Characters of a text as it is printed: the longest escape has ten characters."""
 
 
-class _Shown(
-    msgspec.Struct, rename={"previous_hash": "previousHash", "current_hash": "currentHash"}
-):
+class _Shown(msgspec.Struct, rename="camel"):
     """A block as its dict shows it."""
 
     index: Number
