@@ -52,17 +52,8 @@ class Processes(ProcessFleet):
         where = (at(self.host.port(name)), ",".join(map(at, ports)))
         first = ("genesis",) if name == FIRST else ()
         store = self.kept("--store", f"{name}.store")
-        return (
-            "gossip",
-            *where,
-            *first,
-            "--name",
-            name,
-            "--target",
-            self.target,
-            *store,
-            *self.threads,
-        )
+        settings = ("--name", name, "--target", self.target)
+        return "gossip", *where, *first, *settings, *store, *self.threads
 
 
 class Simulated(SimulatedFleet):

@@ -145,14 +145,8 @@ class Play(Scenario[Story]):
                 difficulty, wires = difficulty or DIFFICULTY, stratum2
                 address = PoolAddress(POOL, 0)
             login = Login(user, difficulty=difficulty, rolls_versions=rolls)
-            world.add(
-                name,
-                partial(self._miner, login, address),
-                hash_rate=rate,
-                dials=POOL,
-                wires=wires,
-                **some_clock(world.rng),
-            )
+            miner = partial(self._miner, login, address)
+            world.add(name, miner, hash_rate=rate, dials=POOL, wires=wires, **some_clock(world.rng))
         self._set_workers(HASH_RATES[-1] / WORKERS)
 
     def _pool(self) -> Pool:

@@ -120,22 +120,20 @@ class Play(Scenario[Story]):
 
     def _add_nodes(self) -> None:
         world = self.world
-        world.add(
-            COORDINATOR,
-            lambda: Coordinator(self._settings, world.new_rng(), ORIGIN_SECONDS),
-            listens=True,
-            clock_rate=world.rng.uniform(0.98, 1.02),
-        )
+        clock_rate = world.rng.uniform(0.98, 1.02)
+        world.add(COORDINATOR, self._new_coordinator, listens=True, clock_rate=clock_rate)
         for name in self._agents:
-            world.add(
-                name,
-                lambda: Agent(AgentSettings(), world.new_rng()),
-                hash_rate=HASH_RATE * world.rng.uniform(0.5, 1.5),
-                **self.plan.links((COORDINATOR,)),
-                **some_clock(world.rng),
-            )
+            rate = HASH_RATE * world.rng.uniform(0.5, 1.5)
+            links, clock = self.plan.links((COORDINATOR,)), some_clock(world.rng)
+            world.add(name, self._new_agent, hash_rate=rate, **links, **clock)
         for kind in self.cheats:
             world.add(kind, partial(self._cheat, kind), dials=COORDINATOR)
+
+    def _new_coordinator(self) -> Coordinator:
+        return Coordinator(self._settings, self.world.new_rng(), ORIGIN_SECONDS)
+
+    def _new_agent(self) -> Agent:
+        return Agent(AgentSettings(), self.world.new_rng())
 
     def _cheat(self, kind: str) -> Cheat:
         return Cheat(kind, self.world.new_rng())
@@ -218,9 +216,8 @@ class Play(Scenario[Story]):
         records = self.world.records(COORDINATOR)
         headers = [each.data for each in records if isinstance(each, Header)]
         ids = check_chain(headers, TARGET)
-        if len(ids) != len(records) or ids != [
-            entry.block.id.hex() for entry in self._coordinator.ledger.tree
-        ]:
+        in_memory = [entry.block.id.hex() for entry in self._coordinator.ledger.tree]
+        if len(ids) != len(records) or ids != in_memory:
             raise Broken("the chain on the disk is not the one in memory")
         for _, fact in self.facts_of(facts.BlockAccepted):
             if fact.height >= len(ids) or ids[fact.height] != fact.block:

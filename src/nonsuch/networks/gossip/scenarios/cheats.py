@@ -123,16 +123,16 @@ class Cheat(Follower):
         super().__init__(kind, target, rng)
         self._chance = self.tick_seconds / block_seconds
         self._forge = forge
-        self._heard: deque[Announcement] = deque(maxlen=HEARD_MAX)
+        self.heard: deque[Announcement] = deque(maxlen=HEARD_MAX)
 
     def _hear(self, block: Block) -> None:
-        self._heard.append(block.announcement)
+        self.heard.append(block.announcement)
         super()._hear(block)
 
     def _act(self) -> None:
         match self._name:
-            case "storm" if self._heard:
-                self._repeat(self._rng.choices(self._heard, k=STORM_DATAGRAMS))
+            case "storm" if self.heard:
+                self._repeat(self._rng.choices(self.heard, k=STORM_DATAGRAMS))
             case "lazy":
                 self._number += 1
                 data = b"lazy %d" % self._number
@@ -156,8 +156,3 @@ class Cheat(Follower):
     def _finds(self) -> bool:
         """Whether it finds a block in this tick."""
         return self._tip != ROOT and self._rng.random() <= self._chance
-
-    @property
-    def heard(self) -> list[Announcement]:
-        """The blocks that it remembers, for a spoofer to send."""
-        return list(self._heard)

@@ -18,7 +18,6 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import partial
 
-from nonsuch.networks.gossip.messages import Block
 from nonsuch.networks.gossip.miner import Miner
 from nonsuch.networks.gossip.plan import PLAN
 from nonsuch.networks.gossip.scenarios.cheats import CHEATS, Cheat
@@ -109,14 +108,11 @@ class _Group:
     def miner(self, name: str) -> Miner:
         return self.world.core_of(name, Miner)
 
-    def tip(self, name: str) -> Block | None:
-        tip = self.miner(name).tree.tip
-        return None if tip is None else tip.block
-
     def agree(self) -> bool:
         """Whether all have the same tip."""
-        tips = {None if (tip := self.tip(name)) is None else tip.id for name in self.names}
-        return len(tips) == 1 and None not in tips
+        tips = (self.miner(name).tree.tip for name in self.names)
+        ids = {None if tip is None else tip.block.id for tip in tips}
+        return len(ids) == 1 and None not in ids
 
     def settle(self) -> None:
         """Let only one miner continue: equal branches are decided by its next block."""

@@ -159,7 +159,7 @@ class Play(Scenario[Story]):
                 return PublishedPicklePeer(neighbours, clock, self.world.new_rng())
             return PublishedPeer(self._program, neighbours, clock, self.world.new_rng())
 
-        self._add(name, made, neighbours, storage=False)
+        self._add(name, made, neighbours)
         for number in range(self.rng.randint(1, 2) if self._dialect == TEXT else 0):
             self._add_miner(f"miner-{name}-{number + 1}", name)
 
@@ -182,31 +182,23 @@ class Play(Scenario[Story]):
         rate, blank = HASH_RATE * 2 ** rng.uniform(-0.5, 3), rng.choice(["", "", " "])
         self._miners[name], self._rates[name] = peer, rate
         make = partial(PublishedMiner, peer, self._dialect, rate, blank=blank)
-        self._add(name, lambda: make(self.world.new_rng()), [peer], listens=False, storage=False)
+        self._add(name, lambda: make(self.world.new_rng()), [peer])
 
     def _add_client(self, peer: str, *, says_gp: bool) -> None:
         name = f"client-{peer}" + "-gp" * says_gp
         self._clients[name] = peer
         make = partial(PublishedClient, peer, self._dialect, says_gp=says_gp)
-        self._add(name, make, [peer], listens=False, storage=False)
+        self._add(name, make, [peer])
 
-    def _add(
-        self,
-        name: str,
-        factory: Callable[[], Core],
-        calls: list[str],
-        *,
-        listens: bool = True,
-        storage: bool = True,
-    ) -> None:
+    def _add(self, name: str, factory: Callable[[], Core], calls: list[str]) -> None:
         self.world.add(
             name,
             factory,
             hash_rate=HASH_RATE,
-            listens=listens,
+            listens=name in (*self._ours, *self._theirs),
             dials={each: each for each in calls},
             wires={each: self._wires(name, each) for each in calls},
-            storage=storage,
+            storage=name in self._ours,
         )
 
     def _wires(self, dialler: str, listener: str) -> Wires:

@@ -116,13 +116,9 @@ class Play(Scenario[Story]):
             target=TARGET,
             waiting_max=WAITING_MAX,
         )
-        self.world.add(
-            name,
-            partial(factory, settings),
-            hash_rate=LIAR_HASH_RATE if name in self.cheats else HASH_RATE,
-            **self.plan.links(neighbours),
-            **some_clock(self.world.rng),
-        )
+        rate = LIAR_HASH_RATE if name in self.cheats else HASH_RATE
+        links, clock = self.plan.links(neighbours), some_clock(self.world.rng)
+        self.world.add(name, partial(factory, settings), hash_rate=rate, **links, **clock)
 
     def _peer(self, settings: PeerSettings) -> Peer:
         return Peer(settings, self.world.new_rng(), ORIGIN_SECONDS)

@@ -231,14 +231,9 @@ class Play(Scenario[Story]):
         wires: Wires | None = None,
     ) -> None:
         self._above[name] = above
+        clock = some_clock(self.world.rng)
         self.world.add(
-            name,
-            factory,
-            hash_rate=rate,
-            listens=listens,
-            dials=above,
-            wires=wires,
-            **some_clock(self.world.rng),
+            name, factory, hash_rate=rate, listens=listens, dials=above, wires=wires, **clock
         )
 
     def _perhaps_workers(self, name: str, rate: float) -> None:

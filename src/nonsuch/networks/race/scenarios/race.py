@@ -144,15 +144,10 @@ class Play(Scenario[Story]):
     # The nodes.
 
     def _add(self, name: str, factory: Callable[[], Core], *, has_file: bool) -> None:
-        rng = self.world.rng
-        self.world.add(
-            name,
-            factory,
-            hash_rate=HASH_RATE * rng.uniform(0.3, 1.5),
-            **self.plan.links((KEEPER,)),
-            **some_clock(rng),
-            local=self._file.slow_owner(name) if has_file else None,
-        )
+        rate = HASH_RATE * self.world.rng.uniform(0.3, 1.5)
+        links, clock = self.plan.links((KEEPER,)), some_clock(self.world.rng)
+        owner = self._file.slow_owner(name) if has_file else None
+        self.world.add(name, factory, hash_rate=rate, local=owner, **links, **clock)
 
     def _node(self, name: str) -> RaceNode:
         settings = RaceSettings(
