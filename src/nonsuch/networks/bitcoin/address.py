@@ -124,12 +124,12 @@ def output_script(text: str, chain: str) -> bytes:
     Raises `LocalError` for an invalid address, and for one of another chain.
     """
     if chain not in CHAINS:
-        raise LocalError(f"{chain!r} is not a chain; use one of {_listed(CHAINS)}")
+        raise LocalError(f"{chain!r} is not a chain; use one of {', '.join(CHAINS)}")
     address = read_address(text)
     if chain not in address.chains:
         raise LocalError(
-            f"{text} is an address for {_listed(address.chains)}, but the node's chain is {chain};"
-            f" use an address that begins with {_EXAMPLES[chain]}"
+            f"{text} is an address for {', '.join(address.chains)}, but the node's chain is"
+            f" {chain}; use an address that begins with {_EXAMPLES[chain]}"
         )
     return address.script
 
@@ -297,7 +297,3 @@ def _mistyped(text: str) -> MistypedAddress:
         f"{text[:ADDRESS_CHARACTERS_MAX]} is not a valid address: a character is missing or wrong;"
         " copy it from your wallet again"
     )
-
-
-def _listed(chains: Iterable[str]) -> str:
-    return ", ".join(chains)

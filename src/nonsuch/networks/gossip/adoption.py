@@ -114,11 +114,8 @@ class Adoption(msgspec.Struct, eq=False):
         """The work that was added to our chain since then."""
         if self._tree.tip is None or not self._tips:
             return 0
-        before = self._tips[0][1] - self._work
-        for at, work in reversed(self._tips):
-            if at <= since:
-                before = work
-                break
+        earlier = (work for at, work in reversed(self._tips) if at <= since)
+        before = next(earlier, self._tips[0][1] - self._work)
         return self._tree.tip.chainwork - before
 
     def _is_due(self, branch: Awaiting) -> bool:

@@ -124,11 +124,9 @@ class Races:
             # A race for what arrives now might be in the ledger before the node has read it.
             return "This node has not read the ledger yet. Try again soon."
         most = self._node.settings.open_max
-        return (
-            f"{most} transactions are already waiting. Try again later."
-            if self.texts.waiting >= most
-            else ""
-        )
+        if self.texts.waiting >= most:
+            return f"{most} transactions are already waiting. Try again later."
+        return ""
 
     def arrived(self, text: str) -> None:
         """Accept a valid transaction: one more race."""

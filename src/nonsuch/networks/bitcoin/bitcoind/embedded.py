@@ -49,6 +49,8 @@ class EmbeddedNode:
     Each template has `transactions` transactions beside the coinbase. `observe` gets facts.
     """
 
+    chain = "regtest"
+
     def __init__(
         self,
         folder: Path | None = None,
@@ -74,11 +76,6 @@ class EmbeddedNode:
             self._extend(ANYONE)
         self.blocks.write()
         self._observe = observe
-
-    @property
-    def chain(self) -> str:
-        """The name of the chain."""
-        return "regtest"
 
     async def template(self) -> Template:
         """The next block."""

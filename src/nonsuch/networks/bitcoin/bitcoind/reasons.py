@@ -52,9 +52,8 @@ def reason(
 
 def _of_header(block: ParsedBlock, parent: Entry, median: int) -> str:
     own = Entry.of(block.header, parent.height + 1, is_active=False)
-    if own.bits != REGTEST_BITS or not TARGET.admits(
-        int.from_bytes(sha256d(block.header), "little")
-    ):
+    rank = int.from_bytes(sha256d(block.header), "little")
+    if own.bits != REGTEST_BITS or not TARGET.admits(rank):
         return "high-hash"
     if own.timestamp <= median:
         return "time-too-old"

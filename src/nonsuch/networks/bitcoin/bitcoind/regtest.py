@@ -282,10 +282,8 @@ def kernel() -> ModuleType:
 
     Raises `LocalError`, which says what to install, if this system does not have it.
     """
-    try:
+    with contextlib.suppress(ImportError, OSError):
         return import_module("pbk")
-    except (ImportError, OSError):
-        pass
     raise LocalError(
         f"the regtest node inside this program is not installed: {_how_to_install()},"
         " or run nonsuch bitcoin pool, which uses a node of your own with --node"

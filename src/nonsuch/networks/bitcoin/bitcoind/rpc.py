@@ -215,9 +215,9 @@ class RpcNode:
         self._login = _Login(self.user, unquote(secret) or password, cookie)
         self._client = HttpClient(found)
         self._authorization = ""
-        self._chain = ""
         self._can_wait = True
         self._has_grown = False
+        self.chain = ""  # Its name, as nodes write it.
         self.place = str(found.place)
         self.work = 0
 
@@ -230,12 +230,7 @@ class RpcNode:
 
     async def open(self) -> None:
         """Ask for the chain. Raises `NodeUnusable`; if waiting does not help, `NodeWrong`."""
-        self._chain = (await self._chain_now()).chain
-
-    @property
-    def chain(self) -> str:
-        """The name of the chain, as nodes write it."""
-        return self._chain
+        self.chain = (await self._chain_now()).chain
 
     async def template(self) -> Template:
         """The next block."""
@@ -249,7 +244,7 @@ class RpcNode:
             raise NodeUnusable(f"{self.place}: {error}") from None
         except LocalError as error:
             raise NodeWrong(str(error)) from None
-        if self._chain not in TIMED_CHAINS:
+        if self.chain not in TIMED_CHAINS:
             return template
         parent = await self._ask("getblockheader", hash_text(template.parent))
         return timed(template, self._read(parent, _Time).time)
@@ -378,9 +373,9 @@ class RpcNode:
         return now
 
     def _check(self, now: _Chain) -> None:
-        if self._chain and now.chain != self._chain:
+        if self.chain and now.chain != self.chain:
             raise NodeUnusable(
-                f"the node at {self.place} has changed from the chain {self._chain} to {now.chain}:"
+                f"the node at {self.place} has changed from the chain {self.chain} to {now.chain}:"
                 " start it with the old chain, or start this program again"
             )
         if now.headers - now.blocks > BLOCKS_BEHIND_MAX:

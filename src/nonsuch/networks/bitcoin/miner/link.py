@@ -243,11 +243,8 @@ class Link(BaseLink):
 
     def _subscribed(self, answer: messages.Subscribed) -> None:
         """The pool has given this miner its part of the work. Without a question it is ignored."""
-        asked = [
-            number
-            for number, each in self._requests.items()
-            if isinstance(each, messages.Subscribe)
-        ]
+        requests = self._requests.items()
+        asked = [number for number, each in requests if isinstance(each, messages.Subscribe)]
         if asked:
             del self._requests[asked[0]]
             self._session = answer.session

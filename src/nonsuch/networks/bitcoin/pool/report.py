@@ -218,6 +218,7 @@ class Reporter:
         self, payee: Payee, workers: list[WorkerReport], work: Work | None, unix: float
     ) -> AddressReport:
         rates = {name: sum(each.hash_rate[name] for each in workers) for name in WINDOWS}
+        block = None if work is None else self._next_block(work, payee, rates[MEASURED], unix)
         return AddressReport(
             address=payee.address,
             miners=sum(each.miners for each in workers),
@@ -226,9 +227,7 @@ class Reporter:
             best_session=max((each.best_session for each in workers), default=0.0),
             best=max((each.best for each in workers), default=0.0),
             seen_at=max((each.seen_at or 0 for each in workers), default=0) or None,
-            next_block=None
-            if work is None
-            else self._next_block(work, payee, rates[MEASURED], unix),
+            next_block=block,
             workers=tuple(workers),
         )
 

@@ -239,7 +239,7 @@ class Workers:
 
     def largest(self, count: int) -> list[Worker]:
         """The workers with the most work."""
-        return heapq.nlargest(count, self, key=_work)
+        return heapq.nlargest(count, self, key=lambda each: each.work)
 
     def week(self, unix: float) -> PoolWeek:
         """The last week, which is computed once in five minutes."""
@@ -266,7 +266,7 @@ class Workers:
 
     def _forget_smallest(self) -> None:
         """Forget the workers with the least work, but not the one with the best share."""
-        kept = [max(self, key=_best), *self.largest(WORKERS_MAX - 1)]
+        kept = [max(self, key=lambda each: each.best), *self.largest(WORKERS_MAX - 1)]
         before, self._workers = self._workers, {each.name: each for each in kept}
         for each in before.values():
             if each.kept_work and each.name not in self._workers:
@@ -293,11 +293,3 @@ class Workers:
         worker.began, worker.shares_before = self._core.now, worker.shares
         if worker.shares >= SHARES_KNOWN and worker.seen_unix:
             self._core.emit(facts.WorkerReturned(worker.name, unix - worker.seen_unix))
-
-
-def _work(worker: Worker) -> float:
-    return worker.work
-
-
-def _best(worker: Worker) -> float:
-    return worker.best

@@ -48,6 +48,9 @@ _ADDRESS = re.compile(r"[0-9A-Za-z]{30,}")
 """Nearly all addresses are longer: they have 34 to 62 characters."""
 
 
+_Miners = dict[str, list[MinerStatistics]]
+"""The connected miners of each worker."""
+
 _STATES: dict[str, rows.FoundState] = {"won": "won", "lost": "lost", "refused": "refused"}
 """What became of a block, by its result in the statistics. All others are still on the way."""
 
@@ -251,7 +254,7 @@ class BitcoinPart(Part):
         known = {self._named(each.worker): each for each in fact.workers_described}
         total.best = max([total.best, *(each.best for each in known.values())])
         self.miners.put(TOTALS, PoolTotals(fact.miners, _about(fact.rate)))
-        miners: dict[str, list[MinerStatistics]] = {}
+        miners: _Miners = {}
         for miner in fact.miners_described[:SEEN_MAX]:
             miners.setdefault(self._named(miner.worker), []).append(miner)
         self._show_blocks(fact.blocks_described)
@@ -279,7 +282,7 @@ class BitcoinPart(Part):
     def _show_workers(
         self,
         now: Observation,
-        miners: dict[str, list[MinerStatistics]],
+        miners: _Miners,
         known: dict[str, WorkerStatistics],
     ) -> None:
         """Show the workers of these miners, and all others that have sent a share.
@@ -328,7 +331,7 @@ class BitcoinPart(Part):
             }
         )
 
-    def _show_nodes(self, now: Observation, miners: dict[str, list[MinerStatistics]]) -> None:
+    def _show_nodes(self, now: Observation, miners: _Miners) -> None:
         """Show the workers among the nodes, with their speed."""
         rates = {name: _about(sum(each.rate for each in some)) for name, some in miners.items()}
         seen = (

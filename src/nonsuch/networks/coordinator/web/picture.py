@@ -63,9 +63,8 @@ class CoordinatorPart(Part):
         self._stands(now, fact.tip, fact.height)
         self._open(now, fact.height + 1, fact.tip)
         if fact.blocks:
-            text = (
-                f"{now.node} read {plural(fact.blocks, 'block')} from disk, up to {fact.height:,}."
-            )
+            blocks = plural(fact.blocks, "block")
+            text = f"{now.node} read {blocks} from disk, up to {fact.height:,}."
             self._board.tell(now.at, now.node, text)
 
     def _agent_joined(self, now: Observation, fact: facts.AgentJoined) -> None:

@@ -290,12 +290,8 @@ class _Speech:
             raise LocalError(f"there is no dialect {dialect!r}: choose from {', '.join(_WIRES)}")
         self._dialect = dialect
         self.is_ours = dialect == OURS
+        self.words = WORDS if self.is_ours else DIALECT_WORDS
         self.server_wire, self.client_wire = _WIRES[dialect]
-
-    @property
-    def words(self) -> str:
-        """The requests that people can type."""
-        return WORDS if self.is_ours else DIALECT_WORDS
 
     def core(self, settings: PeerSettings) -> Peer | DialectPeer:
         """The core of a peer."""

@@ -51,17 +51,14 @@ class Proofs:
     def keep(self, last: int, proof: int) -> None:
         """Keep a proof until there are transactions for its block."""
         self._kept = records.NextProof(last, proof)
-        self._write(self._kept)
+        self._peer.replace(records.PROOF_SUBJECT, self._kept)
 
     def kept(self, last: int) -> int | None:
         """The kept proof for the next block. Forgets one that another block has made useless."""
         if self._kept is not None and self._kept.last != last:
             self._kept = None
-            self._write(None)
+            self._peer.replace(records.PROOF_SUBJECT, None)
         return None if self._kept is None else self._kept.proof
-
-    def _write(self, kept: records.NextProof | None) -> None:
-        self._peer.replace(records.PROOF_SUBJECT, kept)
 
     # Our own search.
 

@@ -47,7 +47,6 @@ from nonsuch.networks.pool.relay import Relay
 from nonsuch.networks.pool.settings import PoolSettings
 from nonsuch.networks.pool.statistics import PoolStatistics
 from nonsuch.networks.pool.wire import PoolWire
-from nonsuch.protocols import services
 from nonsuch.search.rehash import best_rehash
 from nonsuch.text.addresses import Place, is_loopback
 from nonsuch.text.words import format_part, format_rate, plural
@@ -64,15 +63,12 @@ SESSION_BYTES = 8
 SETTINGS = options.options_of(PoolSettings())
 
 
-@joined(
-    Way(
-        "miners",
-        WITH_TOKEN,
-        "{program} miner {place} --name NAME",
-        services.POOL.port,
-        is_secret=True,
-    )
+_MINERS = Way(
+    "miners", WITH_TOKEN, "{program} miner {place} --name NAME", POOL_PORT, is_secret=True
 )
+
+
+@joined(_MINERS)
 def pool(
     host: options.Host = "127.0.0.1",
     port: Annotated[int, options.port("Port for miners and clients")] = POOL_PORT,

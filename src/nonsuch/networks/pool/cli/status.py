@@ -159,12 +159,8 @@ def _jobs_table(now: PoolStatistics) -> Table:
     table = Table("job", "done", "nonces", "best nonce", box=None, pad_edge=False)
     for job in now.jobs_described:
         best = "" if job.nonce is None else str(job.nonce)
-        table.add_row(
-            Text(printable(job.job)),
-            format_part(job.done, job.total),
-            format_count(job.total),
-            best,
-        )
+        done, total = format_part(job.done, job.total), format_count(job.total)
+        table.add_row(Text(printable(job.job)), done, total, best)
     return table
 
 

@@ -11,7 +11,7 @@ from typing import Annotated
 
 import msgspec
 
-from nonsuch import First, LocalError, Proof
+from nonsuch import First, LocalError
 from nonsuch.cli import EXIT_NO, EXIT_SIGNAL, options
 from nonsuch.cli.access import Access
 from nonsuch.cli.inputs import MessageMissing
@@ -21,7 +21,6 @@ from nonsuch.cli.puzzles import Subject, Task, Wanted, expected_work
 from nonsuch.cli.terminal import errors, output, print_result, printable
 from nonsuch.live.driver import Node
 from nonsuch.live.run import run
-from nonsuch.live.tcp import Wire
 from nonsuch.networks.pool import facts
 from nonsuch.networks.pool.cli.options import LiteMiner, PoolAddress
 from nonsuch.networks.pool.cli.progress import job_progress
@@ -228,9 +227,7 @@ def ask_pool(
     hello = Hello("client", token=access.token, name=own_name(), person=own_person())
     rng = random.Random(secrets.randbits(64))
     core = Client(hello, wish, rng, stays=stays, contact_seconds=contact_seconds)
-    wire: Callable[[], Wire] = (
-        LiteMinerClientWire if liteminer else lambda: PoolWire(accepts_puzzles=True)
-    )
+    wire = LiteMinerClientWire if liteminer else lambda: PoolWire(accepts_puzzles=True)
     address = access.address(wire)
     with job_progress(_expected_work(wish)) as show:
         asked = Asked(core, access.place, show)
@@ -285,9 +282,7 @@ class _Report(msgspec.Struct, omit_defaults=True):
 
 
 def _report(task: Task, question: Question, answer: Answer) -> _Report:
-    proof: Proof | None = None
-    if answer.nonce is not None:
-        proof = question.puzzle.prove(answer.nonce)
+    proof = None if answer.nonce is None else question.puzzle.prove(answer.nonce)
     return _Report(
         job=answer.job,
         nonce=answer.nonce,

@@ -70,6 +70,8 @@ _IDLE: frozenset[NodeState] = GONE | {"frozen", "silent"}
 SUMMARY_CHARACTERS = 40
 """Characters of a job's message in a summary."""
 
+_Begun = facts.JobAccepted | facts.JobContinued | facts.RelayLeased
+
 
 class PoolPart(Part):
     """The tables of a pool."""
@@ -178,12 +180,7 @@ class PoolPart(Part):
         text = f"New job {named}: nonces {fact.first:,} to {fact.last:,}{whose}{sender}."
         self._board.tell(now.at, now.node, text)
 
-    def _describe(
-        self,
-        job: WatchedJob,
-        fact: facts.JobAccepted | facts.JobContinued | facts.RelayLeased,
-        at: float,
-    ) -> None:
+    def _describe(self, job: WatchedJob, fact: _Begun, at: float) -> None:
         """Set the message and the range of a job that began at this time."""
         row = job.row
         row.message = fact.message
@@ -204,11 +201,10 @@ class PoolPart(Part):
     def _job_finished(self, now: Observation, fact: facts.JobFinished) -> None:
         job = self._job(fact.job)
         row = job.row
-        row.state, row.finished = "done", now.at
         row.nonce = None if fact.nonce is None else whole(fact.nonce)
         row.hash = fact.hash or None
         row.verified = row.verified or _verified(job, fact)
-        self._over(job)
+        self._end(job, "done", now.at)
         row.done = whole(min(job.total, fact.hashes) if job.total else fact.hashes)
         after = f"after {plural(fact.hashes, 'nonce')} in {fact.seconds:.1f} s"
         if fact.nonce is None:
@@ -219,13 +215,13 @@ class PoolPart(Part):
 
     def _job_ended(self, now: Observation, fact: facts.JobEnded) -> None:
         job = self._job(fact.job)
-        job.row.state, job.row.finished = "ended", now.at
-        self._over(job)
+        self._end(job, "ended", now.at)
         sender = f" by {fact.client}" if fact.client else ""
         text = f"Job {job.row.message[:40]!r} has ended: {fact.reason}{sender}."
         self._board.tell(now.at, now.node, text)
 
-    def _over(self, job: WatchedJob) -> None:
+    def _end(self, job: WatchedJob, state: rows.JobState, at: float) -> None:
+        job.row.state, job.row.finished = state, at
         job.row.rate, job.row.seconds_left = 0.0, None
         job.spans.drop("leased")
 
@@ -332,9 +328,7 @@ class PoolPart(Part):
         self._describe(self._job(fact.job), fact, now.at)
 
     def _relay_returned(self, now: Observation, fact: facts.RelayReturned) -> None:
-        job = self._job(fact.job)
-        job.row.state, job.row.finished = "ended" if fact.why else "done", now.at
-        self._over(job)
+        self._end(self._job(fact.job), "ended" if fact.why else "done", now.at)
 
     # Facts of miners.
 
