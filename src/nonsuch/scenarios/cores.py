@@ -5,19 +5,8 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from nonsuch import node
 from nonsuch.core import BaseCore
-from nonsuch.node import (
-    Checked,
-    Connected,
-    Core,
-    Dial,
-    Disconnected,
-    Effect,
-    Event,
-    Send,
-    Started,
-    check_invariants,
-)
 
 
 class Plain:
@@ -50,14 +39,14 @@ class Repeater(BaseCore):
     def speak(self) -> None:
         """Send messages."""
 
-    def on_started(self, event: Started) -> None:
+    def on_started(self, event: node.Started) -> None:
         """Connect."""
         self._dial()
 
     def _dial(self) -> None:
-        self.do(Dial())
+        self.do(node.Dial())
 
-    def on_connected(self, event: Connected) -> None:
+    def on_connected(self, event: node.Connected) -> None:
         """Speak after the first pause."""
         self.peer = event.peer
         self.at(self.now + self._pause_seconds, self._go_on)
@@ -66,28 +55,28 @@ class Repeater(BaseCore):
         self.at(self.now + self._pause_seconds, self._go_on)
         self.speak()
 
-    def on_disconnected(self, event: Disconnected) -> None:
+    def on_disconnected(self, event: node.Disconnected) -> None:
         """Connect again."""
         self.peer = 0
         self.cancel(self._go_on)
         self.at(self.now + self._redial_seconds, self._dial)
 
 
-class Edited(Checked):
+class Edited(node.Checked):
     """An honest core whose messages are changed before they are sent."""
 
-    def __init__(self, honest: Core) -> None:
+    def __init__(self, honest: node.Core) -> None:
         self._honest = honest
 
-    def edit(self, send: Send) -> Sequence[Effect]:
+    def edit(self, send: node.Send) -> Sequence[node.Effect]:
         """What happens instead of this effect."""
         return [send]
 
-    def handle(self, event: Event, now: float) -> list[Effect]:
+    def handle(self, event: node.Event, now: float) -> list[node.Effect]:
         """Handle an event like the honest core, but change its messages."""
-        effects: list[Effect] = []
+        effects: list[node.Effect] = []
         for effect in self._honest.handle(event, now):
-            effects += self.edit(effect) if isinstance(effect, Send) else [effect]
+            effects += self.edit(effect) if isinstance(effect, node.Send) else [effect]
         return effects
 
     def deadline(self) -> float | None:
@@ -96,4 +85,4 @@ class Edited(Checked):
 
     def check_invariants(self) -> None:
         """Assert every invariant."""
-        check_invariants(self._honest)
+        node.check_invariants(self._honest)

@@ -37,8 +37,7 @@ class CoordinatorSettings(Settings, frozen=True):
     """The coordinator's name, which the roots of its headers commit to."""
 
     target: Annotated[
-        Target,
-        Setting("Highest valid hash of a block", "NUMBER", "the target of published agents"),
+        Target, Setting("Highest valid hash of a block", "NUMBER", "the target of published agents")
     ] = STOCK_TARGET
     """The highest hash of a valid block. If the target changes, it never gets easier than this."""
 
@@ -51,8 +50,7 @@ class CoordinatorSettings(Settings, frozen=True):
     """How often all agents get a new header if no block is found."""
 
     retarget: Annotated[
-        RetargetName,
-        Setting(f"Rule by which targets change: {', '.join(RETARGETS)}", "RULE"),
+        RetargetName, Setting(f"Rule by which targets change: {', '.join(RETARGETS)}", "RULE")
     ] = "none"
     """The rule by which the target changes."""
 

@@ -19,6 +19,7 @@ import math
 from collections.abc import Iterable, Iterator
 from typing import NamedTuple, TypeAlias
 
+from nonsuch import node
 from nonsuch.basics.recent import Recent
 from nonsuch.chain.budget import Budget
 from nonsuch.chain.mempool import Mempool, TransactionRefused
@@ -53,20 +54,6 @@ from nonsuch.networks.gossip.messages import (
 from nonsuch.networks.gossip.relay import STRANGER_BURST, STRANGER_RATE, Peer, Relay, is_heard
 from nonsuch.networks.gossip.settings import GossipSettings
 from nonsuch.networks.gossip.statistics import GossipStatistics, NeighbourStatistics
-from nonsuch.node import (
-    LOCAL,
-    STRANGER,
-    Cancel,
-    Connected,
-    Disconnected,
-    Effect,
-    Erred,
-    Received,
-    Search,
-    Searched,
-    Started,
-    Stopping,
-)
 from nonsuch.work.goals import First
 from nonsuch.work.presets import gossip
 
@@ -112,7 +99,7 @@ class Miner(BaseCore):
         )
         self._links = Links(self, self._relay, calls=settings.calls)
         answers = Budget(STRANGER_RATE, STRANGER_BURST)
-        self._strangers = Peer(STRANGER, ADDRESS_OF_STRANGERS, answers=answers)
+        self._strangers = Peer(node.STRANGER, ADDRESS_OF_STRANGERS, answers=answers)
         self._payloads: Mempool[int, _Waiting] = Mempool(PAYLOADS_MAX, PAYLOAD_BYTES_MAX)
         self._payload_number = 0
         self._own: Recent[bytes, _Waiting | None] = Recent(OWN_BLOCKS_MAX)
@@ -126,15 +113,15 @@ class Miner(BaseCore):
 
     # Events.
 
-    def on_connected(self, event: Connected) -> None:
+    def on_connected(self, event: node.Connected) -> None:
         """A peer is there."""
         self._links.connected(event)
 
-    def on_disconnected(self, event: Disconnected) -> None:
+    def on_disconnected(self, event: node.Disconnected) -> None:
         """A connection has ended, or a call has failed."""
         self._links.disconnected(event)
 
-    def on_received(self, event: Received) -> None:
+    def on_received(self, event: node.Received) -> None:
         """Take a block."""
         if isinstance(event.message, Announcement):
             self._take(event.message, self._peer(event.peer))
@@ -146,11 +133,11 @@ class Miner(BaseCore):
         elif isinstance(message, Announcement):
             self._take(message, self._strangers)
 
-    def on_erred(self, event: Erred) -> None:
+    def on_erred(self, event: node.Erred) -> None:
         """A peer has sent invalid bytes."""
         self._charge(self._peer(event.peer), event.reason)
 
-    def on_stopping(self, event: Stopping) -> None:
+    def on_stopping(self, event: node.Stopping) -> None:
         """End the search, and send what still waits."""
         self._stop_search()
         self._relay.end()
@@ -159,7 +146,7 @@ class Miner(BaseCore):
     def _peer(self, number: int) -> Peer:
         return self._relay.peers.get(number, self._strangers)
 
-    def on_started(self, event: Started) -> None:
+    def on_started(self, event: node.Started) -> None:
         """Build the tree from the store, with the same checks as for received blocks."""
         for number, record in enumerate(event.records):
             assert isinstance(record, Announcement)
@@ -412,9 +399,9 @@ class Miner(BaseCore):
         self._task += 1
         puzzle = gossip(template.data, template.parent)
         nonces = range(self._settings.first_nonce, 2 ** (8 * NONCE_SIZE))
-        self.do(Search(self._task, puzzle, nonces, First(self._settings.target)))
+        self.do(node.Search(self._task, puzzle, nonces, First(self._settings.target)))
 
-    def mine_on(self, block_id: bytes | None, now: float) -> list[Effect]:
+    def mine_on(self, block_id: bytes | None, now: float) -> list[node.Effect]:
         """Mine on this block of the tree, and not on the tip, until called with None.
 
         This is for experiments with miners that do not follow the rules.
@@ -446,9 +433,9 @@ class Miner(BaseCore):
     def _stop_search(self) -> None:
         if self._template is not None:
             self._template = None
-            self.do(Cancel(self._task))
+            self.do(node.Cancel(self._task))
 
-    def on_searched(self, event: Searched) -> None:
+    def on_searched(self, event: node.Searched) -> None:
         """Publish the block."""
         template = self._template
         if template is None or event.task != self._task:
@@ -468,7 +455,7 @@ class Miner(BaseCore):
         self._remember(block, template)
         self.counts["mined"] += 1
         before = self.tree.tip
-        changes = self.tree.connect(block, source=LOCAL, now=self.now, prefer=True)
+        changes = self.tree.connect(block, source=node.LOCAL, now=self.now, prefer=True)
         entry = self.tree.entry(block.id)
         if entry is None:
             raise LocalError(
@@ -546,7 +533,7 @@ class _Template(NamedTuple):
     payload: _Waiting | None = None
 
 
-_OWN = Peer(LOCAL, "itself")
+_OWN = Peer(node.LOCAL, "itself")
 
 
 def _text(data: bytes) -> str:

@@ -22,9 +22,7 @@ class GossipSettings(Settings, frozen=True):
     name: Annotated[
         str,
         Setting(
-            "First word of counted payloads",
-            "NAME",
-            "the address, or the host's name for 0.0.0.0",
+            "First word of counted payloads", "NAME", "the address, or the host's name for 0.0.0.0"
         ),
     ] = "miner"
     """The beginning of its counted payloads."""

@@ -8,7 +8,7 @@ answers there do not say which request they belong to.
 In a dialect the last request on a connection is `gp`. A published peer that speaks `pickle` repeats
 the last request for ever after its client has disconnected; repeating a transaction would do harm.
 In `pickle` the client also sends `gp` before `hb`: our peers may hide their pool from a caller that
-begins with `hb` (`dialect.py`).
+begins with `hb` (`dialects/peer.py`).
 
 `cc` has no answer there, and a peer on another machine only ends the connection. So the client
 connects again: if the peer refuses that, it has stopped.

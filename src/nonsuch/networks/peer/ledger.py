@@ -22,15 +22,7 @@ import msgspec
 from nonsuch.chain.index import CandidateIndex, Candidates
 from nonsuch.chain.mempool import Mempool, TransactionRefused
 from nonsuch.chain.orphans import OrphanLimits
-from nonsuch.chain.tree import (
-    BlockTree,
-    Change,
-    Entry,
-    Extended,
-    Reorged,
-    SideBranch,
-    branch,
-)
+from nonsuch.chain.tree import BlockTree, Change, Entry, Extended, Reorged, SideBranch, branch
 from nonsuch.chain.validation import (
     AHEAD_SECONDS_MAX,
     MEDIAN_BLOCKS,

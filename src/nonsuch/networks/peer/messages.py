@@ -23,13 +23,7 @@ from typing import Annotated, Literal
 import msgspec
 from msgspec import Meta
 
-from nonsuch.networks.peer.block import (
-    HEADER_BYTES,
-    ID_BYTES,
-    BlockForm,
-    HeaderBytes,
-    Transaction,
-)
+from nonsuch.networks.peer.block import HEADER_BYTES, ID_BYTES, BlockForm, HeaderBytes, Transaction
 
 PROTOCOL = "nonsuch-peer"
 VERSION = 1

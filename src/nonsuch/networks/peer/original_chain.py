@@ -35,13 +35,7 @@ from nonsuch.networks.peer.dialects.messages import (
 )
 from nonsuch.networks.peer.dialects.records import chain_text, json_chain_text
 from nonsuch.networks.peer.dialects.text import TEXT
-from nonsuch.networks.peer.original import (
-    current_hash,
-    follows,
-    genesis,
-    is_genesis,
-    whole_hash,
-)
+from nonsuch.networks.peer.original import current_hash, follows, genesis, is_genesis, whole_hash
 
 WAITING_BYTES_MAX = 2**19
 """Bytes of an answer that are reserved for a pool of a thousand transactions."""

@@ -34,11 +34,7 @@ class Link(core.Link):
     def __init__(self, core: BaseCore, hello: messages.Hello, rng: random.Random) -> None:
         self._unreached = Backoff(ceiling_seconds=UNREACHED_SECONDS_MAX)
         super().__init__(
-            core,
-            rng,
-            reached=facts.PoolReached,
-            lost=facts.ConnectionLost,
-            backoff=self._unreached,
+            core, rng, reached=facts.PoolReached, lost=facts.ConnectionLost, backoff=self._unreached
         )
         self.hello = hello
         self._reached_before = Backoff()

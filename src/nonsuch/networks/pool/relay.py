@@ -37,6 +37,7 @@ from functools import partial
 
 import msgspec
 
+from nonsuch import node
 from nonsuch.core import BaseCore
 from nonsuch.errors import LocalError
 from nonsuch.networks.pool import facts, messages
@@ -44,26 +45,6 @@ from nonsuch.networks.pool.miner import Miner
 from nonsuch.networks.pool.pool import Pool
 from nonsuch.networks.pool.settings import PoolSettings
 from nonsuch.networks.pool.statistics import PoolStatistics
-from nonsuch.node import (
-    LOCAL,
-    Advanced,
-    Cancel,
-    Capacity,
-    Close,
-    Connected,
-    Disconnected,
-    Effect,
-    Erred,
-    Event,
-    Finish,
-    Received,
-    Search,
-    Searched,
-    Send,
-    Started,
-    Stopping,
-    Tick,
-)
 from nonsuch.work.shares import Rehash, hashed_extremes
 
 SHARDS_A_LEASE = 10
@@ -111,8 +92,8 @@ class Relay(BaseCore):
         self._pool.upstream = self._miner
         self._number = rng.getrandbits(ID_BITS)
         self._pool.relays = (self._number,)
-        self._told = Capacity(1)
-        self._inside: deque[tuple[Miner | Pool, Event]] = deque()
+        self._told = node.Capacity(1)
+        self._inside: deque[tuple[Miner | Pool, node.Event]] = deque()
 
     @property
     def failure(self) -> str | None:
@@ -125,21 +106,21 @@ class Relay(BaseCore):
 
     # Events for the two cores. Nothing outside may search with a relay, so it has no `on_local`.
 
-    def on_started(self, event: Started | Stopping) -> None:
+    def on_started(self, event: node.Started | node.Stopping) -> None:
         """Both cores start, or stop."""
         self._inside += ((self._miner, event), (self._pool, event))
 
     on_stopping = on_started
 
-    def on_received(self, event: Event) -> None:
+    def on_received(self, event: node.Event) -> None:
         """An event is for the miner if it comes from the pool above, and otherwise for the pool."""
         link = self._miner.link
         match event:
-            case Connected(dialled=dialled):
+            case node.Connected(dialled=dialled):
                 is_from_above = dialled is not None
-            case Disconnected():
+            case node.Disconnected():
                 is_from_above = link.is_of(event)
-            case Received(peer=peer) | Erred(peer=peer):
+            case node.Received(peer=peer) | node.Erred(peer=peer):
                 is_from_above = peer == link.number
             case _:
                 is_from_above = False
@@ -157,7 +138,7 @@ class Relay(BaseCore):
             when = core.deadline()
             when = math.inf if when is None else when
             if when != self.planned_at(core):
-                self.at(when, partial(self._inside.append, (core, Tick())), key=core)
+                self.at(when, partial(self._inside.append, (core, node.Tick())), key=core)
 
     # Between the two cores.
 
@@ -170,26 +151,26 @@ class Relay(BaseCore):
             core, event = self._inside.popleft()
             for effect in self._done(core, event):
                 match effect:
-                    case Search() | Cancel() if core is self._miner:
-                        self._inside.append((self._pool, Received(LOCAL, effect)))
-                    case Send(message=Searched() | Advanced() as answer):
+                    case node.Search() | node.Cancel() if core is self._miner:
+                        self._inside.append((self._pool, node.Received(node.LOCAL, effect)))
+                    case node.Send(message=node.Searched() | node.Advanced() as answer):
                         self._inside.append((self._miner, answer))
-                    case Send(peer=peer, message=messages.Hello() as hello):
+                    case node.Send(peer=peer, message=messages.Hello() as hello):
                         # With the rate of all miners, the first lease has the right size.
                         rate = min(self._pool.roster.rate, messages.RATE_MAX) or hello.rate
                         self.send(peer, msgspec.structs.replace(hello, rate=rate))
                     case _:
                         self.do(effect)
 
-    def _done(self, core: Miner | Pool, event: Event) -> list[Effect]:
-        if not (isinstance(event, Received) and isinstance(event.message, Search)):
+    def _done(self, core: Miner | Pool, event: node.Event) -> list[node.Effect]:
+        if not (isinstance(event, node.Received) and isinstance(event.message, node.Search)):
             return core.handle(event, self.now)
         try:
             return core.handle(event, self.now)
         except LocalError as error:
             # The miner has accepted this lease, but a pool is stricter.
             why = f"this relay cannot search the lease: {error}"
-            return [Close(self._miner.link.number, why)]
+            return [node.Close(self._miner.link.number, why)]
 
     # What the pool above hears.
 
@@ -208,13 +189,13 @@ class Relay(BaseCore):
             self.at_silence(self.now + self._lease_seconds, self._hang_up)
 
     @property
-    def _capacity(self) -> Capacity:
+    def _capacity(self) -> node.Capacity:
         miners = self._pool.roster.evident
-        return Capacity(min(1, miners), miners)
+        return node.Capacity(min(1, miners), miners)
 
     def _tell_capacity(self) -> None:
         self._told = self._capacity
-        self._inside.append((self._miner, Received(LOCAL, self._told)))
+        self._inside.append((self._miner, node.Received(node.LOCAL, self._told)))
 
     def _hang_up(self) -> None:
         self.close(self._miner.link.number, "no miner here can work")
@@ -225,7 +206,7 @@ class Relay(BaseCore):
         if self._number in above and self.failure is None:
             self._miner.failure = IN_A_CIRCLE
             self.emit(facts.PoolRefused(IN_A_CIRCLE, final=True))
-            self.do(Finish())
+            self.do(node.Finish())
         self._pool.relays = (self._number, *above)[: messages.RELAYS_MAX]
 
     def check_invariants(self) -> None:

@@ -25,8 +25,7 @@ class _Settings(Settings, frozen=True):
     """What the nodes and the keeper of a ledger have in common."""
 
     difficulty: Annotated[
-        int,
-        Setting("Leading zero bytes required: 2 means `0000`", least=1, most=DIFFICULTY_MAX),
+        int, Setting("Leading zero bytes required: 2 means `0000`", least=1, most=DIFFICULTY_MAX)
     ] = 2
     """All nodes of a ledger must have the same."""
 

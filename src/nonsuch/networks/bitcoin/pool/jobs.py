@@ -74,7 +74,8 @@ def shared_for(program: str) -> Payee:
 class Work(msgspec.Struct, eq=False):
     """A template that was sent to all miners at `timestamp`. `serial` is the last one used.
 
-    `_works` is the work of each output script, if the miners share a block; `Split` has `_total`.
+    `_works` is the work of each output script, if the miners share a block.
+    For `_total` see `Split`.
     """
 
     number: int
@@ -117,11 +118,7 @@ class Work(msgspec.Struct, eq=False):
 
     def _coinbase(self, pays: bytes | Outputs) -> Coinbase:
         return Coinbase.of(
-            self.template,
-            pays,
-            tag=self._tag,
-            mark=self._mark,
-            extranonce_bytes=EXTRANONCE_BYTES,
+            self.template, pays, tag=self._tag, mark=self._mark, extranonce_bytes=EXTRANONCE_BYTES
         )
 
     def check(self) -> None:

@@ -47,7 +47,6 @@ LOOK_SECONDS_MAX = 2.0
 _ADDRESS = re.compile(r"[0-9A-Za-z]{30,}")
 """Nearly all addresses are longer: they have 34 to 62 characters."""
 
-
 _Miners = dict[str, list[MinerStatistics]]
 """The connected miners of each worker."""
 
@@ -280,10 +279,7 @@ class BitcoinPart(Part):
                 row.reward = each.reward or None
 
     def _show_workers(
-        self,
-        now: Observation,
-        miners: _Miners,
-        known: dict[str, WorkerStatistics],
+        self, now: Observation, miners: _Miners, known: dict[str, WorkerStatistics]
     ) -> None:
         """Show the workers of these miners, and all others that have sent a share.
 

@@ -208,7 +208,7 @@ async def _let_others_in(node: Node, log: Logger) -> None:
     ((host, port),) = node.addresses
     if not is_loopback(host):
         errors.print(
-            f"nonsuch: other machines can send blocks to {Place(host, port)} without a token",
+            f"nonsuch: other machines can send blocks to {Place(host, port)} without a token"
         )
     try:
         await node.listen(Listener(host, port, GossipLines))

@@ -8,7 +8,7 @@ The seed says what happens after how many blocks, from 0 to 19:
     one        one of ours leaves, and returns with its store
 
 So each 80 seeds have all cases. The seed also draws the miners, and ours may be ten times as slow
-or as fast as the published ones. `gossip_watch.py` judges every moment. In the end all must have
+or as fast as the published ones. `watch.py` judges every moment. In the end all must have
 the same chain, and ours must have new blocks in it.
 """
 

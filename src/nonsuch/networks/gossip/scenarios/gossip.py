@@ -98,11 +98,7 @@ class _Group:
         """Add a machine that knows all others."""
         peers = [each for each in (*self.names, *self._others) if each != name]
         self.world.add(
-            name,
-            factory,
-            hash_rate=hash_rate,
-            **PLAN.links(peers),
-            **some_clock(self.world.rng),
+            name, factory, hash_rate=hash_rate, **PLAN.links(peers), **some_clock(self.world.rng)
         )
 
     def miner(self, name: str) -> Miner:

@@ -13,7 +13,7 @@ published miner that crashes has lost its chain. Then all faults end, and these 
 A published miner stands still for good if it has missed a block that none of ours has. Its owner
 must start it again, and so does this scenario.
 
-`gossip_watch.py` judges every moment after all have joined. It pauses from the first fault that
+`watch.py` judges every moment after all have joined. It pauses from the first fault that
 ours cannot notice until all agree again: lost datagrams, a cut line, a fault of a published miner.
 """
 

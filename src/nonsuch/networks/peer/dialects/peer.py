@@ -1,10 +1,10 @@
 """A peer that speaks a dialect, with programs that only know the original rule.
 
-It answers the requests in `dialects/messages.py`. It also asks: every five seconds it asks each
+It answers the requests in `messages.py`. It also asks: every five seconds it asks each
 neighbour for its state, over a connection that stays open. It takes a better chain after it has
 checked all of it, and it takes transactions that wait at a neighbour. These dialects have no
 announcements, and a neighbour is only asked again after it has answered. When five transactions
-wait, the peer makes a block with a client's proof, or searches for one (`dialect_proofs.py`).
+wait, the peer makes a block with a client's proof, or searches for one (`proofs.py`).
 
 **Published peers** need special care:
 
@@ -14,10 +14,10 @@ wait, the peer makes a block with a client's proof, or searches for one (`dialec
   they are in its chain by then. So if a neighbour is a published peer, a caller that begins with
   `hb`, as those do, is shown none, unless only others can make blocks. No caller is shown more than
   five, because such a peer mines when it has exactly five.
-* It forgets transactions that are older than its last block: see `dialect_dates.py`.
+* It forgets transactions that are older than its last block: see `dates.py`.
 * After a connection has ended, it repeats the last request for ever. A repeated `hb` makes it
   forget transactions. So our last request is `gp`, which does no harm.
-* A transaction that one of them gets may be mined twice: see `dialect_passing.py`.
+* A transaction that one of them gets may be mined twice: see `passing.py`.
 * All of them write and compare local times without a zone. So this peer needs to know their `zone`.
 
 The original rule makes it cheap to deceive such a network, and this peer cannot prevent that: see

@@ -10,12 +10,7 @@ from collections import deque
 from collections.abc import Iterator
 
 from nonsuch.errors import LocalError, RemoteProtocolError
-from nonsuch.networks.peer.dialects.messages import (
-    Answer,
-    CloseConnection,
-    Request,
-    request_text,
-)
+from nonsuch.networks.peer.dialects.messages import Answer, CloseConnection, Request, request_text
 
 ASKED_MAX = 16
 """Requests that may wait for answers. A client should send them one by one."""

@@ -7,7 +7,7 @@ keep coming for a while, and these must hold:
 * all peers end on one chain;
 * each transaction that one of our peers has accepted is in the chain, once;
 * no block of ours repeats a transaction;
-* the miners of one of the peers share its next blocks as their speeds say (`peer_shares.py`).
+* the miners of one of the peers share its next blocks as their speeds say (`scenarios/shares.py`).
 
 All connections carry the bytes of the dialect.
 """

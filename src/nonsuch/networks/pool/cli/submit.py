@@ -110,11 +110,7 @@ def submit_question(
     if liteminer:
         _check_liteminer(question, detach=detach)
     asked = ask_pool(
-        wish,
-        access,
-        stays=not detach,
-        liteminer=liteminer,
-        contact_seconds=FIRST_CONTACT_SECONDS,
+        wish, access, stays=not detach, liteminer=liteminer, contact_seconds=FIRST_CONTACT_SECONDS
     )
     if asked.signal:
         return asked.left(_left_behind(asked, wish, access, liteminer=liteminer))

@@ -373,10 +373,7 @@ class Jobs:
             pool.emit(facts.Restored(len(pool.jobs), len(pool.finished), replay.count))
 
     def _made(
-        self,
-        opened: records.JobOpened,
-        done: tuple[range, ...] = (),
-        gather: Gather | None = None,
+        self, opened: records.JobOpened, done: tuple[range, ...] = (), gather: Gather | None = None
     ) -> Job:
         """Make a job. Raises `LocalError` if its range or puzzle is invalid."""
         puzzle = opened.puzzle.puzzle()
