@@ -51,6 +51,10 @@ JOINED_MARKS_MAX = 32
 TIME_FORMAT = "%Y-%m-%d %H:%M:%S.%f"
 
 
+LedgerDamaged = LocalError
+"""The earlier name of the error for an invalid entry."""
+
+
 class Entry(msgspec.Struct, frozen=True):
     """A race that was won. The fields are the keys in the file, in their order.
 
@@ -184,6 +188,10 @@ class LedgerIndex:
     def mark(self, text: str, place: int) -> bytes:
         """The mark of that entry."""
         return _mark(self.winner(text, place), place)
+
+
+Ledger = LedgerIndex
+"""The earlier name."""
 
 
 def _newest_first(marks: bytes) -> Iterator[bytes]:
