@@ -214,11 +214,7 @@ def _feed(page: Page) -> Feed:
 
     now = time.time()
     about = About(
-        page.network,
-        title=page.title,
-        control=page.control,
-        started=now,
-        reporter=page.reporter,
+        page.network, title=page.title, control=page.control, started=now, reporter=page.reporter
     )
     picture = Picture(about)
     picture.fold(observed_fact(ProcessStarted(page.reporter, page.role), "", now))

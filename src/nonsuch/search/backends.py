@@ -119,11 +119,7 @@ BACKENDS: dict[str, tuple[Backend, ...]] = {
         _lanes("avx2", 8),
         _lanes("sse2", 4),
     ),
-    "aarch64": (
-        *_SHA,
-        _lanes("neon", 4),
-        _lanes("neon", 4, 2),
-    ),
+    "aarch64": (*_SHA, _lanes("neon", 4), _lanes("neon", 4, 2)),
 }
 """All back ends of an architecture; the number after a hyphen is the batch."""
 

@@ -63,9 +63,7 @@ def _bounded(text: str) -> str:
 Number = Annotated[float, Field(strict=True)]
 Truth = Annotated[bool, Field(strict=True)]
 Text = Annotated[
-    str,
-    Field(strict=True, min_length=1, max_length=MESSAGE_BYTES_MAX),
-    AfterValidator(_bounded),
+    str, Field(strict=True, min_length=1, max_length=MESSAGE_BYTES_MAX), AfterValidator(_bounded)
 ]
 Name = Annotated[str, Field(min_length=1, max_length=NAME_CHARACTERS_MAX)]
 
@@ -423,9 +421,7 @@ def _picture_message(network: str) -> type[msgspec.Struct]:
     tables = msgspec.defstruct(
         "Tables",
         [(name, dict[str, kind], {}) for name, kind in kinds.items()],  # type: ignore[valid-type]
-        namespace={
-            "__doc__": "Rows by table and key. Each kind of network has its own tables.",
-        },
+        namespace={"__doc__": "Rows by table and key. Each kind of network has its own tables."},
     )
     return msgspec.defstruct(
         "PictureMessage",

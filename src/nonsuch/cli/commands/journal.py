@@ -31,8 +31,7 @@ def journal(context: typer.Context) -> int:
 
 
 def back_up_journal(
-    source: Journal,
-    copy: Annotated[Path, argument("COPY", "New file for the copy")],
+    source: Journal, copy: Annotated[Path, argument("COPY", "New file for the copy")]
 ) -> int:
     """The copy is one new file. The node can keep running.
 

@@ -94,11 +94,7 @@ async def _show(recording: Recording, speed: float, dashboards: Dashboards, say:
 
 
 async def _serve(
-    dashboards: Dashboards,
-    feed: Feed,
-    fleet: Fleet,
-    say: Say,
-    run: Callable[[], Awaitable[object]],
+    dashboards: Dashboards, feed: Feed, fleet: Fleet, say: Say, run: Callable[[], Awaitable[object]]
 ) -> None:
     """Serve a dashboard until `run` ends."""
     served = await dashboards.serve(feed, fleet)

@@ -174,12 +174,7 @@ class _Report(msgspec.Struct, omit_defaults=True):
 
 
 def _report(
-    task: Task,
-    nonces: range,
-    outcome: Outcome,
-    threads: int,
-    engine: str,
-    gpus: tuple[str, ...],
+    task: Task, nonces: range, outcome: Outcome, threads: int, engine: str, gpus: tuple[str, ...]
 ) -> _Report:
     proof = outcome.proof or outcome.best
     target, found = task.target, outcome.proof is not None and not outcome.stopped

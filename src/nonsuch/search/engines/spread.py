@@ -33,12 +33,7 @@ from nonsuch.search.engines.engine import (
     reason_of,
     submitted,
 )
-from nonsuch.search.engines.pieces import (
-    WINDOW,
-    Flight,
-    Spread,
-    WorkerSpeed,
-)
+from nonsuch.search.engines.pieces import WINDOW, Flight, Spread, WorkerSpeed
 from nonsuch.search.halt import Halt
 from nonsuch.search.searcher import PROGRESS_SECONDS, Findings, Outcome, Progress, check_range
 from nonsuch.work.goals import Goal
@@ -295,10 +290,7 @@ def search_on(
 
 
 def _waited(
-    spreader: Spreader,
-    search: Spread,
-    progress: Callable[[Progress], None] | None,
-    halt: Halt,
+    spreader: Spreader, search: Spread, progress: Callable[[Progress], None] | None, halt: Halt
 ) -> Outcome:
     review_at, stop_at = 0.0, None
     while True:

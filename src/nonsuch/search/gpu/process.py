@@ -221,10 +221,7 @@ def _started(calls_max: int) -> tuple[subprocess.Popen[bytes], list[_Channel]]:
             theirs.append(their_end)
         descriptors = [each.fileno() for each in theirs]
         process = start_worker(
-            worker.__name__,
-            *map(str, descriptors),
-            pass_fds=descriptors,
-            stderr=subprocess.PIPE,
+            worker.__name__, *map(str, descriptors), pass_fds=descriptors, stderr=subprocess.PIPE
         )
     except BlockingIOError:  # The limit on threads holds for processes too.
         raise refusal() from None

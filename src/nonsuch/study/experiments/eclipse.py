@@ -13,12 +13,7 @@ from collections.abc import Mapping, Sequence
 from nonsuch.errors import LocalError
 from nonsuch.study import theory
 from nonsuch.study.experiment import Parameter, Point, Theory
-from nonsuch.study.experiments.doublespend import (
-    CONFIRMATIONS,
-    SUCCESS,
-    DoubleSpending,
-    patience,
-)
+from nonsuch.study.experiments.doublespend import CONFIRMATIONS, SUCCESS, DoubleSpending, patience
 from nonsuch.study.experiments.played import ATTACKER_SHARE, DELAY, ENGINE, Setup
 from nonsuch.study.network import Network
 from nonsuch.study.strategies import DoubleSpend, Strategy

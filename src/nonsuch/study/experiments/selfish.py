@@ -85,10 +85,7 @@ class SelfishMining(Played):
         """See `Played`."""
         chain, found = blocks.best(), len(blocks) - 1
         own = sum(blocks.finder[block] == 0 for block in chain)
-        measures = {
-            "revenue": Ratio(own, len(chain)),
-            "stale": Ratio(found - len(chain), found),
-        }
+        measures = {"revenue": Ratio(own, len(chain)), "stale": Ratio(found - len(chain), found)}
         return Run(measures, found, luck(blocks, point.number("attacker"), 0))
 
     def formulas(self, point: Point) -> Mapping[str, Theory]:

@@ -95,11 +95,7 @@ def name_of(point: Point, names: Sequence[str]) -> str:
     return ", ".join(f"{name.replace('_', ' ')} {value_text(point[name])}" for name in names)
 
 
-def frame_of(
-    across: Parameter,
-    series: Sequence[Series],
-    theories: Mapping[int, Line],
-) -> Frame:
+def frame_of(across: Parameter, series: Sequence[Series], theories: Mapping[int, Line]) -> Frame:
     """The axes for some values and their theory."""
     entries = [entry for each in series for entry in each.entries]
     values = list(dict.fromkeys(entry.result.point[across.name] for entry in entries))

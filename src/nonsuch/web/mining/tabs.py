@@ -232,10 +232,7 @@ class Mining:
     """The class of its pages, which a network's own class names."""
 
     def __init__(
-        self,
-        pool: Address,
-        token: str = "",
-        observe: Callable[[Observation], None] = _ignore,
+        self, pool: Address, token: str = "", observe: Callable[[Observation], None] = _ignore
     ) -> None:
         self.pool = pool
         self.token = token
