@@ -11,6 +11,8 @@ most the connection that it came from. A `LocalError` must not be caught to keep
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+from contextlib import contextmanager
 from typing import ClassVar
 
 
@@ -40,6 +42,15 @@ class RemoteProtocolError(RemoteError):
 
 SHOWN_BITS_MAX = 288
 """Longer numbers are shown by their size; Python refuses to print more than 4,300 digits."""
+
+
+@contextmanager
+def os_errors_told(what: str) -> Iterator[None]:
+    """Turn an `OSError` into a `LocalError` that says `what` has failed, and why."""
+    try:
+        yield
+    except OSError as error:
+        raise LocalError(f"{what}: {error.strerror or error}") from None
 
 
 def check_text(text: str, what: str) -> None:

@@ -14,7 +14,7 @@ from urllib.parse import parse_qs
 
 from nonsuch import LocalError
 from nonsuch.cli.terminal import errors, printable
-from nonsuch.errors import check_text
+from nonsuch.errors import check_text, os_errors_told
 from nonsuch.live.sockets.interfaces import Resolve, own_name_advice, resolved
 from nonsuch.live.tcp import Address, Wire, reason_of
 from nonsuch.protocols import services
@@ -143,12 +143,10 @@ def without_key(address: str) -> tuple[str, str]:
 
 def _secret(file: Path, name: str) -> bytes:
     """The first `SECRET_BYTES_MAX` bytes of a file that only its owner should read."""
-    try:
+    with os_errors_told(f"cannot read the {name} from {file}"):
         with file.open("rb") as stream:
             content = stream.read(SECRET_BYTES_MAX)
         _warn_of_readers(file)
-    except OSError as error:
-        raise LocalError(f"cannot read the {name} from {file}: {error.strerror}") from None
     return content
 
 

@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import BinaryIO
 
 from nonsuch import LocalError, Target
-from nonsuch.errors import shown
+from nonsuch.errors import os_errors_told, shown
 from nonsuch.text.encodings import decode_text
 from nonsuch.text.quantities import check_bounds, parse_number
 
@@ -77,15 +77,13 @@ def read_message(
 
 def _read_source(file: Path | None) -> tuple[bytes, str]:
     source = "standard input" if file is None else str(file)
-    try:
+    with os_errors_told(f"cannot read {source}"):
         if file is not None:
             with file.open("rb") as stream:
                 return _read_bounded(stream, source), source
         if sys.stdin is None or sys.stdin.isatty():
             raise MessageMissing(_NO_MESSAGE)
         return _read_bounded(sys.stdin.buffer, source), source
-    except OSError as error:
-        raise LocalError(f"cannot read {source}: {error.strerror or error}") from error
 
 
 def _read_bounded(stream: BinaryIO, source: str) -> bytes:

@@ -18,7 +18,7 @@ import tempfile
 from collections.abc import Iterator
 from pathlib import Path
 
-from nonsuch.errors import LocalError
+from nonsuch.errors import LocalError, os_errors_told
 from nonsuch.live.files import PRIVATE_FILE, private_folder
 from nonsuch.live.locks import try_lock, try_to_hold
 
@@ -39,10 +39,8 @@ def temporary_folder(parent: Path | None = None) -> Iterator[Path]:
     folder can be made.
     """
     remove_abandoned(parent or Path(tempfile.gettempdir()))
-    try:
+    with os_errors_told("cannot make a temporary folder"):
         made = tempfile.TemporaryDirectory(prefix=PREFIX, dir=parent, ignore_cleanup_errors=True)
-    except OSError as error:
-        raise LocalError(f"cannot make a temporary folder: {error.strerror}") from None
     with made as name, _owned(Path(name)):
         yield Path(name)
 
@@ -53,13 +51,11 @@ def kept_folder(folder: Path) -> Iterator[Path]:
 
     Raises `LocalError` if it is not writable, or if another network uses it.
     """
-    try:
+    with os_errors_told(f"cannot use {folder}"):
         private_folder(folder)
         with tempfile.TemporaryFile(dir=folder):
             pass  # Checks that the folder is writable before any node is started.
         handle = try_to_hold(folder / KEPT_LOCK, PRIVATE_FILE)
-    except OSError as error:
-        raise LocalError(f"cannot use {folder}: {error.strerror}") from None
     if handle is None:
         raise LocalError(f"cannot use {folder}: another `nonsuch up` uses it")
     try:

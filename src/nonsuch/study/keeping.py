@@ -16,7 +16,7 @@ from zlib import crc32
 
 import msgspec
 
-from nonsuch.errors import LocalError
+from nonsuch.errors import os_errors_told
 from nonsuch.study.experiment import Run, Value
 from nonsuch.study.workers import Done, Job, Task, TimedRun
 
@@ -44,11 +44,9 @@ class Kept:
     def __init__(self, path: Path, jobs: Sequence[Job]) -> None:
         self.path = path
         self._jobs = jobs
-        try:
+        with os_errors_told(f"cannot write {path}"):
             path.parent.mkdir(parents=True, exist_ok=True)
             self._file = path.open("a+b")
-        except OSError as error:
-            raise LocalError(f"cannot write {path}: {error.strerror or error}") from None
         self.damaged = 0
         """The number of lines that have changed since they were written. They are left out."""
         self.results = list(self._read())

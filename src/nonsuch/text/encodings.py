@@ -15,7 +15,7 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import TypeAlias
 
-from nonsuch.errors import LocalError
+from nonsuch.errors import LocalError, os_errors_told
 
 _MARKS = (
     (codecs.BOM_UTF8, "utf-8-sig"),
@@ -80,11 +80,8 @@ def read_text(path: Path, bytes_max: int, guess: Guess | None = None) -> str:
 
     Raises `LocalError` if it is unreadable or has too many bytes.
     """
-    try:
-        with path.open("rb") as file:
-            content = file.read(bytes_max + 1)
-    except OSError as error:
-        raise LocalError(f"cannot read {path}: {error.strerror or error}") from None
+    with os_errors_told(f"cannot read {path}"), path.open("rb") as file:
+        content = file.read(bytes_max + 1)
     if len(content) > bytes_max:
         raise LocalError(f"{path} has more than {bytes_max} bytes: check that it is the right file")
     return decode_text(content, str(path), guess)

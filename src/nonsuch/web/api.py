@@ -24,7 +24,7 @@ from pydantic import AfterValidator, ConfigDict, Field
 from starlette.exceptions import HTTPException
 
 from nonsuch import registry
-from nonsuch.errors import LocalError
+from nonsuch.errors import LocalError, os_errors_told
 from nonsuch.text.addresses import is_loopback
 from nonsuch.text.program import program, program_elsewhere
 from nonsuch.web import rows
@@ -318,10 +318,8 @@ def _add_views(app: FastAPI, feed: Feed, fleet: Fleet) -> None:
         path = fleet.recording()
         if path is None:
             return told("There is no recording yet.", HTTPStatus.NOT_FOUND)
-        try:
+        with os_errors_told("cannot read the recording"):
             data = await asyncio.to_thread(path.read_bytes)
-        except OSError as error:
-            raise LocalError(f"cannot read the recording: {error.strerror}") from None
         name = f'attachment; filename="{path.name}"'.encode("ascii", "replace").decode()
         return Response(data, media_type="application/gzip", headers={"content-disposition": name})
 

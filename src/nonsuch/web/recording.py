@@ -29,7 +29,7 @@ from typing import BinaryIO
 import msgspec
 
 from nonsuch import registry
-from nonsuch.errors import LocalError
+from nonsuch.errors import LocalError, os_errors_told
 from nonsuch.live.files import create_private, private_folder, sync
 from nonsuch.text.encodings import declared_encoding
 from nonsuch.web.observations import FACT_CHARACTERS_MAX, Observation
@@ -227,11 +227,8 @@ def read_recording(path: Path, *, bytes_max: int = BYTES_MAX) -> Recording:
 
     Raises `LocalError` if the file cannot be opened, is not a recording, or needs a newer version.
     """
-    try:
-        with path.open("rb") as file:
-            return _read(path, _Lines(file, bytes_max))
-    except OSError as error:
-        raise LocalError(f"cannot read {path}: {error.strerror}") from None
+    with os_errors_told(f"cannot read {path}"), path.open("rb") as file:
+        return _read(path, _Lines(file, bytes_max))
 
 
 def _read(path: Path, source: _Lines) -> Recording:

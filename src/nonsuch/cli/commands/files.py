@@ -15,6 +15,7 @@ from typing import Annotated, NamedTuple
 from nonsuch import LocalError
 from nonsuch.cli.options import argument, flag, option
 from nonsuch.cli.terminal import output, printable
+from nonsuch.errors import os_errors_told
 from nonsuch.live.files import write_common
 from nonsuch.text.program import program
 
@@ -105,7 +106,7 @@ def _first_line() -> bytes:
 
 
 def _write(path: Path, data: bytes, force: bool) -> None:
-    try:
+    with os_errors_told(f"cannot write {path}"):
         if not path.parent.is_dir():
             raise LocalError(f"--to needs a folder that exists, not {str(path.parent)!r}")
         # People edit these files.
@@ -114,8 +115,6 @@ def _write(path: Path, data: bytes, force: bool) -> None:
                 f"{path} exists and differs; --force replaces it, and --to names another folder"
             )
         write_common(path, data)
-    except OSError as error:
-        raise LocalError(f"cannot write {path}: {error.strerror or error}") from error
 
 
 def _made_executable(path: Path) -> bool:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from nonsuch.errors import LocalError
+from nonsuch.errors import LocalError, os_errors_told
 from nonsuch.search.engines.engine import Engine
 from nonsuch.search.engines.executors import open_custom
 from nonsuch.search.engines.local import ProcessEngine, ThreadEngine
@@ -36,10 +36,8 @@ def open_engine(
     gpus = chosen_gpus(name, threads, device)
     if name is None or name == GPU:
         return ThreadEngine(0 if name == GPU else threads, gpus)
-    try:
+    with os_errors_told(f"cannot open --engine {name}"):
         return _opened(name, threads, insecure=insecure)
-    except OSError as error:
-        raise LocalError(f"cannot open --engine {name}: {error.strerror or error}") from None
 
 
 def _opened(name: str, threads: int | None, *, insecure: bool) -> Engine:

@@ -10,6 +10,7 @@ from typing import NamedTuple
 
 from nonsuch import LocalError
 from nonsuch.cli.terminal import errors, output, print_result
+from nonsuch.errors import os_errors_told
 from nonsuch.live.files import write_common
 from nonsuch.study.cli.arguments import Plan
 from nonsuch.study.cli.latex import tex_text
@@ -106,7 +107,5 @@ def _check_file(path: Path | None, option: str, *suffixes: str) -> None:
 
 
 def _write(path: Path, text: str) -> None:
-    try:
+    with os_errors_told(f"cannot write {path}"):
         write_common(path, text.encode())
-    except OSError as error:
-        raise LocalError(f"cannot write {path}: {error.strerror or error}") from None
