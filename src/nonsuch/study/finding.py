@@ -15,6 +15,7 @@ from types import ModuleType
 from nonsuch.errors import LocalError
 from nonsuch.study.experiment import Experiment
 from nonsuch.study.experiments import EXPERIMENTS
+from nonsuch.study.strategies import Strategy
 from nonsuch.study.values import check_name
 
 MODULE = "__study__"
@@ -61,15 +62,12 @@ def _made(name: str) -> Experiment:
 
 
 def _is_usable(found: type) -> bool:
-    from nonsuch.study.strategies import Strategy
-
     return issubclass(found, Experiment | Strategy) and not inspect.isabstract(found)
 
 
 def _experiment(found: type) -> Experiment:
     if not issubclass(found, Experiment):
         from nonsuch.study.experiments.selfish import SelfishMining
-        from nonsuch.study.strategies import Strategy
 
         assert issubclass(found, Strategy)
         return SelfishMining(strategy=found)

@@ -144,11 +144,5 @@ def _names(setup: Setup) -> Sequence[str]:
     if setup.names:
         return setup.names
     alone = len(setup.strategies) == 1
-    return [
-        f"miner-{node}"
-        if node not in setup.strategies
-        else "attacker"
-        if alone
-        else f"attacker-{node}"
-        for node in range(len(setup.weights))
-    ]
+    attackers = {node: "attacker" if alone else f"attacker-{node}" for node in setup.strategies}
+    return [attackers.get(node, f"miner-{node}") for node in range(len(setup.weights))]

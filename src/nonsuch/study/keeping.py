@@ -7,7 +7,6 @@ The checksum covers the name too, so that no result gets into the table of anoth
 
 from __future__ import annotations
 
-import contextlib
 import hashlib
 import json
 from collections.abc import Iterator, Mapping, Sequence
@@ -92,8 +91,7 @@ class Kept:
 
     def remove(self) -> None:
         """Delete the file: the study is complete."""
-        with contextlib.suppress(FileNotFoundError):
-            self.path.unlink()
+        self.path.unlink(missing_ok=True)
 
 
 def _key(point: Mapping[str, Value]) -> str:

@@ -96,9 +96,8 @@ class Agreement(Experiment):
             for each in (engine.play, judge.play)
         )
         pairs = zip(fast.parent, judged.parent, strict=True)
-        return Run(
-            {"differences": Ratio(sum(one != other for one, other in pairs), BLOCKS)}, BLOCKS
-        )
+        differences = sum(one != other for one, other in pairs)
+        return Run({"differences": Ratio(differences, BLOCKS)}, BLOCKS)
 
     def theory(self, point: Point) -> Mapping[str, Theory]:
         """See `Experiment`."""

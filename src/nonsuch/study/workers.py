@@ -17,8 +17,9 @@ import threading
 import time
 from collections.abc import Callable, Iterator, Sequence
 from multiprocessing import connection, resource_tracker
+from multiprocessing.process import BaseProcess
 from pathlib import Path
-from typing import TYPE_CHECKING, NamedTuple, Protocol, TypeAlias
+from typing import TYPE_CHECKING, NamedTuple, TypeAlias
 
 from nonsuch.errors import LocalError
 from nonsuch.search.interpreters import end_safe_path, safe_path
@@ -27,7 +28,6 @@ from nonsuch.study.finding import load_file, loaded_file
 
 if TYPE_CHECKING:
     from multiprocessing.connection import Connection
-    from multiprocessing.process import BaseProcess
 
     Pipe: TypeAlias = Connection[object, object]
 
@@ -68,15 +68,6 @@ _Sent: TypeAlias = TimedRun | str
 _Payload: TypeAlias = tuple[Path | None, bytes]
 
 
-class Players(Protocol):
-    """Plays runs: in this process, or in others."""
-
-    places: int
-
-    def play(self, next_task: NextTask) -> Iterator[Done]:
-        """Play tasks, `places` at the same time, until none is left. Results come in any order."""
-
-
 class Here:
     """Plays runs in this process."""
 
@@ -86,7 +77,7 @@ class Here:
         self._jobs = jobs
 
     def play(self, next_task: NextTask) -> Iterator[Done]:
-        """See `Players`."""
+        """Play tasks, one after the other, until none is left."""
         while task := next_task():
             yield task, _checked(_played(self._jobs, task))
 
@@ -137,7 +128,7 @@ class Workers:
         return ""
 
     def play(self, next_task: NextTask) -> Iterator[Done]:
-        """See `Players`."""
+        """Play tasks, `places` at the same time, until none is left. Results come in any order."""
         while task := next_task():
             pipe = self._idle.pop()
             self._open[pipe] = task
@@ -164,7 +155,7 @@ class Workers:
 
 
 @contextlib.contextmanager
-def open_players(jobs: Sequence[Job], processes: int) -> Iterator[Players]:
+def open_players(jobs: Sequence[Job], processes: int) -> Iterator[Here | Workers]:
     """Start processes, or play here if one is enough or if the experiment cannot be sent."""
     if processes > 1 and not _has_file():
         _tell("the program has no file")

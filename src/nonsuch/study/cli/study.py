@@ -27,6 +27,7 @@ from nonsuch.study.cli.serving import StudyPage
 from nonsuch.study.cli.tables import checks_table, description_of, history_table, names_table
 from nonsuch.study.code import code_hash, program_text
 from nonsuch.study.finding import built_in
+from nonsuch.study.history import play_history
 from nonsuch.study.keeping import Kept, kept_path
 from nonsuch.study.paper import Paper, find_paper
 from nonsuch.study.papers import PAPERS
@@ -104,9 +105,8 @@ def study(
     if verify or quick:
         options.refuse_useless(context, UNVERIFIED)
         _check_unnamed(f"{'--verify' if verify else '--quick'} checks all experiments", name, given)
-        return _verify(
-            quick=quick, seed=1 if seed is None else seed, processes=processes, json=json
-        )
+        seed = 1 if seed is None else seed
+        return _verify(quick=quick, seed=seed, processes=processes, json=json)
     outputs = Outputs(out, plot, json)
     if paper is not None:
         options.refuse_useless(context, UNCOMPARED)
@@ -165,8 +165,6 @@ async def _offer_to_stop(say: Say) -> None:
 
 
 def _print_history(job: Job, seed: int, *, json: bool) -> None:
-    from nonsuch.study.history import play_history
-
     played = play_history(job.experiment, job.point, seed)
     blocks = [each._asdict() for each in played.blocks]
     print_result(blocks, lambda: output.print(history_table(played)), json=json)
@@ -243,9 +241,8 @@ def _kept(plan: Plan) -> Iterator[Kept | None]:
     """The file with the results of an interrupted start; None if there is no place for it."""
     folder = state_folder()
     try:
-        opened = Kept(
-            kept_path(folder, plan.jobs, plan.seed, code_hash(plan.jobs[0].experiment)), plan.jobs
-        )
+        path = kept_path(folder, plan.jobs, plan.seed, code_hash(plan.jobs[0].experiment))
+        opened = Kept(path, plan.jobs)
     except LocalError as error:
         errors.print(f"nonsuch: {error}; if you stop this study, it begins again", dim=True)
         yield None

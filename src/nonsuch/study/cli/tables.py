@@ -106,17 +106,9 @@ def history_table(history: History) -> str:
     lines = [["found, s", "height", "block", "parent", "finder", "chain", "secret for, s"]]
     for each in history.blocks:
         secret = "to the end" if each.sent is None else f"{each.sent - each.found:,.1f}"
-        lines.append(
-            [
-                f"{each.found:,.1f}",
-                f"{each.height:,}",
-                each.block[:ID_DIGITS],
-                each.parent[:ID_DIGITS],
-                each.finder,
-                "best" if each.best else "stale",
-                secret if each.was_secret else "",
-            ]
-        )
+        place = [f"{each.height:,}", each.block[:ID_DIGITS], each.parent[:ID_DIGITS]]
+        fate = ["best" if each.best else "stale", secret if each.was_secret else ""]
+        lines.append([f"{each.found:,.1f}", *place, each.finder, *fate])
     return _aligned(lines)
 
 

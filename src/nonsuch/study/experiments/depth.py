@@ -58,9 +58,8 @@ class Depth(SelfishMining):
         match self.strategy_at(point):
             case "selfish":
                 share, miners = point.number("attacker"), point.count("miners")
-                each = theory.reorganisations(
-                    share, hearing_first(point), point.count("depth"), miners
-                )
+                gamma, depth = hearing_first(point), point.count("depth")
+                each = theory.reorganisations(share, gamma, depth, miners)
                 return {REORGANISATIONS.name: Theory(each * REORGANISATIONS.scale)}
             case "honest":
                 return {REORGANISATIONS.name: Theory(0.0)}

@@ -12,7 +12,6 @@ from __future__ import annotations
 
 import math
 from collections.abc import Callable, Mapping, Sequence
-from types import MappingProxyType
 
 from nonsuch.errors import LocalError
 from nonsuch.study import theory
@@ -29,13 +28,11 @@ LINKS_MAX = 1_000_000
 SOURCES = 4
 """Blocks that are sent through each network, each from another node."""
 
-PARTS: Mapping[str, Callable[[int], int]] = MappingProxyType(
-    {
-        "half": lambda others: math.ceil(others / 2),
-        "most": lambda others: math.ceil(others * 9 / 10),
-        "last": lambda others: others,
-    }
-)
+PARTS: Mapping[str, Callable[[int], int]] = {
+    "half": lambda others: math.ceil(others / 2),
+    "most": lambda others: math.ceil(others * 9 / 10),
+    "last": lambda others: others,
+}
 """How many of the other nodes have the block at the time that a measure says."""
 
 
@@ -102,12 +99,6 @@ def _degree(point: Point) -> int:
 
 
 def _network(point: Point, seed: int) -> Network:
-    return Network.random(
-        seed,
-        point.count("nodes"),
-        _degree(point),
-        0.0,
-        point.number("latency"),
-        point.number("size"),
-        point.number("bandwidth"),
-    )
+    latency, size, bandwidth = map(point.number, ("latency", "size", "bandwidth"))
+    nodes, links = point.count("nodes"), _degree(point)
+    return Network.random(seed, nodes, links, 0.0, latency, size, bandwidth)

@@ -15,7 +15,6 @@ from __future__ import annotations
 import math
 from collections.abc import Callable, Mapping
 from functools import partial
-from types import MappingProxyType
 
 from nonsuch.study import theory
 from nonsuch.study.blocks import Blocks
@@ -24,15 +23,13 @@ from nonsuch.study.experiments.played import ATTACKER_SHARE, DELAY, ENGINE, Play
 from nonsuch.study.network import Network
 from nonsuch.study.strategies import Optimal, Selfish, Strategy, Stubborn, View
 
-STRATEGIES: Mapping[str, Callable[[], Strategy]] = MappingProxyType(
-    {
-        "selfish": Selfish,
-        "lead-stubborn": partial(Stubborn, lead=True),
-        "fork-stubborn": partial(Stubborn, fork=True),
-        "trail-stubborn": partial(Stubborn, trail=1),
-        "honest": Strategy,
-    }
-)
+STRATEGIES: Mapping[str, Callable[[], Strategy]] = {
+    "selfish": Selfish,
+    "lead-stubborn": partial(Stubborn, lead=True),
+    "fork-stubborn": partial(Stubborn, fork=True),
+    "trail-stubborn": partial(Stubborn, trail=1),
+    "honest": Strategy,
+}
 
 ATTACKER = ATTACKER_SHARE._replace(most=0.475)
 GAMMA = Parameter(
@@ -72,9 +69,8 @@ class SelfishMining(Played):
         share, miners = point.number("attacker"), point.count("miners")
         weights = [share, *[(1 - share) / miners] * miners]
         attacker = self._attacker(point)
-        setup = Setup(
-            weights, Network.with_gamma(miners, point.number("gamma"), DELAY), {0: attacker}
-        )
+        network = Network.with_gamma(miners, point.number("gamma"), DELAY)
+        setup = Setup(weights, network, {0: attacker})
         if self.strategy is None and isinstance(attacker, Selfish):
             return setup._replace(is_open=lambda: attacker.tip != attacker.public or attacker.races)
         # A reader's strategy may never publish. Only the fast engine can afford to wait for it.

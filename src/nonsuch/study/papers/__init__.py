@@ -6,18 +6,15 @@ The numbers are copied from the version of the paper that its `source` names.
 from __future__ import annotations
 
 from collections.abc import Mapping
-from types import MappingProxyType
 
 __all__ = ["PAPERS"]
 
-PAPERS: Mapping[str, str] = MappingProxyType(
-    {
-        "nakamoto": "Nakamoto 2008: the chance that an attacker catches up",
-        "rosenfeld": "Rosenfeld 2014: the exact chance of a double spend",
-        "eyal": "Eyal and Sirer 2013: the revenue of selfish mining",
-        "sapirshtein": "Sapirshtein and others 2015: the optimal selfish strategy",
-        "decker": "Decker and Wattenhofer 2013: the forks of Bitcoin",
-        "gervais": "Gervais and others 2016: stale blocks by block interval",
-    }
-)
+PAPERS: Mapping[str, str] = {
+    "nakamoto": "Nakamoto 2008: the chance that an attacker catches up",
+    "rosenfeld": "Rosenfeld 2014: the exact chance of a double spend",
+    "eyal": "Eyal and Sirer 2013: the revenue of selfish mining",
+    "sapirshtein": "Sapirshtein and others 2015: the optimal selfish strategy",
+    "decker": "Decker and Wattenhofer 2013: the forks of Bitcoin",
+    "gervais": "Gervais and others 2016: stale blocks by block interval",
+}
 """What each file has, in the order in which a list shows them."""

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import math
 from collections.abc import Mapping
-from types import MappingProxyType
 
 from nonsuch.study import theory
 from nonsuch.study.experiment import Parameter, Point, Theory
@@ -14,13 +13,11 @@ from nonsuch.study.experiments.stale import Stale
 from nonsuch.study.network import Network
 from nonsuch.study.paper import Number, Paper, Part
 
-POOLS: Mapping[str, tuple[int, ...]] = MappingProxyType(
-    {
-        "bitcoin": (289, 196, 159, 133, 66, 54, 29, 16, 12, 12, 12, 9, 5, 5, 2, 2),
-        "litecoin": (366, 314, 122, 72, 28, 24, 22, 18, 12, 10, 6, 6),
-        "dogecoin": (330, 260, 190, 90, 30, 20, 20, 20, 10, 10, 10, 10),
-    }
-)
+POOLS: Mapping[str, tuple[int, ...]] = {
+    "bitcoin": (289, 196, 159, 133, 66, 54, 29, 16, 12, 12, 12, 9, 5, 5, 2, 2),
+    "litecoin": (366, 314, 122, 72, 28, 24, 22, 18, 12, 10, 6, 6),
+    "dogecoin": (330, 260, 190, 90, 30, 20, 20, 20, 10, 10, 10, 10),
+}
 """Thousandths of the hash power, from the authors' Bitcoin-Simulator: scratch/bitcoin-test.cc."""
 
 CHAINS = (

@@ -27,6 +27,7 @@ NEEDED = ((0.1, 5), (0.15, 8), (0.2, 11), (0.25, 15), (0.3, 24), (0.35, 41), (0.
 
 def paper() -> Paper:
     """The three lists of section 11. The last one is computed, and played too."""
+    needed = [_needed(*each) for each in NEEDED]
     return Paper(
         "nakamoto",
         "S. Nakamoto: Bitcoin: A Peer-to-Peer Electronic Cash System. 2008."
@@ -36,11 +37,7 @@ def paper() -> Paper:
         [
             Part("section 11, list 1", "the chance to catch up", _list(0.1, 1, TENTH)),
             Part("section 11, list 2", "the chance to catch up", _list(0.3, 5, THREE_TENTHS)),
-            Part(
-                "section 11, list 3",
-                "confirmations for a chance below 0.1 %",
-                [_needed(*each) for each in NEEDED],
-            ),
+            Part("section 11, list 3", "confirmations for a chance below 0.1 %", needed),
             Part(
                 "section 11, list 3, played",
                 "the chance after the published confirmations",

@@ -166,9 +166,8 @@ def _names(series: Sequence[Series], panel: _Panel) -> Iterator[str]:
         assert last.best is not None
         ends.append((panel.y(last.best.value), each))
     ends.sort(key=lambda end: end[0])
-    places = _apart(
-        [place for place, _ in ends], panel.top + TOP, panel.top + PANEL_HEIGHT - BOTTOM
-    )
+    top, bottom = panel.top + TOP, panel.top + PANEL_HEIGHT - BOTTOM
+    places = _apart([place for place, _ in ends], top, bottom)
     for place, (_, each) in zip(places, ends, strict=True):
         color = LIGHT[each.number]
         yield (

@@ -6,7 +6,7 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 
 from nonsuch.study.experiment import Measure, Run
 from nonsuch.study.plots import graph
@@ -70,37 +70,25 @@ class StudyPlot:
             self._lines[measure.name] = {each.number: self._theory(each) for each in series}
         theories = self._lines[measure.name]
         frame = graph.frame_of(self._across, series, theories)
+        up = [(frame.y_scale.place(value), text) for value, text in graph.ticks_up(frame)]
+        across = [(frame.part(value), text) for value, text in graph.ticks_across(frame)]
+        lines = [line for each in theories.items() for line in _lines(frame, *each)]
+        known = [(each.number, entry) for each in series for entry in each.entries if entry.best]
         return rows.Panel(
             graph.title_of(measure),
             graph.name_across(self._across),
-            left=tuple(
-                rows.Tick(_place(frame.y_scale.place(value)), text)
-                for value, text in graph.ticks_up(frame)
-            ),
-            bottom=tuple(
-                rows.Tick(_place(frame.part(value)), text)
-                for value, text in graph.ticks_across(frame)
-            ),
+            left=tuple(rows.Tick(_place(part), text) for part, text in up),
+            bottom=tuple(rows.Tick(_place(part), text) for part, text in across),
             series=tuple(rows.Series(each.name, graph.MARKERS[each.number]) for each in series),
-            lines=tuple(
-                line
-                for number, theory in theories.items()
-                for line in _lines(frame, number, theory)
-            ),
-            marks=tuple(
-                self._mark(frame, each.number, entry)
-                for each in series
-                for entry in each.entries
-                if entry.best is not None
-            ),
+            lines=tuple(lines),
+            marks=tuple(self._mark(frame, number, entry) for number, entry in known),
         )
 
     def _theory(self, series: graph.Series) -> graph.Line:
         """What theory says along the axis, or at the points only if it takes long to compute."""
         if not self._is_slow:
             return list(graph.theory_along(series, self._across))
-        entries = [each for each in series.entries if each.theory is not None]
-        pairs = [(each.result.point[self._across.name], each.theory) for each in entries]
+        pairs = [(each.result.point[self._across.name], each.theory) for each in series.entries]
         return [(value, theory) for value, theory in pairs if theory is not None]
 
     def _mark(self, frame: graph.Frame, series: int, entry: Entry) -> rows.Mark:
@@ -122,16 +110,11 @@ class StudyPlot:
         )
 
 
-def _lines(frame: graph.Frame, number: int, theory: graph.Line) -> list[rows.Line]:
+def _lines(frame: graph.Frame, number: int, theory: graph.Line) -> Iterator[rows.Line]:
     is_bound = any(each.bound != "is" for _, each in theory)
-    return [
-        rows.Line(
-            number,
-            tuple((_place(frame.part(x)), _place(frame.y_scale.place(y))) for x, y in part),
-            dashed=is_bound,
-        )
-        for part in graph.theory_parts(theory)
-    ]
+    for part in graph.theory_parts(theory):
+        places = tuple((_place(frame.part(x)), _place(frame.y_scale.place(y))) for x, y in part)
+        yield rows.Line(number, places, dashed=is_bound)
 
 
 def _place(part: float) -> float:
