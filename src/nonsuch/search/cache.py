@@ -124,11 +124,9 @@ def _checksum(identity: bytes, content: bytes) -> bytes:
 def _evict(folder: Path) -> None:
     """Delete the oldest entries. People may have other files in a folder that they chose."""
     files = (file for file in folder.iterdir() if _OURS.fullmatch(file.name))
-    entries = sorted(
-        ((file.stat().st_mtime, file.stat().st_size, file) for file in files), reverse=True
-    )
+    entries = [(file.stat().st_mtime, file.stat().st_size, file) for file in files]
     total = 0
-    for _, size, file in entries:
+    for _, size, file in sorted(entries, reverse=True):
         total += size
         if total > CACHE_BYTES_MAX:
             file.unlink(missing_ok=True)

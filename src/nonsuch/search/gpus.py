@@ -182,9 +182,8 @@ class GpuScanner(Scanner):
         rows = -(-(stop - first) // row)
         job = field_job(field, self._after_prefix, first, rows, limit)
         began = time.perf_counter()
-        found = self._gpu.call(
-            partial(self._dispatch.run, job, workgroups(rows, shape), self._halt)
-        )
+        run = partial(self._dispatch.run, job, workgroups(rows, shape), self._halt)
+        found = self._gpu.call(run)
         if found is None:
             return None
         self._size.learn(rows * row, time.perf_counter() - began)

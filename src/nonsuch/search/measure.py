@@ -12,7 +12,6 @@ import statistics
 import time
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
-from types import MappingProxyType
 
 from nonsuch.search.gpus import Gpus
 from nonsuch.search.searcher import Searcher
@@ -36,16 +35,14 @@ class Case:
 
 _MESSAGE = b"Your transaction data"
 
-CASES: Mapping[str, Case] = MappingProxyType(
-    {
-        "plain": Case(presets.plain(_MESSAGE), 10**8),
-        "liteminer": Case(presets.liteminer(_MESSAGE), 10**8),
-        "race": Case(presets.race(_MESSAGE), 10**8),
-        "gossip": Case(presets.gossip(b"genesis"), 2**40),
-        "coordinator": Case(presets.coordinator(bytes(range(104))), 2**24),
-        "bitcoin": Case(presets.bitcoin(bytes(range(76))), 2**24),
-    }
-)
+CASES: Mapping[str, Case] = {
+    "plain": Case(presets.plain(_MESSAGE), 10**8),
+    "liteminer": Case(presets.liteminer(_MESSAGE), 10**8),
+    "race": Case(presets.race(_MESSAGE), 10**8),
+    "gossip": Case(presets.gossip(b"genesis"), 2**40),
+    "coordinator": Case(presets.coordinator(bytes(range(104))), 2**24),
+    "bitcoin": Case(presets.bitcoin(bytes(range(76))), 2**24),
+}
 """One case a preset. (The peer preset is searched with hashlib, so there is nothing to compare.)"""
 
 

@@ -310,7 +310,6 @@ def _check_file(setting: str, what: str) -> None:
     if path is None:
         raise LocalError(f"tls:// needs {what}: set {variable}, or {name} in Dask's settings")
     try:
-        with Path(path).open("rb"):
-            pass
+        Path(path).open("rb").close()
     except OSError as error:
         raise LocalError(f"cannot read {what} ({variable} or {name}): {error}") from None

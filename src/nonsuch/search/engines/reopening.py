@@ -76,12 +76,8 @@ class Reopening(Executor):
         self._failure: LocalError | None = None
         self._closing = threading.Event()
         self._thread: threading.Thread | None = None
-        self._executor: Executor | None = make()
-
-    @property
-    def executor(self) -> Executor | None:
+        self.executor: Executor | None = make()
         """The current executor; None while a new one is made, and after `shutdown`."""
-        return self._executor
 
     def submit(self, fn: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> Future[T]:
         """Have `fn(*args, **kwargs)` called, if necessary more than once.
@@ -96,7 +92,7 @@ class Reopening(Executor):
             if self._failure is not None:
                 raise self._failure
             self._calls[call] = None  # type: ignore[index]  # a dict has one T for all
-            call.executor = executor = self._executor
+            call.executor = executor = self.executor
         future.add_done_callback(functools.partial(self._over, call))
         if executor is not None:
             self._send(call, executor)
@@ -150,9 +146,9 @@ class Reopening(Executor):
     def lose(self, executor: Executor, error: BaseException) -> None:
         """Replace this executor, because it is lost. Does nothing if it was already replaced."""
         with self._lock:
-            if executor is not self._executor or self._closing.is_set():
+            if executor is not self.executor or self._closing.is_set():
                 return
-            self._executor = None
+            self.executor = None
             self._losses += 1
             work = functools.partial(self._reopen, executor, error)
             thread = threading.Thread(target=work, name="nonsuch-reopen", daemon=True)
@@ -201,7 +197,7 @@ class Reopening(Executor):
             if closing := self._closing.is_set():
                 calls = []
             else:
-                self._executor = executor
+                self.executor = executor
                 calls = list(self._calls)
             for call in calls:
                 call.executor, call.inner = executor, None
@@ -222,7 +218,7 @@ class Reopening(Executor):
         """Shut the executor down, and cancel the calls that have not ended. Safe to call twice."""
         with self._lock:
             self._closing.set()
-            executor, self._executor = self._executor, None
+            executor, self.executor = self.executor, None
             thread, calls = self._thread, list(self._calls)
         if cancel_futures:
             for call in calls:

@@ -514,9 +514,8 @@ def _compare(code: _Code, first: str) -> None:
             if name == "lowest":
                 index = code.set(f"add i64 {first}, {lane}")
                 place = code.load("i64", "%place")
-                code.store(
-                    "i64", code.set(f"select i1 {beyond}, i64 {index}, i64 {place}"), "%place"
-                )
+                place = code.set(f"select i1 {beyond}, i64 {index}, i64 {place}")
+                code.store("i64", place, "%place")
 
 
 def _ascend(code: _Code) -> None:

@@ -47,19 +47,16 @@ def block_source() -> str:
     """
     graph, outputs = trace_block()
     values = [(index, graph.nodes[index]) for index in graph.live(*outputs)]
-    return "\n".join(
-        [
-            '"use strict";',
-            f"self.initialState = {[*INITIAL_STATE]};",
-            "self.compress = (words) => {",
-            *(f"const v{index} = {_expression(node, _ONE_BLOCK)};" for index, node in values),
-            *(
-                f"words[{_STATE_AFTER_WORD + index}] = {_name(output)};"
-                for index, output in enumerate(outputs)
-            ),
-            "};\n",
-        ]
-    )
+    results = enumerate(outputs, _STATE_AFTER_WORD)
+    lines = [
+        '"use strict";',
+        f"self.initialState = {[*INITIAL_STATE]};",
+        "self.compress = (words) => {",
+        *(f"const v{index} = {_expression(node, _ONE_BLOCK)};" for index, node in values),
+        *(f"words[{place}] = {_name(output)};" for place, output in results),
+        "};\n",
+    ]
+    return "\n".join(lines)
 
 
 class _Script:
@@ -79,22 +76,21 @@ class _Script:
 
     def text(self) -> str:
         """The whole script. Its names are in a block, so that another script may have the same."""
-        return "\n".join(
-            [
-                '"use strict";',
-                "{",
-                *(line for number in range(1, len(self._steps)) for line in self._function(number)),
-                "self.scan = (words, lane, stop, limit) => {",
-                *self._values(self._uniform),
-                "for (; lane < stop; lane++) {",
-                *self._values(self._steps[0]),
-                f"if ({self._result(0)} <= limit) break;",
-                "}",
-                "return lane;",
-                "};",
-                "}\n",
-            ]
-        )
+        lines = [
+            '"use strict";',
+            "{",
+            *(line for number in range(1, len(self._steps)) for line in self._function(number)),
+            "self.scan = (words, lane, stop, limit) => {",
+            *self._values(self._uniform),
+            "for (; lane < stop; lane++) {",
+            *self._values(self._steps[0]),
+            f"if ({self._result(0)} <= limit) break;",
+            "}",
+            "return lane;",
+            "};",
+            "}\n",
+        ]
+        return "\n".join(lines)
 
     def _function(self, number: int) -> list[str]:
         step = self._steps[number]

@@ -187,12 +187,9 @@ class _ScanEmitter(_Emitter):
 
     def __post_init__(self) -> None:
         super().__post_init__()
+        self._ways = range(self.ways)
         self.uniform: list[str] = []
         self.varying = [f"%lane{way} = add i64 %lane, {way * self.lanes}" for way in self._ways]
-
-    @property
-    def _ways(self) -> range:
-        return range(self.ways)
 
     def emit(self, index: int, node: Node) -> None:
         """Write one node. Its operands must have been written before."""

@@ -14,14 +14,12 @@ import platform
 import sys
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Protocol, TypeVar
+from types import ModuleType
+from typing import Protocol, TypeVar
 
 from nonsuch.errors import KernelUnavailable
 from nonsuch.search.cache import read_cache, write_cache
 from nonsuch.search.generators.frame import FUNCTION_NAME, Job
-
-if TYPE_CHECKING:
-    from types import ModuleType
 
 OPTIONS = {"opt": 2, "reloc": "pic", "codemodel": "small"}
 """How LLVM compiles the code."""

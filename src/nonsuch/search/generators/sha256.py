@@ -187,9 +187,8 @@ class Graph:
         """Three operations where `a ^ b` serves the next round too; one with ternary logic."""
         if self.ternary:
             return self.apply("majority", a, b, c)
-        return self.apply(
-            "xor", self.apply("and", self.apply("xor", a, b), self.apply("xor", c, b)), b
-        )
+        both_differ = self.apply("and", self.apply("xor", a, b), self.apply("xor", c, b))
+        return self.apply("xor", both_differ, b)
 
     def live(self, *outputs: Reference) -> list[int]:
         """Indices of the nodes that any of `outputs` depends on, ascending."""

@@ -302,9 +302,8 @@ def _compress(
         while len(sums) <= min(group + instructions.long_turns, _GROUPS - 1):
             sums.append(_next_sum(emitter, instructions, schedule, constants, len(sums), early))
         if last_word and group == _GROUPS - 1 and isinstance(instructions, _X86):
-            return _last_word(
-                emitter, instructions.two_rounds(emitter, working, sums[group]), state
-            )
+            working = instructions.two_rounds(emitter, working, sums[group])
+            return _last_word(emitter, working, state)
         first_half = emitter.add(early[group], constants[group]) if group in early else None
         working = instructions.rounds(emitter, working, sums[group], first_half)
         emitter.end_turn()

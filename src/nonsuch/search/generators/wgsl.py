@@ -61,38 +61,37 @@ def wgsl_source(layout: Layout, shape: Shape) -> str:
     varying: list[str] = []
     for index in graph.live(output):
         node = graph.nodes[index]
-        lines = uniform if node.kind is Kind.UNIFORM else varying
-        lines.append(f"let v{index} = {_expression(node, layout)};")
+        part = uniform if node.kind is Kind.UNIFORM else varying
+        part.append(f"let v{index} = {_expression(node, layout)};")
     header = (f"let {name} = job[{place}];" for place, name in enumerate(HEADER))
-    return "\n".join(
-        [
-            "@group(0) @binding(0) var<storage, read> job: array<u32>;",
-            "@group(0) @binding(1) var<storage, read> rows_table: array<u32>;",
-            "@group(0) @binding(2) var<storage, read> low: array<u32>;",
-            "@group(0) @binding(3) var<storage, read_write> found: array<atomic<u32>>;",
-            f"@compute @workgroup_size({group}) fn scan(",
-            "@builtin(workgroup_id) at: vec3<u32>, @builtin(num_workgroups) groups: vec3<u32>,",
-            "@builtin(local_invocation_index) local: u32) {",
-            *header,
-            f"let thread = (at.y * groups.x + at.x) * {group}u + local;",
-            f"let number = thread / {slots}u;",
-            "if (number >= rows) { return; }",
-            f"let chunk = {len(HEADER)}u + (row + number) / chunk_rows * {chunk_words(layout)}u;",
-            f"let digits = (row + number) % chunk_rows * {ROW_WORDS}u;",
-            *(f"let digits{k} = rows_table[digits + {k}u];" for k in range(ROW_WORDS)),
-            f"let stride = arrayLength(&low) / {len(layout.vary)}u;",
-            *uniform,
-            f"for (var lane = thread % {slots}u; lane < lanes; lane += {slots}u) {{",
-            *varying,
-            f"let word = {_name(output)};",
-            "if (word <= limit) {",
-            "let place = atomicAdd(&found[0], 1u);",
-            f"if (place < {FOUND_MAX}u) {{",
-            "atomicStore(&found[1u + 2u * place], number * lanes + lane);",
-            "atomicStore(&found[2u + 2u * place], word);",
-            "} } } }\n",
-        ]
-    )
+    lines = [
+        "@group(0) @binding(0) var<storage, read> job: array<u32>;",
+        "@group(0) @binding(1) var<storage, read> rows_table: array<u32>;",
+        "@group(0) @binding(2) var<storage, read> low: array<u32>;",
+        "@group(0) @binding(3) var<storage, read_write> found: array<atomic<u32>>;",
+        f"@compute @workgroup_size({group}) fn scan(",
+        "@builtin(workgroup_id) at: vec3<u32>, @builtin(num_workgroups) groups: vec3<u32>,",
+        "@builtin(local_invocation_index) local: u32) {",
+        *header,
+        f"let thread = (at.y * groups.x + at.x) * {group}u + local;",
+        f"let number = thread / {slots}u;",
+        "if (number >= rows) { return; }",
+        f"let chunk = {len(HEADER)}u + (row + number) / chunk_rows * {chunk_words(layout)}u;",
+        f"let digits = (row + number) % chunk_rows * {ROW_WORDS}u;",
+        *(f"let digits{k} = rows_table[digits + {k}u];" for k in range(ROW_WORDS)),
+        f"let stride = arrayLength(&low) / {len(layout.vary)}u;",
+        *uniform,
+        f"for (var lane = thread % {slots}u; lane < lanes; lane += {slots}u) {{",
+        *varying,
+        f"let word = {_name(output)};",
+        "if (word <= limit) {",
+        "let place = atomicAdd(&found[0], 1u);",
+        f"if (place < {FOUND_MAX}u) {{",
+        "atomicStore(&found[1u + 2u * place], number * lanes + lane);",
+        "atomicStore(&found[2u + 2u * place], word);",
+        "} } } }\n",
+    ]
+    return "\n".join(lines)
 
 
 def _expression(node: Node, layout: Layout) -> str:
