@@ -144,15 +144,14 @@ def _told(way: Way, context: typer.Context, own: Sequence[Own], ports: Sequence[
     place = call.host if ports[0] == way.port else str(Place(call.host, ports[0]))
     name = re.sub(r"[^\w-]", "-", str(context.params.get("name")))
     tcp = "tcps" if context.params.get("tls_cert") else "tcp"
-    typed = {
-        "place": place,
-        "name": name,
-        "call": _calls(call.host, ports[:1]),
-        "calls": _calls(call.host, ports),
-        "tcp": tcp,
-        "program": program_elsewhere(),
-    }
-    command = way.command.format(**typed)
+    command = way.command.format(
+        place=place,
+        name=name,
+        call=_calls(call.host, ports[:1]),
+        calls=_calls(call.host, ports),
+        tcp=tcp,
+        program=program_elsewhere(),
+    )
     needed = f"need {' and '.join(call.files)}, and type" if call.files else "type"
     devices = way.remark.format(host=call.host, port=ports[0])
     remarks = [devices, call.remark, *address_remarks(own, ports[0])]

@@ -336,10 +336,8 @@ class Miner:
     @property
     def chain(self) -> list[Block]:
         """The chain as this miner knows it now, genesis first."""
-        return [
-            Block(entry.block.data, entry.block.parent, entry.block.p_o_w)
-            for entry in branch(self._core.tree.tip)
-        ][::-1]
+        blocks = [entry.block for entry in branch(self._core.tree.tip)]
+        return [Block(each.data, each.parent, each.p_o_w) for each in reversed(blocks)]
 
     def broadcast(self, block: Block) -> None:
         """Send a block to all miners. Those that cannot be reached are skipped.

@@ -87,8 +87,7 @@ class _Version(NamedTuple):
 
     @classmethod
     def of(cls, page: bytes) -> _Version:
-        changes, schema = struct.unpack_from(">I12xI", page, 24)
-        return cls(changes, schema)
+        return cls(*struct.unpack_from(">I12xI", page, 24))
 
     def is_or_follows(self, other: _Version) -> bool:
         """Whether this version is `other`, or can be the next one after it."""

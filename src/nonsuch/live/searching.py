@@ -72,9 +72,8 @@ class Searches:
             if not future.cancelled():
                 loop.call_soon_threadsafe(self._ended, effect, future)
 
-        running = self._running[effect.task] = self._way.start(
-            effect.puzzle, effect.nonces, effect.goal
-        )
+        running = self._way.start(effect.puzzle, effect.nonces, effect.goal)
+        self._running[effect.task] = running
         running.outcome.add_done_callback(tell)
         if self._timer is None:
             self._timer = loop.call_later(ADVANCED_SECONDS, self._look)

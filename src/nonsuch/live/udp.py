@@ -221,9 +221,8 @@ class DatagramNetwork:
                 self._found(peer, addresses[0])
                 self._send_last(peer)
             pause = pauses.next_seconds(random.random())
-            await self._pause(
-                pause if addresses else min(pause, UNKNOWN_SECONDS_MAX), stranger_heard
-            )
+            seconds = pause if addresses else min(pause, UNKNOWN_SECONDS_MAX)
+            await self._pause(seconds, stranger_heard)
 
     @staticmethod
     async def _pause(seconds: float, stranger_heard: asyncio.Event) -> None:

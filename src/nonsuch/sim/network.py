@@ -160,9 +160,8 @@ class Network:
         host = self._hosts[name]
         host.moved = True
         for connection in [end.connection for end in host.ends.values()]:
-            for end, seconds in zip(
-                connection.ends, (CALLER_MOVED_SECONDS, MOVED_SECONDS), strict=True
-            ):
+            waits = CALLER_MOVED_SECONDS, MOVED_SECONDS
+            for end, seconds in zip(connection.ends, waits, strict=True):
                 end.hole = True
                 noticed = self._around.microseconds + round(seconds * SECOND)
                 self._around.call_at(noticed, partial(self._end, end, "no answer"))

@@ -223,9 +223,8 @@ class SealedWorld:
     def _plan(self, fault: Fault) -> None:
         if self._same is not None:
             raise LocalError("copies tell nodes what they have missed: do not use `same` here")
-        if not 0 <= fault.since < fault.until or any(
-            not 0 <= node < len(self._nodes) for node in fault.nodes
-        ):
+        has_nodes = all(0 <= node < len(self._nodes) for node in fault.nodes)
+        if not (has_nodes and 0 <= fault.since < fault.until):
             raise LocalError(f"{fault} does not fit this world")
         for at in (fault.since, fault.until):
             heappush(self._heap, (at, next(self._order), 0, -1, fault))

@@ -11,6 +11,7 @@ import ipaddress
 import re
 import unicodedata
 from collections.abc import Mapping
+from contextlib import suppress
 from typing import NamedTuple
 
 from nonsuch.errors import LocalError
@@ -99,11 +100,8 @@ def read_url(text: str, ports: Mapping[str, int], advice: str) -> Url:
     scheme = next(iter(ports)) if found is None else found["scheme"] or next(iter(ports))
     port = ports.get(scheme.lower())
     if found is not None and port is not None:
-        try:
+        with suppress(LocalError):
             place = read_place(found["place"], "the host", port)
-        except LocalError:
-            pass
-        else:
             return Url(scheme.lower(), found["login"] or "", place, found["path"], found["query"])
     raise LocalError(advice)
 

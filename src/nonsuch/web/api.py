@@ -437,8 +437,7 @@ class _Api(FastAPI):
     def openapi(self) -> dict[str, object]:
         """The description. It is made when it is first asked for."""
         described = super().openapi()
-        _, schemas = msgspec.json.schema_components(
-            [_picture_message(self.state.network)], ref_template=_REF
-        )
+        message = _picture_message(self.state.network)
+        _, schemas = msgspec.json.schema_components([message], ref_template=_REF)
         described["components"]["schemas"].update(schemas)
         return described

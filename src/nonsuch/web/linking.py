@@ -53,9 +53,8 @@ def add_links(app: FastAPI, links: Links) -> None:
 
     def wanted(request: Request) -> Invitation:
         is_to_mine = request.url.path.startswith("/api/invitation")
-        return links.to(
-            MINING_PAGE if is_to_mine else request.query_params.get("page", ""), request
-        )
+        page = MINING_PAGE if is_to_mine else request.query_params.get("page", "")
+        return links.to(page, request)
 
     async def link(request: Request) -> Response:
         return Response(msgspec.json.encode(wanted(request)), media_type="application/json")

@@ -58,19 +58,18 @@ class Replay(Fleet):
         feed: Feed | None = None,
     ) -> None:
         header = recording.header
-        super().__init__(
-            About(
-                network=header.network,
-                title=header.title,
-                virtual=header.virtual,
-                speed=_checked_speed(speed),
-                started=header.started,
-                replay=True,
-                begin=recording.begin,
-                end=recording.end,
-                paused=paused,
-            )
+        about = About(
+            network=header.network,
+            title=header.title,
+            virtual=header.virtual,
+            speed=_checked_speed(speed),
+            started=header.started,
+            replay=True,
+            begin=recording.begin,
+            end=recording.end,
+            paused=paused,
         )
+        super().__init__(about)
         self._recording = recording
         self._position = recording.begin
         self._next = 0

@@ -66,9 +66,5 @@ class NodesSeen(msgspec.Struct, frozen=True):
 
         Several may have one name: the dashboard numbers them (`Board.caller`).
         """
-        return cls(
-            tuple(
-                msgspec.structs.replace(node, name=node.name or node.address)
-                for node in islice(nodes, SEEN_MAX)
-            )
-        )
+        named = (msgspec.structs.replace(node, name=node.name or node.address) for node in nodes)
+        return cls(tuple(islice(named, SEEN_MAX)))

@@ -134,6 +134,5 @@ class Single(Table[R]):
 
 def tables_of(*owners: object) -> tuple[Table[msgspec.Struct], ...]:
     """The tables that these objects have as attributes, in their order."""
-    return tuple(
-        each for owner in owners for each in vars(owner).values() if isinstance(each, Table)
-    )
+    attributes = (each for owner in owners for each in vars(owner).values())
+    return tuple(each for each in attributes if isinstance(each, Table))

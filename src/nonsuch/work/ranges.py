@@ -91,11 +91,8 @@ class RangeSet:
         if start == stop:
             return True
         found = self._find(start)
-        return (
-            found < len(self._starts)
-            and self._starts[found] <= start
-            and stop <= self._stops[found]
-        )
+        has_start = found < len(self._starts) and self._starts[found] <= start
+        return has_start and stop <= self._stops[found]
 
     def gaps(self, start: int, stop: int) -> Iterator[range]:
         """The ranges of [start, stop) that are not in the set, ascending. O(log n) each.

@@ -39,16 +39,9 @@ def link_to(page: str, url: str, access: Access, *remarks: str, command: str = "
     if needs_secret and not key:
         remarks = (*remarks, "the page asks for the token of this dashboard")
     link = f"{address}?key={key}" if key else address
-    return Invitation(link, _typed(address), key, remarks, _is_local(address), command)
-
-
-def _typed(link: str) -> str:
-    """The link as people type it."""
-    return link.partition("://")[2].rstrip("/")
-
-
-def _is_local(link: str) -> bool:
-    return is_loopback(host_name(_typed(link).partition("/")[0]))
+    typed = address.partition("://")[2].rstrip("/")  # as people type it
+    is_local = is_loopback(host_name(typed.partition("/")[0]))
+    return Invitation(link, typed, key, remarks, is_local, command)
 
 
 def qr_code(link: str) -> bytes:

@@ -262,9 +262,7 @@ class Board:
 
     def heard(self, name: str, at: float) -> None:
         """Note that a node has reported something, so it runs."""
-        row = self.nodes.rows.get(name)
-        if row is None:
-            row = self.node(name)
+        row = self.nodes.rows.get(name) or self.node(name)
         if row.state == "starting":
             self._set(row, "up", at)
 
@@ -492,9 +490,8 @@ class Board:
     def _loss(self, now: Observation, fact: fleet.LossSet) -> None:
         self._set_loss(fact.share)
         if fact.share > 0:
-            self.tell(
-                now.at, "", f"{fact.share:.0%} of all messages are lost from now on.", "fault"
-            )
+            text = f"{fact.share:.0%} of all messages are lost from now on."
+            self.tell(now.at, "", text, "fault")
         else:
             self.tell(now.at, "", "No more messages are lost.")
 
@@ -503,9 +500,8 @@ class Board:
             if row.cut:
                 self._mend(row, now.at)
         self._set_loss(0.0)
-        self.tell(
-            now.at, "", "All nodes can reach each other again, and no more messages are lost."
-        )
+        text = "All nodes can reach each other again, and no more messages are lost."
+        self.tell(now.at, "", text)
 
     def _passed(self, now: Observation, fact: fleet.MessagesPassed) -> None:
         self.links.count(fact.messages, fact.seconds)
@@ -518,9 +514,8 @@ class Board:
     def check_invariants(self) -> None:
         """Assert every invariant."""
         assert self._killed.keys() <= self.nodes.rows.keys()
-        assert self._dead.keys() == {
-            name for name, row in self.nodes.rows.items() if row.state in GONE
-        }
+        gone = {name for name, row in self.nodes.rows.items() if row.state in GONE}
+        assert self._dead.keys() == gone
         assert sum(not self.is_own(name) for name in self._dead) <= LEFT_MAX
         assert len(self._seen) <= 2 * reports.SEEN_MAX
         assert all(row.cut for row in self.nodes.rows.values() if row.state == "cut")

@@ -130,9 +130,8 @@ class _Repeated(msgspec.Struct):
 
     def takes(self, at: float) -> bool:
         """Whether a report at this time belongs to the sentence."""
-        return (
-            abs(at - self.until) <= PAUSE_SECONDS and abs(at - self.began) <= REPEATED_SECONDS_MAX
-        )
+        is_soon = abs(at - self.until) <= PAUSE_SECONDS
+        return is_soon and abs(at - self.began) <= REPEATED_SECONDS_MAX
 
     def counts_on(self, name: str) -> bool:
         """Whether the sentence stays clear with one more report about this node.
