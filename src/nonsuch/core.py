@@ -31,31 +31,9 @@ from typing import Generic, TypeVar
 
 import msgspec
 
+from nonsuch import node
 from nonsuch.chain.budget import ErrorBudget
 from nonsuch.errors import RemoteError, RemoteProtocolError
-from nonsuch.node import (
-    LOCAL,
-    Advanced,
-    Backoff,
-    Checked,
-    Clock,
-    Close,
-    Connected,
-    Dial,
-    Disconnected,
-    Effect,
-    Emit,
-    Erred,
-    Event,
-    Finish,
-    Persist,
-    Received,
-    Searched,
-    Send,
-    Started,
-    Stopping,
-    Tick,
-)
 from nonsuch.reporting import Fact
 
 __all__ = [
@@ -104,7 +82,7 @@ class LinkLost(Fact, frozen=True):
     why: str
 
 
-class BaseCore(Checked):
+class BaseCore(node.Checked):
     """A core without behaviour. `origin_seconds` is the Unix time when the driver's clock showed 0.
 
     `now` is the time of the present event. `counts` are the core's statistics.
@@ -116,17 +94,17 @@ class BaseCore(Checked):
         self.origin_seconds = origin_seconds
         self.has_ended = False
         self._late_seconds = 0.0
-        self._effects: list[Effect] = []
+        self._effects: list[node.Effect] = []
         self._plans: dict[Hashable, tuple[float, int, Callable[[], None]]] = {}
         self._heap: list[tuple[float, int, Hashable]] = []
         self._planned = 0
 
-    def handle(self, event: Event, now: float) -> list[Effect]:
+    def handle(self, event: node.Event, now: float) -> list[node.Effect]:
         """Take one event; see `nonsuch.node`."""
         if self.has_ended:
             return []
         self.now = now
-        if isinstance(event, Received) and event.peer != LOCAL:
+        if isinstance(event, node.Received) and event.peer != node.LOCAL:
             self.on_received(event)  # First, because most events are messages.
         else:
             self._call(event)
@@ -135,60 +113,60 @@ class BaseCore(Checked):
         effects, self._effects = self._effects, []
         return effects
 
-    def _call(self, event: Event) -> None:
+    def _call(self, event: node.Event) -> None:
         match event:
-            case Received():
+            case node.Received():
                 self._take_local(event.message)
-            case Searched():
+            case node.Searched():
                 self.on_searched(event)
-            case Advanced():
+            case node.Advanced():
                 self.on_advanced(event)
-            case Tick():
+            case node.Tick():
                 self._run_plans()
-            case Connected():
+            case node.Connected():
                 self.on_connected(event)
-            case Disconnected():
+            case node.Disconnected():
                 self.on_disconnected(event)
-            case Erred():
+            case node.Erred():
                 self.on_erred(event)
-            case Started():
+            case node.Started():
                 self.on_started(event)
-            case Stopping():
+            case node.Stopping():
                 self.on_stopping(event)
 
     def _take_local(self, message: object) -> None:
-        if isinstance(message, Clock):
+        if isinstance(message, node.Clock):
             self.origin_seconds = message.unix - self.now
         else:
             self.on_local(message)
 
     # Events. A core has a method for each event that concerns it.
 
-    def on_started(self, event: Started) -> None:
+    def on_started(self, event: node.Started) -> None:
         """The core begins. `event.records` are what it has persisted before."""
 
-    def on_connected(self, event: Connected) -> None:
+    def on_connected(self, event: node.Connected) -> None:
         """A connection is open."""
 
-    def on_received(self, event: Received) -> None:
+    def on_received(self, event: node.Received) -> None:
         """A peer has sent a message."""
 
     def on_local(self, message: object) -> None:
         """The node's own user, or its driver, has sent a message."""
 
-    def on_erred(self, event: Erred) -> None:
+    def on_erred(self, event: node.Erred) -> None:
         """A peer has sent invalid bytes."""
 
-    def on_disconnected(self, event: Disconnected) -> None:
+    def on_disconnected(self, event: node.Disconnected) -> None:
         """A connection has ended, or could not be made."""
 
-    def on_searched(self, event: Searched) -> None:
+    def on_searched(self, event: node.Searched) -> None:
         """A search has ended."""
 
-    def on_advanced(self, event: Advanced) -> None:
+    def on_advanced(self, event: node.Advanced) -> None:
         """A search has tried more nonces."""
 
-    def on_stopping(self, event: Stopping) -> None:
+    def on_stopping(self, event: node.Stopping) -> None:
         """The node is about to stop."""
 
     def settle(self) -> None:
@@ -196,29 +174,29 @@ class BaseCore(Checked):
 
     # Effects.
 
-    def do(self, *effects: Effect) -> None:
+    def do(self, *effects: node.Effect) -> None:
         """Add effects."""
         self._effects += effects
 
     def send(self, peer: int, message: object, *, at_once: bool = False) -> None:
         """Send a message. If it goes `at_once`, it does not wait for the disk."""
-        self._effects.append(Send(peer, message, at_once))
+        self._effects.append(node.Send(peer, message, at_once))
 
     def close(self, peer: int, why: str) -> None:
         """End a connection."""
-        self._effects.append(Close(peer, why))
+        self._effects.append(node.Close(peer, why))
 
     def emit(self, fact: object) -> None:
         """Report a fact to people."""
-        self._effects.append(Emit(fact))
+        self._effects.append(node.Emit(fact))
 
     def keep(self, subject: str, record: object) -> None:
         """Write a record to disk, behind the earlier ones of its subject."""
-        self._effects.append(Persist(subject, record))
+        self._effects.append(node.Persist(subject, record))
 
     def replace(self, subject: str, record: object) -> None:
         """Write a record to disk, instead of all earlier ones of its subject; None removes them."""
-        self._effects.append(Persist(subject, record, replaces=True))
+        self._effects.append(node.Persist(subject, record, replaces=True))
 
     def end(self) -> None:
         """Ignore all further events."""
@@ -227,7 +205,7 @@ class BaseCore(Checked):
     def finish(self) -> None:
         """The work is done: the driver can stop."""
         self.end()
-        self._effects.append(Finish())
+        self._effects.append(node.Finish())
 
     # Times.
 
@@ -330,7 +308,7 @@ class Server(BaseCore, Generic[S]):
     # Values of the class, because a subclass may make its links before it calls `__init__`.
     _kept_links: Mapping[str, Link] = {}
     _dials_links = False
-    _opening: tuple[Link, Connected] | None = None
+    _opening: tuple[Link, node.Connected] | None = None
 
     def __init__(
         self,
@@ -383,34 +361,34 @@ class Server(BaseCore, Generic[S]):
         self.cancel(link.dial)
         link.close(why)
 
-    def _call(self, event: Event) -> None:
+    def _call(self, event: node.Event) -> None:
         match event:
-            case Started():
+            case node.Started():
                 self._start_links(event)
-            case Connected(dialled=str(name)) if name in self._kept_links:
+            case node.Connected(dialled=str(name)) if name in self._kept_links:
                 self._open_link(self._kept_links[name], event)
-            case Disconnected() if self._kept_links:
+            case node.Disconnected() if self._kept_links:
                 self._lose_links(event)
-            case Stopping():
+            case node.Stopping():
                 self._kept_links = {}  # The driver ends all connections now, which is no loss.
                 self.on_stopping(event)
             case _:
                 super()._call(event)
 
-    def _start_links(self, event: Started) -> None:
+    def _start_links(self, event: node.Started) -> None:
         self.on_started(event)
         self._dials_links = True
         for link in self._kept_links.values():
             if not (self.has_ended or link.attempts or self.planned_at(link.dial) < math.inf):
                 link.dial()
 
-    def _open_link(self, link: Link, event: Connected) -> None:
+    def _open_link(self, link: Link, event: node.Connected) -> None:
         self._opening = link, event
         self.on_connected(event)
         self._opening = None
         link._connected_once(event)
 
-    def _lose_links(self, event: Disconnected) -> None:
+    def _lose_links(self, event: node.Disconnected) -> None:
         lost = [(link, link._losses) for link in self._kept_links.values() if link.is_of(event)]
         self.on_disconnected(event)
         for link, losses in lost:
@@ -457,7 +435,7 @@ class Server(BaseCore, Generic[S]):
         self.cancel(session.number)
         self.check_on(session)
 
-    def on_received(self, event: Received) -> None:
+    def on_received(self, event: node.Received) -> None:
         """Pass a message on to `take`."""
         session = self.sessions.get(event.peer)
         if session is None:
@@ -468,12 +446,12 @@ class Server(BaseCore, Generic[S]):
         except RemoteError as error:
             self.charge(session, error.cost, str(error))
 
-    def on_erred(self, event: Erred) -> None:
+    def on_erred(self, event: node.Erred) -> None:
         """Charge invalid bytes."""
         if (session := self.sessions.get(event.peer)) is not None:
             self.charge(session, event.cost, event.reason)
 
-    def on_disconnected(self, event: Disconnected) -> None:
+    def on_disconnected(self, event: node.Disconnected) -> None:
         """Remove a connection that has ended."""
         if (session := self.sessions.get(event.peer)) is not None:
             self._remove(session, event.why)
@@ -543,12 +521,12 @@ class Link:
         reached: Callable[[str, int], object] | None = None,
         lost: Callable[[str], object] | None = None,
         name: str = "",
-        backoff: Backoff | None = None,
+        backoff: node.Backoff | None = None,
     ) -> None:
         self.peer = 0
         self.address = ""
         self.attempts = self._losses = 0
-        self.backoff = backoff or Backoff()
+        self.backoff = backoff or node.Backoff()
         self._core = core
         self._rng = rng
         self._reached = reached
@@ -565,9 +543,9 @@ class Link:
         """Connect, now."""
         self._core.cancel(self.dial)
         self.attempts += 1
-        self._core.do(Dial(self.name))
+        self._core.do(node.Dial(self.name))
 
-    def connected(self, event: Connected) -> None:
+    def connected(self, event: node.Connected) -> None:
         """The connection is made."""
         self._core.cancel(self.dial)
         self.peer = self.number = event.peer
@@ -577,7 +555,7 @@ class Link:
             self.welcomed()
             self.settled()
 
-    def _connected_once(self, event: Connected) -> None:
+    def _connected_once(self, event: node.Connected) -> None:
         if self.number != event.peer:
             self.connected(event)
 
@@ -607,11 +585,11 @@ class Link:
         """End the connection unless this is called again within `seconds`; they may be infinite."""
         self._core.at_silence(self._core.now + seconds, partial(self.close, why), key=self)
 
-    def is_of(self, event: Disconnected) -> bool:
+    def is_of(self, event: node.Disconnected) -> bool:
         """Whether this connection has ended, or could not be made."""
         return event.peer == self.number and (event.peer != 0 or event.address == self.name)
 
-    def disconnected(self, event: Disconnected) -> None:
+    def disconnected(self, event: node.Disconnected) -> None:
         """The connection has ended, or could not be made: try again later."""
         if self.number and self._has_settled and self.has_lasted:
             self.backoff.reset()
@@ -661,15 +639,15 @@ class Caller(BaseCore):
 
     # The connection.
 
-    def on_started(self, event: Started) -> None:
+    def on_started(self, event: node.Started) -> None:
         """Connect."""
         self.link.dial()
 
-    def on_connected(self, event: Connected) -> None:
+    def on_connected(self, event: node.Connected) -> None:
         """The connection is open."""
         self.link.connected(event)
 
-    def on_received(self, event: Received) -> None:
+    def on_received(self, event: node.Received) -> None:
         """Pass a message on to `take`, unless the core has already ended the connection."""
         if event.peer == self.link.peer:
             try:
@@ -677,18 +655,18 @@ class Caller(BaseCore):
             except RemoteError as error:
                 self.link.close(str(error))
 
-    def on_erred(self, event: Erred) -> None:
+    def on_erred(self, event: node.Erred) -> None:
         """Try another connection: what follows invalid bytes cannot be read."""
         if event.peer == self.link.peer:
             self.link.close(event.reason)
 
-    def on_disconnected(self, event: Disconnected) -> None:
+    def on_disconnected(self, event: node.Disconnected) -> None:
         """Connect again later."""
         if self.link.is_of(event):
             self.forget()
             self.link.disconnected(event)
 
-    def on_stopping(self, event: Stopping) -> None:
+    def on_stopping(self, event: node.Stopping) -> None:
         """End the connection."""
         self.forget()
         self.link.close("stopped")

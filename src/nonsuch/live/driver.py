@@ -23,30 +23,13 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 from typing import TypeVar
 
+from nonsuch import node
 from nonsuch.effects import EffectQueue
 from nonsuch.errors import LocalError
 from nonsuch.live.journal import CHECK_SECONDS, Journal
 from nonsuch.live.searching import Searches
 from nonsuch.live.tcp import Address, Listener, Network
 from nonsuch.live.udp import DatagramNetwork, Datagrams
-from nonsuch.node import (
-    LOCAL,
-    Cancel,
-    Close,
-    Core,
-    Dial,
-    Effect,
-    Emit,
-    Event,
-    Finish,
-    Persist,
-    Search,
-    Send,
-    Started,
-    Stopping,
-    Tick,
-    check_invariants,
-)
 from nonsuch.search.engines.engine import Engine
 
 __all__ = ["Node"]
@@ -75,7 +58,7 @@ class Node:
 
     def __init__(
         self,
-        core: Core,
+        core: node.Core,
         *,
         listeners: Iterable[Listener] = (),
         dial: Address | Mapping[str, Address] | None = None,
@@ -139,7 +122,7 @@ class Node:
         self._loop = asyncio.get_running_loop()
         try:
             # The node keeps no reference to the records, to free their memory.
-            self.deliver((Started(await self._records()),))
+            self.deliver((node.Started(await self._records()),))
             await self._settled()  # Peers must not see the core before it is restored.
             if self._error is None:
                 await self._serve()
@@ -160,7 +143,7 @@ class Node:
         if self._journal is not None:
             await self._unless_over(self._keep(self._journal))
         await self._over.wait()
-        self.deliver((Stopping(),))
+        self.deliver((node.Stopping(),))
         await self._settled()
 
     async def _keep(self, journal: Journal) -> None:
@@ -211,7 +194,7 @@ class Node:
 
     # Events in.
 
-    def deliver(self, events: Iterable[Event]) -> None:
+    def deliver(self, events: Iterable[node.Event]) -> None:
         """Hand events to the core, and carry out the effects.
 
         The node's owner may call it too, in the event loop, after `ready` was called. After the end
@@ -224,7 +207,7 @@ class Node:
             for event in events:
                 effects = self.core.handle(event, now)
                 if self._check:
-                    check_invariants(self.core)
+                    node.check_invariants(self.core)
                 self._effects.add(effects)
             self._hand_over()
             if len(self._effects.waiting) > EFFECTS_WAITING_MAX and not self._held:
@@ -233,7 +216,7 @@ class Node:
         except BaseException as error:  # noqa: BLE001  # raised again by `run`
             self._fail(error)
 
-    def _deliver_of_search(self, event: Event) -> None:
+    def _deliver_of_search(self, event: node.Event) -> None:
         if not self._effects.is_cancelled(event):
             self.deliver((event,))
 
@@ -276,7 +259,7 @@ class Node:
         self._timer, self._fires_at = None, math.inf
         deadline = self.core.deadline()
         if deadline is not None and deadline <= time.monotonic():
-            self.deliver((Tick(),))
+            self.deliver((node.Tick(),))
         else:
             self._arm()
 
@@ -305,30 +288,30 @@ class Node:
         except BaseException as error:  # noqa: BLE001  # raised again by `run`
             self._fail(error)
 
-    def _carry_out(self, effect: Effect) -> None:
+    def _carry_out(self, effect: node.Effect) -> None:
         match effect:
-            case Send():
+            case node.Send():
                 self._send(effect.peer, effect.message)
-            case Emit(fact=fact):
+            case node.Emit(fact=fact):
                 if self._observe is not None:
                     self._observe(fact)
-            case Search():
+            case node.Search():
                 self._searches.start(effect)
-            case Cancel(task=task):
+            case node.Cancel(task=task):
                 self._searches.cancel(task)
-            case Close(peer=peer, why=why):
+            case node.Close(peer=peer, why=why):
                 self._network.hang_up(peer, why)
-            case Dial(address=address):
+            case node.Dial(address=address):
                 self._network.dial(address)
-            case Finish():
+            case node.Finish():
                 self._over.set()
-            case Persist():
+            case node.Persist():
                 pass  # Without a journal there is nothing to do.
 
     def _send(self, peer: int, message: object) -> None:
         if peer > self._datagram_peers:
             self._network.send(peer, message)
-        elif peer > LOCAL and self._datagrams is not None:
+        elif peer > node.LOCAL and self._datagrams is not None:
             self._datagrams.send(peer, message)
-        elif peer == LOCAL and self._local is not None:
+        elif peer == node.LOCAL and self._local is not None:
             self._local(message)

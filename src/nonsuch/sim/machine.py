@@ -16,28 +16,8 @@ from collections.abc import Callable
 from functools import partial
 from typing import NamedTuple, Protocol
 
+from nonsuch import node
 from nonsuch.effects import EffectQueue
-from nonsuch.node import (
-    LOCAL,
-    Cancel,
-    Capacity,
-    Close,
-    Core,
-    Dial,
-    Effect,
-    Emit,
-    Erred,
-    Event,
-    Finish,
-    Persist,
-    Received,
-    Search,
-    Send,
-    Started,
-    Stopping,
-    Tick,
-    check_invariants,
-)
 from nonsuch.sim.conditions import SECOND
 from nonsuch.sim.datagrams import DatagramNetwork
 from nonsuch.sim.network import Network
@@ -53,7 +33,7 @@ DEADLINE_SECONDS_MAX = 1e9
 class _Commit(NamedTuple):
     """Records on their way to disk, which they reach at `written_at`."""
 
-    records: list[Persist]
+    records: list[node.Persist]
     written_at: int
 
 
@@ -64,7 +44,7 @@ class Disk:
         self._subjects: dict[str, dict[int, object]] = {}
         self._sequence = 0
 
-    def commit(self, effects: list[Persist]) -> None:
+    def commit(self, effects: list[node.Persist]) -> None:
         """Write these records to the disk."""
         for effect in effects:
             records = self._subjects.setdefault(effect.subject, {})
@@ -94,10 +74,10 @@ class Machine:
     current timer, which fires at `tick_at`; None if no timer is set.
     """
 
-    core: Core
+    core: node.Core
 
     def __init__(
-        self, world: _World, name: str, factory: Callable[[], Core], disk: Disk | None
+        self, world: _World, name: str, factory: Callable[[], node.Core], disk: Disk | None
     ) -> None:
         self.world = world
         self.network = world.network
@@ -136,7 +116,7 @@ class Machine:
 
     def _begin(self, life: int) -> None:
         if self.life == life and self.up:
-            self.receive(Started(() if self.disk is None else self.disk.read()))
+            self.receive(node.Started(() if self.disk is None else self.disk.read()))
             self.tell_capacity()
             self.datagrams.greet(self.name)
 
@@ -144,7 +124,7 @@ class Machine:
         """Tell the core how many workers it has, if any."""
         workers = self.processor.workers
         if workers is not None:
-            self.receive(Received(LOCAL, Capacity(len(workers), len(workers))))
+            self.receive(node.Received(node.LOCAL, node.Capacity(len(workers), len(workers))))
 
     def crash(self, *, silent: bool) -> None:
         """End the core at once, with everything that was only in memory."""
@@ -165,7 +145,7 @@ class Machine:
     def _stop(self, life: int) -> None:
         if not self.up or self.life != life:
             return
-        self.handle(Stopping())
+        self.handle(node.Stopping())
         # Decisions are kept, although the peers that wait for them are not told any more.
         if self.commit is not None:
             self._write([*self.commit.records, *self.effects.records()])
@@ -207,32 +187,32 @@ class Machine:
 
     # Events in.
 
-    def receive(self, event: Event) -> None:
+    def receive(self, event: node.Event) -> None:
         """Hand an event to the core, now or after `thaw`."""
         if self.frozen:
             self.backlog.append(partial(self._receive_late, event))
         elif self.up and not self.effects.is_cancelled(event):
             self.handle(event)
 
-    def _receive_late(self, event: Event) -> None:
+    def _receive_late(self, event: node.Event) -> None:
         network = self.network
-        if isinstance(event, Received) and network.has_hung_up(self.name, event.peer):
+        if isinstance(event, node.Received) and network.has_hung_up(self.name, event.peer):
             return  # The core has hung up meanwhile.
         self.handle(event)
 
-    def handle(self, event: Event) -> None:
+    def handle(self, event: node.Event) -> None:
         """Hand an event to the core, and carry out the effects."""
         world = self.world
         world.events += 1
         world.note(self.name, event)
         effects = self.core.handle(event, self.now())
         if world.checks:
-            check_invariants(self.core)
+            node.check_invariants(self.core)
         for effect in effects:
             world.note(self.name, effect)
         self.effects.add(effects)
         self._start_commit()
-        if isinstance(event, Erred):
+        if isinstance(event, node.Erred):
             # After such an error it is unknown where the next message begins.
             self.network.hang_up(self.name, event.peer, event.reason)
         self._arm()
@@ -267,7 +247,7 @@ class Machine:
         self.tick_at = None
         deadline = self.core.deadline()
         if deadline is not None and deadline <= self.now():
-            self.handle(Tick())
+            self.handle(node.Tick())
         else:
             self._arm()
 
@@ -284,7 +264,7 @@ class Machine:
         self.commit = _Commit(records, world.rng.randint(world.microseconds + 1, done_at))
         world.call_at(done_at, partial(self._synced, self.commit))
 
-    def _write(self, records: list[Persist]) -> None:
+    def _write(self, records: list[node.Persist]) -> None:
         assert self.disk is not None
         self.disk.commit(records)
 
@@ -299,28 +279,28 @@ class Machine:
         self.effects.committed()
         self._start_commit()
 
-    def _carry_out(self, effect: Effect) -> None:
+    def _carry_out(self, effect: node.Effect) -> None:
         network, name = self.network, self.name
         match effect:
-            case Send(peer=peer, message=message):
+            case node.Send(peer=peer, message=message):
                 self._send(peer, message)
-            case Emit(fact=fact):
+            case node.Emit(fact=fact):
                 self.world.tell(name, fact)
-            case Search():
+            case node.Search():
                 self.processor.begin(effect)
-            case Cancel(task=task):
+            case node.Cancel(task=task):
                 self.processor.cancel(task)
-            case Close(peer=peer, why=why):
+            case node.Close(peer=peer, why=why):
                 network.hang_up(name, peer, why)
-            case Dial(address=address):
+            case node.Dial(address=address):
                 network.dial(name, address)
-            case Finish():
+            case node.Finish():
                 self.stop_soon()
-            case Persist():
+            case node.Persist():
                 pass  # Without a disk there is nothing to do.
 
     def _send(self, peer: int, message: object) -> None:
-        if peer == LOCAL:
+        if peer == node.LOCAL:
             if self.local is not None:
                 self.local(message)
         elif not self.datagrams.send(self.name, peer, message):

@@ -42,20 +42,8 @@ from typing import ClassVar
 
 from nonsuch.errors import KernelUnavailable
 from nonsuch.search.backends import host_processor
-from nonsuch.search.generators import native
+from nonsuch.search.generators import layout, native
 from nonsuch.search.generators.lanes import block_function, vector_attributes, vector_declarations
-from nonsuch.search.generators.layout import (
-    BINARY,
-    DECIMAL,
-    HEX,
-    HEX_LETTER_GAP,
-    WORD_SIZE,
-    nonces_of,
-    offset_of,
-    padded_end,
-    radix_of,
-    word_of,
-)
 from nonsuch.search.generators.sha256 import BLOCK_WORDS, INITIAL_STATE, State, pad, words_of
 from nonsuch.work.nonce import Hex, Positional, Raw
 from nonsuch.work.puzzle import BLOCK_SIZE, DIGEST_BITS, DIGEST_SIZE, Puzzle
@@ -72,7 +60,7 @@ PREFIXES_KEPT_MAX = 16
 
 _STATE_WORDS = 8
 _ALIGNMENT = 64
-_BASES = DECIMAL.base, HEX.base, BINARY.base
+_BASES = layout.DECIMAL.base, layout.HEX.base, layout.BINARY.base
 _PROBES = (
     Puzzle(b"decimal", origin=3**161),
     Puzzle(b"hex", Hex(8)),
@@ -118,17 +106,17 @@ class PreparedPuzzle:
 
     def __init__(self, puzzle: Puzzle, width: int, after_prefix: State) -> None:
         self.puzzle = puzzle
-        self.base = radix_of(puzzle).base
-        nonces = nonces_of(puzzle, width)
+        self.base = layout.radix_of(puzzle).base
+        nonces = layout.nonces_of(puzzle, width)
         self.start, self.stop = nonces.start, nonces.stop
         first = len(puzzle.prefix) % BLOCK_SIZE
-        message = padded_end(puzzle, width)
+        message = layout.padded_end(puzzle, width)
         self._memory = self._laid_out(after_prefix, words_of(message))
         rising = isinstance(puzzle.nonce, Raw) and puzzle.nonce.order == "little"
         last = first + width - 1
         words = range(first // 4, last // 4 + 1)
         self._plan = Plan(
-            offset=offset_of(puzzle),
+            offset=layout.offset_of(puzzle),
             blocks=len(message) // BLOCK_SIZE,
             double=puzzle.hash == "sha256d",
             little=puzzle.order == "little",
@@ -181,10 +169,8 @@ def _packed(words: Sequence[int]) -> bytes:
 
 def _spread(words: Sequence[int]) -> bytes:
     """Each word in all lanes of a vector."""
-    packed = _packed(words)
-    return b"".join(
-        [packed[at : at + WORD_SIZE] * LANES for at in range(0, len(packed), WORD_SIZE)]
-    )
+    packed, size = _packed(words), layout.WORD_SIZE
+    return b"".join([packed[at : at + size] * LANES for at in range(0, len(packed), size)])
 
 
 _INITIAL = _spread(INITIAL_STATE)
@@ -251,7 +237,7 @@ class GeneralCode:
             expected = hashed_extremes(probe, _PROBED)
             assert expected is not None
             (_, nonce), _ = expected
-            found = self.candidate(plan, _PROBED, word_of(probe, probe.digest(nonce)))
+            found = self.candidate(plan, _PROBED, layout.word_of(probe, probe.digest(nonce)))
             if self.extremes(plan, _PROBED) != expected or found != nonce:
                 raise KernelUnavailable("the generated code does not hash as hashlib does")
 
@@ -448,9 +434,9 @@ def _add_digit(code: _Code, base: int, message: str, lane: str, digit: str) -> N
     quotient = code.set(f"udiv i64 {rest}, {base}")
     code.store("i64", quotient, "%rest")
     value = code.set(f"sub i64 {rest}, {code.set(f'mul i64 {quotient}, {base}')}")
-    if base == HEX.base:
+    if base == layout.HEX.base:
         is_letter = code.set(f"icmp ugt i64 {value}, 9")
-        gap = code.set(f"select i1 {is_letter}, i64 {HEX_LETTER_GAP}, i64 0")
+        gap = code.set(f"select i1 {is_letter}, i64 {layout.HEX_LETTER_GAP}, i64 0")
         value = code.set(f"add i64 {value}, {gap}")
     steps = code.set(f"mul i64 {digit}, {code.field('digit_step')}")
     at = code.set(f"add i64 {code.field('digit_at')}, {steps}")

@@ -11,21 +11,7 @@ from typing import NamedTuple
 
 from nonsuch.errors import LocalError
 from nonsuch.study.experiment import Measure, Parameter, Value
-from nonsuch.study.plots.graph import (
-    MARKERS,
-    Frame,
-    Line,
-    Series,
-    across_of,
-    frame_of,
-    name_across,
-    series_of,
-    theory_along,
-    theory_parts,
-    ticks_across,
-    ticks_up,
-    title_of,
-)
+from nonsuch.study.plots import graph
 from nonsuch.study.table import Entry, Result, entries_of
 from nonsuch.study.values import value_text
 from nonsuch.text.encodings import escape_controls
@@ -53,7 +39,7 @@ DARK = ("#4b93f0", "#ffcb31", "#a4fce7", "#e07a2a", "#c38b94", "#4bd0ff", "#9aae
 class _Panel(NamedTuple):
     """The plot of one measure, and where it is on the page."""
 
-    frame: Frame
+    frame: graph.Frame
     right: float
     top: float
 
@@ -71,13 +57,13 @@ def svg_text(results: Sequence[Result]) -> str:
     """Draw a panel for each measure."""
     experiment = results[0].experiment
     entries = list(entries_of(results))
-    across = across_of(experiment, [result.point for result in results])
+    across = graph.across_of(experiment, [result.point for result in results])
     body: list[str] = []
     top = float(TITLE_HEIGHT)
     for measure in experiment.measures:
         known = [each for each in entries if each.measure == measure and each.best is not None]
         if known:
-            body += _drawn(measure, across, series_of(known, across), top)
+            body += _drawn(measure, across, graph.series_of(known, across), top)
             top += PANEL_HEIGHT
     if not body:
         raise LocalError("there is nothing to plot: no run had a value")
@@ -90,13 +76,13 @@ def svg_text(results: Sequence[Result]) -> str:
 
 
 def _drawn(
-    measure: Measure, across: Parameter, series: Sequence[Series], top: float
+    measure: Measure, across: Parameter, series: Sequence[graph.Series], top: float
 ) -> Iterator[str]:
-    theories = {each.number: list(theory_along(each, across)) for each in series}
+    theories = {each.number: list(graph.theory_along(each, across)) for each in series}
     letters = max(min(len(each.name), LABEL_LETTERS_MAX) for each in series)
     right = WIDTH - 22 - letters * LETTER_WIDTH
-    panel = _Panel(frame_of(across, series, theories), right, top)
-    yield _text(8, top + TOP - 16, title_of(measure), "b")
+    panel = _Panel(graph.frame_of(across, series, theories), right, top)
+    yield _text(8, top + TOP - 16, graph.title_of(measure), "b")
     yield from _axes(panel)
     for each in series:
         yield from _lines(theories[each.number], panel, each.number)
@@ -107,23 +93,23 @@ def _drawn(
 def _axes(panel: _Panel) -> Iterator[str]:
     frame, right = panel.frame, panel.right
     bottom = panel.top + PANEL_HEIGHT - BOTTOM
-    for value, label in ticks_up(frame):
+    for value, label in graph.ticks_up(frame):
         y = panel.y(value)
         yield f'<path class="g" stroke="#e0dfd9" d="M{LEFT},{y:.1f}H{right:.1f}"/>'
         yield _text(LEFT - 8, y + 4, label, "q", "end")
     yield f'<path class="a" stroke="#8b8b84" d="M{LEFT},{bottom}H{right:.1f}"/>'
-    for across, label in ticks_across(frame):
+    for across, label in graph.ticks_across(frame):
         place = panel.x(across)
         yield f'<path class="a" stroke="#8b8b84" d="M{place:.1f},{bottom}v5"/>'
         yield _text(place, bottom + 19, label, "q", "middle")
-    title = name_across(frame.across)
+    title = graph.name_across(frame.across)
     yield _text((LEFT + right) / 2, bottom + 37, title, "t", "middle")
 
 
-def _lines(theory: Line, panel: _Panel, number: int) -> Iterator[str]:
+def _lines(theory: graph.Line, panel: _Panel, number: int) -> Iterator[str]:
     """The line of theory."""
     dashes = "" if all(each.bound == "is" for _, each in theory) else ' stroke-dasharray="5 4"'
-    for values in theory_parts(theory):
+    for values in graph.theory_parts(theory):
         part = [(panel.x(value), panel.y(each)) for value, each in values]
         if len(part) == 1:  # A value of its own is a short line.
             (x, y) = part[0]
@@ -135,7 +121,7 @@ def _lines(theory: Line, panel: _Panel, number: int) -> Iterator[str]:
         )
 
 
-def _marks(series: Series, panel: _Panel) -> Iterator[str]:
+def _marks(series: graph.Series, panel: _Panel) -> Iterator[str]:
     """The measured values with their intervals."""
     color = LIGHT[series.number]
     for entry in series.entries:
@@ -149,12 +135,12 @@ def _marks(series: Series, panel: _Panel) -> Iterator[str]:
         if entry.best.value <= 0 and panel.frame.y_scale.is_log:
             continue  # Only the interval has a place on this axis.
         yield (
-            f'<path class="f{series.number}" fill="{color}" d="{MARKERS[series.number]}"'
+            f'<path class="f{series.number}" fill="{color}" d="{graph.MARKERS[series.number]}"'
             f' transform="translate({x:.1f},{panel.y(entry.best.value):.1f})"/>'
         )
 
 
-def _names(series: Sequence[Series], panel: _Panel) -> Iterator[str]:
+def _names(series: Sequence[graph.Series], panel: _Panel) -> Iterator[str]:
     """The name of each series at the right end of its points, moved apart if they are close."""
     if len(series) < 2:
         return
@@ -225,7 +211,8 @@ def _dark_style() -> str:
 def _legend(entries: Sequence[Entry], top: float) -> Iterator[str]:
     y = top + 10
     yield f'<path class="a" stroke="#8b8b84" d="M{LEFT + 8},{y - 6}v12m-3,0h6m-6,-12h6"/>'
-    yield f'<path class="q" fill="#5b5f66" d="{MARKERS[0]}" transform="translate({LEFT + 8},{y})"/>'
+    marker = graph.MARKERS[0]
+    yield f'<path class="q" fill="#5b5f66" d="{marker}" transform="translate({LEFT + 8},{y})"/>'
     has_luck = any(entry.corrected is not None for entry in entries)
     name = "measured, with its 95 % interval" + (", corrected for luck" if has_luck else "")
     yield _text(LEFT + 20, y + 4, name, "q")
