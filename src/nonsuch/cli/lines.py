@@ -51,14 +51,12 @@ async def read_lines(descriptor: int) -> AsyncIterator[bytes]:
         loop.call_soon_threadsafe(lines.put_nowait, line)
 
     def read() -> None:
-        try:
+        with suppress(RuntimeError):  # The event loop is closed: the command has ended.
             try:
                 _split(_in_utf_8(_pieces(descriptor)), put)
                 put(None)
             except LocalError as error:
                 put(error)
-        except RuntimeError:
-            pass  # The event loop is closed: the command has ended.
 
     threading.Thread(target=read, name="nonsuch-lines", daemon=True).start()
     while (line := await lines.get()) is not None:

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import secrets
 import socket
+from contextlib import suppress
 
 from nonsuch.live.files import create_private, private_folder, state_folder, write_private
 
@@ -25,7 +26,7 @@ def own_person() -> str:
     """The text for this user on this machine; another one each time if it cannot be kept."""
     new = secrets.token_hex(PERSON_BYTES)
     file = state_folder() / FILE_NAME
-    try:
+    with suppress(OSError, ValueError):
         private_folder(file.parent)
         try:
             with create_private(file) as made:
@@ -35,6 +36,5 @@ def own_person() -> str:
             if kept.isalnum():
                 return kept
             write_private(file, new.encode())  # The disk was full when it was made, for example.
-    except (OSError, ValueError):
-        pass
+
     return new

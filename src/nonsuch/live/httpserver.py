@@ -39,6 +39,10 @@ _INCOMPLETE = (h11.IDLE, h11.SEND_BODY)
 """States of a caller whose request is not complete."""
 
 
+config_of = partial(uvicorn.Config, ws="none", log_config=None, log_level="error", access_log=False)
+"""Settings for uvicorn, without WebSockets and with a log of errors only."""
+
+
 class Connection:
     """Writes the body of a response directly to its connection, after the head was sent.
 
@@ -209,13 +213,9 @@ class HttpServer:
 
     async def listen(self, host: str, port: int) -> None:
         """Let callers in. Raises `OSError` if the port is not available."""
-        config = uvicorn.Config(
+        config = config_of(
             self._app,
             interface="asgi3",
-            ws="none",
-            log_config=None,
-            log_level="error",
-            access_log=False,
             timeout_keep_alive=int(REQUEST_SECONDS),
             h11_max_incomplete_event_size=HEAD_BYTES_MAX,
         )

@@ -310,7 +310,7 @@ def _add_views(app: FastAPI, feed: Feed, fleet: Fleet) -> None:
     @app.get("/api/stream", responses=_STREAM)
     async def stream(request: Request) -> Response:
         """The whole picture, then its changes, as server-sent events."""
-        return Stream(request, feed, feed.join)
+        return Stream(request, feed.join, feed.leave)
 
     @app.get("/api/recording", responses={404: _SENTENCE})
     async def recording() -> Response:

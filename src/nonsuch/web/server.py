@@ -11,9 +11,7 @@ from __future__ import annotations
 import asyncio
 import socket
 
-import uvicorn
-
-from nonsuch.live.httpserver import BrowserServer
+from nonsuch.live.httpserver import BrowserServer, config_of
 from nonsuch.live.run import open_files_max
 from nonsuch.text.addresses import Place
 from nonsuch.web.api import Dashboard
@@ -85,13 +83,9 @@ async def serve(app: Dashboard, host: str = "127.0.0.1", port: int = DASHBOARD_P
 
 async def serve_on(app: Dashboard, listener: socket.socket) -> Serving:
     """Serve a dashboard in the running loop, on a socket that listens."""
-    config = uvicorn.Config(
+    config = config_of(
         app,
-        ws="none",
         lifespan="off",
-        log_config=None,
-        log_level="error",
-        access_log=False,
         proxy_headers=False,
         server_header=False,
         timeout_graceful_shutdown=1,

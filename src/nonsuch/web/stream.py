@@ -10,7 +10,6 @@ from __future__ import annotations
 import asyncio
 import contextlib
 from collections.abc import Callable
-from typing import Protocol
 
 from fastapi import Request
 from fastapi.responses import Response
@@ -19,27 +18,23 @@ from starlette.types import Receive, Scope, Send
 from nonsuch.live.httpserver import Connection
 from nonsuch.web.feed import Client
 
-
-class Source(Protocol):
-    """Puts messages into the queues of its clients, such as a feed."""
-
-    def leave(self, client: Client) -> None:
-        """The stream of this client has ended."""
+Abort = Callable[[], object]
 
 
 class Stream(Response):
     """The messages of a new client as server-sent events, until the client or the server ends them.
 
-    `join` gets what ends the client's connection, and returns the client.
+    `join` gets what ends the client's connection, and returns the client. `leave` gets the client
+    when its stream has ended.
     """
 
     def __init__(
-        self, request: Request, source: Source, join: Callable[[Callable[[], object]], Client]
+        self, request: Request, join: Callable[[Abort], Client], leave: Callable[[Client], None]
     ) -> None:
         super().__init__()
         self._connection: Connection = request.state.connection
         self._connection.has_chunks = request.scope["http_version"] == "1.1"
-        self._source = source
+        self._leave = leave
         self._client = join(self._connection.abort)
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
@@ -59,7 +54,7 @@ class Stream(Response):
                     connection.write(data)
             await send({"type": "http.response.body", "body": b"", "more_body": False})
         finally:
-            self._source.leave(client)
+            self._leave(client)
             watching.cancel()
             with contextlib.suppress(asyncio.CancelledError):
                 await watching

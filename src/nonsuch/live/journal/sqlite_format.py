@@ -157,11 +157,9 @@ def _loses_commits(journal: Path) -> bool:
 
 
 def _beginning(log: Path) -> bytes:
-    try:
-        with log.open("rb") as file:
-            return log_beginning(file)
-    except FileNotFoundError:
-        return b""
+    with contextlib.suppress(FileNotFoundError), log.open("rb") as file:
+        return log_beginning(file)
+    return b""
 
 
 def _read(database: sqlite3.Connection) -> Found:

@@ -27,11 +27,6 @@ from typing import NamedTuple
 
 from nonsuch.text.addresses import ANY_ADDRESS, is_loopback, is_number
 
-try:
-    import fcntl
-except ImportError:  # Windows, where no node runs
-    fcntl = None  # type: ignore[assignment]
-
 ELSEWHERE = {socket.AF_INET: "192.0.2.1", socket.AF_INET6: "2001:db8::1"}
 """Addresses that no machine has (RFC 5737, RFC 3849), to ask for the route to other machines."""
 
@@ -96,6 +91,8 @@ def _of_interfaces() -> Iterator[Own]:
     request = _GET_ADDRESS.get(sys.platform)
     if request is None:
         return
+    import fcntl  # Windows does not have it.
+
     with contextlib.suppress(OSError), socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as probe:
         for name in _interface_names():
             asked = name.encode()[:_NAME_BYTES_MAX].ljust(_REQUEST_BYTES, b"\0")
@@ -117,12 +114,10 @@ def _towards_others(family: socket.AddressFamily) -> str:
 
     Connecting a UDP socket only asks the system for the route; nothing is sent.
     """
-    try:
-        with socket.socket(family, socket.SOCK_DGRAM) as probe:
-            probe.connect((ELSEWHERE[family], 9))
-            return str(probe.getsockname()[0])
-    except OSError:
-        return ""
+    with contextlib.suppress(OSError), socket.socket(family, socket.SOCK_DGRAM) as probe:
+        probe.connect((ELSEWHERE[family], 9))
+        return str(probe.getsockname()[0])
+    return ""
 
 
 def in_container() -> bool:

@@ -85,7 +85,7 @@ class _Routes:
     async def stream(self, request: Request) -> Response:
         """Mine with this page until it closes the stream of tasks."""
         tab = self._mining.tab(request.path_params["tab"])
-        return Stream(request, tab, tab.open)
+        return Stream(request, tab.open, tab.leave)
 
     async def report(self, request: Request) -> Response:
         """Take what the page has found."""
