@@ -33,10 +33,11 @@ from nonsuch.search.searcher import search
 from nonsuch.web.api import Dashboard
 from nonsuch.web.feed import Feed
 from nonsuch.web.fleet import Fleet
+from nonsuch.web.listener import listen
 from nonsuch.web.mining.messages import Task
 from nonsuch.web.picture import Picture
 from nonsuch.web.rows import About
-from nonsuch.web.server import serve
+from nonsuch.web.server import serve_on
 from nonsuch.work.goals import Shares
 from nonsuch.work.presets import plain
 from nonsuch.work.shares import share_limit
@@ -164,7 +165,7 @@ async def run_server(pool_port: int) -> None:
     feed = Feed(Picture(about))
     pool = Address(HOST, pool_port, lambda: PoolWire(accepts_puzzles=True))
     mining = PoolMining(pool, observe=feed.observe)
-    serving = await serve(Dashboard(feed, Fleet(about), mining=mining), port=0)
+    serving = await serve_on(Dashboard(feed, Fleet(about), mining=mining), listen("127.0.0.1", 0))
     print(serving.port, flush=True)
     await asyncio.Event().wait()
 

@@ -38,6 +38,7 @@ from nonsuch.networks.pool.facts import Progressed
 from nonsuch.networks.pool.fleets import Processes
 from nonsuch.web import server
 from nonsuch.web.feed import Feed
+from nonsuch.web.listener import listen
 from nonsuch.web.observations import Observation, observed_fact
 
 CLIENTS = 200
@@ -115,7 +116,7 @@ async def serve(miners: int, folder: Path) -> None:
     """Print the dashboard's port, and then each finished shard."""
     host = LocalHost(folder, FIRST_PORT, threads=1, control=False, rng=random.Random())
     fleet = Processes(miners, host, recordings=folder, traffic=False, hear=print_shard)
-    serving = await server.serve(server.Dashboard(fleet.feed, fleet), port=0)
+    serving = await server.serve_on(server.Dashboard(fleet.feed, fleet), listen("127.0.0.1", 0))
     print(serving.port, flush=True)
     over = asyncio.Event()
     asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, over.set)

@@ -21,9 +21,10 @@ from nonsuch.text.program import PROGRAM_VARIABLE
 from nonsuch.web.api import Dashboard
 from nonsuch.web.feed import Feed
 from nonsuch.web.fleet import Fleet
+from nonsuch.web.listener import listen
 from nonsuch.web.picture import Picture
 from nonsuch.web.rows import About
-from nonsuch.web.server import serve
+from nonsuch.web.server import serve_on
 from nonsuch.web.static import LESSON
 from tests.browser.test_access import _serious
 
@@ -47,7 +48,7 @@ def url() -> Iterator[str]:
         loop = asyncio.get_running_loop()
         over.append(lambda: loop.call_soon_threadsafe(end.set))
         app = Dashboard(Feed(Picture(ABOUT)), Fleet(ABOUT), first=LESSON)
-        serving = await serve(app, port=0)
+        serving = await serve_on(app, listen("127.0.0.1", 0))
         addresses.append(serving.url)
         ready.set()
         await end.wait()

@@ -19,10 +19,11 @@ from nonsuch.web.api import Dashboard
 from nonsuch.web.feed import Feed
 from nonsuch.web.fleet import Fleet
 from nonsuch.web.guard import Access
+from nonsuch.web.listener import listen
 from nonsuch.web.mining import tabs
 from nonsuch.web.picture import Picture
 from nonsuch.web.rows import About
-from nonsuch.web.server import serve
+from nonsuch.web.server import serve_on
 from tests.browser.stage import patient_gpu
 from tests.browser.test_access import _serious
 from tests.needs import lacks
@@ -62,7 +63,7 @@ class Class:
                 self.pool.tell = feed.observe
                 mining = PoolMining(self.pool.address, TOKEN, feed.observe)
                 app = Dashboard(feed, Fleet(about), self._access, mining=mining)
-                serving = await serve(app, port=0)
+                serving = await serve_on(app, listen("127.0.0.1", 0))
                 self.url = serving.url
                 self._ready.set()
                 await self._over.wait()

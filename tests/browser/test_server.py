@@ -15,12 +15,13 @@ from nonsuch.web.api import Dashboard
 from nonsuch.web.feed import Feed
 from nonsuch.web.fleet import Fleet, ProcessKilled, ProcessReady, ProcessStarted
 from nonsuch.web.guard import Access
+from nonsuch.web.listener import listen
 from nonsuch.web.observations import Observation, observed_fact
 from nonsuch.web.picture import Picture
 from nonsuch.web.recording import Recorder, read_recording
 from nonsuch.web.replay import Replay
 from nonsuch.web.rows import About
-from nonsuch.web.server import serve
+from nonsuch.web.server import serve_on
 from tests.browser.conftest import ANSWERS_STAY, WAIT_MS
 from tests.browser.pictures import STARTED, proof
 
@@ -78,7 +79,7 @@ def _served(
     async def main() -> None:
         feed, fleet, beside = make()
         task = asyncio.ensure_future(beside)
-        serving = await serve(Dashboard(feed, fleet, access), port=0)
+        serving = await serve_on(Dashboard(feed, fleet, access), listen("127.0.0.1", 0))
         over = asyncio.Event()
         address.append(serving.url)
         loops.append((asyncio.get_running_loop(), over))

@@ -15,10 +15,11 @@ from nonsuch.web.api import Dashboard
 from nonsuch.web.feed import Client, Feed
 from nonsuch.web.fleet import Fleet, UnknownNode
 from nonsuch.web.guard import Access
+from nonsuch.web.listener import listen
 from nonsuch.web.mining import Mining
 from nonsuch.web.picture import Picture
 from nonsuch.web.rows import About
-from nonsuch.web.server import Serving, serve
+from nonsuch.web.server import Serving, serve_on
 
 ABOUT = About("pool", title="a pool", started=1.0)
 CONTROL = Access(control=True)
@@ -243,7 +244,7 @@ async def served(
         path.write_text(text, encoding="utf-8")
     actor = Actor()
     app = Dashboard(feed or Feed(Picture(ABOUT)), fleet or actor, access, folder, mining)
-    serving = await serve(app, "127.0.0.1", port)
+    serving = await serve_on(app, listen("127.0.0.1", port))
     stage = Stage(app, serving, actor)
     try:
         yield stage

@@ -26,10 +26,11 @@ from nonsuch.web import server as server_module
 from nonsuch.web.api import Dashboard
 from nonsuch.web.fleet import Asked, Fleet, LossSet, ProcessStarted
 from nonsuch.web.guard import Access
+from nonsuch.web.listener import listen
 from nonsuch.web.observations import observed_fact
 from nonsuch.web.picture import Picture
 from nonsuch.web.rows import About
-from nonsuch.web.server import serve
+from nonsuch.web.server import serve_on
 from nonsuch.web.static import PAGE
 from tests.threads import traced_memory
 from tests.web.served import ABOUT, CONTROL, Stage, answer_of, head_of, served
@@ -853,15 +854,15 @@ async def test_a_port_is_refused_if_none_of_the_next_ones_is_free(
     async with served(tmp_path) as stage:
         port = stage.serving.port
         with pytest.raises(LocalError, match=rf"ports {port} to {port} of 127\.0\.0\.1 are taken"):
-            await serve(stage.app, port=port)
+            await serve_on(stage.app, listen("127.0.0.1", port))
 
 
 async def test_a_host_that_is_not_here_is_refused(tmp_path: Path) -> None:
     async with served(tmp_path) as stage:
         with pytest.raises(LocalError, match="cannot listen on"):
-            await serve(stage.app, "192.0.2.1", 7280)
+            await serve_on(stage.app, listen("192.0.2.1", 7280))
         with pytest.raises(LocalError, match="cannot listen on"):
-            await serve(stage.app, "no such host.invalid", 7280)
+            await serve_on(stage.app, listen("no such host.invalid", 7280))
 
 
 def test_a_page_that_is_not_there_is_not_found(tmp_path: Path) -> None:

@@ -15,8 +15,7 @@ from nonsuch.live.httpserver import BrowserServer, config_of
 from nonsuch.live.run import open_files_max
 from nonsuch.text.addresses import Place
 from nonsuch.web.api import Dashboard
-from nonsuch.web.guard import DASHBOARD_PORT
-from nonsuch.web.listener import BACKLOG, listen
+from nonsuch.web.listener import BACKLOG
 
 CONNECTIONS_MAX = 1_100
 """A little more than twice the clients of a feed, since browsers also load files."""
@@ -71,14 +70,6 @@ class Serving:
         if self._app.mining is not None:
             await self._app.mining.close()
         await self._server.close(STOP_SECONDS, self._task)
-
-
-async def serve(app: Dashboard, host: str = "127.0.0.1", port: int = DASHBOARD_PORT) -> Serving:
-    """Serve a dashboard in the running loop, on this port or the next free one.
-
-    Raises `LocalError` if no port is free, or if the host is not an address of this machine.
-    """
-    return await serve_on(app, listen(host, port))
 
 
 async def serve_on(app: Dashboard, listener: socket.socket) -> Serving:
