@@ -13,7 +13,7 @@ others send.
 from __future__ import annotations
 
 import math
-from itertools import islice
+from itertools import islice, takewhile
 from typing import Generic, NamedTuple, TypeVar
 
 import msgspec
@@ -123,13 +123,9 @@ class OrphanPool(Generic[B]):
     def expire(self, now: float) -> None:
         """Remove blocks that have waited longer than the limit."""
         oldest = now - self._limits.seconds
-        late = []
-        for block_id, orphan in self._orphans.items():
-            if orphan.since > oldest:
-                break
-            late.append(block_id)
-        for block_id in late:
-            self._remove(block_id)
+        late = list(takewhile(lambda each: each.since <= oldest, self._orphans.values()))
+        for orphan in late:
+            self._remove(orphan.block.id)
 
     def missing(self, limit: int = MISSING_MAX) -> list[bytes]:
         """At most `limit` ids of missing parents, the latest first.

@@ -69,17 +69,13 @@ class HttpClient:
         """
         reader, writer = streams
         http = h11.Connection(h11.CLIENT)
-        request = h11.Request(
-            method="POST",
-            target=self._target,
-            headers=[
-                ("Host", self.host),
-                ("Content-Type", "application/json"),
-                ("Content-Length", str(len(body))),
-                ("Connection", "close"),
-                *headers.items(),
-            ],
-        )
+        own = [
+            ("Host", self.host),
+            ("Content-Type", "application/json"),
+            ("Content-Length", str(len(body))),
+            ("Connection", "close"),
+        ]
+        request = h11.Request(method="POST", target=self._target, headers=[*own, *headers.items()])
         try:
             for event in (request, h11.Data(data=body), h11.EndOfMessage()):
                 writer.write(http.send(event) or b"")

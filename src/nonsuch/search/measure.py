@@ -12,6 +12,7 @@ import statistics
 import time
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
+from functools import partial
 
 from nonsuch.search.gpus import Gpus
 from nonsuch.search.searcher import Searcher
@@ -150,14 +151,9 @@ class Comparison:
 def compare(case: Case, *, seconds: float, rounds: int, threads: int = 1) -> Comparison:
     """`rounds` times in turn: the search and both loops, `seconds` each."""
     search_rate(case, seconds / 10)  # Calibrates and compiles, if that was not done yet.
-    runs = [
-        (
-            search_rate(case, seconds, threads),
-            hashlib_rate(case, seconds),
-            midstate_rate(case, seconds),
-        )
-        for _ in range(rounds)
-    ]
+    own: Callable[[Case, float], float] = partial(search_rate, threads=threads)
+    rates = own, hashlib_rate, midstate_rate
+    runs = [[rate(case, seconds) for rate in rates] for _ in range(rounds)]
     found, plain, midstate = (statistics.median(column) for column in zip(*runs, strict=True))
     return Comparison(
         search=found,

@@ -152,13 +152,9 @@ class World:
         node.local = local
         self._nodes[name] = node
         book = {"": dials} if isinstance(dials, str) else dials
-        self.network.add(
-            name,
-            listens=listens,
-            dials={} if book is None else book,
-            wires=wires,
-            first=0 if datagrams is None else len(datagrams.peers),
-        )
+        book = {} if book is None else book
+        first = 0 if datagrams is None else len(datagrams.peers)
+        self.network.add(name, listens=listens, dials=book, wires=wires, first=first)
         if datagrams is not None:
             self.datagrams.add(name, datagrams)
         node.start()

@@ -78,11 +78,8 @@ def ranked(found: Iterable[Own], main: str) -> list[Own]:
     """
     known = {each.address: each for each in found}
     first = [known.pop(main, Own(main))] if main else []
-    others = (
-        each
-        for each in known.values()
-        if not is_loopback(each.address) and not _INTERNAL.match(each.interface)
-    )
+    outer = (each for each in known.values() if not _INTERNAL.match(each.interface))
+    others = (each for each in outer if not is_loopback(each.address))
     return [*first, *sorted(others, key=lambda each: ip_address(each.address).is_link_local)]
 
 

@@ -216,15 +216,13 @@ _INSTRUCTION_SETS: dict[str, _InstructionSet] = {"x86_64": _X86(), "aarch64": _A
 def shaext_module(layout: Layout, streams: int, architecture: str) -> str:
     """LLVM IR of `scan` for this layout, `streams` nonces a batch, on "x86_64" or "aarch64"."""
     emitter, candidate = _emit(layout, streams, architecture)
+    declarations = _INSTRUCTION_SETS[architecture].declarations()
     return frame(
         uniform=emitter.uniform,
         varying=emitter.varying,
         candidate=candidate,
         batch=streams,
-        declarations=[
-            *_INSTRUCTION_SETS[architecture].declarations(),
-            "declare i32 @llvm.bswap.i32(i32)",
-        ],
+        declarations=[*declarations, "declare i32 @llvm.bswap.i32(i32)"],
     )
 
 

@@ -92,15 +92,14 @@ def simd128_module(layout: Layout) -> bytes:
     graph, output = layout.traced()
     arguments = _list([_I32, _I32, _I32])
     exports = [_text("memory") + _MEMORY + b"\0", _text("scan") + _FUNCTION + b"\0"]
-    return _HEADER + b"".join(
-        [
-            _section(_TYPES, [_FUNCTION_TYPE + arguments + _list([_I32])]),
-            _section(_FUNCTIONS, [b"\0"]),
-            _section(_MEMORIES, [_ONE_PAGE]),
-            _section(_EXPORTS, exports),
-            _section(_CODE, [_sized(_Scan(layout, graph, output).body())]),
-        ]
-    )
+    sections = [
+        _section(_TYPES, [_FUNCTION_TYPE + arguments + _list([_I32])]),
+        _section(_FUNCTIONS, [b"\0"]),
+        _section(_MEMORIES, [_ONE_PAGE]),
+        _section(_EXPORTS, exports),
+        _section(_CODE, [_sized(_Scan(layout, graph, output).body())]),
+    ]
+    return _HEADER + b"".join(sections)
 
 
 def _section(number: int, entries: Sequence[bytes]) -> bytes:

@@ -81,10 +81,8 @@ def streams_module(layout: Layout, streams: int, *, is_avx512: bool) -> str:
     # Intel's processors slow down if SHA instructions meet the upper half of a register below 16.
     numbers = range(16, 32) if is_avx512 else range(2 * streams + 1, 16)
     code = _Pass(layout, streams, [f"ymm{number}" for number in numbers], is_avx512=is_avx512)
-    fixed, message, digest = (
-        area.size + -area.size % _CACHE_LINE
-        for area in (code.fixed, code.message.new, code.digest.new)
-    )
+    areas = code.fixed, code.message.new, code.digest.new
+    fixed, message, digest = (area.size + -area.size % _CACHE_LINE for area in areas)
     half = message + layout.versions * digest
     shared, each = code.assembly()
     varying = [
@@ -109,6 +107,7 @@ def streams_module(layout: Layout, streams: int, *, is_avx512: bool) -> str:
         "versions_done:",
         "%is_low = icmp ule i32 %lowest, %limit",
     ]
+    declarations = vector_declarations(LANES, ternary=False)
     return frame(
         entry=[
             f"%fixed = alloca [{fixed + 2 * half} x i8], align {_CACHE_LINE}",
@@ -121,10 +120,7 @@ def streams_module(layout: Layout, streams: int, *, is_avx512: bool) -> str:
         batch=LANES,
         lag=3 if layout.double else 1,
         attributes=vector_attributes(LANES),
-        declarations=[
-            *vector_declarations(LANES, ternary=False),
-            "declare void @llvm.x86.avx.vzeroupper()",
-        ],
+        declarations=[*declarations, "declare void @llvm.x86.avx.vzeroupper()"],
     )
 
 

@@ -80,12 +80,10 @@ def planned(name: str, given: Mapping[str, Given], precision: str | None, seed: 
         stated_precision = Given(precision, "--precision")
     if seed is not None:
         stated_seed = Given(seed, "--seed")
-    return Plan(
-        [Job(experiment, point) for point in points],
-        _precision(experiment, stated_precision),
-        int(_single(Parameter("seed", "", 1, least=0, most=SEED_MAX), stated_seed)),
-        [name, *_typed(given)],
-    )
+    jobs = [Job(experiment, point) for point in points]
+    half_width = _precision(experiment, stated_precision)
+    seed = int(_single(Parameter("seed", "", 1, least=0, most=SEED_MAX), stated_seed))
+    return Plan(jobs, half_width, seed, [name, *_typed(given)])
 
 
 def planned_paper(paper: Paper, precision: str | None, seed: int | None) -> Plan:

@@ -77,10 +77,8 @@ class Pools(Played):
         node, chain = point.count("miner") - 1, blocks.best()
         share, found = setup.weights[node], blocks.finder.count(node)
         own = sum(blocks.finder[block] == node for block in chain)
-        measures = {
-            "paid": Ratio(float(own), share * len(chain)),
-            "stale": Ratio(found - own, found),
-        }
+        paid = Ratio(float(own), share * len(chain))
+        measures = {"paid": paid, "stale": Ratio(found - own, found)}
         # Without delay, all differences are luck, and the corrected value would be the theory.
         lucky = luck(blocks, share, node) if point["delay"] else None
         return Run(measures, len(blocks) - 1, lucky)

@@ -61,10 +61,8 @@ class Shares(Played):
         own = [block for block in chain if blocks.finder[block] == 0]
         days = int(blocks.found[-1] / DAY)
         paid_days = {int(blocks.found[block] / DAY) for block in own} - {days}
-        measures = {
-            "paid": Ratio(float(len(own)), share * len(chain)),
-            "dry": Ratio(days - len(paid_days), days),
-        }
+        paid = Ratio(float(len(own)), share * len(chain))
+        measures = {"paid": paid, "dry": Ratio(days - len(paid_days), days)}
         # Without delay, all differences are luck, and the corrected value would be the theory.
         lucky = luck(blocks, share, 0) if point["delay"] else None
         return Run(measures, len(blocks) - 1, lucky)

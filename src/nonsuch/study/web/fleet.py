@@ -118,17 +118,10 @@ class StudyFleet(Fleet):
         return history, _recorded(history, self._begun(point, run, history), self._about.title)
 
     def _begun(self, point: int, run: int, history: History) -> HistoryBegun:
-        seed = seed_of(self._seed, run)
-        row = rows.History(
-            point,
-            run,
-            seed,
-            self._names[point],
-            self._command(self._jobs[point].point, seed),
-            len(history.blocks),
-            tuple(history.plotters),
-            dict(_measures(self._jobs[point].experiment, history.run)),
-        )
+        job, name, seed = self._jobs[point], self._names[point], seed_of(self._seed, run)
+        command, measures = self._command(job.point, seed), _measures(job.experiment, history.run)
+        blocks, plotters = len(history.blocks), tuple(history.plotters)
+        row = rows.History(point, run, seed, name, command, blocks, plotters, dict(measures))
         return HistoryBegun(row, history.shares)
 
     async def _show(self, recording: Recording, interval: float) -> None:
