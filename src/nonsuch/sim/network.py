@@ -41,7 +41,7 @@ CALLER_MOVED_SECONDS = 9.0
 """When the system of a node that has called a server notices this, or that it has moved itself."""
 
 KNOCK_MICROSECONDS = SECOND
-"""How often a request to connect is sent again if nothing answers, as in `live.sockets.connecting`."""
+"""How often a request to connect is repeated without an answer, as in `live.sockets.connecting`."""
 
 GARBAGE_COST = 1000
 """The cost of an invalid message, as in `RemoteProtocolError`."""
