@@ -31,6 +31,7 @@ from nonsuch.node import (
     Tick,
 )
 from nonsuch.sim.world import World
+from tests.test_layers import area_of
 
 ADDRESS = "10.0.0.1:5"
 
@@ -363,8 +364,8 @@ def test_a_server_that_stops_reports_no_loss():
 # The shipped cores.
 
 IGNORED = {
-    "bitcoin.miner.Miner": set(),
-    "bitcoin.pool.Pool": {"on_searched", "on_advanced", "on_stopping"},
+    "bitcoin.miner.miner.Miner": set(),
+    "bitcoin.pool.pool.Pool": {"on_searched", "on_advanced", "on_stopping"},
     "contest.contest.Contest": {"on_searched", "on_advanced", "on_stopping"},
     "contest.player.ContestPlayer": {"on_local", "on_advanced"},
     "coordinator.agent.Agent": {"on_local"},
@@ -376,7 +377,7 @@ IGNORED = {
     },
     "gossip.miner.Miner": {"on_advanced"},
     "peer.client.Client": {"on_local", "on_searched", "on_advanced"},
-    "peer.dialect.DialectPeer": {"on_advanced"},
+    "peer.dialects.peer.DialectPeer": {"on_advanced"},
     "peer.peer.Peer": {"on_advanced"},
     "pool.client.Client": {"on_local", "on_searched", "on_advanced"},
     "pool.miner.Miner": set(),
@@ -393,8 +394,9 @@ def name_of(core):
 
 
 def shipped_cores():
-    modules = walk_packages(nonsuch.networks.__path__, "nonsuch.networks.")
-    kinds = [kind for module in modules for kind in vars(import_module(module.name)).values()]
+    names = (each.name for each in walk_packages(nonsuch.networks.__path__, "nonsuch.networks."))
+    modules = [import_module(name) for name in names if area_of(name) == "networks"]
+    kinds = [kind for module in modules for kind in vars(module).values()]
     cores = {kind for kind in kinds if isinstance(kind, type) and issubclass(kind, BaseCore)}
     cores -= {BaseCore, Server}
     return sorted(cores - {base for core in cores for base in core.__mro__[1:]}, key=repr)

@@ -85,4 +85,4 @@ def test_the_printed_command_runs_a_script_wherever_python_is(tmp_path, folder, 
     assert told.startswith("wrote lesson/own_node.py; to run it: ")
     assert told.endswith(start)
     printed = subprocess.check_output(told.partition("to run it: ")[2], shell=True, timeout=100)
-    assert b"customer: the nonce is" in printed
+    assert b"customer: Stamped(nonce=" in printed
