@@ -403,7 +403,7 @@ def test_miners_that_are_killed_frozen_and_lie(
     assert pool.see().about["about"].title == "A pool: 3 miners on this machine"
     pool.see_until(lambda now: all(now.nodes[f"miner-{n}"].state == "up" for n in (1, 3)))
     status, answer = pool.ask("POST", "/api/loss", {"share": 0.5})
-    assert (status, b"only gossip" in answer) == (409, True)
+    assert (status, b"uses datagrams" in answer) == (409, True)
     pool.stop()
 
 

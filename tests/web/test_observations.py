@@ -11,7 +11,6 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from nonsuch.cli.logs import fact_logger
-from nonsuch.fleets.simulated import SimulatedFleet
 from nonsuch.networks.pool import facts
 from nonsuch.web.observations import (
     FACT_CHARACTERS_MAX,
@@ -22,6 +21,7 @@ from nonsuch.web.observations import (
     observed_fact,
     observed_line,
 )
+from tests.parts import simulated_of
 
 FACT = facts.Worked("job", 0, 1000, 0.123456)
 
@@ -125,8 +125,7 @@ def test_any_object_is_logged_as_one_line(
 
 async def test_a_simulated_fleet_goes_on_after_any_fact(tmp_path: Path) -> None:
     heard: list[bytes] = []
-    fleet = SimulatedFleet(
-        "pool",
+    fleet = simulated_of("pool")(
         1,
         seed=1,
         speed=50,

@@ -37,8 +37,10 @@ _HEADER_MIDDLE_SIZE = 72
 class Decimal:
     """ASCII decimal digits without leading zeros: nonce 7 is `b"7"`, nonce 0 is `b"0"`."""
 
-    count: ClassVar[int] = NONCE_COUNT_MAX
-    """How many nonces there are: 2**64."""
+    @property
+    def count(self) -> int:
+        """How many nonces there are: 2**64."""
+        return NONCE_COUNT_MAX
 
     def encode(self, nonce: int) -> bytes:
         """1 to 20 ASCII digits. Raises `LocalError` unless 0 <= nonce < 2**64."""
@@ -122,8 +124,10 @@ class SquareDifference:
     def __post_init__(self) -> None:
         _check_nonce(self.previous, NONCE_COUNT_MAX)
 
-    count: ClassVar[int] = NONCE_COUNT_MAX
-    """How many nonces there are: 2**64. The network itself counts from 1."""
+    @property
+    def count(self) -> int:
+        """How many nonces there are: 2**64. The network itself counts from 1."""
+        return NONCE_COUNT_MAX
 
     def encode(self, nonce: int) -> bytes:
         """Up to 40 ASCII bytes. Raises `LocalError` unless 0 <= nonce < 2**64."""

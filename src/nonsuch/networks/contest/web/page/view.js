@@ -19,5 +19,6 @@ export default {
     "Compare two people: is the difference of their blocks larger than what luck explains?",
   ],
   draw: contest,
+  servers: ["pool"], // The role of the contest on its own page.
   coloured: ["people"],
 };
