@@ -20,7 +20,7 @@ from nonsuch.cli.commands import _complain
 from nonsuch.cli.facts import Listening
 from nonsuch.cli.logs import fact_logger
 from nonsuch.networks.pool.cli import submit
-from nonsuch.networks.pool.cli.progress import format_miners, format_silence
+from nonsuch.networks.pool.cli.progress import _describe_job, format_miners, format_silence
 from nonsuch.networks.pool.client import Client
 from nonsuch.networks.pool.facts import (
     BestImproved,
@@ -178,9 +178,9 @@ def test_a_narrow_terminal_shows_what_matters_first(monkeypatch: pytest.MonkeyPa
     with terminal.search_progress(None) as show:
         show(progress)
     assert "60% · 1 min 20 s left · 50.0 MH/s" in drawn.getvalue()
-    described = terminal._describe_job(Progressed("a", 6, 10, 2.0, 3, 5), None)
+    described = _describe_job(Progressed("a", 6, 10, 2.0, 3, 5), None)
     assert described == "60% · 2.0 s left · 2 H/s · 3 miners · 6 hashes · best nonce 5"
-    unknown = terminal._describe_job(Progressed("a", 6, 10**9, 2.0, 3, 5), 240)
+    unknown = _describe_job(Progressed("a", 6, 10**9, 2.0, 3, 5), 240)
     assert unknown.startswith("about 2 min 0 s left on average · 2 H/s")
 
 
