@@ -10,7 +10,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from nonsuch.errors import RemoteProtocolError
-from nonsuch.protocols.frames import LENGTH_BYTES, FrameWire
+from nonsuch.protocols.frames import LENGTH_BYTES, FrameWire, record_codec
 from tests.threads import traced_memory
 
 
@@ -90,3 +90,13 @@ def test_any_bytes_are_messages_a_wait_or_an_error(first: bytes, second: bytes) 
         wire.feed(first)
         wire.feed(second)
     assert len(wire._buffer) < LENGTH_BYTES + FRIEND_BYTES
+
+
+class Named(msgspec.Struct):
+    rate: float
+
+
+@pytest.mark.parametrize("record", [Named(1.5), Named(float("inf")), "a text", 7])
+def test_a_record_need_not_be_an_array(record):
+    encode, decode = record_codec(Named | str | int)
+    assert decode(encode(record)) == record

@@ -155,6 +155,8 @@ def _checked(network: object) -> Network:
     for kind, parts in ((Command, network.commands), (str, network.scenarios)):
         if not all(type(name) is str and isinstance(each, kind) for name, each in parts.items()):
             raise TypeError(f"each value of {parts} must be a {kind.__name__}, with a text as key")
+    if network.page and not (network.page / "view.js").is_file():
+        raise ValueError(f"its view is missing: there is no file {network.page / 'view.js'}")
     return network
 
 
@@ -165,7 +167,7 @@ def networks() -> Iterator[tuple[str, Network]]:
 
 
 def find(name: str) -> Network:
-    """The network of this name. Raises `LocalError` if there is none."""
+    """The network of this name. Raises `LocalError` for an unknown name."""
     found = STUDY if name == "study" else built_in().get(name) or plug_ins().get(name)
     if found is None:
         names = ", ".join(dict(networks()))

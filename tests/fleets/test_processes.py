@@ -100,3 +100,12 @@ async def test_other_work_is_done_while_the_first_node_starts(
     assert begun == [early]
     assert len(fleet.members) == len(fleet.plan.first) + 2
     await fleet.close()
+
+
+async def test_a_fleet_does_not_wait_for_members_that_never_listen(tmp_path: Path) -> None:
+    host = LocalHost(tmp_path, free_port(), threads=1, control=False, rng=random.Random(1))
+    fleet = served("pool")(1, host, recordings=tmp_path, traffic=False)
+    await fleet.first_members()
+    with pytest.raises(StopIteration):  # It has ended without a pause.
+        fleet.wait_for(["miner-1"]).send(None)
+    await fleet.close()

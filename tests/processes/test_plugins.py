@@ -119,6 +119,7 @@ BROKEN = {
     "empty": ("", "has no attribute 'NETWORK'"),
     "other": ("NETWORK = 7", "it must be a Network"),
     "loose": ("NETWORK = Network(__name__, {'loose': print})", "must be a Command"),
+    "blind": ("NETWORK = Network(__name__, view='pages')", "its view is missing"),
     "unnamed": ("NETWORK = Network(__name__, {7: Command('a:b', 'c')})", "must be a Command"),
 }
 
@@ -161,3 +162,21 @@ def test_a_broken_part_is_named_when_it_is_needed(tmp_path, command, why):
     done = nonsuch(*command, sites=[tmp_path])
     (line,) = done.stderr.splitlines()
     assert (done.returncode, "half" in line, why in line) == (2, True, True), line
+
+
+MISTAKES = {
+    "names must have {} once": ("plan.py", '"miner-{}"', '"miner"', "up"),
+    "need the same plan, with network='tiny'": ("plan.py", '="tiny"', '="tini"', "up"),
+    "define `pay` and `send`": ("plan.py", "mesh=", "traffic=Interval(1, 1), mesh=", "up"),
+    "needs the line network = 'tiny'": ("scenario.py", '"tiny"', '"tini"', "simulate"),
+}
+
+
+@pytest.mark.parametrize("why", MISTAKES)
+def test_a_mistake_in_a_plug_in_is_named(installed, tmp_path, why):
+    name, right, wrong, command = MISTAKES[why]
+    file = shutil.copytree(installed, tmp_path / "site") / "tinychain" / name
+    file.write_text(file.read_text("utf-8").replace(right, wrong), "utf-8")
+    more = ("--sim", "--headless") if command == "up" else ()
+    done = nonsuch(command, "--network", "tiny", *more, sites=[tmp_path / "site"])
+    assert (done.returncode, why in done.stderr) == (2, True), done.stderr

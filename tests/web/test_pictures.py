@@ -946,3 +946,13 @@ def test_a_peer_that_is_cut_off_loses_all_its_neighbours_in_one_sentence() -> No
         "a was cut off from all others.",
         "a has lost its neighbours, because it is cut off.",
     ]
+
+
+def test_the_first_invalid_fact_of_a_kind_is_logged(caplog) -> None:
+    caplog.set_level("INFO")
+    picture = Picture(About("gossip"))
+    for _ in range(3):
+        picture.fold(Observation(1.0, "a", "block mined", {"block": 1, "height": "ab"}))
+    (line,) = caplog.messages
+    assert line.startswith("an invalid fact 'block mined' is left out: Expected `str`")
+    assert picture.unreadable == 3

@@ -36,3 +36,4 @@ class Wire(FrameWire[Block | Want]):
 
 
 encode_record, decode_record = record_codec(Block)
+"""For the journal. Name each class that the core keeps, such as `Block | Payment`."""

@@ -14,6 +14,7 @@ import asyncio
 import time
 from abc import ABC, abstractmethod
 from collections.abc import Awaitable, Callable, Iterator
+from contextlib import contextmanager
 from pathlib import Path
 from typing import TYPE_CHECKING, Literal
 
@@ -46,6 +47,17 @@ Meanwhile = Callable[[], Awaitable[None]]
 
 async def _nothing() -> None:
     pass
+
+
+@contextmanager
+def refusals_ignored() -> Iterator[None]:
+    """For the fleet's own traffic, which fails while no node runs. `Unsupported` is a mistake."""
+    try:
+        yield
+    except Unsupported as error:
+        raise LocalError(f"{error}, but its plan has traffic: define `pay` and `send`") from None
+    except LocalError:
+        pass
 
 
 class Controlled(Fleet, ABC):

@@ -19,8 +19,9 @@ from typing import ClassVar, Literal, NamedTuple
 
 import msgspec
 
+from nonsuch import registry
 from nonsuch.errors import LocalError
-from nonsuch.fleets.controlled import Controlled, Meanwhile
+from nonsuch.fleets.controlled import Controlled, Meanwhile, refusals_ignored
 from nonsuch.fleets.localhost import HOST, LocalHost, hash_rate
 from nonsuch.fleets.payments import payment
 from nonsuch.live.children import Child, Children
@@ -71,7 +72,7 @@ def at(port: int) -> str:
 
 
 class Order(msgspec.Struct, frozen=True):
-    """What a lying member knows: its `port`, the `ports` that it calls, and the `target`.
+    """What a lying member knows: its `port`, the `ports` that it calls, and the `target` in digits.
 
     The order is part of a command line, which other users of the machine can read. So it holds no
     token, only the name of the environment variable that has it.
@@ -184,10 +185,10 @@ class ProcessFleet(Controlled):
 
     async def give_work(self, seconds: float) -> None:
         """Send a transaction every `seconds`."""
-        await self.wait_for(self._members)  # Otherwise only the first node would get the first.
+        await self.wait_for(self._members)  # Otherwise the first one would miss some nodes.
         while True:
             if not self.is_busy():
-                with contextlib.suppress(LocalError):  # No node runs, or all are cut off.
+                with refusals_ignored():
                     await self.pay(payment(self.host.rng))
             await asyncio.sleep(seconds)
 
@@ -262,7 +263,8 @@ class ProcessFleet(Controlled):
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(LISTENING_SECONDS):
                 for name in tuple(names):  # Nodes may be added meanwhile.
-                    await self._listening[name].wait()
+                    if self._processes[name].member.address:
+                        await self._listening[name].wait()
 
     async def run(self) -> None:
         """Generate jobs or transactions until cancelled.
@@ -292,8 +294,9 @@ class ProcessFleet(Controlled):
     def remarks(self) -> list[str]:
         """See `Controlled`."""
         taken = [f"port {port} is taken: the next free port is used" for port in self.host.moved]
-        network = f"`{program()} {self.plan.network}`"
-        others = f"only commands on this machine can join; {network} runs a network for others"
+        others, name = "only commands on this machine can join", self.plan.network
+        if name in registry.find(name).commands:
+            others += f"; `{program()} {name}` runs a network for others"
         seconds = self._about.traffic_seconds
         work = self.work_given(seconds) if seconds else ""
         return [*taken, *filter(None, (self.how_to_join(), others, work))]

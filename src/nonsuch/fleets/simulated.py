@@ -12,7 +12,6 @@ realistic pace. Hash rates differ between machines, as in real networks.
 from __future__ import annotations
 
 import asyncio
-import contextlib
 from abc import abstractmethod
 from collections.abc import Callable
 from dataclasses import replace
@@ -21,7 +20,7 @@ from pathlib import Path
 from typing import ClassVar
 
 from nonsuch.errors import LocalError
-from nonsuch.fleets.controlled import Controlled, Meanwhile
+from nonsuch.fleets.controlled import Controlled, Meanwhile, refusals_ignored
 from nonsuch.fleets.message_counts import Passed
 from nonsuch.fleets.payments import Payment, payment
 from nonsuch.node import Connected, Core, Disconnected, Event, Received
@@ -346,6 +345,6 @@ class SimulatedFleet(Controlled):
 
     def _give_work(self) -> None:
         seconds = self._about.traffic_seconds
-        with contextlib.suppress(LocalError):  # Too many jobs are running, or no node is.
+        with refusals_ignored():
             seconds = self.give_work(seconds)
         self.world.at(self.world.seconds + seconds, self._give_work)

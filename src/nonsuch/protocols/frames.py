@@ -35,10 +35,11 @@ def framed(message: object) -> bytes:
 
 
 def record_codec(kinds: object) -> tuple[Callable[[object], bytes], Callable[[bytes], object]]:
-    """How a journal writes records of these kinds, as JSON arrays that people can read.
+    """How a journal writes records of these kinds, as JSON that people can read.
 
-    The second function also reads the MessagePack of earlier releases, in which no array begins
-    like one in JSON. It raises `msgspec.DecodeError` for bytes that are no such record.
+    `kinds` must have each class that the core keeps. The second function also reads the MessagePack
+    of earlier releases, in which no array begins with a character of ASCII. It raises
+    `msgspec.DecodeError` for bytes that are no such record.
     """
     from_json = msgspec.json.Decoder(kinds).decode
     from_messagepack = msgspec.msgpack.Decoder(kinds).decode
@@ -56,7 +57,7 @@ def record_codec(kinds: object) -> tuple[Callable[[object], bytes], Callable[[by
             return False
 
     def decode(data: bytes) -> object:
-        return from_json(data) if data.startswith(b"[") else from_messagepack(data)
+        return from_json(data) if data[:1].isascii() else from_messagepack(data)
 
     return encode, decode
 

@@ -89,6 +89,10 @@ class Plan:
     doubles: bool = False
     wires: Wires | None = None
 
+    def __post_init__(self) -> None:
+        if self.names.count("{") != 1 or "{}" not in self.names:
+            raise ValueError(f"names must have {{}} once, as in 'miner-{{}}', not {self.names!r}")
+
     def name(self, number: int) -> str:
         """The name of the member with this number, counted from 1."""
         return self.names.format(number)

@@ -10,6 +10,7 @@ counted and skipped, and every table has a limit.
 
 from __future__ import annotations
 
+import logging
 import math
 from collections import Counter
 from collections.abc import Mapping
@@ -46,6 +47,7 @@ class Picture:
         self.observations = 0
         self.unreadable = 0
         self.facts: Counter[str] = Counter()
+        self._invalid: set[str] = set()
         network = registry.find(about.network)
         plan = network.load(network.plan, Plan) if network.plan else None
         kind = network.load_class(network.picture, Part)
@@ -82,8 +84,11 @@ class Picture:
         self.facts[name] += 1
         try:
             handler.take(observation)
-        except msgspec.ValidationError:
+        except msgspec.ValidationError as error:
             self.unreadable += 1
+            if name not in self._invalid:
+                self._invalid.add(name)
+                logging.getLogger(__name__).info("an invalid fact %r is left out: %s", name, error)
 
     def take(self) -> Changes:
         """All changes since the last `take`."""

@@ -30,10 +30,13 @@ Kind = type[Scenario[BaseStory]]
 
 
 def scenario(name: str) -> Kind:
-    """The scenario of this name. Raises `LocalError` if there is none."""
+    """The scenario of this name. Raises `LocalError` if it is unknown or broken."""
     for _, network in registry.networks():
         if name in network.scenarios:
-            return network.load_class(network.scenarios[name], Scenario)  # type: ignore[type-abstract]
+            kind = network.load_class(network.scenarios[name], Scenario)  # type: ignore[type-abstract]
+            if getattr(kind, "network", "") != name:  # A failure names the command that repeats it.
+                raise LocalError(f"{network.scenarios[name]} needs the line network = {name!r}")
+            return kind
     raise LocalError(f"there is no network {name[:80]!r}; choose from {_all()}")
 
 

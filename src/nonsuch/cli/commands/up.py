@@ -36,6 +36,7 @@ from nonsuch.fleets.localhost import LocalHost
 from nonsuch.fleets.processes import NODES_MAX, ProcessFleet
 from nonsuch.fleets.simulated import SimulatedFleet
 from nonsuch.live.run import run_until_signal
+from nonsuch.scenarios.plans import Plan
 from nonsuch.search.gpus import chosen_adapters
 from nonsuch.search.machine import default_threads
 from nonsuch.text.program import program
@@ -184,7 +185,11 @@ def _fleet(name: str, *, sim: bool) -> type[Controlled]:
         what = "simulation" if sim else "fleet of processes"
         raise LocalError(f"the network {name!r} has no {what}: see nonsuch up --help")
     with importing():
-        return network.load_class(place, base)
+        kind = network.load_class(place, base)
+    plan = network.load(network.plan, Plan) if network.plan else None
+    if plan is None or plan.network != name or getattr(kind, "plan", None) != plan:
+        raise LocalError(f"{place} and its declaration need the same plan, with network={name!r}")
+    return kind
 
 
 def _useless(kind: type[Controlled], *, headless: bool) -> dict[str, str]:

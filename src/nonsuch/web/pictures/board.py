@@ -153,7 +153,6 @@ class Board:
     """The tables of nodes and of sentences. `part` is told of every change of a node's state."""
 
     def __init__(self, about: About, plan: Plan | None, kind: type[Part]) -> None:
-        self.network = about.network
         self._plan = plan
         self._role = kind.role or (plan.role if plan else "node")
         self._nouns = kind.nouns
