@@ -17,7 +17,7 @@ from zlib import crc32
 import msgspec
 
 from nonsuch.basics.recent import Recent
-from nonsuch.errors import KernelUnavailable, LocalError
+from nonsuch.errors import KernelUnavailable, LocalError, os_errors_told
 from nonsuch.fleets.message_counts import Passed
 from nonsuch.live.files import write_private
 from nonsuch.live.sockets.ports import REUSE, bound
@@ -132,10 +132,8 @@ class LocalHost:
     def write(self, name: str, data: bytes) -> Path:
         """Write a file that each start of the network writes again, and return its path."""
         path = self.file(name)
-        try:
+        with os_errors_told(f"cannot write {path}"):
             path.write_bytes(data)
-        except OSError as error:
-            raise LocalError(f"cannot write {path}: {error.strerror}") from None
         return path
 
     def target(self, network: str, work: int) -> Target:

@@ -13,7 +13,7 @@ from __future__ import annotations
 
 import asyncio
 from abc import abstractmethod
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
@@ -221,6 +221,18 @@ class SimulatedFleet(Controlled):
             self.world.restart(name, keep_disk=False)
         else:
             self.world.add(name, lambda: self._clients[name](), dials=dials)
+
+    def keep_reporting(
+        self, name: str, core: Core, seconds: float, facts: Callable[[float], Iterable[object]]
+    ) -> None:
+        """Report the `facts` at that time every `seconds`, until this core of a node ends."""
+
+        def report() -> None:
+            for fact in facts(self.world.seconds):
+                self.world.tell(name, fact)
+            self.keep_reporting(name, core, seconds, facts)
+
+        self.world.at_process(name, core, self.world.seconds + seconds, report)
 
     def send(self, payment: Payment) -> str:
         """Send a transaction, and return a sentence that names the nodes which got it."""

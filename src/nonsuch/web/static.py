@@ -17,7 +17,7 @@ from pathlib import Path, PurePosixPath
 from starlette.requests import Request
 from starlette.responses import JSONResponse, Response
 
-from nonsuch.errors import LocalError
+from nonsuch.errors import os_errors_told
 from nonsuch.web.guard import POLICY, WORKER_POLICY
 
 PAGE = Path(__file__).with_name("page")
@@ -89,11 +89,9 @@ class File:
 
 def _read(folder: Path) -> dict[str, bytes]:
     """The files of a folder that can be served, by their names."""
-    try:
+    with os_errors_told(f"cannot read the page in {folder}"):
         paths = (path for path in folder.rglob("*") if path.suffix in TYPES and path.is_file())
         return {path.relative_to(folder).as_posix(): path.read_bytes() for path in paths}
-    except OSError as error:
-        raise LocalError(f"cannot read the page in {folder}: {error.strerror}") from None
 
 
 class Page:

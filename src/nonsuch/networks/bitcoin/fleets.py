@@ -153,7 +153,8 @@ class Simulated(_Bitcoin, SimulatedFleet):
             return Cheat(honest) if member.name in self.liars else honest
         pool = Pool(self._settings(), self.world.new_rng())
         self._follower: Follower = Follower(self.node, member.name, pool)
-        self._report_later(member.name, pool)
+        seconds = max(1.0, self._speed / LOOKS)
+        self.keep_reporting(member.name, pool, seconds, lambda now: [pool.statistics(now)])
         return pool
 
     def _settings(self) -> PoolSettings:
@@ -167,16 +168,6 @@ class Simulated(_Bitcoin, SimulatedFleet):
             block_seconds=PLAN.block.virtual,
             idle_seconds=IDLE_SHARES * share_seconds,
         )
-
-    def _report_later(self, name: str, pool: Pool) -> None:
-        """Report the statistics again and again, until this pool ends."""
-        world = self.world
-
-        def report() -> None:
-            world.tell(name, pool.statistics(world.seconds))
-            self._report_later(name, pool)
-
-        world.at_process(name, pool, world.seconds + max(1.0, self._speed / LOOKS), report)
 
     async def _reorganise(self) -> int:
         return self.node.reorganise(REPLACED_BLOCKS)

@@ -77,17 +77,8 @@ class Simulated(_Directed, SimulatedFleet):
         # Bits that adapt are never fewer than 12, which is too many for a fast simulation.
         bits = round(math.log2(self.target.work))
         contest = Contest(ContestSettings(zero_bits=bits, task=MINE), self.world.new_rng())
-        self._report_later(contest)
+        self.keep_reporting(PLAN.hub, contest, self._speed / LOOKS, partial(reports_of, contest))
         return contest
-
-    def _report_later(self, contest: Contest) -> None:
-        when = self.world.seconds + self._speed / LOOKS
-        self.world.at_process(PLAN.hub, contest, when, partial(self._report, contest))
-
-    def _report(self, contest: Contest) -> None:
-        for fact in reports_of(contest, self.world.seconds):
-            self.world.tell(PLAN.hub, fact)
-        self._report_later(contest)
 
     def _press(self, direction: Direction, control: Control, word: str) -> None:
         self.world.deliver(PLAN.hub, Received(LOCAL, control))

@@ -63,8 +63,8 @@ class Play(Scenario[Story]):
     plan = PLAN
     trouble_seconds = 40.0
 
-    def __init__(self, seed: int, ranks: Ranks | None = None) -> None:
-        super().__init__(seed, ranks or Ranks(CHUNK_NONCES))
+    def __init__(self, seed: int) -> None:
+        super().__init__(seed, Ranks(CHUNK_NONCES))
         rng, world = self.rng, self.world
         world.sync_seconds_mean = rng.choice(SYNC_SECONDS)
         self.cheats = tuple(rng.sample(CHEATS, rng.randint(0, len(CHEATS))))
