@@ -18,6 +18,7 @@ import msgspec
 from nonsuch.basics.recent import Recent
 from nonsuch.chain.budget import Budget
 from nonsuch.networks.contest.blocks import Refusal
+from nonsuch.networks.contest.identity import Identity
 from nonsuch.networks.contest.lines import shown
 from nonsuch.networks.contest.records import Enrolled
 from nonsuch.networks.contest.settings import ContestSettings
@@ -36,11 +37,15 @@ _LETTERS |= str.maketrans({"æ": "ae", "œ": "oe"})
 
 
 class Person(msgspec.Struct, frozen=True):
-    """A person of the lecturer's list. `kind` marks programs, such as the built-in miners."""
+    """A person of the lecturer's list. `kind` marks programs, such as the built-in miners.
+
+    `name` is the one on the lecturer's page, which no other person of the list has.
+    """
 
     name: str
     code: str = ""
     kind: str = ""
+    identity: Identity | None = None
 
 
 class Player(msgspec.Struct, eq=False):
