@@ -4,10 +4,11 @@
  * were refused, and how to take part. Thirty people fit on a projector without scrolling.
  */
 
-import { html, line, put, say, sync } from "nonsuch/dom.js";
+import { html, put, say, sync } from "nonsuch/dom.js";
 import { READABLE_SECONDS, paced } from "nonsuch/frames.js";
 import { directing } from "./directing.js";
-import { nameOf, ownRow, peopleTable, remember, remembered, sentence, sentenceOf } from "./people.js";
+import { joinBox } from "./joining.js";
+import { nameOf, ownRow, peopleTable, remember, remembered, sentenceOf } from "./people.js";
 
 /** @typedef {import("nonsuch/store.js").Row} Row */
 
@@ -18,8 +19,6 @@ const WORDS = {
   fast: "Points are proven work, not luck: the faster program wins.",
   attack: "Hold blocks back: a longer branch replaces the blocks of the others. Does theory agree?",
 };
-const LOCAL =
-  "Only this machine can open it. Start the contest with --host 0.0.0.0 to let others in.";
 const REFUSALS = 6;
 const SECOND_MS = 1000;
 
@@ -102,39 +101,6 @@ function refusalList({ store, colours }) {
           say(item.children[1], sentenceOf(refusal));
         },
       );
-    },
-  };
-}
-
-/** The address and its code, for phones, and what a student types. @param {import("nonsuch/views.js").Page} page */
-function joinBox({ store }) {
-  const code = html("img", { alt: "QR code of this page", hidden: true });
-  const address = html("p", { class: "address" });
-  const command = html("p", { class: "address" });
-  const remark = html("p", { class: "quiet" });
-  const root = html("section", { class: "joining" }, command, code, address, remark);
-  let typed = "";
-
-  async function learn() {
-    try {
-      const link = await (await fetch("/api/link")).json();
-      address.replaceChildren(line(link.address));
-      code.hidden = link.is_local; // no phone can open it
-      if (!link.is_local) code.src = "/api/link.svg";
-      say(remark, link.remarks.map(sentence).join(" ") || (link.is_local ? LOCAL : ""));
-    } catch {
-      // the page says that the connection is lost
-    }
-  }
-  learn();
-
-  return {
-    root,
-    draw() {
-      const { join = "" } = store.about;
-      if (join === typed) return;
-      typed = join;
-      command.replaceChildren(...(join ? [line(join)] : []));
     },
   };
 }

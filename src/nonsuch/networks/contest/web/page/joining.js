@@ -1,0 +1,41 @@
+// @ts-check
+/** How to take part, on the projector. */
+
+import { html, line, say } from "nonsuch/dom.js";
+import { sentence } from "./people.js";
+
+const LOCAL =
+  "Only this machine can open it. Start the contest with --host 0.0.0.0 to let others in.";
+
+/** The address and its code, for phones, and what a student types. @param {import("nonsuch/views.js").Page} page */
+export function joinBox({ store }) {
+  const code = html("img", { alt: "QR code of this page", hidden: true });
+  const address = html("p", { class: "address" });
+  const command = html("p", { class: "address" });
+  const remark = html("p", { class: "quiet" });
+  const root = html("section", { class: "joining" }, command, code, address, remark);
+  let typed = "";
+
+  async function learn() {
+    try {
+      const link = await (await fetch("/api/link")).json();
+      address.replaceChildren(line(link.address));
+      code.hidden = link.is_local; // no phone can open it
+      if (!link.is_local) code.src = "/api/link.svg";
+      say(remark, link.remarks.map(sentence).join(" ") || (link.is_local ? LOCAL : ""));
+    } catch {
+      // the page says that the connection is lost
+    }
+  }
+  learn();
+
+  return {
+    root,
+    draw() {
+      const { join = "" } = store.about;
+      if (join === typed) return;
+      typed = join;
+      command.replaceChildren(...(join ? [line(join)] : []));
+    },
+  };
+}
