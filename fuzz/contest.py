@@ -4,13 +4,14 @@
 
 What must hold for players' lines, for the answers that our own players read, and for NameChain: any
 bytes, cut into any segments, give messages, a wait for more, or RemoteProtocolError, and never
-anything else. The result does not depend on the segments. A contest answers each message of a
-player without an error, with a line that our own players can read. If this does not hold, the input
-is printed in hex and the exit code is 1.
+anything else. Only `Unfinished` depends on the segments, and no hint follows the last line.
+A contest answers each message of a player without an error, with a line that our own players can
+read. If this does not hold, the input is printed in hex and the exit code is 1.
 """
 
 from __future__ import annotations
 
+import math
 import sys
 from collections.abc import Callable, Iterator, Sequence
 from random import Random
@@ -19,7 +20,7 @@ from fuzz.mutation import mutated_streams, run
 from nonsuch.errors import RemoteProtocolError
 from nonsuch.networks.contest.contest import Contest
 from nonsuch.networks.contest.lines import LineWire, PlayerWire
-from nonsuch.networks.contest.messages import Block, Hello
+from nonsuch.networks.contest.messages import Block, Hello, Unfinished
 from nonsuch.networks.contest.namechain import NameChainWire
 from nonsuch.networks.contest.settings import ContestSettings
 from nonsuch.node import Close, Connected, Received, Send, Started, Wire
@@ -30,7 +31,11 @@ PIECES = (
     *(
         b"\n",
         b"\r\n",
+        b"\r",
         b"\0",
+        b"\0\n",
+        b"\b",
+        b"\x7f",
         b"\xff\xfb\x01",
         b"\xef\xbb\xbf",
         b"{",
@@ -43,7 +48,7 @@ PIECES = (
     b"[" * 1500,
     b"x" * 1100,
 )
-"""What changes the meaning of a line: its end, Telnet, marks, JSON, a web request, and length."""
+"""What changes the meaning of a line: its end, keys, Telnet, marks, JSON, a web request, length."""
 
 WIRES: Sequence[Callable[[], Wire]] = (LineWire, PlayerWire, NameChainWire)
 
@@ -68,7 +73,9 @@ def outcome(segments: Sequence[bytes], wire: Wire) -> list[object] | str:
             messages += wire.end()
     except RemoteProtocolError as error:
         return str(error)
-    return messages
+    waits = [each.seconds for each in messages if isinstance(each, Unfinished)]
+    assert waits[-1:] in ([], [math.inf])
+    return [each for each in messages if not isinstance(each, Unfinished)]
 
 
 def answered(messages: Sequence[object]) -> bool:

@@ -114,6 +114,11 @@ def test_the_first_block_of_namechain_has_the_hash_that_the_next_one_names() -> 
     assert preset.target(block).zero_bits == 33
 
 
+def test_a_name_may_be_a_mail_address() -> None:
+    message = f"{'0' * 64} j.doe@mit.edu"
+    assert presets.namechain(message).preimage(7) == f"{message} 7".encode()
+
+
 @pytest.mark.parametrize(
     ("message", "advice"),
     [
@@ -121,7 +126,7 @@ def test_the_first_block_of_namechain_has_the_hash_that_the_next_one_names() -> 
         (f"{'0' * 64} anna maria smith", "is PREVHASH NAME"),
         (f"{'0' * 64} anna smith", "a name has no blanks"),
         ("00ff anna", "64 hex digits"),
-        (f"{'0' * 64} jürgen", "A-Z, a-z, 0-9"),
+        (f"{'0' * 64} jürgen", "signs of ASCII"),
         (f"{'0' * 64} {'a' * 23}", "1 to 22"),
     ],
 )

@@ -37,9 +37,10 @@ def puzzle_of(message: bytes) -> Puzzle:
         raise LocalError(
             f"PREVHASH must be the 64 hex digits of the latest block's hash, not {previous[:80]!r}"
         )
-    if not re.fullmatch(f"[A-Za-z0-9+/]{{1,{NAME_CHARACTERS_MAX}}}", name):
+    # The course's README asks for the characters of Base64, but its server takes any word.
+    if not re.fullmatch(f"[!-~]{{1,{NAME_CHARACTERS_MAX}}}", name):
         raise LocalError(
-            f"NAME must be 1 to {NAME_CHARACTERS_MAX} of the characters A-Z, a-z, 0-9, + and /,"
+            f"NAME must be 1 to {NAME_CHARACTERS_MAX} letters, digits or signs of ASCII,"
             f" not {name[:40]!r}"
         )
     # The server writes the hash in lower case before it hashes the block.

@@ -2,16 +2,17 @@
 
 from __future__ import annotations
 
+import math
 from hashlib import sha256
-from itertools import islice
+from itertools import count, islice
 
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from fuzz.contest import fuzz_one, inputs
+from fuzz.contest import fuzz_one, inputs, outcome
 from nonsuch.errors import RemoteProtocolError
-from nonsuch.networks.contest.lines import LineWire, PlayerWire
+from nonsuch.networks.contest.lines import END_SECONDS, TYPING_SECONDS, LineWire, PlayerWire
 from nonsuch.networks.contest.messages import (
     Accepted,
     Ask,
@@ -19,7 +20,9 @@ from nonsuch.networks.contest.messages import (
     End,
     Hello,
     Refused,
+    Table,
     TaskChanged,
+    Unfinished,
     Unreadable,
     Welcome,
     Work,
@@ -70,8 +73,115 @@ def test_a_caller_that_speaks_no_text_is_told_so(data):
 
 def test_the_end_of_input_completes_the_last_line():
     wire = LineWire()
-    assert wire.feed(b"SCORE\nBLOCK x") == [Ask("score")]
-    assert wire.end() == [Block("x"), End()]
+    assert wire.feed(b"SCORE\nBLOCK x") == [Ask("score"), Unfinished(END_SECONDS)]
+    assert wire.end() == [Block("x"), Unfinished(math.inf), End()]
+
+
+def messages_of(data: bytes) -> list[object] | str:
+    """What a wire reads, which must be the same if the bytes come one by one."""
+    fuzz_one(data)
+    return outcome([data], LineWire())
+
+
+@pytest.mark.parametrize(
+    "end", [b"\r\n", b"\r\0", b"\r", b"\n\0", b"\0\n", b"\r\n\0", b"\n" + bytes(1013)], ids=len
+)
+def test_each_habit_ends_a_line_once(end):
+    data = b"HELLO 4711" + end + b"SCORE" + end
+    assert messages_of(data) == [Hello("4711"), Ask("score"), End()]
+
+
+@pytest.mark.parametrize("encoding", ["utf-16", "utf-16-le", "utf-16-be"])
+def test_utf_16_is_named_once_for_each_line(encoding):
+    first, second, _ = messages_of("HELLO 4711\r\nBYE\r\n".encode(encoding))
+    assert "not UTF-16" in first.why
+    assert first == second
+
+
+def test_a_zero_byte_within_a_line_is_not_called_utf_16():
+    refused, _ = messages_of(b"HELLO 4711\0SCORE\0\n")
+    assert refused.why == r"the line has a zero byte: send only the text, and \n"
+
+
+@pytest.mark.parametrize("key", ["\b", "\x7f"])
+def test_backspace_erases_a_whole_character(key):
+    assert messages_of(f"{key}HELO{key}LO Joé鉱{key}{key}e\r".encode()) == [Hello("Joe"), End()]
+
+
+@pytest.mark.parametrize(("sent", "got"), [(b"\n", b"\n"), (b"\r\n", b"\r\n"), (b"\r\0", b"\r\n")])
+def test_answers_end_as_the_lines_of_the_client_do(sent, got):
+    wire = LineWire()
+    for byte in b"SCORE" + sent:
+        wire.feed(bytes([byte]))
+    assert wire.encode(Table("score", (("1", "anna"),))) == b"SCORE 1" + got + b"1 anna" + got
+    wire.feed(b'{"work":true}' + sent)
+    assert wire.encode(Work("text1", 8)) == b'{"work":"text1","bits":8}' + got
+
+
+@pytest.mark.parametrize("text", ["HELP", "HELLO 4711", "HELLO 4711081"])  # Lengths of LF and CR.
+def test_write_utf_of_java_is_named_so_that_read_utf_shows_it(text):
+    data = len(text).to_bytes(2, "big") + text.encode()  # java.io.DataOutput
+    assert "writeUTF" in messages_of(data)
+    wire = LineWire()
+    outcome([data], wire)
+    assert wire.encode(Refused("connection", "why")) == b"\0\x13NO connection: why\n"
+
+
+HINT = r"NO line: the line has no end: send \n, or press Enter"
+
+
+def sends(room: Room, peer: int, data: bytes, seconds: float) -> list[str]:
+    """A player sends bytes and waits; the lines that come back."""
+    before = len(room.heard[peer])
+    for message in room.wires[peer].feed(data):
+        room.happens(Received(peer, message))
+    room.waits(seconds)
+    return room.heard[peer][before:]
+
+
+def test_a_line_without_an_end_gets_one_hint_and_still_counts():
+    room = Room()
+    peer = room.calls()
+    assert sends(room, peer, b"HELLO an", END_SECONDS / 2) == []
+    assert sends(room, peer, b"nabel", END_SECONDS + 1) == [HINT]
+    assert sends(room, peer, b"la", TYPING_SECONDS + 1) == []
+    assert sends(room, peer, b"\n", 0)[0] == "OK task 2 annabella"
+
+
+def test_a_person_who_types_slowly_gets_no_hint():
+    room = Room(lines_second=1)
+    peer = room.calls()
+    assert sends(room, peer, b"\xff\xfb\x1f\xff\xfb\x20", 60) == []  # PuTTY's Telnet
+    for key in b"HELLO anna":
+        assert sends(room, peer, bytes([key]), 10) == []
+    assert sends(room, peer, b"\r\0", 60) == ["OK task 2 anna", f"WORK {room.tip} 4"]
+    assert sends(room, peer, b"x", 1) + sends(room, peer, b"\b", 60) == []
+    assert sends(room, peer, b"x", TYPING_SECONDS + 1) == [HINT]
+
+
+def test_a_player_that_has_left_gets_no_hint():
+    room = Room()
+    peer = room.joins("anna")
+    sends(room, peer, b"BLOCK x", 0)
+    room.hangs_up(peer)
+    room.waits(60)
+    assert room.row("anna").refused == 0
+
+
+@pytest.mark.parametrize(("bits", "zeros"), [(10, "00"), (14, "000"), (12, "00"), (14, "00")])
+def test_a_program_that_counts_hex_digits_or_bytes_is_told_so(bits, zeros):
+    room = Room(zero_bits=bits)
+    peer = room.joins("anna")
+    texts = (f"{room.tip} anna {nonce}" for nonce in count())
+    hashes = ((text, sha256(text.encode()).hexdigest()) for text in texts)
+    unlucky = (
+        text for text, hash_ in hashes if hash_.startswith(zeros) and int(hash_, 16) >> 256 - bits
+    )
+    for text in islice(unlucky, 5):
+        (answer,) = room.types(peer, f"BLOCK {text}")
+        assert "count bits, not zeros in hex" in answer
+        assert answer.endswith(f"below 2^{256 - bits}")
+    assert "not zeros in hex" in room.types(peer, "HELP")[-1]
 
 
 @pytest.mark.parametrize(
@@ -100,6 +210,12 @@ def asks_once(room: Room, line: str) -> list[str]:
     answer = room.types(peer, line)
     assert room.closed[peer]
     return answer
+
+
+def test_namechain_takes_any_word_as_a_name_as_the_server_of_the_course_does():
+    room = Room(block_characters_max=99, adds_start=False)
+    assert asks_once(room, found(GENESIS, "j.doe@mit.edu", 4)) == ["Block accepted"]
+    assert room.restarts().points() == {"j.doe@mit.edu": 1}
 
 
 def test_a_client_of_namechain_asks_for_the_tip_and_sends_a_block():

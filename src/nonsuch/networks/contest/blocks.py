@@ -125,7 +125,13 @@ def check_bits(parts: Parts, bits: int) -> None:
 
 
 def _mistake(parts: Parts, bits: int) -> str:
-    """What the program hashes instead of the block, if that has enough zero bits."""
+    """What the program counts instead of bits, or what it hashes instead of the block."""
+    # A program that tests `bits // 4` hex digits or `bits // 8` bytes finds at least this many.
+    if parts.bits >= bits - bits % 8 > 0:
+        return (
+            "; count bits, not zeros in hex or whole bytes:"
+            f" as a number, the hash must be below 2^{DIGEST_BITS - bits}"
+        )
     first, name, nonce, text = parts.first, parts.name, parts.nonce, parts.text
     others = {
         "hashes a line end too; leave it out (printf %s)": [f"{text}\n", f"{text}\r\n"],

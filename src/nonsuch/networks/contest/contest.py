@@ -34,6 +34,7 @@ from nonsuch.networks.contest.messages import (
     Table,
     Tip,
     TipAsked,
+    Unfinished,
     Unreadable,
     Welcome,
 )
@@ -71,6 +72,8 @@ HELP = (
     "SCORE                  the table",
     "CHAIN                  the last blocks",
     "BYE                    end the connection",
+    "A block counts if SHA-256 of FIRST NAME NONCE, as a number, is below 2^(256 - BITS).",
+    "BITS are bits, not zeros in hex: with 10, the hash begins with 000, 001, 002 or 003.",
 )
 
 
@@ -87,6 +90,7 @@ class Session(core.Session, eq=False, kw_only=True):
     lines: Budget
     player: Player | None = None
     left_out: int = 0
+    has_hint: bool = False
 
 
 class Contest(Server[Session]):
@@ -207,6 +211,7 @@ class Contest(Server[Session]):
     def left(self, session: Session, why: str) -> None:
         """A person with other connections is still here."""
         self.cancel((session.number, "slow"))
+        self.cancel((session.number, "hint"))
         self._no_stranger(session)
         player = session.player
         if player is None:
@@ -228,7 +233,13 @@ class Contest(Server[Session]):
             if session.left_out:
                 self._slow_down(session)
             self._part(session, "it hung up")
-            return
+        elif isinstance(message, Unfinished):
+            key = session.number, "hint"
+            self.at_silence(self.now + message.seconds, partial(self._hint, session), key)
+        else:
+            self._take_line(session, message)
+
+    def _take_line(self, session: Session, message: object) -> None:
         player = session.player
         lines = session.lines if player is None else player.lines
         if session.left_out or not lines.spend(self.now):
@@ -249,6 +260,12 @@ class Contest(Server[Session]):
                 self._part(session, str(refusal))
         if session.role == CLIENT:
             self._part(session, "the client has its answer")
+
+    def _hint(self, session: Session) -> None:
+        """Say once that a line lacks its end. The line still counts when its end comes."""
+        if not session.has_hint:
+            session.has_hint = True
+            self._refuse(session, Refusal("line", r"the line has no end: send \n, or press Enter"))
 
     def _bar(self, session: Session) -> None:
         """End the connection of a program that sends lines as fast as it can."""

@@ -10,14 +10,16 @@
 *However the bytes are split, `feed` returns messages, waits for the end of a line, or raises
 `RemoteProtocolError`.* It raises only if the caller does not send text: a browser, TLS, or a node
 of another network. Any other mistake becomes an `Unreadable` message, and the next line is read.
-The contest answers in the form of the last line, text or JSON.
+The contest answers in the form of the last line: text or JSON, with LF or CRLF.
 
-Programs send lines in many ways, and all of these are accepted: CRLF, a byte-order mark, small
-letters in commands, and what Telnet programs negotiate.
+Programs send lines in many ways, and all of these are accepted: LF, CRLF, CR NUL or CR as the end,
+the zero byte of a C string, a byte-order mark, small letters in commands, backspace, and what
+Telnet programs negotiate.
 """
 
 from __future__ import annotations
 
+import math
 import re
 from typing import get_args
 
@@ -35,6 +37,7 @@ from nonsuch.networks.contest.messages import (
     Refused,
     Table,
     TaskChanged,
+    Unfinished,
     Unreadable,
     Welcome,
     Work,
@@ -53,6 +56,15 @@ SHOWN_CHARACTERS = 40
 ANSWER_BYTES_MAX = 2**20
 """Longest line of a contest, for programs of ours: the scores of a thousand people."""
 
+END_SECONDS = 2.0
+"""How long a program's line may lack its end until the program gets a hint."""
+
+TYPING_SECONDS = 30.0
+"""The same after a single key: a person may be looking for the code."""
+
+KEY_BYTES_MAX = 4
+"""The longest character of UTF-8."""
+
 QUESTIONS: tuple[Question, ...] = get_args(Question)
 _ASKED: dict[str, Ask] = {each: Ask(each) for each in QUESTIONS}
 COMMANDS = "HELLO, BLOCK, WORK, SCORE, CHAIN, HELP and BYE"
@@ -61,7 +73,15 @@ _MARK = b"\xef\xbb\xbf"
 _TELNET = re.compile(rb"\xff(?:[\xfb-\xfe].|\xfa.*?\xff\xf0|[^\xff])", re.DOTALL)
 """Negotiations of Telnet (RFC 854)."""
 
-_WEB_REQUEST = re.compile(rb"[A-Z]{3,7} \S+ HTTP/1\.")
+_END = re.compile(rb"([\r\n])")
+_ERASE = re.compile("[\b\x7f]")
+_UTF_16 = re.compile("[^\0]\0[^\0]\0")
+
+_UNDECIDED = re.compile(rb"\0[^\0]?")
+_WRITE_UTF = re.compile(rb"\0[^\0][ -~]")
+_NO_TEXT = re.compile(rb"\0(?![^\0]\0)|\x16|[A-Z]{3,7} \S+ HTTP/1\.")
+"""First bytes. After a zero, the next two tell UTF-16 from Java's length and from a frame."""
+
 _GLUED = re.compile("hello|block", re.IGNORECASE)
 _FIRST = re.compile(r"(?:[0-9a-fA-F]{16,}|text\d+)\b")
 """The first word of a block: a hash, or a text of the task *find*."""
@@ -93,7 +113,15 @@ def shown(text: str) -> str:
 class LineWire:
     """The contest's end of a connection."""
 
-    __slots__ = ("_buffer", "_has_begun", "_skipped", "_uses_json")
+    __slots__ = (
+        "_buffer",
+        "_has_begun",
+        "_is_unfinished",
+        "_line_end",
+        "_skipped",
+        "_uses_json",
+        "_uses_write_utf",
+    )
 
     name = "contest"
     service = CONTEST
@@ -101,63 +129,98 @@ class LineWire:
     def __init__(self) -> None:
         self._buffer = b""
         self._skipped = 0
-        self._has_begun = False
-        self._uses_json = False
+        self._line_end = b"\n"
+        self._has_begun = self._is_unfinished = False
+        self._uses_json = self._uses_write_utf = False
 
     def feed(self, data: bytes) -> list[object]:
-        """Take received bytes; return the messages of the lines that are complete."""
-        *lines, self._buffer = (self._buffer + data).split(b"\n")
+        """Take received bytes; return the messages of the lines that are complete.
+
+        `Unfinished` follows them if a line lacks its end, and when that is over.
+        """
+        self._buffer += data
+        if not self._has_begun and not self._may_be_text():
+            return []
+        *pieces, rest = _END.split(self._buffer)
         found: list[object] = []
-        for line in lines:
-            self._look(line, found)
-            if self._skipped:
-                self._skipped = 0  # The rest of a line that is already refused.
-            elif (message := self._read(line)) is not None:
-                found.append(message)
-        self._look(self._buffer, found)
-        if self._skipped:
-            self._buffer = b""
-        return found
+        for piece, end in zip(pieces[::2], pieces[1::2], strict=True):
+            line = _typed(self._limited(piece, found))
+            self._skipped = 0
+            if line.strip():
+                # The LF of a CRLF may come later. It then ends an empty line.
+                self._line_end = b"\r\n" if end == b"\r" else b"\n"
+                found.append(self._read(line))
+        self._buffer = self._limited(rest, found)
+        return found + self._waiting(data)
 
     def end(self) -> list[object]:
         """The player sends no more: its last line may lack an end."""
         last = self.feed(b"\n") if self._buffer else []
         return [*last, End()]
 
-    def _look(self, line: bytes, found: list[object]) -> None:
-        """Refuse a line, or its beginning, if it is no text or too long."""
-        if not self._has_begun and (line[:1] in (b"\0", b"\x16") or _WEB_REQUEST.match(line)):
+    def _may_be_text(self) -> bool:
+        """Whether the first bytes can be read already. Raises if they are no lines of text."""
+        first = self._buffer[: LINE_BYTES_MAX + 1]
+        if _UNDECIDED.fullmatch(first):
+            return False
+        if _WRITE_UTF.match(first):
+            self._uses_write_utf = True
+            raise RemoteProtocolError(
+                "Java's writeUTF sends a length, and no line; use println of a"
+                " PrintWriter(stream, true), and readLine of a BufferedReader"
+            )
+        if _NO_TEXT.match(first):
             # The driver tells the caller what it speaks, if it knows the protocol.
             raise RemoteProtocolError("send lines of text, for example HELP")
-        if self._skipped or len(line) > LINE_BYTES_MAX:
-            if not self._skipped:
-                found.append(Unreadable("line", f"the line has more than {LINE_BYTES_MAX} bytes"))
-            self._has_begun = True
-            self._skipped += len(line)
-            if self._skipped > SKIPPED_BYTES_MAX:
-                raise RemoteProtocolError(f"a line of more than {SKIPPED_BYTES_MAX} bytes")
+        self._has_begun = len(first) > LINE_BYTES_MAX or any(each in first for each in b"\0\r\n")
+        return True
 
-    def _read(self, line: bytes) -> object:
-        """The message of a line; None if it is empty."""
-        if not self._has_begun:
-            self._has_begun, line = True, line.removeprefix(_MARK)
-        if b"\xff" in line:
-            line = _TELNET.sub(b"", line)
-        line = line.removesuffix(b"\r")
-        if not line.strip():
-            return None
-        if b"\0" in line:
+    def _limited(self, line: bytes, found: list[object]) -> bytes:
+        """A line or its beginning; nothing if it is too long, which is refused once."""
+        if not self._skipped:
+            line = line.lstrip(b"\0")  # They have followed the line before it.
+            if len(line) <= LINE_BYTES_MAX:
+                return line
+            found.append(Unreadable("line", f"the line has more than {LINE_BYTES_MAX} bytes"))
+        self._skipped += len(line)
+        if self._skipped > SKIPPED_BYTES_MAX:
+            raise RemoteProtocolError(f"a line of more than {SKIPPED_BYTES_MAX} bytes")
+        return b""
+
+    def _waiting(self, data: bytes) -> list[object]:
+        """How long the contest should wait for the end of a line, after these bytes."""
+        was_unfinished = self._is_unfinished
+        self._is_unfinished = bool(_typed(self._buffer).strip())
+        if self._is_unfinished:
+            return [Unfinished(TYPING_SECONDS if len(data) <= KEY_BYTES_MAX else END_SECONDS)]
+        return [Unfinished(math.inf)] if was_unfinished else []
+
+    def _read(self, line: str) -> object:
+        """The message of a line."""
+        if _UTF_16.search(line):
             return Unreadable("text", "the line has zero bytes: send ASCII or UTF-8, not UTF-16")
-        self._uses_json = line.lstrip().startswith(b"{")
-        return _from_json(line) if self._uses_json else _from_text(_decoded(line))
+        if "\0" in line:
+            return Unreadable("text", r"the line has a zero byte: send only the text, and \n")
+        self._uses_json = line.lstrip().startswith("{")
+        return _from_json(line) if self._uses_json else _from_text(line)
 
     def encode(self, message: object) -> bytes:
         """The bytes of an answer; empty for anything else."""
         if not isinstance(message, messages.Reply):
             return b""
-        if self._uses_json:
-            return _write_json(_as_json(message)) + b"\n"
-        return f"{as_text(message)}\n".encode()
+        text = _write_json(_as_json(message)) if self._uses_json else as_text(message).encode()
+        lines = (text + b"\n").replace(b"\n", self._line_end)
+        # Without its length, Java's readUTF would not show the refusal.
+        return len(lines).to_bytes(2, "big") + lines if self._uses_write_utf else lines
+
+
+def _typed(line: bytes) -> str:
+    """The text that a line means: without what programs add, and what a person has erased."""
+    text = _decoded(_TELNET.sub(b"", line).strip(b"\0").removeprefix(_MARK))
+    kept, *later = _ERASE.split(text)
+    for each in later:
+        kept = kept[:-1] + each
+    return kept
 
 
 def _decoded(line: bytes) -> str:
@@ -185,10 +248,10 @@ def _from_text(line: str) -> object:
     return Unreadable("command", f'"{shown(command)}" is unknown; type {COMMANDS}')
 
 
-def _from_json(line: bytes) -> object:
+def _from_json(line: str) -> object:
     try:
         read = _read_json(line)
-    except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
+    except (msgspec.DecodeError, RecursionError) as error:
         return Unreadable("json", f'{error}; write for example {{"hello": "4711"}}')
     if read.block is not None:
         return Block(read.block)

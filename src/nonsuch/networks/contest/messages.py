@@ -45,6 +45,12 @@ class Unreadable(msgspec.Struct, frozen=True):
     why: str
 
 
+class Unfinished(msgspec.Struct, frozen=True):
+    """A line lacks its end. The player gets a hint after `seconds`; infinite if it has come."""
+
+    seconds: float
+
+
 class End(msgspec.Struct, frozen=True):
     """The other end sends no more lines, and still waits for answers."""
 

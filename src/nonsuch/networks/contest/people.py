@@ -29,8 +29,6 @@ WORD_CHARACTERS_MAX = 24
 ADDRESSES_MAX = 4096
 """Addresses whose wrong codes are remembered."""
 
-_BASE64 = re.compile("[A-Za-z0-9+/]{1,64}")
-
 _LETTERS = str.maketrans({"ß": "ss", "ø": "o", "đ": "d", "ð": "d", "þ": "th", "ł": "l", "ı": "i"})
 _LETTERS |= str.maketrans({"æ": "ae", "œ": "oe"})
 """Letters that Unicode does not take apart into a plain one and a mark."""
@@ -212,8 +210,8 @@ class People:
             return player
         if not self._settings.takes_free_names:
             raise Refusal("name", f"{name[:NAME_CHARACTERS_MAX]} is no name of the lecturer's list")
-        if _BASE64.fullmatch(name) is None:
-            raise Refusal("block", "a name has letters, digits, + and /")
+        if len(name) > NAME_CHARACTERS_MAX:
+            raise Refusal("block", f"a name has at most {NAME_CHARACTERS_MAX} characters")
         self._check_room()
         return self._player(Person(name), name, is_listed=False)
 
