@@ -7,15 +7,7 @@ from collections.abc import Iterable
 
 import pytest
 
-from nonsuch.chain.tree import (
-    SIBLINGS_MAX,
-    BlockTree,
-    Change,
-    Extended,
-    Joined,
-    Orphaned,
-    Reorged,
-)
+from nonsuch.chain.tree import SIBLINGS_MAX, BlockTree, Change, Extended, Joined, Orphaned, Reorged
 from nonsuch.errors import LocalError
 from tests.chain.test_tree import ROOMY, ROOT, Toy, Tree, best_of, chain
 

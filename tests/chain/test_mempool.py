@@ -4,12 +4,7 @@ import pytest
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, invariant, rule
 
-from nonsuch.chain.mempool import (
-    Mempool,
-    MempoolFull,
-    TransactionKnown,
-    TransactionRefused,
-)
+from nonsuch.chain.mempool import Mempool, MempoolFull, TransactionKnown, TransactionRefused
 
 COUNT_MAX, BYTES_MAX = 4, 20
 

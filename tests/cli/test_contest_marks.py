@@ -111,7 +111,7 @@ def test_a_running_contest_keeps_its_files(lesson, run):
         (CHAIN, lambda text: text.replace("mine", "main"), "line 3 is not an answer of a contest"),
         (CHAIN, lambda text: text.replace(" bob ", " eve "), "line 4 does not count: work: "),
         (CHAIN, lambda text: text + "x" * 200_000, "chain.txt at line 6: field larger than"),
-        (CHAIN, lambda text: text.replace("\t2\n", "\t3\n"), "a later version of nonsuch has"),
+        (CHAIN, lambda text: text.replace("\t2\tpr", "\t3\tpr"), "a later version of nonsuch has"),
         (SCORES, lambda text: text.replace("points", "marks"), "has no column 'points'"),
     ],
 )

@@ -17,17 +17,7 @@ from nonsuch.errors import RemoteProtocolError
 from nonsuch.live.driver import Node
 from nonsuch.live.journal import Journal
 from nonsuch.live.tcp import Address, Listener
-from nonsuch.node import (
-    Close,
-    Dial,
-    Disconnected,
-    Effect,
-    Event,
-    Persist,
-    Received,
-    Send,
-    Started,
-)
+from nonsuch.node import Close, Dial, Disconnected, Effect, Event, Persist, Received, Send, Started
 from nonsuch.work import presets
 
 HOST = "127.0.0.1"

@@ -14,15 +14,7 @@ from nonsuch.errors import RemoteProtocolError
 from nonsuch.live import driver, tcp
 from nonsuch.live.driver import Node
 from nonsuch.live.tcp import Listener, Network
-from nonsuch.node import (
-    Close,
-    Disconnected,
-    Effect,
-    Erred,
-    Event,
-    Received,
-    Send,
-)
+from nonsuch.node import Close, Disconnected, Effect, Erred, Event, Received, Send
 from tests.live.nodes import (
     HOST,
     LINE_BYTES_MAX,

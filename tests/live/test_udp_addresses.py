@@ -12,13 +12,7 @@ import threading
 import pytest
 
 from nonsuch.live import udp
-from nonsuch.node import (
-    LOCAL,
-    STRANGER,
-    Connected,
-    Received,
-    Send,
-)
+from nonsuch.node import LOCAL, STRANGER, Connected, Received, Send
 from tests.live.datagrams import (
     LINUX,
     free_place,
@@ -31,11 +25,7 @@ from tests.live.datagrams import (
     sender,
     words_of,
 )
-from tests.live.nodes import (
-    HOST,
-    Scripted,
-    running,
-)
+from tests.live.nodes import HOST, Scripted, running
 from tests.needs import IPV6
 from tests.ports import free_port
 

@@ -8,17 +8,7 @@ from itertools import pairwise
 import pytest
 
 from nonsuch.errors import LocalError, RemoteProtocolError
-from nonsuch.node import (
-    Close,
-    Connected,
-    Dial,
-    Disconnected,
-    Erred,
-    Event,
-    Received,
-    Send,
-    Started,
-)
+from nonsuch.node import Close, Connected, Dial, Disconnected, Erred, Event, Received, Send, Started
 from nonsuch.sim.network import HOSTILE, LAN, PERFECT, Conditions, Partition
 from nonsuch.sim.world import World
 from tests.sim.puppets import Letters, Puppet, order, pair, ping_world, puppet

@@ -8,14 +8,7 @@ from unittest.mock import ANY
 
 import pytest
 
-from nonsuch.node import (
-    Advanced,
-    Cancel,
-    Persist,
-    Search,
-    Searched,
-    Started,
-)
+from nonsuch.node import Advanced, Cancel, Persist, Search, Searched, Started
 from nonsuch.sim.network import PERFECT
 from nonsuch.sim.surroundings import CHUNK_NONCES
 from nonsuch.sim.world import World

@@ -11,15 +11,7 @@ from functools import partial
 import pytest
 
 from nonsuch.errors import LocalError
-from nonsuch.node import (
-    LOCAL,
-    Dial,
-    Emit,
-    Persist,
-    Search,
-    Send,
-    Tick,
-)
+from nonsuch.node import LOCAL, Dial, Emit, Persist, Search, Send, Tick
 from nonsuch.sim.network import PERFECT
 from nonsuch.sim.sealed import Fault, SealedWorld
 from nonsuch.sim.world import Told, World

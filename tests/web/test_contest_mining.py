@@ -76,7 +76,7 @@ async def test_a_person_without_a_program_finds_blocks_by_a_page(
         await page.report()
         while True:
             task = await page.task()
-            tip = lesson.core.marks.tip.block.id.hex()
+            tip = lesson.core.results.outside.tip.block.id.hex()
             found = candidates(plain(f"{tip} chloe ".encode()), task)
             await page.report({"task": task.task, "found": found, "done": True, "seconds": 0.01})
 
@@ -91,7 +91,8 @@ async def test_a_person_without_a_program_finds_blocks_by_a_page(
         (2, "chloe"),
     ]
     (person,) = lesson.core.statistics(0.0).people
-    assert (person.name, person.kind) == ("Chloé", "browser")
+    assert (person.name, person.kind, person.points) == ("Chloé", "browser", 0)
+    assert person.outside >= 3
     async with asyncio.timeout(HAPPENS_SECONDS):
         while (state := await page.event()).get("counted") != 3:
             pass

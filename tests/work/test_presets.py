@@ -11,16 +11,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from nonsuch.errors import LocalError
-from nonsuch.work.presets import (
-    PRESETS,
-    bitcoin,
-    coordinator,
-    gossip,
-    liteminer,
-    peer,
-    plain,
-    race,
-)
+from nonsuch.work.presets import PRESETS, bitcoin, coordinator, gossip, liteminer, peer, plain, race
 from nonsuch.work.puzzle import Puzzle
 from nonsuch.work.target import Target
 

@@ -75,6 +75,13 @@ class Room(Bench[Contest]):
         assert self.types(peer, f"HELLO {name}")[0].startswith("OK task")
         return peer
 
+    def taps(self, code: str, agent: str = "browser") -> int:
+        """A player that needs no programming connects. From then on it reads text, as others do."""
+        peer = self.calls()
+        self.types(peer, f'{{"hello": "{code}", "agent": "{agent}"}}')
+        self.types(peer, "WORK")
+        return peer
+
     def hangs_up(self, peer: int) -> None:
         """A player's program ends."""
         self.happens(Disconnected(peer, "it hung up"))

@@ -9,7 +9,7 @@ import pytest
 
 from nonsuch.errors import LocalError
 from nonsuch.networks.contest import controls, facts
-from nonsuch.networks.contest.chainfile import answers_of, header, line_of, marks_of
+from nonsuch.networks.contest.chainfile import answers_of, header, line_of, results_of
 from nonsuch.networks.contest.namechain import NameChainWire
 from nonsuch.networks.contest.people import Person
 from nonsuch.networks.contest.records import Answer
@@ -91,7 +91,7 @@ def test_a_mistake_is_answered_with_a_sentence(line, answer):
     anna = room.joins("4711")
     (told,) = room.types(anna, line)
     assert told == answer
-    assert room.row("anna").refusal == told[3:]
+    assert room.row("anna").refusal.partition(":")[0] == told[3:].partition(":")[0]
     assert room.mines(anna, "anna") == "OK 2"
     assert room.row("anna").refusal == ""
 
@@ -223,7 +223,7 @@ def test_branches_that_overtake_each_other_pay_once_for_each_replaced_block():
     assert (room.row("anna").replaced, room.row("anna").longest_attack) == (14, 14)
 
 
-@pytest.mark.parametrize("buttons", [[controls.NewRound()], [controls.NextTask()] * 4])
+@pytest.mark.parametrize("buttons", [[controls.NewRound()], [controls.NextTask()] * 5])
 def test_a_late_block_does_not_change_a_finished_round(buttons):
     room = Room(task=4)
     anna, eve, start = room.joins("anna"), room.joins("eve"), room.tip
@@ -263,8 +263,8 @@ def test_the_lecturer_pauses_mutes_and_begins_tasks():
     assert room.heard[anna][-1] == f"WORK {room.tip} {EASY}"
     room.directs(controls.NextTask())
     assert room.heard[anna][-2] == "TASK 3 fast"
-    room.directs(controls.NextTask())
-    room.directs(controls.NextTask())
+    for _ in range(3):  # The last task, the end, and a new round.
+        room.directs(controls.NextTask())
     now = room.core.statistics(room.now)
     assert (now.round, now.task, room.points()) == (2, "find", {"anna": 0})
     assert room.work(anna) == ("text6", 8)
@@ -476,7 +476,7 @@ def test_no_point_is_lost_in_any_lesson(seed):
     lines = [header(), *map(line_of, marks.answers)]
     columns = lines[0].strip("\n").split("\t")
     rows = [dict(zip(columns, line.strip("\n").split("\t"), strict=True)) for line in lines[1:]]
-    again = marks_of(answers_of(rows, "chain.txt"), "chain.txt")
+    again = results_of(answers_of(rows, "chain.txt"), "chain.txt").marks
     assert again.tip.block.id == marks.tip.block.id
     for round_, people in marks.rounds.items():
         for word, standing in people.items():

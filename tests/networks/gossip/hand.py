@@ -7,16 +7,7 @@ from collections.abc import Iterable
 from nonsuch.networks.gossip.messages import ROOT, Announcement, Block
 from nonsuch.networks.gossip.miner import Miner
 from nonsuch.networks.gossip.settings import GossipSettings
-from nonsuch.node import (
-    Connected,
-    Effect,
-    Persist,
-    Received,
-    Search,
-    Searched,
-    Send,
-    Started,
-)
+from nonsuch.node import Connected, Effect, Persist, Received, Search, Searched, Send, Started
 from nonsuch.work.presets import gossip
 from nonsuch.work.target import Target
 from tests.networks.bench import Bench

@@ -20,16 +20,7 @@ from nonsuch.networks.gossip.relay import (
 )
 from nonsuch.networks.gossip.statistics import NeighbourStatistics
 from nonsuch.networks.gossip.wire import GossipWire
-from nonsuch.node import (
-    LOCAL,
-    STRANGER,
-    Cancel,
-    Effect,
-    Erred,
-    Received,
-    Searched,
-    Stopping,
-)
+from nonsuch.node import LOCAL, STRANGER, Cancel, Effect, Erred, Received, Searched, Stopping
 from nonsuch.work.presets import gossip
 from tests.networks.bench import told
 from tests.networks.gossip.hand import EASY, Hand, chain, converse, kept, lazy, mined, sent

@@ -5,15 +5,7 @@ from __future__ import annotations
 from nonsuch.networks.peer import facts, messages
 from nonsuch.networks.peer.peer import Peer
 from nonsuch.networks.peer.settings import PeerSettings
-from nonsuch.node import (
-    LOCAL,
-    Clock,
-    Effect,
-    Received,
-    Search,
-    Searched,
-    Send,
-)
+from nonsuch.node import LOCAL, Clock, Effect, Received, Search, Searched, Send
 from nonsuch.work.target import Target
 from tests.networks.peer.pair import UNIX, Net
 

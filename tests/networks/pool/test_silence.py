@@ -12,14 +12,7 @@ import pytest
 from nonsuch.networks.pool import facts
 from nonsuch.networks.pool.client import Client
 from nonsuch.networks.pool.liteminer import LITEMINER
-from nonsuch.networks.pool.messages import (
-    Beat,
-    Hello,
-    PuzzleForm,
-    Status,
-    Submit,
-    Welcome,
-)
+from nonsuch.networks.pool.messages import Beat, Hello, PuzzleForm, Status, Submit, Welcome
 from nonsuch.networks.pool.miner import Miner
 from nonsuch.networks.pool.pool import Pool
 from nonsuch.networks.pool.relay import Relay

@@ -18,15 +18,7 @@ from nonsuch.networks.race.serving import Overfull
 from nonsuch.networks.race.settings import KeeperSettings
 from nonsuch.networks.race.statistics import KeeperStatistics
 from nonsuch.networks.race.wire import KeeperWire
-from nonsuch.node import (
-    LOCAL,
-    Connected,
-    Disconnected,
-    Erred,
-    Finish,
-    Received,
-    Stopping,
-)
+from nonsuch.node import LOCAL, Connected, Disconnected, Erred, Finish, Received, Stopping
 from tests.networks.race.track import Machine, Track, node
 
 T = "Your transaction data"

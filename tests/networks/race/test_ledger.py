@@ -12,13 +12,7 @@ from hypothesis import strategies as st
 
 from nonsuch.errors import LocalError
 from nonsuch.networks.race import serving
-from nonsuch.networks.race.ledger import (
-    MARKS_MAX,
-    Entry,
-    LedgerIndex,
-    newest_marks,
-    time_text,
-)
+from nonsuch.networks.race.ledger import MARKS_MAX, Entry, LedgerIndex, newest_marks, time_text
 from nonsuch.networks.race.messages import (
     NAME_MAX,
     RACES_MAX,

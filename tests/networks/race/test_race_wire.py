@@ -35,12 +35,7 @@ from nonsuch.networks.race.messages import (
     Welcome,
     Won,
 )
-from nonsuch.networks.race.wire import (
-    ANSWER_BYTES_MAX,
-    QUESTION_BYTES_MAX,
-    KeeperWire,
-    TextWire,
-)
+from nonsuch.networks.race.wire import ANSWER_BYTES_MAX, QUESTION_BYTES_MAX, KeeperWire, TextWire
 
 ROOT = Path(__file__).parents[3]
 

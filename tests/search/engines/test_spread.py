@@ -16,12 +16,7 @@ from nonsuch.errors import LocalError
 from nonsuch.search.engines import spread
 from nonsuch.search.engines.engine import Answer, Piece, perform
 from nonsuch.search.engines.pieces import FIRST_NONCES, GROWTH, PIECE_SECONDS, WINDOW
-from nonsuch.search.engines.spread import (
-    FAILURES_MAX,
-    OVERDUE_A_SLOT_MAX,
-    PROBES_MAX,
-    Spreader,
-)
+from nonsuch.search.engines.spread import FAILURES_MAX, OVERDUE_A_SLOT_MAX, PROBES_MAX, Spreader
 from nonsuch.search.searcher import search
 from nonsuch.work import presets
 from nonsuch.work.goals import First, Goal, Lowest, Shares

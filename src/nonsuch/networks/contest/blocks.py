@@ -34,13 +34,18 @@ _HASH = re.compile("[0-9a-fA-F]{64}")
 
 
 class Refusal(RemoteError):
-    """An answer does not count. It costs nothing, since students make mistakes."""
+    """An answer does not count. It costs nothing, since students make mistakes.
+
+    Only its sender reads `why`. Pages and logs get `public`, which must be given if `why` has a
+    name or repeats a text of the player: students type their codes in all places.
+    """
 
     cost = 0
 
-    def __init__(self, rule: str, why: str) -> None:
+    def __init__(self, rule: str, why: str, public: str = "") -> None:
         super().__init__(why)
         self.rule = rule
+        self.public = public or why
 
 
 class Parts(msgspec.Struct, frozen=True):
@@ -69,6 +74,7 @@ class TextBlock(msgspec.Struct, eq=False, frozen=True):
     round: int
     task: int
     at: float
+    by: str = ""
 
     @property
     def size(self) -> int:

@@ -1,11 +1,12 @@
 """The file `chain.txt`: each answer that counts, on a line of its own, for people and for checks.
 
-    round  task  name  bits  block bits  time                     text                  rules
-    1      mine  anna  24    24          2026-12-24 09:31:07.250  00000a3f…c2 anna 817  2
+    round task name bits block bits time           text                 rules by      marks maximum
+    1     mine anna 24   24         2026-12-24 09… 00000a3f…c2 anna 817 2     program yes   10
 
 Tabs separate the columns, so that a spreadsheet opens the file too. SHA-256 of the text begins with
 the zero bits of the column `bits`. If it also has those of `block bits`, it is a block. The marks
-follow from these lines alone (`marks`). A line without `rules` was judged by the first rules.
+follow from these lines alone (`marks`). Lines without marks form a chain of their own. A line that
+ends after its text was judged by the first rules.
 """
 
 from __future__ import annotations
@@ -15,11 +16,14 @@ from datetime import UTC, datetime
 
 from nonsuch.errors import LocalError
 from nonsuch.networks.contest.blocks import Refusal
-from nonsuch.networks.contest.marks import START, TASKS, Marks
+from nonsuch.networks.contest.marks import START, TASKS, Results
 from nonsuch.networks.contest.records import FIRST_RULES, Answer
 
 COLUMNS = ("round", "task", "name", "bits", "block bits", "time", "text")
-"""The columns that each file has. Files of the first rules lack the last one, `rules`."""
+"""The columns that each file has. Files of the first rules lack those of `_LATER`."""
+
+_LATER = ("rules", "by", "marks", "maximum")
+_IS_OUTSIDE = {"": False, "yes": False, "no": True}
 
 _TASK_NAMES = {START: "start", **TASKS}
 _TASK_NUMBERS = {name: number for number, name in _TASK_NAMES.items()}
@@ -27,7 +31,7 @@ _TASK_NUMBERS = {name: number for number, name in _TASK_NAMES.items()}
 
 def header() -> str:
     """The first line."""
-    return "\t".join((*COLUMNS, "rules")) + "\n"
+    return "\t".join((*COLUMNS, *_LATER)) + "\n"
 
 
 def with_header(written: bytes) -> bytes:
@@ -40,9 +44,11 @@ def line_of(answer: Answer) -> str:
     at = datetime.fromtimestamp(answer.at, UTC).strftime("%Y-%m-%d %H:%M:%S.%f")[:-3]
     bits, block_bits = str(answer.bits), str(answer.chain_bits or "")
     task = _TASK_NAMES[answer.task]
-    cells = str(answer.round), task, answer.name, bits, block_bits, at, answer.text
-    rules = "" if answer.rules == FIRST_RULES else f"\t{answer.rules}"
-    return "\t".join(cells) + f"{rules}\n"
+    cells = [str(answer.round), task, answer.name, bits, block_bits, at, answer.text]
+    if answer.rules != FIRST_RULES:
+        marks = "no" if answer.outside else "yes"
+        cells += str(answer.rules), answer.by, marks, str(answer.most or "")
+    return "\t".join(cells) + "\n"
 
 
 def answers_of(rows: Iterable[Mapping[str, str]], file: str) -> Iterator[tuple[int, Answer]]:
@@ -56,7 +62,9 @@ def answers_of(rows: Iterable[Mapping[str, str]], file: str) -> Iterator[tuple[i
             task = _TASK_NUMBERS[row["task"]]
             bits = int(row["bits"]), int(row["block bits"] or 0)
             rules = int(row.get("rules") or FIRST_RULES)
-            yield number, Answer(at, int(row["round"]), task, *bits, row["text"], rules)
+            by, most = row.get("by", ""), int(row.get("maximum") or 0)
+            round_, outside = int(row["round"]), _IS_OUTSIDE[row.get("marks", "")]
+            yield number, Answer(at, round_, task, *bits, row["text"], rules, by, outside, most)
         except (KeyError, ValueError, OverflowError) as error:
             raise LocalError(
                 f"{file}, line {number} is not an answer of a contest ({error!r}): take the file as"
@@ -64,14 +72,14 @@ def answers_of(rows: Iterable[Mapping[str, str]], file: str) -> Iterator[tuple[i
             ) from None
 
 
-def marks_of(answers: Iterable[tuple[int, Answer]], file: str) -> Marks:
+def results_of(answers: Iterable[tuple[int, Answer]], file: str) -> Results:
     """The marks that follow from these answers. Raises `LocalError` if one of them is wrong."""
-    marks = Marks()
+    results = Results()
     for number, answer in answers:
         try:
-            marks.add(answer)
+            results.add(answer)
         except Refusal as refusal:
             raise LocalError(
                 f"{file}, line {number} does not count: {refusal.rule}: {refusal}"
             ) from None
-    return marks
+    return results

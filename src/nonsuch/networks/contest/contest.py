@@ -2,7 +2,7 @@
 
     HELLO ──▶ the person ──▶ WORK ──▶ BLOCK ──▶ judged ──▶ on disk ──▶ OK, and WORK for all
 
-The `Judge` runs the tasks and judges the answers.
+The `Lesson` runs the tasks, and its judges judge the answers.
 
 **Fairness.** The lines of a person share one budget over all its connections. A line beyond it is
 not read. Up to a second later, one answer says how many lines were left out. So a program that
@@ -22,8 +22,9 @@ from nonsuch.chain.budget import Budget
 from nonsuch.core import Server
 from nonsuch.networks.contest import controls, facts
 from nonsuch.networks.contest.blocks import Refusal, split
-from nonsuch.networks.contest.judge import MUTED, PAUSED, Judge
-from nonsuch.networks.contest.marks import Marks
+from nonsuch.networks.contest.judge import Judge
+from nonsuch.networks.contest.lesson import Lesson
+from nonsuch.networks.contest.marks import TASKS, Marks, Results
 from nonsuch.networks.contest.messages import (
     Ask,
     Block,
@@ -40,10 +41,10 @@ from nonsuch.networks.contest.messages import (
 )
 from nonsuch.networks.contest.namechain import NameChainScoresWire, NameChainWire
 from nonsuch.networks.contest.people import People, Person, Player
-from nonsuch.networks.contest.records import Answer, Enrolled, Stage
+from nonsuch.networks.contest.records import NAMECHAIN, PROGRAM, PROVIDED, Answer, Enrolled, Stage
+from nonsuch.networks.contest.report import Reporter
 from nonsuch.networks.contest.settings import ContestSettings
 from nonsuch.networks.contest.statistics import ContestStatistics
-from nonsuch.networks.contest.tasks import Tasks
 from nonsuch.node import Connected, Started
 from nonsuch.text.addresses import host_of
 
@@ -85,12 +86,16 @@ class Overrun(Refusal):
 
 
 class Session(core.Session, eq=False, kw_only=True):
-    """A connection. `lines` limits it until it has a `player`; `left_out` counts refused lines."""
+    """A connection. `lines` limits it until it has a `player`; `left_out` counts refused lines.
+
+    `by` says what its answers come from.
+    """
 
     lines: Budget
     player: Player | None = None
     left_out: int = 0
     has_hint: bool = False
+    by: str = PROGRAM
 
 
 class Contest(Server[Session]):
@@ -113,11 +118,12 @@ class Contest(Server[Session]):
         self._settings = settings
         self._rng = rng
         self.people = People(settings, people)
-        self.marks = Marks()
-        self.tasks = Tasks(settings, self.marks)
+        self.results = Results()
+        self.marks = self.results.marks
         self._strangers: dict[str, dict[int, None]] = {}
         self._hosts: Recent[str, Budget] = Recent(HOSTS_MAX)
-        self._judge = Judge(self, settings, self.people, self.marks, self.tasks)
+        self._lesson = Lesson(self, settings, self.people, self.results)
+        self._reporter = Reporter(self.people, self._lesson)
 
     # The beginning, and the lecturer.
 
@@ -129,41 +135,42 @@ class Contest(Server[Session]):
                 case Enrolled():
                     self.people.restore(record)
                 case Stage():
-                    self.marks.begin(record)
+                    self.results.begin(record)
                     is_begun = True
                 case Answer():
-                    self._judge.restore(record)
+                    self._lesson.restore(record)
                 case _:
                     pass
-        for player in self.people.enrol():
-            self._judge.keep_person(player)
-        if is_begun:
-            self._judge.resume()
+        changed, guessed = self.people.enrol()
+        for player in changed:
+            self._lesson.marked.keep_person(player)
+        if guessed:
+            self.emit(facts.StudentsGuessed(", ".join(guessed)))
+        if is_begun or self.marks.rounds:  # A mended journal may lack the record of its task.
+            self._lesson.resume()
             return
-        if self._settings.adds_start:
-            self._judge.add_start(self._rng)
-        self._judge.begin(1, self._settings.task)
+        if self._settings.adds_start and not self.results.answers:
+            self._lesson.add_start(self._rng)
+        self._lesson.begin(1, self._settings.task)
 
     def on_local(self, message: object) -> None:
         """Do what the lecturer wants."""
+        lesson = self._lesson
         match message:
             case controls.Begin():
-                self._judge.pause(paused=False)
+                lesson.go_on()
             case controls.Pause():
-                self._judge.pause(paused=True)
+                lesson.pause()
             case controls.NextTask():
-                self._judge.next_task()
+                lesson.next_task()
+            case controls.ChooseTask(task=task) if task in TASKS:
+                lesson.choose(task)
             case controls.NewRound():
-                self._judge.next_round()
-            case controls.Mute(word=word, muted=muted):
-                player = self.people.by_word.get(word)
-                if player is not None and player.muted != muted:
-                    player.muted = muted
-                    for number in player.sessions if muted else ():
-                        self.send(number, MUTED)
-                    self._judge.send_work(player, player.sessions)
-                    self._judge.keep_person(player)
-                    self.emit(facts.PersonMuted(player.person.name, word, muted))
+                lesson.choose(lesson.stage.task)
+            case controls.Finish():
+                lesson.finish()
+            case controls.Mute(word=word, muted=muted) if word in self.people.by_word:
+                lesson.mute(self.people.by_word[word], muted=muted)
             case _:
                 pass
 
@@ -172,7 +179,7 @@ class Contest(Server[Session]):
     def on_connected(self, event: Connected) -> None:
         """A player has connected, and must say hello. Clients of NameChain ask only once."""
         if event.wire == NameChainScoresWire.name:
-            self.send(event.peer, self._judge.reporter.namechain())
+            self.send(event.peer, self._reporter.namechain())
             self.close(event.peer, "the client has the scores")
             return
         rate = self._settings.lines_second
@@ -216,7 +223,7 @@ class Contest(Server[Session]):
         player = session.player
         if player is None:
             return
-        player.sessions.remove(session.number)
+        del player.sessions[session.number]
         if not player.sessions:
             player.heard_unix = self.unix
             self.emit(facts.PersonLeft(player.person.name, player.word, why, self._here))
@@ -283,7 +290,7 @@ class Contest(Server[Session]):
         """Answer the lines that were left out. A program may wait for work after one of them."""
         self._slow_down(session)
         if session.player is not None:
-            self._judge.send_work(session.player, [session.number])
+            self._judge_of(session).send_work(session.player, [session.number])
 
     def _slow_down(self, session: Session) -> None:
         """Say once how many lines were left out."""
@@ -296,8 +303,8 @@ class Contest(Server[Session]):
 
     def _refuse(self, session: Session, refusal: Refusal) -> None:
         self.counts["refused"] += 1
-        reason = str(refusal)
-        self.send(session.number, Refused(refusal.rule, reason))
+        self.send(session.number, Refused(refusal.rule, str(refusal)))
+        reason = refusal.public
         if (player := session.player) is not None:
             player.refused += 1
             player.refusal, player.refused_unix = f"{refusal.rule}: {reason}", self.unix
@@ -310,16 +317,16 @@ class Contest(Server[Session]):
                 self._greet(session, message)
             case Ask(what=what):
                 self._tell(session, player, what)
-            case Unreadable(rule=rule, why=why):
-                raise Refusal(rule, why)
+            case Unreadable(rule=rule, why=why, public=public):
+                raise Refusal(rule, why, public)
             case TipAsked():
                 self.send(session.number, Tip(self.marks.tip.block.text))
             case Block(text=text) if session.role == CLIENT:
                 credited = self.people.credited(split(text).name)
-                self._judge.judge(credited, text, session.number)
+                self._lesson.marked.judge(credited, text, session.number, NAMECHAIN)
                 credited.is_visitor = True
             case Block(text=text):
-                self._judge.judge(_known(player), text, session.number)
+                self._judge_of(session).judge(_known(player), text, session.number, session.by)
             case _:
                 pass
 
@@ -331,14 +338,17 @@ class Contest(Server[Session]):
             self._welcome(session, player)
             return
         if session.player is not None:
-            raise Refusal("hello", f"you are {session.player.word}; use another connection")
+            why = f"you are {session.player.word}; use another connection"
+            raise Refusal("hello", why, "this connection has a person already; use another one")
         self._make_room(player, host)
         if is_new:
-            self._judge.keep_person(player)
+            self._lesson.marked.keep_person(player)
         session.player = player
-        player.agent = hello.agent
+        session.by = hello.agent if hello.agent in PROVIDED else player.person.kind or PROGRAM
+        player.agent = "" if self.people.shows_code(hello.agent) else hello.agent
+        player.refusal = ""
         player.heard_unix = self.unix
-        player.sessions.append(session.number)
+        player.sessions[session.number] = self._judge_of(session).is_outside
         self._no_stranger(session)
         self.greeted(session, "player")
         if len(player.sessions) == 1:
@@ -363,56 +373,64 @@ class Contest(Server[Session]):
                 raise Overrun(f"you have {most} connections; end one of them first")
             self.release(self.sessions[elsewhere[0]], "the person has another address now")
 
+    def _judge_of(self, session: Session) -> Judge:
+        return self._lesson.judge_of(session.by)
+
     def _welcome(self, session: Session, player: Player) -> None:
-        self._judge.reporter.hear(player, self.now)
-        self.send(session.number, Welcome(self.marks.stage.task, player.word))
-        if player.muted:
-            self.send(session.number, MUTED)
-        elif self.marks.stage.paused:
-            self.send(session.number, PAUSED)
-        self._judge.send_work(player, [session.number])
+        judge = self._judge_of(session)
+        judge.activities.join(player.word, self.now)
+        self.send(session.number, Welcome(self.marks.stage.task, player.word, judge.is_outside))
+        judge.direct(player, [session.number])
 
     def _tell(self, session: Session, player: Player | None, what: Question) -> None:
         """Answer a question."""
+        judge = self._judge_of(session)
         match what:
             case "bye":
                 self.release(session, "the player said bye")
             case "help":
                 self.send(session.number, Table("help", tuple((each,) for each in HELP)))
             case "score":
-                self.send(session.number, Table("score", self._judge.reporter.scores()))
+                self.send(session.number, Table("score", self._reporter.scores()))
             case "chain":
-                self.send(session.number, Table("chain", self._last_blocks()))
+                self.send(session.number, Table("chain", _last_blocks(judge.marks)))
             case "work":
-                self._judge.check_running(_known(player))
-                self._judge.send_work(_known(player), [session.number])
-
-    def _last_blocks(self) -> tuple[tuple[str, ...], ...]:
-        last = self.marks.last(CHAIN_SHOWN)
-        return tuple((str(each.height), each.block.id.hex(), each.block.name) for each in last)
+                judge.check_running(_known(player))
+                judge.send_work(_known(player), [session.number])
 
     # For the lecturer's page.
+
+    @property
+    def shown(self) -> Marks:
+        """The chain that the page shows."""
+        return self._reporter.shown.marks
 
     def statistics(self, now: float) -> ContestStatistics:
         """The state of the contest at this moment."""
         unix = self.origin_seconds + now
-        return self._judge.reporter.statistics(now, unix, self.counts, len(self.sessions))
+        return self._reporter.statistics(now, unix, self.counts, len(self.sessions))
 
     def check_invariants(self) -> None:
         """Assert every invariant."""
         super().check_invariants()
-        self.marks.tree.check()
         for player in self.people:
             assert len(player.sessions) <= self._settings.connections_each
             for number in player.sessions:
                 assert self.sessions[number].player is player
         words = self.people.by_word.keys()
-        self.tasks.check(words)
-        for people in self.marks.rounds.values():
-            assert people.keys() <= words
-            for standing in people.values():
-                assert standing.blocks >= 0
-                assert min(standing.points) >= 0
+        for judge in self._lesson.judges:
+            judge.marks.tree.check()
+            judge.tasks.check(words)
+            for people in judge.marks.rounds.values():
+                assert people.keys() <= words
+                for standing in people.values():
+                    assert standing.blocks >= 0
+                    assert min(standing.points) >= 0
+
+
+def _last_blocks(marks: Marks) -> tuple[tuple[str, ...], ...]:
+    last = marks.last(CHAIN_SHOWN)
+    return tuple((str(each.height), each.block.id.hex(), each.block.name) for each in last)
 
 
 def _known(player: Player | None) -> Player:

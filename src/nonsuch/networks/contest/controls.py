@@ -6,7 +6,7 @@ import msgspec
 
 
 class Begin(msgspec.Struct, frozen=True):
-    """Begin, or go on after a pause."""
+    """Begin, or go on after a pause. After `Finish`, begin a new round."""
 
 
 class Pause(msgspec.Struct, frozen=True):
@@ -14,7 +14,17 @@ class Pause(msgspec.Struct, frozen=True):
 
 
 class NextTask(msgspec.Struct, frozen=True):
-    """Begin the next task; after the last one, the first of a new round."""
+    """Begin the next task; after the last one, `Finish`. After that, begin a new round."""
+
+
+class ChooseTask(msgspec.Struct, frozen=True):
+    """Begin this task, 1 to 4: in a new round if it is not after the present one."""
+
+    task: int
+
+
+class Finish(msgspec.Struct, frozen=True):
+    """End the round. Its points are final, and the page shows those of all rounds."""
 
 
 class NewRound(msgspec.Struct, frozen=True):
@@ -28,4 +38,4 @@ class Mute(msgspec.Struct, frozen=True):
     muted: bool = True
 
 
-Control = Begin | Pause | NextTask | NewRound | Mute
+Control = Begin | Pause | NextTask | ChooseTask | NewRound | Finish | Mute

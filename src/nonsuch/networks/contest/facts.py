@@ -33,6 +33,30 @@ class TaskPaused(reporting.Fact, frozen=True):
     task: str
 
 
+class ContestFinished(reporting.Fact, frozen=True):
+    """The lecturer has ended this round. No answer counts until a new one begins."""
+
+    round: int
+
+
+class MaximumKept(reporting.Fact, frozen=True):
+    """The present task goes on with the maximum of its first answer; 0 is none."""
+
+    task: str
+    points: int
+    why: str = "this task has begun with it; --max-points is for the tasks that follow"
+
+
+class StudentsGuessed(reporting.Fact, frozen=True):
+    """These students of the list go on with the points of people in the journal."""
+
+    students: str
+    why: str = (
+        "no student number or mail address shows that they are the same people; if they are not,"
+        " begin with another folder"
+    )
+
+
 class PersonJoined(reporting.Fact, frozen=True):
     """A person has a connection; `people` have one now. Further ones of this person are no news."""
 
@@ -69,7 +93,8 @@ class ConnectionDropped(reporting.Fact, frozen=True):
 class BlockAccepted(reporting.Fact, frozen=True):
     """A block was accepted, `seconds` after the one before it.
 
-    `best` tells whether it is the last block of the chain. Otherwise it is on another branch.
+    `best` tells whether it is the last block of the chain. Otherwise it is on another branch. `by`
+    says what it came from. A block `outside` the marks belongs to the second chain.
     """
 
     block: str
@@ -79,6 +104,8 @@ class BlockAccepted(reporting.Fact, frozen=True):
     bits: int
     seconds: float
     best: bool
+    by: str = ""
+    outside: bool = False
 
 
 class ChainReplaced(reporting.Fact, frozen=True):
@@ -98,10 +125,15 @@ class AnswerAccepted(reporting.Fact, frozen=True):
     word: str
     task: str
     points: float
+    by: str = ""
+    outside: bool = False
 
 
 class AnswerRefused(reporting.Fact, frozen=True):
-    """A line of a person was refused. `rule` is one word, and `reason` says why and what to do."""
+    """A line of a person was refused. `rule` is one word, and `reason` says why and what to do.
+
+    It has no names, and no text of the player: that could be a code.
+    """
 
     is_frequent = True
 

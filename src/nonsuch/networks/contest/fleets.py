@@ -1,6 +1,7 @@
 """A contest and its players for `nonsuch up`: as processes, and in a simulation.
 
-It begins with the task *mine*, since programs find the five texts of *find* at once.
+It begins with the task *mine*, since programs find the five texts of *find* at once. Its players
+are all `nonsuch miner`, so they play for marks.
 """
 
 from __future__ import annotations
@@ -58,7 +59,7 @@ class Processes(_Directed, ProcessFleet):
         """See `ProcessFleet`."""
         if member.role == PLAN.role:
             return "miner", at(ports[0]), "--name", member.name, *self.threads
-        lesson = "--task", str(MINE), "--block-seconds", str(PLAN.block.real)
+        lesson = "--task", str(MINE), "--block-seconds", str(PLAN.block.real), "--mark-all"
         folder = self.kept("--data", "contest")
         return "contest", *self.listens(member.name), "--headless", *lesson, *folder
 
@@ -76,7 +77,9 @@ class Simulated(_Directed, SimulatedFleet):
             return ContestPlayer(member.name, self.world.new_rng())
         # Bits that adapt are never fewer than 12, which is too many for a fast simulation.
         bits = round(math.log2(self.target.work))
-        contest = Contest(ContestSettings(zero_bits=bits, task=MINE), self.world.new_rng())
+        contest = Contest(
+            ContestSettings(zero_bits=bits, task=MINE, marks_all=True), self.world.new_rng()
+        )
         self.keep_reporting(PLAN.hub, contest, self._speed / LOOKS, partial(reports_of, contest))
         return contest
 

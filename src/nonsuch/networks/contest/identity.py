@@ -20,6 +20,10 @@ class Identity(msgspec.Struct, frozen=True, array_like=True):
         """Without capitals, and without the zeros at the beginning, which spreadsheets remove."""
         return cls(name, id_.strip().casefold().lstrip("0"), mail.strip().casefold())
 
+    def is_comparable(self, other: Identity) -> bool:
+        """Whether both have an ID, or both have a mail address."""
+        return bool((self.id and other.id) or (self.mail and other.mail))
+
     def sureness(self, other: Identity) -> int:
         """0 if these are two people. Otherwise from 1 (only the name is known of both) to 5.
 

@@ -1,4 +1,4 @@
-"""The judge of a contest: it runs the tasks, gives work to all players, and judges their answers.
+"""The judge of a chain: it gives work to its players, and judges their answers.
 
 An answer is on disk before it is acknowledged, so a point that a student has seen is never lost.
 `Marks` computes the points from the records alone; `Tasks` says what an answer needs.
@@ -6,199 +6,168 @@ An answer is on disk before it is acknowledged, so a point that a student has se
 
 from __future__ import annotations
 
-import itertools
-import random
 from collections.abc import Iterable
 
+from msgspec import structs
+
 from nonsuch.core import BaseCore
-from nonsuch.errors import LocalError
 from nonsuch.networks.contest import facts
-from nonsuch.networks.contest.blocks import Refusal, split
-from nonsuch.networks.contest.marks import FIND, START, TASKS, TEXTS, Marks, Outcome
-from nonsuch.networks.contest.messages import Accepted, Refused, TaskChanged
+from nonsuch.networks.contest.activity import Activities
+from nonsuch.networks.contest.blocks import Refusal, split, target_of
+from nonsuch.networks.contest.marks import FIND, TASKS, TEXTS, Outcome, Results
+from nonsuch.networks.contest.messages import Accepted, Refused
 from nonsuch.networks.contest.people import People, Player, word_of
-from nonsuch.networks.contest.records import (
-    ANSWERS_SUBJECT,
-    PEOPLE_SUBJECT,
-    RULES,
-    TASK_SUBJECT,
-    Answer,
-    Stage,
-)
-from nonsuch.networks.contest.report import Reporter
+from nonsuch.networks.contest.records import ANSWERS_SUBJECT, PEOPLE_SUBJECT, Answer
 from nonsuch.networks.contest.settings import ContestSettings
 from nonsuch.networks.contest.tasks import Tasks
 
 ANSWERS_MAX = 2**18
-"""Answers that a contest keeps. A class of fifty people sends some 60,000 an hour in *fast*."""
-
-CONTEST_NAME = "contest"
-START_BITS = 8
-"""The name in the block that the contest adds first, and its zero bits."""
+"""Answers that a chain keeps. A class of fifty people sends some 60,000 an hour in *fast*."""
 
 PAUSED = Refused("pause", "the lecturer has paused the contest; wait for the next WORK")
+ENDED = Refused("end", "the lecturer has finished the contest; SCORE shows the points")
 MUTED = Refused("mute", "the lecturer has muted you; ask why")
 
 
 class Judge:
-    """Runs the tasks of a contest with the `core` that owns it."""
+    """Runs one of the two chains of a `Lesson`, with the `core` that owns it."""
 
     def __init__(
-        self, core: BaseCore, settings: ContestSettings, people: People, marks: Marks, tasks: Tasks
+        self,
+        core: BaseCore,
+        settings: ContestSettings,
+        people: People,
+        results: Results,
+        *,
+        is_outside: bool,
     ) -> None:
         self._core = core
         self._settings = settings
         self._people = people
-        self._marks = marks
-        self._tasks = tasks
-        self.reporter = Reporter(people, marks, tasks)
+        self._results = results
+        self.is_outside = is_outside
+        self.marks = results.outside if is_outside else results.marks
+        if is_outside:
+            settings = structs.replace(settings, points_max=ContestSettings().points_max)
+        self.tasks = Tasks(settings, self.marks)
+        self.activities = Activities()
 
     @property
-    def _at(self) -> float:
+    def at(self) -> float:
         """The Unix time for records, in milliseconds."""
         return round(self._core.unix, 3)
 
-    # The beginning.
+    # The players.
 
-    def restore(self, answer: Answer) -> None:
-        """Add an answer from the journal. Raises `LocalError` if it does not count."""
-        try:
-            self._marks.add(answer)
-        except Refusal as refusal:
-            raise LocalError(
-                f"the journal has an answer that does not count: {answer.text!r} ({refusal});"
-                " restore a copy of the journal, or begin with another folder"
-            ) from None
+    def sessions_of(self, player: Player) -> list[int]:
+        """The connections of a person that play on this chain."""
+        return [each for each, outside in player.sessions.items() if outside == self.is_outside]
 
-    def resume(self) -> None:
-        """All records are read: go on with the task that was interrupted."""
-        core, marks = self._core, self._marks
-        for answer in marks.answers:
-            if (player := self._people.by_word.get(answer.name)) is not None:
-                player.heard_unix = answer.at  # It was here, and has left.
-        self._tasks.restore()
-        self._tasks.begin(self._at)
-        self.reporter.begin(core.now)
-        self.reporter.pause(core.now, paused=marks.stage.paused)
-        people = len(self._people.by_word)
-        core.emit(facts.Restored(len(marks.answers), people, marks.tip.height))
-        self._plan()
+    def has(self, player: Player) -> bool:
+        """Whether a person plays on this chain, or has answered in the present task."""
+        has_answered = self.marks.found(player.word).hashes[self.marks.stage.task - 1]
+        return bool(has_answered or self.sessions_of(player))
 
-    def add_start(self, rng: random.Random) -> None:
-        """Add a random block, or students could find the first ones at home."""
-        beginning = f"{self._marks.tip.block.id.hex()} {CONTEST_NAME} {rng.getrandbits(64)}"
-        texts = (f"{beginning}{number}" for number in itertools.count())
-        text = next(each for each in texts if split(each).bits >= START_BITS)
-        answer = Answer(self._at, 1, START, START_BITS, START_BITS, text, RULES)
-        self._marks.add(answer)
-        self._core.keep(ANSWERS_SUBJECT, answer)
+    def is_played(self) -> bool:
+        """Whether this chain `has` any person."""
+        return any(map(self.has, self._people))
 
     # The tasks.
 
-    def begin(self, round_: int, task: int) -> None:
-        """Begin a task, and tell all players."""
-        self._enter(self._tasks.stage(round_, task, self._at))
-        self.reporter.begin(self._core.now)
-        self._core.emit(facts.TaskBegan(round_, task, TASKS[task]))
-        self._tell_all(TaskChanged(task, TASKS[task]))
-        self._give_work()
+    def resume(self) -> None:
+        """All records are read: go on with the zero bits of the last block."""
+        self.tasks.restore()
+        self.turn()
 
-    def next_task(self) -> None:
-        """Begin the next task; after the last one, the first of a new round."""
-        stage = self._marks.stage
-        is_last = stage.task == len(TASKS)
-        self.begin(stage.round + is_last, FIND if is_last else stage.task + 1)
+    def begin(self) -> None:
+        """A task has begun: measure all speeds anew."""
+        self.activities = Activities()
+        for player in filter(self.sessions_of, self._people):
+            player.refusal = ""
+            self.activities.join(player.word, self._core.now)
+        self.turn()
 
-    def next_round(self) -> None:
-        """Begin the present task again, with all points at zero."""
-        stage = self._marks.stage
-        self.begin(stage.round + 1, stage.task)
-
-    def pause(self, *, paused: bool) -> None:
-        """Refuse all answers, or go on."""
-        stage = self._marks.stage
-        if stage.paused == paused:
-            return
-        self._enter(Stage(stage.round, stage.task, stage.bits, paused))
-        self.reporter.pause(self._core.now, paused=paused)
-        kind = facts.TaskPaused if paused else facts.TaskBegan
-        self._core.emit(kind(stage.round, stage.task, TASKS[stage.task]))
-        if paused:
-            self._tell_all(PAUSED)
-        self._give_work()
-
-    def _enter(self, stage: Stage) -> None:
-        self._marks.begin(stage)
-        self._tasks.begin(self._at)
-        self._core.replace(TASK_SUBJECT, stage)
+    def turn(self) -> None:
+        """The task has stopped, or goes on: tell all players."""
+        self.tasks.begin(self.at)
+        self.activities.run(self._core.now, paused=self.marks.stage.paused)
+        for player in self._people:
+            self.direct(player, self.sessions_of(player))
+        self._plan()
 
     # Work.
 
-    def _tell_all(self, message: object) -> None:
-        for player in self._people:
-            for number in player.sessions:
-                self._core.send(number, message)
+    def _halt_of(self, player: Player) -> Refused | None:
+        """Why the answers of this person do not count now."""
+        stage = self.marks.stage
+        return (
+            MUTED if player.muted else ENDED if stage.finished else PAUSED if stage.paused else None
+        )
+
+    def direct(self, player: Player, sessions: Iterable[int]) -> None:
+        """Tell a player what to search, or why it must wait."""
+        halt = self._halt_of(player)
+        if halt is None:
+            self.send_work(player, sessions)
+        else:
+            for number in sessions:
+                self._core.send(number, halt)
 
     def _give_work(self) -> None:
         """Tell all players what to search."""
         for player in self._people:
             if player.sessions:
-                self.send_work(player, player.sessions)
+                self.send_work(player, self.sessions_of(player))
         self._plan()
 
     def send_work(self, player: Player, sessions: Iterable[int]) -> None:
         """Tell a player what to search, at these connections."""
-        if self._marks.stage.paused or player.muted:
-            return
-        work = self._tasks.work(player.word, self._at)
-        for number in sessions if work is not None else ():
-            self._core.send(number, work)
+        for number in sessions if self._halt_of(player) is None else ():
+            if (work := self.tasks.work(player.word, self.at)) is not None:
+                self._core.send(number, work)
 
     def _plan(self) -> None:
         """Plan the time when a block needs fewer zero bits, if none comes."""
-        self._core.at(self._core.now + self._tasks.changes_at(self._at) - self._at, self._lower)
+        self._core.at(self._core.now + self.tasks.changes_at(self.at) - self.at, self._lower)
 
     def _lower(self) -> None:
-        if any(each.sessions for each in self._people):
-            self._core.emit(facts.ZeroBitsChanged(self._tasks.bits(self._at)))
+        if any(map(self.sessions_of, self._people)):
+            self._core.emit(facts.ZeroBitsChanged(self.tasks.bits(self.at)))
             self._give_work()
         else:
-            self._tasks.wait(self._at)  # The next players begin where the last ones were.
+            self.tasks.wait(self.at)  # The next players begin where the last ones were.
             self._plan()
 
     # Answers.
 
     def check_running(self, player: Player) -> None:
         """Raise `Refusal` if this player's answers do not count now."""
-        if player.muted:
-            raise Refusal(MUTED.rule, MUTED.why)
-        if self._marks.stage.paused:
-            raise Refusal(PAUSED.rule, PAUSED.why)
+        if (halt := self._halt_of(player)) is not None:
+            raise Refusal(halt.rule, halt.why)
 
-    def judge(self, player: Player, text: str, session: int) -> None:
+    def judge(self, player: Player, text: str, session: int, by: str) -> None:
         """Judge an answer that came from this connection. Raises `Refusal` if it does not count."""
         self.check_running(player)
-        if player.word in self._people.by_word:
-            player.heard_unix = self._core.unix
-            self.reporter.hear(player, self._core.now, answers=1)
+        player.heard_unix = self._core.unix
         self._check_form(text, player)
-        tip, answer = self._marks.tip, self._tasks.answer(player.word, text, self._at)
-        outcome = self._marks.add(answer)
+        tip, answer = self.marks.tip, self.tasks.answer(player.word, text, self.at)
+        answer = structs.replace(answer, by=by, outside=self.is_outside, most=self.tasks.most)
+        outcome = self._results.add(answer)
         self._keep(player, answer)
-        has_new_tip = self._marks.tip is not tip
-        has_new_bits = self._tasks.counted(player.word, self._at, is_block=has_new_tip)
+        has_new_tip = self.marks.tip is not tip
+        has_new_bits = self.tasks.counted(player.word, self.at, is_block=has_new_tip)
         self._core.send(session, self._reply(player, outcome))
-        self._report(player, outcome, answer, self._at - tip.block.at)
+        self._report(player, outcome, answer, self.at - tip.block.at)
         if has_new_tip:
             self._give_work()
         elif has_new_bits or answer.task == FIND:
-            self.send_work(player, player.sessions)
+            self.send_work(player, self.sessions_of(player))
         else:
             # Many programs send an answer, and then wait for work.
             self.send_work(player, [session])
 
     def _check_form(self, text: str, player: Player) -> None:
-        if len(self._marks.answers) >= ANSWERS_MAX:
+        if len(self.marks.answers) >= ANSWERS_MAX:
             raise Refusal("full", "the contest cannot keep more answers; tell the lecturer")
         if len(text) > self._settings.block_characters_max:
             most = self._settings.block_characters_max
@@ -208,7 +177,9 @@ class Judge:
         parts = split(text)
         if parts.name != player.word:
             small = " in small letters" if word_of(parts.name) == player.word else ""
-            raise Refusal("name", f"the block says {parts.name[:40]}; write {player.word}{small}")
+            why = f"the block says {parts.name[:40]}; write {player.word}{small}"
+            public = f"the second word is not your name; write the one after OK task{small}"
+            raise Refusal("name", why, public)
 
     def _keep(self, player: Player, answer: Answer) -> None:
         """Write an answer to disk, and a person whose name was not known before."""
@@ -218,6 +189,7 @@ class Judge:
         self._core.keep(ANSWERS_SUBJECT, answer)
         player.refusal = ""
         self._core.counts["answers"] += 1
+        self.activities.count(player.word, self._core.now, target_of(answer.bits).work)
 
     def keep_person(self, player: Player) -> None:
         """Write a person to disk."""
@@ -225,7 +197,7 @@ class Judge:
 
     def _reply(self, player: Player, outcome: Outcome) -> Accepted:
         """The height of a block, or how many texts are found."""
-        marks, entry = self._marks, outcome.block
+        marks, entry = self.marks, outcome.block
         if entry is not None and entry is not marks.tip:
             return Accepted(entry.height, "side")
         if entry is not None:
@@ -238,13 +210,15 @@ class Judge:
 
     def _report(self, player: Player, outcome: Outcome, answer: Answer, seconds: float) -> None:
         name, word, entry = player.person.name, player.word, outcome.block
+        by, outside = answer.by, answer.outside
         if entry is None:
             points = round(outcome.points, 6)
-            self._core.emit(facts.AnswerAccepted(word, TASKS[answer.task], points))
+            self._core.emit(facts.AnswerAccepted(word, TASKS[answer.task], points, by, outside))
             return
-        block, is_best = entry.block, entry is self._marks.tip
+        block, is_best = entry.block, entry is self.marks.tip
         place = block.id.hex(), block.parent.hex(), entry.height
         seconds = max(0.0, round(seconds, 3))
-        self._core.emit(facts.BlockAccepted(*place, word, answer.chain_bits, seconds, is_best))
+        found = *place, word, answer.chain_bits, seconds, is_best
+        self._core.emit(facts.BlockAccepted(*found, by, outside))
         if outcome.replaced:
             self._core.emit(facts.ChainReplaced(name, word, entry.height, outcome.replaced))

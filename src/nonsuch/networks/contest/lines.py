@@ -245,14 +245,15 @@ def _from_text(line: str) -> object:
         return Unreadable("command", f"put a blank after {glued[0].upper()}")
     if _FIRST.match(line):
         return Unreadable("command", "write BLOCK and a blank before your block")
-    return Unreadable("command", f'"{shown(command)}" is unknown; type {COMMANDS}')
+    unknown = f"is unknown; type {COMMANDS}"
+    return Unreadable("command", f'"{shown(command)}" {unknown}', f"the first word {unknown}")
 
 
 def _from_json(line: str) -> object:
     try:
         read = _read_json(line)
     except (msgspec.DecodeError, RecursionError) as error:
-        return Unreadable("json", f'{error}; write for example {{"hello": "4711"}}')
+        return Unreadable("json", f'{error}; write for example {{"hello": "CODE"}}')
     if read.block is not None:
         return Block(read.block)
     if read.hello is not None:
@@ -291,8 +292,13 @@ def _aligned(rows: tuple[tuple[str, ...], ...]) -> list[str]:
 
 def _as_json(message: messages.Reply) -> dict[str, object]:
     match message:
-        case Welcome(task=task, name=name):
-            return {"ok": True, "task": task, "name": name}
+        case Welcome(task=task, name=name, outside=outside):
+            return {
+                "ok": True,
+                "task": task,
+                "name": name,
+                **({"outside": True} if outside else {}),
+            }
         case Work(first=first, bits=bits):
             return {"work": first, "bits": bits}
         case Accepted(number=number, note=note):
@@ -315,6 +321,7 @@ class _JsonAnswer(msgspec.Struct):
     bits: int = 0
     number: int = 0
     note: str = ""
+    outside: bool = False
     rule: str = ""
     why: str = ""
 
@@ -364,6 +371,8 @@ def _answer(line: bytes) -> object:
         return Work(read.work, read.bits)
     if read.ok is False:
         return Refused(read.rule, read.why)
+    if read.task is not None and read.ok:
+        return Welcome(read.task, read.name, read.outside)
     if read.task is not None:
-        return (Welcome if read.ok else TaskChanged)(read.task, read.name)
+        return TaskChanged(read.task, read.name)
     return Accepted(read.number, read.note) if read.ok else None

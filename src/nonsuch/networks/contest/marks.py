@@ -14,10 +14,14 @@ again.
 
 A point is final, except that in *attack* a block has its point only while it is in the chain. A
 replaced block pays once, however often its branch comes back. When a task ends, its chain is final.
+
+A mark is a person's points in one task of a round: at most the maximum of that task, and rounded to
+one decimal place. All totals are sums of these marks, so pages and files agree.
 """
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Iterable, Mapping
 
 import msgspec
@@ -47,19 +51,40 @@ PARENTS_MAX = 3
 
 
 class Standing(msgspec.Struct, eq=False):
-    """What a person has done in a round. The lists have an item for each task."""
+    """What a person has done in a round. The lists have an item for each task.
+
+    `won` has the same `points` by task, and by what their answers came from.
+    """
 
     points: list[float] = msgspec.field(default_factory=lambda: [0.0] * len(TASKS))
     hashes: list[float] = msgspec.field(default_factory=lambda: [0.0] * len(TASKS))
+    most: list[int] = msgspec.field(default_factory=lambda: [0] * len(TASKS))
+    won: defaultdict[tuple[int, str], float] = msgspec.field(
+        default_factory=lambda: defaultdict(float)
+    )
     texts: set[str] = msgspec.field(default_factory=set)
     blocks: int = 0
     replaced: int = 0
     longest_attack: int = 0
 
     @property
+    def marks(self) -> tuple[float, ...]:
+        """The points that count in each task."""
+        pairs = zip(self.points, self.most, strict=True)
+        return tuple(rounded(min(points, most or points)) for points, most in pairs)
+
+    @property
     def total(self) -> float:
-        """The sum of all points."""
-        return sum(self.points)
+        """The sum of the marks."""
+        return rounded(sum(self.marks))
+
+    def pay(self, task: int, by: str, points: float) -> None:
+        """Add points, or take those of a block that has left the chain."""
+        self.points[task - 1] += points
+        self.won[task, by] += points
+
+
+_NOTHING = Standing()
 
 
 class Outcome(msgspec.Struct, frozen=True):
@@ -106,6 +131,14 @@ class Marks:
         if word not in people:
             people[word] = Standing()
         return people[word]
+
+    def found(self, word: str, round_: int = 0) -> Standing:
+        """The same, only to read it: a person without answers gets no entry."""
+        return self.rounds.get(round_ or self.stage.round, {}).get(word) or _NOTHING
+
+    def total(self, word: str) -> float:
+        """The marks of a person in all rounds."""
+        return rounded(sum(each[word].total for each in self.rounds.values() if word in each))
 
     def begin(self, stage: Stage) -> None:
         """A task begins, or it was paused or goes on."""
@@ -156,7 +189,8 @@ class Marks:
         return msgspec.structs.replace(connected, points=points)
 
     def _count(self, standing: Standing, answer: Answer, points: float) -> Outcome:
-        standing.points[answer.task - 1] += points
+        standing.pay(answer.task, answer.by, points)
+        standing.most[answer.task - 1] = answer.most
         standing.hashes[answer.task - 1] += target_of(answer.bits).work
         return Outcome(points)
 
@@ -164,9 +198,9 @@ class Marks:
         """Raise `Refusal` unless this is a new answer to one of the texts of *find*."""
         texts = texts_of(self.stage.round)
         if parts.first not in texts:
-            raise Refusal("text", f"begin with one of {', '.join(texts)}, not {parts.first[:20]}")
-        known = self.rounds.get(self.stage.round, {}).get(parts.name)
-        if known is not None and parts.first in known.texts:
+            advice = f"begin with one of {', '.join(texts)}"
+            raise Refusal("text", f"{advice}, not {parts.first[:20]}", advice)
+        if parts.first in self.found(parts.name).texts:
             raise Refusal("double", f"you have found {parts.first} already")
 
     def _parent(self, parts: Parts) -> Entry[TextBlock]:
@@ -181,7 +215,8 @@ class Marks:
             parent = None
         if parent is None or first != parent.block.id.hex():
             why = "has capital letters" if first.lower() == tip_hash else "is no block's hash"
-            raise Refusal("parent", f"{first[:16]} {why}; begin with the word after the last WORK")
+            why += "; begin with the word after the last WORK"
+            raise Refusal("parent", f"{first[:16]} {why}", f"the first word {why}")
         task = self.stage.task
         if task == FAST and parent in list(branch(tip, PARENTS_MAX)):
             return parent
@@ -190,10 +225,10 @@ class Marks:
         if task == ATTACK:
             raise Refusal("old", f"the attack may replace only blocks after height {self.base}")
         height = min(parent.height + 1, tip.height)  # The parent may be a tip beside the chain.
-        why = f"{self.tree.best(height).block.name} has found block {height} before you"
+        why = f"has found block {height} before you"
         if height < tip.height:
             why += f", and the chain has {tip.height} now: read all lines, and take the last WORK"
-        raise Refusal("old", why)
+        raise Refusal("old", f"{self.tree.best(height).block.name} {why}", f"a player {why}")
 
     def _check_branch(self, parent: Entry[TextBlock]) -> None:
         """Raise `Refusal` if the branch of this block has left the chain before this task began."""
@@ -212,6 +247,7 @@ class Marks:
             answer.round,
             answer.task,
             answer.at,
+            answer.by,
         )
         change = self.tree.connect(block)[0]
         if isinstance(change, Duplicate):  # The tree had no room for it.
@@ -235,7 +271,7 @@ class Marks:
                 paying = len(others if rules == FIRST_RULES else others - self._paid)
                 self._paid |= others
                 winner = self.standing(block.name)
-                winner.points[ATTACK - 1] += paying
+                winner.pay(ATTACK, block.by, paying)
                 winner.replaced += paying
                 winner.longest_attack = max(winner.longest_attack, len(others))
                 return len(gone)
@@ -249,7 +285,28 @@ class Marks:
             standing = self.standing(block.name, block.round)
             standing.blocks += step
             if block.task != FAST:
-                standing.points[block.task - 1] += step
+                standing.pay(block.task, block.by, step)
+
+
+class Results:
+    """Both chains of a contest: that of the `marks`, and the one `outside` them."""
+
+    def __init__(self) -> None:
+        self.marks, self.outside = Marks(), Marks()
+        self.answers: list[Answer] = []
+
+    def begin(self, stage: Stage) -> None:
+        """See `Marks`. No player outside holds blocks back, so there the zero bits adapt."""
+        self.marks.begin(stage)
+        self.outside.begin(msgspec.structs.replace(stage, bits=0))
+
+    def add(self, answer: Answer) -> Outcome:
+        """Add an answer to its chain. Raises `Refusal` if it does not count."""
+        outcome = (self.outside if answer.outside else self.marks).add(answer)
+        if answer.task == START and not answer.outside:
+            self.outside.add(answer)
+        self.answers.append(answer)
+        return outcome
 
 
 def _accept(_block: TextBlock, _parent: Entry[TextBlock] | None) -> None:
@@ -261,25 +318,26 @@ def texts_of(round_: int) -> tuple[str, ...]:
     return tuple(f"text{number + TEXTS * (round_ - 1)}" for number in range(1, TEXTS + 1))
 
 
-def ranking(marks: Marks, names: Mapping[str, str], round_: int) -> list[tuple[int, str, Standing]]:
-    """All people of a round with their ranks, best first. Equal points have the same rank.
+def ranks(points: Mapping[str, float], names: Mapping[str, str]) -> dict[str, int]:
+    """The rank of each person, best first. Equal points have the same rank.
 
     `names` has the names of people by their names in blocks.
     """
-    standings = marks.rounds.get(round_, {})
-    rows = [(points_of(found := standings.get(word) or Standing()), word, found) for word in names]
-    rows.sort(key=lambda row: (-row[0], names[row[1]].casefold(), row[1]))
-    ranked: list[tuple[int, str, Standing]] = []
-    before = -1.0
-    for place, (points, word, standing) in enumerate(rows, 1):
-        ranked.append((place if points != before else ranked[-1][0], word, standing))
-        before = points
-    return ranked
+    places: dict[float, int] = {}
+    ordered = sorted(names, key=lambda word: (-points[word], names[word].casefold(), word))
+    return {word: places.setdefault(points[word], place) for place, word in enumerate(ordered, 1)}
 
 
-def points_of(standing: Standing) -> float:
-    """The points that count: rounded, because chance decides the other digits."""
-    return round(standing.total, 1)
+def ranking(marks: Marks, names: Mapping[str, str], round_: int) -> list[tuple[int, str, Standing]]:
+    """All people of a round with their `ranks`."""
+    standings = {word: marks.found(word, round_) for word in names}
+    ranked = ranks({word: each.total for word, each in standings.items()}, names)
+    return [(rank, word, standings[word]) for word, rank in ranked.items()]
+
+
+def rounded(points: float) -> float:
+    """Points with one decimal place: chance decides the other digits. 13.25 becomes 13.2."""
+    return round(float(points), 1)
 
 
 def points_text(points: float) -> str:

@@ -39,10 +39,11 @@ class Ask(msgspec.Struct, frozen=True):
 
 
 class Unreadable(msgspec.Struct, frozen=True):
-    """A line that is no message. The answer has the same rule and reason."""
+    """A line that is no message. The answer has the same rule and reason, see `Refusal`."""
 
     rule: str
     why: str
+    public: str = ""
 
 
 class Unfinished(msgspec.Struct, frozen=True):
@@ -63,10 +64,11 @@ class TipAsked(msgspec.Struct, frozen=True):
 
 
 class Welcome(msgspec.Struct, frozen=True):
-    """The person is known. `name` is its name in blocks."""
+    """The person is known. `name` is its name in blocks. The player may be `outside` the marks."""
 
     task: int
     name: str
+    outside: bool = False
 
 
 class Work(msgspec.Struct, frozen=True):

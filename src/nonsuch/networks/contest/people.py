@@ -10,7 +10,8 @@ from __future__ import annotations
 import math
 import re
 import unicodedata
-from collections.abc import Iterable, Iterator
+from collections import Counter, defaultdict
+from collections.abc import Iterable, Iterator, Sequence
 from hmac import compare_digest
 
 import msgspec
@@ -56,7 +57,9 @@ class Player(msgspec.Struct, eq=False):
     word: str
     lines: Budget
     is_listed: bool = True
-    sessions: list[int] = msgspec.field(default_factory=list)
+    sessions: dict[int, bool] = msgspec.field(default_factory=dict)
+    """For each connection, whether it plays outside the marks."""
+
     agent: str = ""
     muted: bool = False
     heard_unix: float = 0.0
@@ -71,7 +74,9 @@ class Player(msgspec.Struct, eq=False):
     def record(self) -> Enrolled:
         """The person for the journal."""
         person = self.person
-        return Enrolled(self.word, person.name, person.code, person.kind, self.muted)
+        return Enrolled(
+            self.word, person.name, person.code, person.kind, self.muted, person.identity
+        )
 
 
 def word_of(text: str) -> str:
@@ -103,43 +108,43 @@ class People:
     def __iter__(self) -> Iterator[Player]:
         return iter(self.by_word.values())
 
+    @property
+    def names(self) -> dict[str, str]:
+        """The names of all people, by their names in blocks."""
+        return {word: each.person.name for word, each in self.by_word.items()}
+
     def restore(self, record: Enrolled) -> None:
         """Add a person from the journal."""
-        person = Person(record.name, record.code, record.kind)
+        person = Person(record.name, record.code, record.kind, record.identity)
         player = self._player(person, record.word, is_listed=bool(record.code))
         player.muted = record.muted
         self.by_word[record.word] = player
 
-    def enrol(self) -> list[Player]:
-        """All records are read: add the people of the list. Returns those that are new or changed.
+    def enrol(self) -> tuple[list[Player], list[str]]:
+        """All records are read: add the people of the list. Without one, all codes stay valid.
 
-        A person of the journal is the one with the same code, or else the one with the same name.
-        Without a list, all codes of the journal stay valid.
+        Returns those that are new or changed, and the names of those who have got the points of a
+        person in the journal by a guess.
         """
-        known = list(self)
+        known = [each for each in self if each.is_listed]
         if self._settings.takes_free_names:
-            self._by_code = {_folded(each.person.code): each for each in known if each.is_listed}
-        by_code = {each.person.code: each for each in known if each.is_listed}
-        codes = {each.code for each in self._listed}
-        by_name = {
-            each.person.name: each
-            for each in known
-            if each.is_listed and each.person.code not in codes
-        }
-        changed = []
+            self._by_code = {_folded(each.person.code): each for each in known}
+        changed, guessed, earlier = [], [], _matched(self._listed, known)
         # People who share their first name all get their whole names.
         firsts = [word_of(each.name.partition(" ")[0]) for each in self._listed]
-        for person, first in zip(self._listed, firsts, strict=True):
-            player = by_code.get(person.code) or by_name.pop(person.name, None)
+        counts = Counter(firsts)
+        for place, (person, first) in enumerate(zip(self._listed, firsts, strict=True)):
+            player = earlier.get(place)
             if player is None:
-                is_alone = firsts.count(first) == 1
-                player = self._add(person, is_listed=True, is_alone=is_alone)
+                player = self._add(person, is_listed=True, is_alone=counts[first] == 1)
                 changed.append(player)
-            elif player.person != person:
-                player.person = person
+            elif player.person != (renewed := _renewed(person, player.person)):
+                if not person.kind and not _likeness(person, player.person)[0]:
+                    guessed.append(person.name)
+                player.person = renewed
                 changed.append(player)
             self._by_code[_folded(person.code)] = player
-        return changed
+        return changed, guessed
 
     def _add(self, person: Person, *, is_listed: bool, is_alone: bool = True) -> Player:
         words = _words_for(person.name)
@@ -172,11 +177,17 @@ class People:
             raise Refusal("code", "write HELLO and the code that your lecturer gave you")
         if word_of(text) in self.by_word:
             raise Refusal("code", "write your code from the lecturer's list, not your name")
-        raise Refusal("code", f'"{shown(text)}" is on no list; check the code from your lecturer')
+        why = "is on no list; check the code from your lecturer"
+        raise Refusal("code", f'"{shown(text)}" {why}', f"the code {why}")
 
     def has_code(self, text: str) -> bool:
         """Whether this is the code of a person, and no free name."""
         return _folded(text) in self._by_code
+
+    def shows_code(self, text: str) -> bool:
+        """Whether the code of a person is a part of this text, which then must not be shown."""
+        folded = _folded(text)
+        return any(each in folded for each in self._by_code)
 
     def check(self, text: str, host: str, now: float) -> None:
         """Check a code before a program connects for its person. Raises `Refusal`.
@@ -192,12 +203,15 @@ class People:
             raise Refusal("name", "write HELLO and a name with letters from a to z")
         player = self.by_word.get(word)
         if player is None:
+            if self.shows_code(text):
+                raise Refusal("name", "write HELLO and your code alone, without other words")
             self._check_room()
             player = self._player(Person(text[:NAME_CHARACTERS_MAX]), word, is_listed=False)
             self.enter(player)
             return player, True
         if player.is_listed:
-            raise Refusal("name", f"{word} belongs to another player; choose another name")
+            taken = "belongs to another player; choose another name"
+            raise Refusal("name", f"{word} {taken}", f"the name {taken}")
         return player, False
 
     def credited(self, name: str) -> Player:
@@ -222,6 +236,58 @@ class People:
     def _check_room(self) -> None:
         if len(self.by_word) >= self._settings.people_max:
             raise Refusal("full", f"the contest has {len(self.by_word)} people, its limit")
+
+
+def _likeness(new: Person, old: Person) -> tuple[int, ...]:
+    """How sure it is that a person of the list is this one of the journal; empty if it is not.
+
+    The first number is 2 for the same ID or mail address, 1 for the same code and name, and 0 if
+    only the code or only the name is the same. Earlier journals have no identities.
+    """
+    one, other = (each.identity or Identity(each.name) for each in (new, old))
+    sureness, has_code, has_name = one.sureness(other), new.code == old.code, new.name == old.name
+    if new.kind != old.kind:
+        return ()
+    if one.is_comparable(other):
+        return (2, sureness, has_code) if sureness else ()
+    if has_code or sureness or has_name:
+        return has_code and (sureness or has_name), has_code, has_name
+    return ()
+
+
+def _matched(listed: Sequence[Person], known: Iterable[Player]) -> dict[int, Player]:
+    """The people of the journal by their places in the list. The surest pairs are made first."""
+
+    def keys(person: Person) -> list[str]:
+        name, *others = msgspec.structs.astuple(person.identity or Identity(person.name))
+        return [each for each in (person.code, person.name, name.casefold(), *others) if each]
+
+    by_key = defaultdict[str, list[Player]](list)
+    for player in known:
+        for key in keys(player.person):
+            by_key[key].append(player)
+    pairs = [
+        (likeness, place, player)
+        for place, person in enumerate(listed)
+        for key in keys(person)
+        for player in by_key[key]
+        if (likeness := _likeness(person, player.person))
+    ]
+    matched: dict[int, Player] = {}
+    taken: set[Player] = set()
+    for _, place, player in sorted(pairs, key=lambda pair: pair[0], reverse=True):
+        if place not in matched and player not in taken:
+            matched[place] = player
+            taken.add(player)
+    return matched
+
+
+def _renewed(new: Person, old: Person) -> Person:
+    """A person as the list has it. An ID or mail address that only an earlier list had stays."""
+    one, other = new.identity, old.identity
+    if one is not None and other is not None:
+        one = Identity(one.name, one.id or other.id, one.mail or other.mail)
+    return msgspec.structs.replace(new, identity=one or other)
 
 
 def _folded(code: str) -> str:

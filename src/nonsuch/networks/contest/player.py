@@ -35,7 +35,7 @@ NONCES = range(10**11, 9 * 10**11)
 FINAL = frozenset({"code", "name"})
 """Rules by which a contest refuses a hello for good."""
 
-WAITS = frozenset({"pause", "mute"})
+WAITS = frozenset({"pause", "mute", "end"})
 """Rules by which no answer counts until work comes again."""
 
 
@@ -50,6 +50,12 @@ class ContestLost(reporting.Fact, frozen=True):
     """The contest does not answer; the player tries again until it does."""
 
     why: str
+
+
+class OutsideTheMarks(reporting.Fact, frozen=True):
+    """The points of this player are no marks."""
+
+    why: str = "this contest gives marks only for programs of your own"
 
 
 class AnswerCounted(reporting.Fact, frozen=True):
@@ -123,10 +129,8 @@ class ContestPlayer(Caller):
     def take(self, message: object) -> None:
         """Follow the contest."""
         match message:
-            case Welcome(name=name):
-                self._name, self._has_played = name, True
-                self.link.welcomed()
-                self.link.settled()
+            case Welcome(name=name, outside=outside):
+                self._enter(name, is_outside=outside)
             case Work():
                 self._halt()
                 if self._work is None or self._work.first != message.first:
@@ -151,6 +155,13 @@ class ContestPlayer(Caller):
                     self._search()
             case _:
                 pass
+
+    def _enter(self, name: str, *, is_outside: bool) -> None:
+        if is_outside and not self._has_played:
+            self.emit(OutsideTheMarks())
+        self._name, self._has_played = name, True
+        self.link.welcomed()
+        self.link.settled()
 
     # The search.
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import msgspec
 
+from nonsuch.networks.contest.identity import Identity
 from nonsuch.protocols.frames import record_codec
 
 PEOPLE_SUBJECT = "people"
@@ -16,6 +17,14 @@ FIRST_RULES, RULES = 1, 2
 By the first rules, a block paid each time that it was replaced, and a branch that had lost in an
 earlier task could still win.
 """
+
+PROGRAM, NAMECHAIN, BUILT_IN, BROWSER, MINER = (
+    *("program", "namechain", "built-in", "browser", "nonsuch"),
+)
+"""What an answer comes from. The last two say this in their hello."""
+
+PROVIDED = BROWSER, MINER
+"""Players that need no programming."""
 
 
 class _Record(msgspec.Struct, frozen=True, array_like=True):
@@ -30,22 +39,29 @@ class Enrolled(_Record, frozen=True, tag="person"):
     code: str = ""
     kind: str = ""
     muted: bool = False
+    identity: Identity | None = None
 
 
 class Stage(_Record, frozen=True, tag="task"):
-    """The present task of a round. If `bits` is not 0, its blocks need this many zero bits."""
+    """The present task of a round. If `bits` is not 0, its blocks need this many zero bits.
+
+    A round that is `finished` is also `paused`, and cannot go on.
+    """
 
     round: int
     task: int
     bits: int = 0
     paused: bool = False
+    finished: bool = False
 
 
 class Answer(_Record, frozen=True, tag="answer"):
     """An answer that counts, at this Unix time.
 
     Its hash had to have `bits` zero bits. With `chain_bits` it is also a block of the chain.
-    `rules` is the version of the rules by which it was judged.
+    `rules` is the version of the rules by which it was judged. `by` says what it came from; the
+    first rules did not keep that. If it is `outside` the marks, it belongs to the second chain.
+    `most` is the maximum of a person's points in its task, or 0.
     """
 
     at: float
@@ -55,6 +71,9 @@ class Answer(_Record, frozen=True, tag="answer"):
     chain_bits: int
     text: str
     rules: int = FIRST_RULES
+    by: str = ""
+    outside: bool = False
+    most: int = 0
 
     @property
     def name(self) -> str:

@@ -29,6 +29,12 @@ class ContestSettings(Settings, frozen=True):
     takes_free_names: bool = True
     """Whether people without a code may choose a name."""
 
+    marks_all: bool = False
+    """Whether browsers and `nonsuch miner` play for marks too, on the chain of all others."""
+
+    points_max: tuple[int, ...] = (0, 0, 0, 0)
+    """For each task, the points that a person can get in a round; 0 for no maximum."""
+
     adds_start: bool = True
     """Whether the contest first adds a random block, so that students cannot mine before it."""
 

@@ -8,9 +8,9 @@ import msgspec
 
 from nonsuch.reporting import Counter, Gauge
 
-Presence = Literal["absent", "connected", "mining", "silent", "left"]
-"""Not here yet · here, without a block in this task · sends blocks · is connected and sends nothing
-for unusually long · its last connection has ended."""
+Presence = Literal["absent", "connected", "mining", "silent", "refused", "done", "left"]
+"""Not here yet · here, without a recent answer · sends answers that count · sends nothing for
+unusually long · its last line was refused · has all points of this task · has no connection now."""
 
 
 class PersonStatistics(msgspec.Struct, frozen=True, kw_only=True):
@@ -39,7 +39,14 @@ class PersonStatistics(msgspec.Struct, frozen=True, kw_only=True):
     """The sum of `task_points`."""
 
     task_points: tuple[float, ...]
-    """The points in the tasks find, mine, fast and attack."""
+    """The points in the tasks find, mine, fast and attack, rounded as in the files."""
+
+    total: float = 0.0
+    """The points of all rounds."""
+
+    total_rank: int = 0
+    outside: float = 0.0
+    """Points of this round that were won outside the marks."""
 
     blocks: int
     """Blocks in the chain."""
@@ -51,7 +58,10 @@ class PersonStatistics(msgspec.Struct, frozen=True, kw_only=True):
     """The proven work: the expected number of hashes of all accepted answers."""
 
     rate: float
-    """The proven speed in the present task, in hashes a second."""
+    """The proven speed in the present task, in hashes a second; 0 without enough answers."""
+
+    attack_blocks: int = 0
+    """Blocks in the chain that this person has found in *attack*."""
 
     replaced: int = 0
     """Blocks of others that this person's branches have replaced, and that have paid."""
@@ -81,6 +91,16 @@ class ContestStatistics(msgspec.Struct, frozen=True, kw_only=True):
     """find, mine, fast or attack."""
 
     paused: bool
+    finished: bool = False
+    most: int = 0
+    """The points that a person can get in this task; 0 for no maximum."""
+
+    marks_all: bool = False
+    """Whether browsers and `nonsuch miner` play for marks."""
+
+    is_outside: bool = False
+    """Whether `height`, `tip` and `bits` are of the second chain, since only it has players."""
+
     height: Annotated[int, Gauge("Height of the tip")]
     tip: str
     """The hash of the last block in hex."""

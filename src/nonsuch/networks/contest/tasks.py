@@ -8,11 +8,12 @@ the number of bits stays the same, because an attacker must know it for blocks t
 
 from __future__ import annotations
 
+import math
 from collections.abc import Set
 
 import msgspec
 
-from nonsuch.networks.contest.marks import ATTACK, FAST, FIND, START, Marks, texts_of
+from nonsuch.networks.contest.marks import ATTACK, FAST, FIND, START, TEXTS, Marks, texts_of
 from nonsuch.networks.contest.messages import Work
 from nonsuch.networks.contest.pace import Pace
 from nonsuch.networks.contest.records import RULES, Answer, Stage
@@ -81,18 +82,32 @@ class Tasks:
         """The zero bits that the next block needs."""
         return self._settings.zero_bits or self._marks.stage.bits or self._pace.bits(unix)
 
+    @property
+    def most(self) -> int:
+        """The maximum of a person's points. A task keeps that of its first answer."""
+        stage, answers = self._marks.stage, self._marks.answers
+        if answers and (answers[-1].round, answers[-1].task) == (stage.round, stage.task):
+            return answers[-1].most
+        return self._settings.points_max[stage.task - 1]
+
+    def is_done(self, word: str) -> bool:
+        """Whether a person can get no more points in this task."""
+        task, most = self._marks.stage.task, self.most or math.inf
+        most = min(most, TEXTS) if task == FIND else most
+        return self._marks.found(word).points[task - 1] >= most
+
     def changes_at(self, unix: float) -> float:
         """The time when a block needs fewer bits, if none comes; infinite if it never does."""
         stage = self._marks.stage
         if self._settings.zero_bits or stage.bits or stage.task == FIND or stage.paused:
-            return float("inf")
+            return math.inf
         return self._pace.changes_at(unix)
 
     def work(self, word: str, unix: float) -> Work | None:
         """What a player should search; None if it has found all texts."""
         stage = self._marks.stage
         if stage.task == FIND:
-            done = self._marks.standing(word).texts
+            done = self._marks.found(word).texts
             left = (each for each in self._texts() if each not in done)
             return next((Work(each, self._texts()[each]) for each in left), None)
         bits = self.bits(unix)
@@ -117,7 +132,7 @@ class Tasks:
 
     def counted(self, word: str, unix: float, *, is_block: bool) -> bool:
         """An answer was counted. Returns whether the player needs another number of bits now."""
-        if is_block and self._marks.stage.task != ATTACK:
+        if is_block and not self._marks.stage.bits:
             self._pace.follow(unix)
         if self._marks.stage.task != FAST:
             return False

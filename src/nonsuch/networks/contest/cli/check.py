@@ -16,7 +16,7 @@ from nonsuch.cli.terminal import output, printable
 from nonsuch.live.files import write_common
 from nonsuch.live.journal.backups import back_up
 from nonsuch.live.journal.file import locked
-from nonsuch.networks.contest.chainfile import COLUMNS, answers_of, marks_of, with_header
+from nonsuch.networks.contest.chainfile import COLUMNS, answers_of, results_of, with_header
 from nonsuch.networks.contest.cli.marks import (
     CHAIN,
     JOURNAL,
@@ -54,7 +54,7 @@ def check(
     if not any((folder / name).exists() for name in (JOURNAL, CHAIN)):
         raise LocalError(f"{folder} has no contest: name the folder that --data had")
     _complete(folder)
-    marks = marks_of(answers_of(_chain_rows(folder / CHAIN), CHAIN), CHAIN)
+    marks = results_of(answers_of(_chain_rows(folder / CHAIN), CHAIN), CHAIN).marks
     found = _scores_of(folder / SCORES)
     names = {word: name for (_, word), (name, _) in found.items()}
     missing = {word for people in marks.rounds.values() for word in people} - names.keys()
@@ -109,7 +109,7 @@ def _complete(folder: Path) -> None:
     whole, written = chain_bytes(answers), with_header(_chain_text(path)) if path.exists() else b""
     if written == whole or not whole.startswith(written):
         return  # It is complete, or people have changed it.
-    marks = marks_of(enumerate(answers, 1), JOURNAL)
+    marks = results_of(enumerate(answers, 1), JOURNAL).marks
     names = {each.word: each.name for each in found if isinstance(each, Enrolled)}
     scores = folder / SCORES
     separator = _separator_of(read_table_text(scores) if scores.exists() else "")

@@ -24,6 +24,7 @@ from nonsuch.cli.serving import (
     serve_metrics,
     tell_time,
 )
+from nonsuch.errors import LocalError
 from nonsuch.live.driver import Node
 from nonsuch.live.tcp import Address, Listener
 from nonsuch.networks.contest import namechain as mit
@@ -32,14 +33,16 @@ from nonsuch.networks.contest.cli.dashboard import contest_page
 from nonsuch.networks.contest.cli.marks import JOURNAL, MarksFiles
 from nonsuch.networks.contest.cli.students import read_people
 from nonsuch.networks.contest.contest import Contest
+from nonsuch.networks.contest.judge import ANSWERS_MAX
 from nonsuch.networks.contest.lines import LineWire, PlayerWire
-from nonsuch.networks.contest.marks import MINE
+from nonsuch.networks.contest.marks import MINE, TASKS
 from nonsuch.networks.contest.people import Person
 from nonsuch.networks.contest.player import ContestPlayer
 from nonsuch.networks.contest.settings import ContestSettings
 from nonsuch.protocols import services
 from nonsuch.reporting import Fact
 from nonsuch.text.addresses import own_host
+from nonsuch.text.quantities import check_bounds, parse_number
 from nonsuch.text.tables import SEPARATORS
 from nonsuch.work.namechain import BLOCK_CHARACTERS_MAX, ZERO_BITS
 
@@ -48,8 +51,6 @@ SETTINGS = options.options_of(ContestSettings())
 PRACTICE = {"miner10k": 1e4, "miner300k": 3e5, "miner3m": 3e6}
 """The built-in miners, and their hashes a second: a first try in Python is between the first two,
 and a good program in C is faster than the last one."""
-
-BUILT_IN = "built-in"
 
 SWITCH_SECONDS = 0.0005
 """How long Python's other threads wait for the one that reads lines. With its usual 5 ms, the
@@ -82,6 +83,13 @@ def contest(
     block_seconds: float = SETTINGS.block_seconds,
     zero_bits: int = SETTINGS.zero_bits,
     task: int = SETTINGS.task,
+    max_points: Annotated[
+        str | None,
+        option("N[,N,N,N]", "Maximum points in each task of a round", usual="no maximum"),
+    ] = None,
+    mark_all: Annotated[
+        bool, flag("Marks for browsers and `nonsuch miner` too", "--mark-all")
+    ] = False,
     data: Annotated[
         Path | None, option("FOLDER", "Folder that keeps all points", usual="none")
     ] = None,
@@ -114,6 +122,8 @@ def contest(
         block_seconds=block_seconds,
         zero_bits=zero_bits,
         task=task,
+        marks_all=mark_all,
+        points_max=_maxima("0" if max_points is None else max_points),
         takes_free_names=students is None,
         connections_max=connections_possible(ContestSettings().connections_max, log),
     )
@@ -136,7 +146,7 @@ def contest(
     if kept is None:
         log(PointsNotKept())
     miners = {secrets.token_hex(16): name for name in PRACTICE} if practice else {}
-    people += (Person(name, code, BUILT_IN) for code, name in miners.items())
+    people += (Person(name, code, records.BUILT_IN) for code, name in miners.items())
     core = Contest(settings, new_rng(), origin_seconds(), people)
     jobs: list[Job] = [tell_time, serve_metrics(metrics, core.statistics, log)]
     jobs += (_miner(code, PRACTICE[name]) for code, name in miners.items())
@@ -159,6 +169,19 @@ def contest(
         json=json,
     )
     return Service(core, log, *jobs, watching=watching, listeners=listeners, journal=kept).run()
+
+
+def _maxima(text: str) -> tuple[int, ...]:
+    """The maximum of each task. One number is that of all."""
+    maxima = tuple(parse_number(each, "--max-points") for each in text.split(","))
+    if len(maxima) not in (1, len(TASKS)):
+        raise LocalError(
+            f"--max-points needs one number, or one for each task such as 5,10,10,10, not"
+            f" {text[:40]!r}"
+        )
+    for each in maxima:
+        check_bounds(each, "--max-points", 0, ANSWERS_MAX)
+    return maxima * (len(TASKS) // len(maxima))
 
 
 def _miner(code: str, rate: float) -> Job:

@@ -89,7 +89,7 @@ class MarksFiles:
         """The number of answers, and their scores."""
         marks = self._core.marks
         names = {each.word: each.person.name for each in self._core.people}
-        return len(marks.answers), score_bytes(marks, names, self._separator)
+        return len(self._core.results.answers), score_bytes(marks, names, self._separator)
 
     def _write(self, count: int, scores: bytes) -> None:
         """Write the scores, and then their answers: if these are complete, so are the scores.
@@ -97,7 +97,7 @@ class MarksFiles:
         The last call may come while a thread still does the one before.
         """
         with self._writing:
-            self._write_both(self._core.marks.answers, count, scores)
+            self._write_both(self._core.results.answers, count, scores)
 
     def _write_both(self, answers: Sequence[Answer], count: int, scores: bytes) -> None:
         try:

@@ -8,16 +8,15 @@ from nonsuch.cli.terminal import live_line
 from nonsuch.live.tcp import Address
 from nonsuch.networks.contest.lines import PlayerWire
 from nonsuch.networks.contest.player import ContestPlayer
+from nonsuch.networks.contest.records import MINER
 from nonsuch.search.engines.engine import Engine
 from nonsuch.text.addresses import Place
 from nonsuch.text.words import format_count
 
-AGENT = "nonsuch"
-
 
 def play_contest(place: Place, name: str, log: Logger, engine: Engine) -> int:
     """Mine in the contest at this place until a signal. `name` is a student's code or free name."""
-    core = ContestPlayer(name, new_rng(), agent=AGENT)
+    core = ContestPlayer(name, new_rng(), agent=MINER)
 
     def line(_now: float) -> str:
         now = core.statistics()

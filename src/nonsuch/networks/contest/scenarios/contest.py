@@ -1,14 +1,15 @@
 """A contest, its lecturer, students and some cheats, with random faults.
 
-The lecturer begins tasks and rounds, and pauses them. The contest crashes, often between a decision
-and its record, and restarts from its disk. Students crash or freeze, and links are cut. Whenever
-the contest reports a change or a player hears `OK`, these must hold:
+The lecturer begins, pauses and finishes tasks and rounds. The contest crashes, often between a
+decision and its record, and restarts from its disk. Students crash or freeze, and links are cut.
+Whenever the contest reports a change or a player hears `OK`, these must hold:
 
 * each `OK` has its answer on the disk, and the disk never loses or changes an answer;
 * each answer on the disk keeps the rules of its task, and none counts twice (`referee`);
 * no answer counts in a pause, or for another person than its sender;
 * the contest has the referee's points. So a point never changes, except that during *attack* a
   block of this task has its point only while it is in the chain. A replaced block pays once;
+* a student's browser plays outside the marks: its answers change nothing of this;
 * a task that has ended gets no more answers, and keeps its blocks and points, also after a crash.
 
 Then all faults end, and each student must get another answer counted.
@@ -25,7 +26,7 @@ from nonsuch.networks.contest.contest import Contest
 from nonsuch.networks.contest.people import Person
 from nonsuch.networks.contest.plan import PLAN
 from nonsuch.networks.contest.player import AnswerCounted, ContestPlayer
-from nonsuch.networks.contest.records import Answer
+from nonsuch.networks.contest.records import BROWSER, Answer
 from nonsuch.networks.contest.scenarios.cheats import ABSENT, CHEATS, Cheat
 from nonsuch.networks.contest.scenarios.referee import ATTACK, FAST, Referee
 from nonsuch.networks.contest.settings import ContestSettings
@@ -70,6 +71,7 @@ class Play(Scenario[Story]):
         self.cheats = tuple(rng.sample(CHEATS, rng.randint(0, len(CHEATS))))
         self._cheats = [*self.cheats, *["overtakes2"] * ("overtakes" in self.cheats)]
         self._students = self.member_names(rng.randint(2, 4))
+        self._browsers = [BROWSER] * (rng.random() < 0.3)
         self._referee = Referee()
         self._heard: Counter[str] = Counter()
         self._task, self._is_paused = (0, 0), False
@@ -85,7 +87,7 @@ class Play(Scenario[Story]):
             listens=True,
             **some_clock(world.rng),
         )
-        for name in (*self._students, *self._cheats):
+        for name in (*self._students, *self._cheats, *self._browsers):
             rate = self._rate * world.rng.uniform(0.5, 1.5)
             world.add(
                 name, partial(self._player, name), hash_rate=rate, **links, **some_clock(world.rng)
@@ -94,6 +96,8 @@ class Play(Scenario[Story]):
     def _player(self, name: str) -> Cheat | ContestPlayer:
         if name in self._cheats:
             return Cheat(name, self._referee.answers, self.world.new_rng())
+        if name == BROWSER:
+            return ContestPlayer(self._students[0], self.world.new_rng(), agent=BROWSER)
         return ContestPlayer(name, self.world.new_rng())
 
     def play(self) -> Story:
@@ -101,10 +105,8 @@ class Play(Scenario[Story]):
         self.after(self.rng.uniform(0.1, self._button_seconds), self._direct)
         self.run_faults()
         self.world.run(self.world.seconds + 2 * FAULT_SECONDS_MAX)  # A planned crash may follow.
-        self.end_faults((CONTEST, *self._students), leaving=self._cheats)
-        self._press(controls.Begin())
-        while self._contest.marks.stage.task != FAST:  # There, slow students get points too.
-            self._press(controls.NextTask())
+        self.end_faults((CONTEST, *self._students), leaving=(*self._cheats, *self._browsers))
+        self._press(controls.ChooseTask(FAST))  # There, slow students get points too.
         before = self._heard.copy()
         self.wait_until(
             lambda: len(self._heard - before) >= len(self._students),
@@ -127,7 +129,8 @@ class Play(Scenario[Story]):
             self._press(controls.Begin() if stage.paused else controls.Pause())
         else:
             is_again = chance < (0.6 if stage.task == ATTACK else 0.3)
-            self._press(controls.NewRound() if is_again else controls.NextTask())
+            other = controls.NextTask() if chance < 0.9 else controls.ChooseTask(ATTACK)
+            self._press(controls.NewRound() if is_again else other)
         self.decided(CONTEST)
         stage = self._contest.marks.stage
         longest = 4 if stage.task == ATTACK and not stage.paused else 2
@@ -158,7 +161,7 @@ class Play(Scenario[Story]):
     def hear(self, told: Told) -> None:
         """Check everything whenever people can see a change."""
         match told.fact:
-            case AnswerCounted():
+            case AnswerCounted() if told.node != BROWSER:
                 self._heard[told.node] += 1
                 self._judge_disk()
             case facts.BlockAccepted() | facts.AnswerAccepted():
@@ -167,6 +170,8 @@ class Play(Scenario[Story]):
                 self._judge_points()
             case facts.TaskBegan() | facts.TaskPaused() as fact:
                 self._enter((fact.round, fact.number), isinstance(fact, facts.TaskPaused))
+            case facts.ContestFinished():
+                self._enter(self._task, is_paused=True)
             case facts.Restored():
                 stage = self._contest.marks.stage
                 self._enter((stage.round, stage.task), stage.paused)
@@ -184,6 +189,7 @@ class Play(Scenario[Story]):
         """Give the new answers on the disk to the referee."""
         known = self._referee.answers
         kept = [each for each in self.world.records(CONTEST) if isinstance(each, Answer)]
+        kept = [each for each in kept if each.by != BROWSER]
         if kept[: len(known)] != known:
             raise Broken("the disk has lost or changed an answer")
         for answer in kept[len(known) :]:

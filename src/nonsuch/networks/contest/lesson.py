@@ -1,0 +1,167 @@
+"""The course of a lesson: its tasks and rounds, its pauses, and its end.
+
+There are two chains, each with its `Judge`. Students' own programs play on the first one, for
+marks. Browsers and `nonsuch miner` play the same tasks on the second one, outside the marks. On one
+chain they would take the blocks of slower programs, and raise the zero bits for all.
+"""
+
+from __future__ import annotations
+
+import itertools
+import random
+
+from msgspec import structs
+
+from nonsuch.core import BaseCore
+from nonsuch.errors import LocalError
+from nonsuch.networks.contest import facts
+from nonsuch.networks.contest.blocks import Refusal, split
+from nonsuch.networks.contest.judge import Judge
+from nonsuch.networks.contest.marks import FIND, START, TASKS, Results
+from nonsuch.networks.contest.messages import TaskChanged
+from nonsuch.networks.contest.people import People, Player
+from nonsuch.networks.contest.records import (
+    ANSWERS_SUBJECT,
+    PROVIDED,
+    RULES,
+    TASK_SUBJECT,
+    Answer,
+    Stage,
+)
+from nonsuch.networks.contest.settings import ContestSettings
+
+CONTEST_NAME = "contest"
+START_BITS = 8
+"""The name in the block that the contest adds first, and its zero bits."""
+
+
+class Lesson:
+    """Runs the tasks of a contest with the `core` that owns it."""
+
+    def __init__(
+        self, core: BaseCore, settings: ContestSettings, people: People, results: Results
+    ) -> None:
+        self._core = core
+        self._settings = settings
+        self._people = people
+        self.results = results
+        self.marked = Judge(core, settings, people, results, is_outside=False)
+        self.outside = Judge(core, settings, people, results, is_outside=True)
+        self.judges = self.marked, self.outside
+
+    @property
+    def stage(self) -> Stage:
+        """The present task."""
+        return self.results.marks.stage
+
+    def judge_of(self, by: str) -> Judge:
+        """The judge of the answers that come from this kind of player."""
+        return self.outside if by in PROVIDED and not self._settings.marks_all else self.marked
+
+    # The beginning.
+
+    def restore(self, answer: Answer) -> None:
+        """Add an answer from the journal. Raises `LocalError` if it does not count."""
+        try:
+            self.results.add(answer)
+        except Refusal as refusal:
+            raise LocalError(
+                f"the journal has an answer that does not count: {answer.text!r} ({refusal});"
+                " restore a copy of the journal, or begin with another folder"
+            ) from None
+
+    def resume(self) -> None:
+        """All records are read: go on with the task that was interrupted."""
+        core, results, stage = self._core, self.results, self.stage
+        for answer in results.answers:
+            if (player := self._people.by_word.get(answer.name)) is not None:
+                player.heard_unix = answer.at  # It was here, and has left.
+        for judge in self.judges:
+            judge.resume()
+        people = len(self._people.by_word)
+        core.emit(facts.Restored(len(results.answers), people, results.marks.tip.height))
+        if stage.finished:
+            core.emit(facts.ContestFinished(stage.round))
+        elif self.marked.tasks.most != self._settings.points_max[stage.task - 1]:
+            core.emit(facts.MaximumKept(TASKS[stage.task], self.marked.tasks.most))
+
+    def add_start(self, rng: random.Random) -> None:
+        """Add a random block, or students could find the first ones at home."""
+        tip, at = self.results.marks.tip.block.id.hex(), self.marked.at
+        beginning = f"{tip} {CONTEST_NAME} {rng.getrandbits(64)}"
+        texts = (f"{beginning}{number}" for number in itertools.count())
+        text = next(each for each in texts if split(each).bits >= START_BITS)
+        answer = Answer(at, 1, START, START_BITS, START_BITS, text, RULES)
+        self.results.add(answer)
+        self._core.keep(ANSWERS_SUBJECT, answer)
+
+    # The tasks.
+
+    def begin(self, round_: int, task: int) -> None:
+        """Begin a task, and tell all players."""
+        self._enter(self.marked.tasks.stage(round_, task, self.marked.at))
+        self._core.emit(facts.TaskBegan(round_, task, TASKS[task]))
+        for player in self._people:
+            for number in player.sessions:
+                self._core.send(number, TaskChanged(task, TASKS[task]))
+        for judge in self.judges:
+            judge.begin()
+
+    def choose(self, task: int) -> None:
+        """Begin this task. A task that has ended is final, so it can only begin in a new round."""
+        stage = self.stage
+        self.begin(stage.round + (stage.finished or task <= stage.task), task)
+
+    def next_task(self) -> None:
+        """Begin the next task. The end follows the last one, and a new round follows the end."""
+        stage = self.stage
+        if stage.finished:
+            self.choose(FIND)
+        elif stage.task + 1 in TASKS:
+            self.choose(stage.task + 1)
+        else:
+            self.finish()
+
+    def go_on(self) -> None:
+        """End a pause. After the end, begin a new round."""
+        stage = self.stage
+        if stage.finished:
+            self.choose(FIND)
+        elif stage.paused:
+            began = facts.TaskBegan(stage.round, stage.task, TASKS[stage.task])
+            self._turn(structs.replace(stage, paused=False), began)
+
+    def pause(self) -> None:
+        """Refuse all answers for a while."""
+        stage = self.stage
+        if not stage.paused:
+            paused = facts.TaskPaused(stage.round, stage.task, TASKS[stage.task])
+            self._turn(structs.replace(stage, paused=True), paused)
+
+    def finish(self) -> None:
+        """End the round: its points are final."""
+        stage = self.stage
+        if not stage.finished:
+            ended = structs.replace(stage, paused=True, finished=True)
+            self._turn(ended, facts.ContestFinished(stage.round))
+
+    def _turn(self, stage: Stage, fact: object) -> None:
+        """Stop the present task, or let it go on."""
+        self._enter(stage)
+        self._core.emit(fact)
+        for judge in self.judges:
+            judge.turn()
+
+    def _enter(self, stage: Stage) -> None:
+        self.results.begin(stage)
+        self._core.replace(TASK_SUBJECT, stage)
+
+    def mute(self, player: Player, *, muted: bool) -> None:
+        """Refuse the answers of a person, or take them again."""
+        if player.muted == muted:
+            return
+        player.muted = muted
+        self.marked.keep_person(player)
+        self._core.emit(facts.PersonMuted(player.person.name, player.word, muted))
+        for judge in self.judges:
+            judge.direct(player, judge.sessions_of(player))
