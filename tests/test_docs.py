@@ -175,7 +175,7 @@ def test_the_program_s_options_are_really_found() -> None:
     alone = {"solve", "verify", "bench", "info", "simulate", "study"}
     pool = {"pool", "miner", "submit", "status", "cancel"}
     race = {"race", "race node", "race keeper", "race ledger"}
-    alone |= {"up", "replay", "learn", "contest", "contest check", "files"}
+    alone |= {"up", "replay", "learn", "contest", "contest check", "contest students", "files"}
     alone |= {"journal", "journal backup", "journal mend", "journal restore"}
     chains = {"gossip", "peer", "ask", "coordinator", "agent"}
     bitcoin = {"bitcoin", "bitcoin pool", "bitcoin miner", "bitcoin node", "bitcoin doctor"}

@@ -9,8 +9,9 @@ from pathlib import Path
 import pytest
 
 from nonsuch import LocalError
-from nonsuch.networks.contest.cli.students import CODE_DIGITS, STUDENTS_MAX, read_people
-from nonsuch.networks.contest.people import Person
+from nonsuch.networks.contest.cli.lists.codes import CODE_DIGITS
+from nonsuch.networks.contest.cli.lists.rows import STUDENTS_MAX
+from nonsuch.networks.contest.cli.students import read_people
 
 NAMES = ["Anna Müller", "Çağla O'Neill", "Jean-Luc de la Tour"]
 
@@ -77,7 +78,7 @@ def kept(folder: Path, encoding: str = "utf-8-sig", separator: str = ",") -> lis
     ],
 )
 def test_one_list_gives_the_same_people_however_it_was_exported(tmp_path, content):
-    people, codes, _ = read_people(written(tmp_path, content))
+    people, codes, *_ = read_people(written(tmp_path, content))
     assert [each.name for each in people] == NAMES
     assert len({each.code for each in people}) == 3
     assert all(re.fullmatch(rf"[1-9]\d{{{CODE_DIGITS - 1}}}", each.code) for each in people)
@@ -119,7 +120,7 @@ def test_the_codes_stand_beside_the_lecturer_s_columns_and_the_list_stays_as_it_
     people, *_ = read_people(path)
     header, *rows = kept(tmp_path)
     assert header[:5] == ["First name", "Last name", "ID number", "Email address", "Groups"]
-    assert header[5:] == ["code", "shown as"]
+    assert header[5:] == ["code", "shown as", "known by name", "known by ID", "known by mail"]
     assert rows[0] == [
         "Anna",
         "Müller",
@@ -128,6 +129,7 @@ def test_the_codes_stand_beside_the_lecturer_s_columns_and_the_list_stays_as_it_
         "A, B",
         people[0].code,
         "Anna Müller",
+        *("Anna Müller", "12345", "anna@example.org"),
     ]
     assert [row[5] for row in rows] == [each.code for each in people]
     assert path.read_text(encoding="utf-8") == MOODLE
@@ -166,11 +168,14 @@ def test_equal_names_are_told_apart_and_keep_their_numbers(tmp_path):
 
 def test_a_name_that_the_lecturer_has_chosen_is_shown(tmp_path):
     path = written(tmp_path, "name,number\nAnna Berg,1111\nBob Carr,2222\n")
-    people, codes, _ = read_people(path)
+    people, codes, *_ = read_people(path)
     codes.write_bytes(codes.read_bytes().replace(f"{people[0].code},Anna Berg".encode(), b"77,Owl"))
     for content in (path.read_text(), "name,number\nAnne Berg,1111\nBob Carr,2222\n"):
         again, *_ = read_people(written(tmp_path, content))
-        assert again == (Person("Owl", "77"), people[1])
+        assert [(each.name, each.code) for each in again] == [
+            ("Owl", "77"),
+            ("Bob Carr", people[1].code),
+        ]
 
 
 def test_a_comma_stands_between_last_and_first_name_or_before_a_suffix(tmp_path):
@@ -180,13 +185,13 @@ def test_a_comma_stands_between_last_and_first_name_or_before_a_suffix(tmp_path)
 
 def test_codes_of_the_lecturer_are_used_and_only_missing_ones_are_made(tmp_path):
     path = written(tmp_path, "name;code\nAnna;0471\nBob;4712\n")
-    people, codes, _ = read_people(path)
-    assert people == (Person("Anna", "0471"), Person("Bob", "4712"))
+    people, codes, *_ = read_people(path)
+    assert [(each.name, each.code) for each in people] == [("Anna", "0471"), ("Bob", "4712")]
     assert codes == path
     assert list(tmp_path.iterdir()) == [path]
     path = written(tmp_path, "name;code\nAnna;0471\nBob;\n")
-    people, codes, _ = read_people(path)
-    assert kept(tmp_path, separator=";")[1:] == [
+    people, codes, *_ = read_people(path)
+    assert [row[:3] for row in kept(tmp_path, separator=";")[1:]] == [
         ["Anna", "0471", "Anna"],
         ["Bob", people[1].code, "Bob"],
     ]
@@ -198,11 +203,11 @@ def test_codes_of_the_lecturer_are_used_and_only_missing_ones_are_made(tmp_path)
     [
         ("", "names.csv is empty: write one name on each line"),
         ("name,code\n", "names.csv has no names: write one in each row"),
-        ("Anna,4711\nBob,4712\n", "no row with the names of its columns: write a first row"),
+        ("Anna,4711\nBob,4712\n", "for example: --name-column 1"),
         ("code,group\n4711,A\n", 'no column with names: write "name" above it'),
         ("Course 5,\n\nname,mail\nAnna,a@b.c\n,b@b.c\n", "row 5 has no name: write one, or delete"),
-        ("name,code\nAnna,k7\nBob,48\nCleo,K7\n", "rows 2 and 4 have the same code 'K7': delete"),
-        ("name,code\nAnna,47 11\n", "row 2: the code '47 11' must be one word"),
+        ("name,code\nAnna,k7\nBob,48\nCleo,K7\n", "rows 2 and 4 have the same code: delete"),
+        ("name,code\nAnna,47 11\n", "row 2: the code must be one word"),
         ("name,code\nBerg, Anna, 4711\n", "row 2 has 3 cells, and the header has 2: put quot"),
         ('name,code\nAnna,1\n"Bob,2\nCleo,3\n', r'row 3: a quotation mark \("\) is missing'),
         (f"name\n{'A' * 65}\n", "row 2: the name has 65 characters; the limit is 64: shorten it"),

@@ -1,7 +1,8 @@
 """Tables as spreadsheets, schools and people save them: CSV with one of several separators.
 
 A title, a date or empty rows may stand above the row with the names of the columns. Rows have the
-numbers that a spreadsheet shows, for messages.
+numbers that a spreadsheet shows, for messages. A cell that we write stays text (`as_text`), and
+reading gives the cell back as it was.
 """
 
 from __future__ import annotations
@@ -11,13 +12,13 @@ import io
 import logging
 import re
 import unicodedata
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Callable, Collection, Iterable, Sequence
 from functools import partial
 from pathlib import Path
 from typing import NamedTuple
 
 from nonsuch.errors import LocalError
-from nonsuch.text.encodings import read_text
+from nonsuch.text.encodings import escape_controls, read_text
 
 _log = logging.getLogger(__name__)
 
@@ -31,11 +32,24 @@ CELLS_MAX = 10**7
 """A table with more of them, empty ones included, is no list that people keep."""
 
 SEPARATORS = (",", ";", "\t", "|")
-_NOT_SEPARATED = "\x1f"
+NOT_SEPARATED = "\x1f"
 """Separates the columns of a list that has only one: such names may have commas in them."""
 
-_FORMULA_SIGNS = ("=", "+", "-", "@", "\t", "\r", "'")
-"""With these at its beginning, a cell is a formula, or would lose its first character."""
+_FILLED_LINE = re.compile(r'[^\s,;|"].*')
+
+_CELL_START = r"""((?:^|[,;|\t\n])(?:[^\S\t\n]|["\u200b-\u200d\u2060\ufeff])*+)"""
+"""A spreadsheet may split a row at another separator than ours, and may drop blanks and quotes."""
+
+_SIGN = r"(?='*+[-=+@\uff0d\uff1d\uff0b\uff20\ufe63\ufe66\ufe62\ufe6b])"
+"""What begins a formula, also in its wide and small forms."""
+
+_FORMULA = re.compile(_CELL_START + _SIGN)
+_MARKED = re.compile(f"{_CELL_START}'{_SIGN}")
+_NEGATIVE = re.compile(r"-[0-9]+([.,][0-9]+)?")
+
+_UNUSUAL = re.compile(r"[^ -~]|\\(?=u[0-9a-f]{4})")
+_ESCAPE = re.compile(r"\\u([0-9a-f]{4})")
+_DIRECTION_MARKS = "\u200e\u200f\u061c"
 
 _DECLARATION = re.compile(r'"?sep=(.)"?[,;\t]*\n', re.IGNORECASE)
 """The first line by which some programs tell Excel the separator. Excel does not show it."""
@@ -52,14 +66,14 @@ class Row(NamedTuple):
 
 
 class Table(NamedTuple):
-    """A row has one cell for each column. A plain list, without a header, has no `columns`."""
+    """A row has one cell for each column."""
 
     separator: str
     columns: Sequence[str]
     rows: Sequence[Row]
 
 
-class _Reading(NamedTuple):
+class Reading(NamedTuple):
     """A file as it looks with one separator."""
 
     separator: str
@@ -67,13 +81,14 @@ class _Reading(NamedTuple):
     broken: str
     """Why the rest cannot be read."""
 
-    def header(self, known: Collection[str]) -> tuple[int, int, int]:
-        """The known columns and all columns of the best header, and minus its place in `rows`."""
-        return max(
-            (sum(folded(each) in known for each in row.cells), len(row.cells), -place)
-            for place, row in enumerate(self.rows)
-            if place < HEADER_ROWS_MAX
-        )
+    def table(self, file: str, columns: Sequence[str], rows: Sequence[Row]) -> Table:
+        """These of its rows as a table. Raises `LocalError` if they do not fit the columns."""
+        if self.broken:
+            raise LocalError(f"{file}, {self.broken}")
+        if len(rows) * len(columns) > CELLS_MAX:
+            raise LocalError(f"{file} has more than {CELLS_MAX} cells: check that it is a list")
+        separator = SEPARATORS[0] if self.separator == NOT_SEPARATED else self.separator
+        return Table(separator, columns, [_fitted(file, row, len(columns)) for row in rows])
 
 
 def folded(name: str) -> str:
@@ -81,35 +96,50 @@ def folded(name: str) -> str:
     return "".join(filter(str.isalnum, unicodedata.normalize("NFKD", name.casefold())))
 
 
-def read_table(path: Path, known: Collection[str]) -> Table:
-    """Read a table that has at least one of the `known` columns (`folded`), or is a plain list.
+def read_table(path: Path, known: Collection[str], lines_max: int = FILE_BYTES_MAX) -> Table:
+    """Read a table that has at least one of the `known` columns (`folded`).
 
     Raises `LocalError`, with the row, for a file that cannot be understood.
     """
+    found = find_header(
+        readings_of(path, lines_max), lambda cells: sum(folded(each) in known for each in cells)
+    )
+    if found is None:
+        raise LocalError(
+            f"{path.name} has no row with the names of its columns: check that it is the right file"
+        )
+    reading, place = found
+    return reading.table(path.name, reading.rows[place].cells, reading.rows[place + 1 :])
+
+
+def readings_of(path: Path, lines_max: int) -> list[Reading]:
+    """The file with each separator that it may have. It counts the lines first: that is quick."""
     text = read_table_text(path).replace("\r", "\n")
-    separators: Sequence[str] = (_NOT_SEPARATED, *SEPARATORS)
+    if (lines := sum(1 for _ in _FILLED_LINE.finditer(text))) > lines_max:
+        raise LocalError(
+            f"{path.name} has {lines} rows; the limit is {lines_max}: check that it is the right"
+            " file"
+        )
+    separators = [NOT_SEPARATED, *(each for each in SEPARATORS if each in text)]
     if declared := _DECLARATION.match(text):
-        separators, text = declared[1], text[declared.end() :]
-    readings = [reading for each in separators if (reading := _read(text, each)).rows]
-    if not readings:
-        raise LocalError(f"{path.name} is empty: write one name on each line")
-    best = max(readings, key=lambda reading: reading.header(known)[:2])
-    count, _, place = best.header(known)
-    if not count:
-        if any(len(row.cells) > 1 for reading in readings for row in reading.rows):
-            raise LocalError(
-                f"{path.name} has no row with the names of its columns:"
-                " write a first row, such as: name, code"
-            )
-        return Table(SEPARATORS[0], (), best.rows)
-    if best.broken:
-        raise LocalError(f"{path.name}, {best.broken}")
-    header, *rows = best.rows[-place:]
-    if len(rows) * len(header.cells) > CELLS_MAX:
-        raise LocalError(f"{path.name} has more than {CELLS_MAX} cells: check that it is a list")
-    separator = SEPARATORS[0] if best.separator == _NOT_SEPARATED else best.separator
-    rows = [_fitted(path.name, row, len(header.cells)) for row in rows]
-    return Table(separator, header.cells, rows)
+        separators, text = [declared[1]], text[declared.end() :]
+    return [_read(text, each) for each in separators] if lines else []
+
+
+def find_header(
+    readings: Iterable[Reading], score: Callable[[Sequence[str]], int]
+) -> tuple[Reading, int] | None:
+    """The row with the highest score above 0: its reading, and its place there.
+
+    Of equal rows, the one with more cells wins, and then the first one.
+    """
+    headers = [
+        ((points, len(row.cells), -place), reading, place)
+        for reading in readings
+        for place, row in enumerate(reading.rows[:HEADER_ROWS_MAX])
+        if (points := score(row.cells))
+    ]
+    return max(headers, key=lambda each: each[0])[1:] if headers else None
 
 
 def read_table_text(path: Path) -> str:
@@ -140,18 +170,18 @@ def _is_likely(word: str) -> bool:
     return is_cased and has_others and "".join(accented).isalpha() and not accented & _ELSEWHERE
 
 
-def _read(text: str, separator: str) -> _Reading:
+def _read(text: str, separator: str) -> Reading:
     rows: list[Row] = []
     reader = csv.reader(io.StringIO(text), delimiter=separator, strict=True)
     number = 0
     try:
         for number, cells in enumerate(reader, 1):
-            if any(map(str.strip, cells)):
-                rows.append(Row(number, cells))
+            if any(map(_FILLED_LINE.search, cells)):
+                rows.append(Row(number, [from_text(each) for each in cells]))
     except csv.Error:
         advice = 'a quotation mark (") is missing, or one too many'
-        return _Reading(separator, rows, f"row {number + 1}: {advice}")
-    return _Reading(separator, rows, "")
+        return Reading(separator, rows, f"row {number + 1}: {advice}")
+    return Reading(separator, rows, "")
 
 
 def _fitted(file: str, row: Row, width: int) -> Row:
@@ -165,20 +195,41 @@ def _fitted(file: str, row: Row, width: int) -> Row:
 
 
 def as_text(cell: str) -> str:
-    """A cell that no spreadsheet takes for a formula: a name may begin with = + - or @.
+    r"""A cell that is no formula for a spreadsheet, and that cannot steer a terminal.
 
-    The mark is the one that people type for the same purpose. `from_text` removes it.
+    A formula gets the mark that people type for the same purpose: `'=1+1`. Control characters and
+    direction marks become `\u001b`. A number stays a number. `from_text` gives the cell back.
     """
-    return f"'{cell}" if cell.startswith(_FORMULA_SIGNS) else cell
+    if _NEGATIVE.fullmatch(cell):
+        return cell
+    return _FORMULA.sub(r"\1'", _UNUSUAL.sub(_escaped, cell))
 
 
 def from_text(cell: str) -> str:
     """The cell before `as_text`."""
-    return cell[1:] if cell[:1] == "'" and cell[1:].startswith(_FORMULA_SIGNS) else cell
+    if "'" not in cell and "\\" not in cell:  # Nearly all cells of a large table.
+        return cell
+    return _ESCAPE.sub(_unescaped, _MARKED.sub(r"\1", cell))
+
+
+def _is_escaped(character: str) -> bool:
+    return character in f"\\{_DIRECTION_MARKS}" or escape_controls(character) != character
+
+
+def _escaped(found: re.Match[str]) -> str:
+    return f"\\u{ord(found[0]):04x}" if _is_escaped(found[0]) else found[0]
+
+
+def _unescaped(found: re.Match[str]) -> str:
+    character = chr(int(found[1], 16))
+    return character if _is_escaped(character) else found[0]
 
 
 def table_bytes(separator: str, rows: Iterable[Sequence[str]]) -> bytes:
-    """A table for spreadsheets. Excel finds accents only with a mark, and tabs only in UTF-16."""
+    """A table for spreadsheets, with each cell `as_text`.
+
+    Excel finds accents only with a byte-order mark, and tabs only in UTF-16.
+    """
     text = io.StringIO(newline="")
-    csv.writer(text, delimiter=separator).writerows(rows)
+    csv.writer(text, delimiter=separator).writerows(map(as_text, row) for row in rows)
     return text.getvalue().encode("utf-16" if separator == "\t" else "utf-8-sig")

@@ -2,7 +2,10 @@
 
 from nonsuch.registry import Command, Network
 
-_BELOW = {"check": Command(".cli.check:check", "Compute the marks of a contest again")}
+_BELOW = {
+    "students": Command(".cli.students:students", "Show how a list is read, and make slips"),
+    "check": Command(".cli.check:check", "Compute the marks of a contest again"),
+}
 
 NETWORK = Network(
     __name__,

@@ -18,7 +18,6 @@ from nonsuch.study.cli.tables import Table, results_table, table_text
 from nonsuch.study.plots.file import svg_text
 from nonsuch.study.plots.graph import across_of, check_lines
 from nonsuch.study.table import Cell, Result, csv_text, rows_of
-from nonsuch.text.encodings import escape_controls
 from nonsuch.text.tables import as_text
 
 PATIENCE_SECONDS = 1.0
@@ -79,12 +78,9 @@ class Outputs(NamedTuple):
 def _for_spreadsheets(row: Mapping[str, Cell]) -> dict[str, Cell]:
     """A row whose words are no formulas. A negative number stays a number."""
     return {
-        _word(name): _word(cell) if isinstance(cell, str) else cell for name, cell in row.items()
+        as_text(name): as_text(cell) if isinstance(cell, str) else cell
+        for name, cell in row.items()
     }
-
-
-def _word(text: str) -> str:
-    return as_text(escape_controls(text))
 
 
 def _drawn(results: Sequence[Result], path: Path) -> str:

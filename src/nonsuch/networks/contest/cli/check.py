@@ -29,7 +29,7 @@ from nonsuch.networks.contest.cli.marks import (
 from nonsuch.networks.contest.marks import TASKS
 from nonsuch.networks.contest.records import Answer, Enrolled, decode_record
 from nonsuch.text.encodings import read_text
-from nonsuch.text.tables import SEPARATORS, folded, from_text, read_table, read_table_text
+from nonsuch.text.tables import SEPARATORS, folded, read_table, read_table_text
 
 CHAIN_BYTES_MAX = 2**27
 """More than twice as much as all answers that a contest keeps."""
@@ -61,7 +61,7 @@ def check(
     # A person without answers in a round has no points there.
     right = {key: (name, NOTHING) for key, (name, _) in found.items()}
     for row in score_rows(marks, {**names, **{word: word for word in missing}})[1:]:
-        right[row[0], row[3]] = from_text(row[2]), tuple(row[4:])
+        right[row[0], row[3]] = row[2], tuple(row[4:])
     problems = list(_differences(found, right))
     for problem in problems:
         output.print(printable(problem))
@@ -153,4 +153,4 @@ def _scores_of(path: Path) -> Rows:
     if missing := [name for name in SCORE_COLUMNS if folded(name) not in places]:
         raise LocalError(f"{path} has no column {missing[0]!r}: take the file of the contest")
     rows = ([row.cells[places[each]].strip() for each in known] for row in table.rows)
-    return {(row[0], row[3]): (from_text(row[2]), tuple(row[4:])) for row in rows}
+    return {(row[0], row[3]): (row[2], tuple(row[4:])) for row in rows}

@@ -31,7 +31,14 @@ from nonsuch.networks.contest import namechain as mit
 from nonsuch.networks.contest import records
 from nonsuch.networks.contest.cli.dashboard import contest_page
 from nonsuch.networks.contest.cli.marks import JOURNAL, MarksFiles
-from nonsuch.networks.contest.cli.students import read_people
+from nonsuch.networks.contest.cli.students import (
+    Chosen,
+    IdColumn,
+    MailColumn,
+    NameColumns,
+    facts_of,
+    read_people,
+)
 from nonsuch.networks.contest.contest import Contest
 from nonsuch.networks.contest.judge import ANSWERS_MAX
 from nonsuch.networks.contest.lines import LineWire, PlayerWire
@@ -59,13 +66,6 @@ journal's thread would delay all blocks by 30 ms while a student's program flood
 NO_PAGE = "--headless has no dashboard"
 
 
-class StudentsRead(Fact, frozen=True):
-    """The list of students was read; `codes` is the file with the code of each."""
-
-    students: int
-    codes: str
-
-
 class PointsNotKept(Fact, frozen=True):
     """The contest has no folder, so its points are lost when it stops."""
 
@@ -80,6 +80,9 @@ def contest(
     students: Annotated[
         Path | None, option("PATH", "List of students as a .csv file", usual="free names")
     ] = None,
+    name_column: NameColumns = None,
+    id_column: IdColumn = None,
+    mail_column: MailColumn = None,
     block_seconds: float = SETTINGS.block_seconds,
     zero_bits: int = SETTINGS.zero_bits,
     task: int = SETTINGS.task,
@@ -116,6 +119,9 @@ def contest(
     """
     if headless:
         refuse_useless(context, dict.fromkeys(("dashboard", "token_file"), NO_PAGE))
+    if students is None:
+        columns = ("name_column", "id_column", "mail_column")
+        refuse_useless(context, dict.fromkeys(columns, "it needs a list; add --students"))
     sys.setswitchinterval(SWITCH_SECONDS)
     log = fact_logger(json=json, verbose=verbose or json)
     settings = ContestSettings(
@@ -138,10 +144,12 @@ def contest(
     people: list[Person] = []
     separator = SEPARATORS[0]
     if students is not None:
-        listed = read_people(students)
+        chosen = Chosen(tuple(name_column or ()), id_column, mail_column)
+        listed = read_people(students, chosen)
         people += listed.people
         separator = listed.separator
-        log(StudentsRead(len(people), str(listed.codes)))
+        for fact in facts_of(students, chosen, listed):
+            log(fact)
     kept = None if data is None else open_journal(data / JOURNAL, records, "contest")
     if kept is None:
         log(PointsNotKept())

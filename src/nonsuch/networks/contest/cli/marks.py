@@ -22,7 +22,7 @@ from nonsuch.networks.contest.chainfile import header, line_of
 from nonsuch.networks.contest.contest import Contest
 from nonsuch.networks.contest.marks import TASKS, Marks, points_text, ranking
 from nonsuch.networks.contest.records import Answer
-from nonsuch.text.tables import SEPARATORS, as_text, table_bytes
+from nonsuch.text.tables import SEPARATORS, table_bytes
 
 JOURNAL = "contest.journal"
 CHAIN = "chain.txt"
@@ -46,7 +46,7 @@ def score_rows(marks: Marks, names: Mapping[str, str]) -> list[Sequence[str]]:
     for round_ in range(1, max([marks.stage.round, *marks.rounds]) + 1):
         for rank, word, standing in ranking(marks, names, round_):
             points = (points_text(each) for each in (standing.total, *standing.points))
-            rows.append((str(round_), str(rank), as_text(names[word]), word, *points))
+            rows.append((str(round_), str(rank), names[word], word, *points))
     return rows
 
 

@@ -1,0 +1,161 @@
+"""Where the table of students is in a file: its separator, its header, and its last row."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Sequence
+from functools import partial
+from pathlib import Path
+from typing import NamedTuple
+
+from nonsuch import LocalError
+from nonsuch.networks.contest.cli.lists.cells import (
+    cleaned,
+    digits_in,
+    is_name,
+    is_whole_name,
+    mail_in,
+    mostly,
+)
+from nonsuch.networks.contest.cli.lists.headers import NAMES, Kind, exact_kind, header_of
+from nonsuch.text.tables import Reading, Row, Table, find_header, folded, readings_of
+
+LINES_MAX = 20_000
+"""Ten for each student of the largest class: a report of attendance has one for each visit."""
+
+COLUMNS_MAX = 1000
+"""A gradebook has one for each assignment."""
+
+NUMBER_DIGITS_MIN = 4
+"""Shorter numbers are more often those of groups than of students."""
+
+_NAME_SCORE = 10
+"""A row that has the header of names wins against a title that has other known words."""
+
+_CHOSEN_SCORE = 100
+
+
+class LeftOut(NamedTuple):
+    """A row that gives no student. `name` is what it has in place of one."""
+
+    row: int
+    why: str
+    name: str = ""
+
+
+class Layout(NamedTuple):
+    """The table, and the rows around it. Without a header, the names of its columns are empty."""
+
+    table: Table
+    left_out: Sequence[LeftOut] = ()
+
+
+def layout_of(path: Path, chosen: Collection[str] = ()) -> Layout:
+    """Find the table. `chosen` are headers that the lecturer has named. Raises `LocalError`."""
+    readings = readings_of(path, LINES_MAX)
+    if not readings:
+        raise LocalError(f"{path.name} is empty: write one name on each line")
+    if any(len(row.cells) > COLUMNS_MAX for each in readings for row in each.rows):
+        raise LocalError(
+            f"{path.name} has more than {COLUMNS_MAX} columns: check that it is the right file"
+        )
+    score = partial(_score, {folded(each) for each in chosen if not each.isdigit()} - {""})
+    found = find_header(readings, score)
+    if found is None or _is_repeated(*found):
+        reading = _by_separators(readings)
+        place = _header_by_contents(reading.rows)
+        if place is None:
+            width = max((len(row.cells) for row in reading.rows), default=1)
+            return Layout(reading.table(path.name, [""] * width, reading.rows))
+        found = reading, place
+    reading, place = found
+    header = reading.rows[place]
+    above = [LeftOut(row.number, "above the header") for row in reading.rows[:place]]
+    rows, below = _until_next_table(header, reading.rows[place + 1 :])
+    return Layout(reading.table(path.name, header.cells, rows), above + below)
+
+
+def _score(chosen: Collection[str], cells: Sequence[str]) -> int:
+    """How much a row looks like a header."""
+    if any(mail_in(each.strip()) for each in cells):
+        return 0
+    kinds = [kind for kind in map(exact_kind, cells) if kind]
+    named = sum(folded(each) in chosen for each in cells)
+    return len(kinds) + _NAME_SCORE * any(each in NAMES for each in kinds) + _CHOSEN_SCORE * named
+
+
+def _is_repeated(reading: Reading, place: int) -> bool:
+    """Whether the next row has the same known words: then they are values, such as `Student`."""
+    header, *below = reading.rows[place : place + 2]
+    return any(
+        row.cells != header.cells
+        and all(a == b for a, b in zip(header.cells, row.cells, strict=False) if exact_kind(a))
+        and len(row.cells) == len(header.cells)
+        for row in below
+    )
+
+
+def _by_separators(readings: Sequence[Reading]) -> Reading:
+    """The reading that splits the most rows. A comma loses a tie, because names have commas too."""
+    split = {each.separator: [row for row in each.rows if row.cells[1:]] for each in readings}
+    best = max(readings, key=lambda each: (len(split[each.separator]), each.separator != ","))
+    rows = split[best.separator]
+    if rows and best.separator == "," and _are_turned_names([row.cells for row in rows]):
+        return readings[0]
+    return best if rows else readings[0]
+
+
+def _are_turned_names(rows: Sequence[Sequence[str]]) -> bool:
+    """Whether these are lines such as `Berg, Anna`."""
+    return all(
+        len(cells) == 2 and cells[1].startswith(" ") and all(map(is_name, cells)) for cells in rows
+    ) and mostly(lambda last: " " not in last, (cells[0] for cells in rows))
+
+
+def _header_by_contents(rows: Sequence[Row]) -> int | None:
+    """The place of a header in unknown words: it has text above numbers or mail addresses."""
+    place = next((at for at, row in enumerate(rows) if len(_filled(row)) > 1), None)
+    if place is None:
+        return None
+    first, *below = ([cleaned(cell) for cell in row.cells] for row in rows[place:])
+    if any(mail_in(each) or digits_in(each) >= NUMBER_DIGITS_MIN for each in first):
+        return None
+    for at, cell in enumerate(first):
+        column = [cells[at] for cells in below if at < len(cells)]
+        has_values = mostly(lambda each: mail_in(each) or digits_in(each), column)
+        if (is_name(cell) and has_values) or header_of(cell).kind in NAMES:
+            return place
+    return None
+
+
+def _filled(row: Row) -> list[str]:
+    return [each for each in row.cells if each.strip()]
+
+
+def _until_next_table(header: Row, rows: Sequence[Row]) -> tuple[list[Row], list[LeftOut]]:
+    """The rows that belong to this header, and the others. Teams writes several tables."""
+    own: list[Row] = []
+    others: list[LeftOut] = []
+    for place, row in enumerate(rows):
+        is_again = _filled(row) == _filled(header)
+        if not is_again and not _is_header(row):
+            own.append(row)
+            continue
+        if own and len(_filled(own[-1])) == 1 < len(_filled(row)) and _is_title(own[-1]):
+            others.append(LeftOut(own.pop().number, "a title"))
+        if not is_again:
+            why = "part of another table, with other columns"
+            return own, others + [LeftOut(each.number, why) for each in rows[place:]]
+        others.append(LeftOut(row.number, "the header again"))
+    return own, others
+
+
+def _is_header(row: Row) -> bool:
+    """Whether the row names a column of names, and one more. `Student` may also be a role."""
+    kinds = [exact_kind(each) for each in row.cells if is_name(each) and folded(each) != "student"]
+    known = [each for each in kinds if each not in (None, Kind.NUMBER)]
+    return len(known) > 1 and _score((), row.cells) > _NAME_SCORE
+
+
+def _is_title(row: Row) -> bool:
+    text = cleaned(_filled(row)[0])
+    return not (is_name(text) and is_whole_name(text)) or header_of(text).kind is Kind.OTHER

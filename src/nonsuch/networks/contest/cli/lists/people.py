@@ -1,0 +1,159 @@
+"""From the lecturer's list to the people of a contest, with an account of what was read."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Sequence
+from contextlib import suppress
+from pathlib import Path
+from typing import NamedTuple
+
+from nonsuch import LocalError
+from nonsuch.networks.contest.cli.lists import codes
+from nonsuch.networks.contest.cli.lists.columns import (
+    GUESSED,
+    Chosen,
+    Column,
+    Roles,
+    columns_of,
+    identifying,
+    roles_of,
+)
+from nonsuch.networks.contest.cli.lists.headers import KNOWN_BY
+from nonsuch.networks.contest.cli.lists.layout import LeftOut, layout_of
+from nonsuch.networks.contest.cli.lists.rows import Entry, doubts_about, entries_of, students_in
+from nonsuch.networks.contest.people import NAME_CHARACTERS_MAX, Person
+
+HIDDEN = "(code)"
+
+_PART_CHARACTERS_MIN = 4
+"""A shorter code is hidden only as a whole word, because many names contain it by chance."""
+
+
+class Account(NamedTuple):
+    """How a list was read, for the lecturer. It has no code."""
+
+    name_columns: str
+    id_column: str
+    mail_column: str
+    students: Sequence[tuple[int, str, str, str]]
+    """The row, name, ID and mail address of each."""
+    new_codes: int
+    left_out: Sequence[LeftOut]
+    remarks: Sequence[str]
+
+
+class Listed(NamedTuple):
+    """All students, in the order of the list, and the file that has their codes.
+
+    No two have the same name. If the lecturer corrects a name, its code stays.
+    """
+
+    people: tuple[Person, ...]
+    codes: Path
+    separator: str
+    columns: tuple[str, ...]
+    """The headers of the list's columns by which a gradebook finds its students."""
+    cells: tuple[tuple[str, ...], ...]
+    """For each person, the cells of these columns as the list has them."""
+    account: Account
+
+
+def read_people(path: Path, chosen: Chosen = GUESSED, *, writes: bool = True) -> Listed:
+    """Read the list, and write the codes that it lacks beside it. Raises `LocalError`.
+
+    Without `writes`, the codes of new students are not kept.
+    """
+    table, around = layout_of(path, [*chosen.names, chosen.id or "", chosen.mail or ""])
+    if not table.rows:
+        raise LocalError(f"{path.name} has no names: write one in each row")
+    columns = columns_of(table)
+    roles = _roles(path.name, columns, chosen)
+    rows = entries_of(table, columns, roles)
+    students, left_out = students_in(path.name, rows)
+    if not students:
+        raise LocalError(
+            f"{path.name} has no students (row {left_out[0].row}: {left_out[0].why}): write a name"
+            " in each row, or add --name-column"
+        )
+    remarks = [*roles.remarks, *doubts_about(students)]
+    given = [(each.shown or each.identity.name, each.code) for each in students]
+    kept = codes.codes_path(path)
+    earlier = codes.read_kept(kept, roles) if kept != path and kept.exists() else codes.Kept()
+    left = codes.recall(path.name, students, earlier.entries)
+    remarks += codes.remarks_about(kept.name, students, left)
+    new_codes = sum(not each.code for each in students)
+    codes.make_codes(students, left)
+    codes.tell_apart(students)
+    titles = _titles(columns, roles)
+    if [(each.shown, each.code) for each in students] == given:
+        kept = path
+    elif writes:
+        if kept == path:  # Writing must not drop a row of the file that was read.
+            listed = set(students)
+            left = [each for each in rows if each not in listed]
+            earlier = codes.Kept(titles)
+        today = codes.Kept(titles, students)
+        codes.write_kept(kept, table.separator, today, earlier._replace(entries=left))
+    places = [each.place for each in identifying(columns, roles)]
+    hide = _Hider(each.code for each in (*rows, *left))
+    return Listed(
+        tuple(Person(each.shown, each.code, identity=each.identity) for each in students),
+        kept,
+        table.separator,
+        tuple(titles[place] for place in places),
+        tuple(tuple(each.cells[place] for place in places) for each in students),
+        Account(
+            " + ".join(map(str, filter(None, (*roles.names, roles.spare_name)))),
+            str(roles.ids[0]) if roles.ids else "",
+            str(roles.mail or ""),
+            [hide.student(each) for each in students],
+            new_codes,
+            [each._replace(name=hide(each.name)) for each in sorted([*around, *left_out])],
+            remarks,
+        ),
+    )
+
+
+def _roles(file: str, columns: Sequence[Column], chosen: Chosen) -> Roles:
+    if chosen == GUESSED and any(each.title == KNOWN_BY[0] for each in columns):
+        with suppress(LocalError):
+            return roles_of(file, columns, chosen)
+        return Roles([each for each in columns if each.title == KNOWN_BY[0]])
+    roles = roles_of(file, columns, chosen)
+    if not any(each.title for each in columns):
+        roles.remarks.append(
+            'no header was found, so the first row counts too; if it is one, write "name" above the'
+            " names"
+        )
+    return roles
+
+
+def _titles(columns: Sequence[Column], roles: Roles) -> list[str]:
+    """The headers. A list without any gets them from the roles of its columns."""
+    if any(each.title for each in columns):
+        return [each.title for each in columns]
+    titles: dict[Column | None, str] = {roles.mail: "email"}
+    titles |= dict.fromkeys(roles.ids[:1], "ID number")
+    for number, each in enumerate(roles.names, 1):
+        titles[each] = "name" if len(roles.names) == 1 else f"name {number}"
+    return [titles.get(each, str(each)) for each in columns]
+
+
+class _Hider:
+    """Takes codes out of cells that are shown: a lecturer may use student numbers as codes."""
+
+    def __init__(self, secrets: Iterable[str]) -> None:
+        forms = {form for each in secrets for form in (each, each.lstrip("0")) if form}
+        patterns = (
+            re.escape(each) if len(each) >= _PART_CHARACTERS_MIN else rf"\b{re.escape(each)}\b"
+            for each in sorted(forms, key=len, reverse=True)
+        )
+        self._codes = re.compile("|".join(patterns), re.IGNORECASE)
+
+    def __call__(self, text: str) -> str:
+        return self._codes.sub(HIDDEN, text[: 2 * NAME_CHARACTERS_MAX])
+
+    def student(self, entry: Entry) -> tuple[int, str, str, str]:
+        """What is shown of a student."""
+        return entry.row, self(entry.shown), self(entry.identity.id), self(entry.identity.mail)
