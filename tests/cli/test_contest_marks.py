@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-import asyncio
+import csv
+import io
 import shutil
 from hashlib import sha256
 from pathlib import Path
@@ -10,9 +11,11 @@ from pathlib import Path
 import pytest
 
 from nonsuch.live.journal import Journal
-from nonsuch.networks.contest.cli.marks import CHAIN, JOURNAL, SCORES, MarksFiles, score_bytes
+from nonsuch.networks.contest.cli.folder import MarksFiles
+from nonsuch.networks.contest.cli.marks import CHAIN, GRADEBOOK, JOURNAL, POINTS, SCORES, tables_of
 from nonsuch.networks.contest.controls import NewRound
-from nonsuch.networks.contest.marks import FAST, Marks
+from nonsuch.networks.contest.marks import FAST, Results
+from nonsuch.networks.contest.namechain import NameChainWire
 from nonsuch.networks.contest.people import Person
 from nonsuch.networks.contest.records import decode_record, encode_record
 from nonsuch.node import Persist
@@ -28,28 +31,39 @@ round 2 changed round 1 from 10:0 to 0:10. In round 3, two branches overtook eac
 got 120 points for 30 blocks. The last block is Eve's: her branch is as long as Anna's."""
 
 
-@pytest.fixture
-def lesson(tmp_path):
-    """A contest with some blocks, and the folder that it leaves."""
-    room = Room(Person("Anna", "4711"), Person("+Bob", "4712"))
-    anna, bob = room.joins("4711"), room.joins("4712")
-    for peer, name in ((anna, "anna"), (bob, "bob"), (anna, "anna")):
-        room.mines(peer, name)
-    journal = Journal(tmp_path / JOURNAL, encode_record, decode_record, "contest")
+PEOPLE = Person("Anna", "4711"), Person("+Bob", "4712")
+LIST = ("Name", "ID"), ("Anna", "0101"), ("+Bob", "0102")
+
+
+def leaves(room, folder):
+    """The contest stops: its journal and its files are in the folder."""
+    (folder / JOURNAL).unlink(missing_ok=True)
+    journal = Journal(folder / JOURNAL, encode_record, decode_record, "contest")
     journal.read()
     journal.commit([Persist(subject, record) for subject, record in room.disk.records])
     journal.close()
-    files = MarksFiles(room.core, tmp_path)
+    files = MarksFiles(room.core, folder)
+    files._write(*files._news())
 
-    async def write() -> None:
-        """The command stops as soon as it has begun."""
-        job = asyncio.ensure_future(files.keep(None))
-        await asyncio.sleep(0)
-        job.cancel()
-        await asyncio.gather(job, return_exceptions=True)
 
-    asyncio.run(write())
+@pytest.fixture
+def room():
+    room = Room(*PEOPLE, gradebook=LIST)
+    anna, bob = room.joins("4711"), room.joins("4712")
+    for peer, name in ((anna, "anna"), (bob, "bob"), (anna, "anna")):
+        room.mines(peer, name)
+    return room
+
+
+@pytest.fixture
+def lesson(room, tmp_path):
+    """The folder of a contest with some blocks."""
+    leaves(room, tmp_path)
     return tmp_path
+
+
+def lines_of(path):
+    return path.read_text(encoding="utf-8-sig").splitlines()
 
 
 def test_a_whole_folder_is_right(lesson, run):
@@ -64,10 +78,12 @@ def test_files_of_a_killed_contest_are_completed(lesson, run, left):
     chain = (lesson / CHAIN).read_bytes()
     (lesson / CHAIN).write_bytes(chain[:left])
     (lesson / SCORES).unlink()
+    (lesson / GRADEBOOK).unlink()
     answer = run("contest", "check", str(lesson))
     assert answer.output.startswith("completed from the journal: chain.txt and scores.csv\n")
     assert answer.output.endswith(RIGHT)
     assert (lesson / CHAIN).read_bytes() == chain
+    assert not list(lesson.glob("*earlier*"))
 
 
 def test_a_chain_with_crlf_is_completed_too(lesson, run):
@@ -146,16 +162,132 @@ def test_no_name_becomes_a_formula(name):
 
 
 def test_points_are_numbers_where_spreadsheets_have_decimal_commas(lesson, run):
-    marks = Marks()
-    marks.standing("anna").points[FAST - 1] = 1.2
-    scores = score_bytes(marks, {"anna": "Anna B. Berg"}, ";").decode("utf-8-sig").splitlines()
-    assert scores[1] == "1;1;Anna B. Berg;anna;1,2;0;0;1,2;0"
+    results = Results()
+    results.marks.standing("anna").pay(FAST, "program", 1.25)
+    tables = tables_of(results, {"anna": "Anna B. Berg"}, None, ";", "")
+    assert tables[SCORES].splitlines()[1] == b"1;1;Anna B. Berg;anna;1,2;0;0;1,2;0"
+    assert tables[POINTS].splitlines()[1] == b"1;fast;Anna B. Berg;anna;program;yes;1,2"
     (lesson / SCORES).write_text(
         (lesson / SCORES).read_text("utf-8-sig").replace(",", ";"), "utf-8"
     )
     (lesson / CHAIN).unlink()
     assert run("contest", "check", str(lesson)).output.endswith(RIGHT)
     assert "1;1;Anna;anna;2;0;2;0;0" in (lesson / SCORES).read_text("utf-8-sig")
+
+
+def test_the_files_say_how_each_point_was_won(room, tmp_path, run):
+    room = room.restarts(*PEOPLE, points_max=(1, 1, 1, 1))
+    room.directs(NewRound())
+    bob, tap = room.joins("4712"), room.taps("4712")
+    for peer in (bob, bob, tap, tap, tap):
+        room.mines(peer, "bob")
+    leaves(room, tmp_path)
+    assert lines_of(tmp_path / POINTS) == [
+        "round,task,name,name in blocks,won by,for marks,points",
+        "1,mine,'+Bob,bob,program,yes,1",
+        "1,mine,Anna,anna,program,yes,2",
+        "2,mine,'+Bob,bob,browser,no,3",
+        "2,mine,'+Bob,bob,program,yes,2",
+    ]
+    assert "2,1,'+Bob,bob,1,0,1,0,0" in lines_of(tmp_path / SCORES)
+    assert lines_of(tmp_path / GRADEBOOK)[1:] == ["Anna,0101,2", "'+Bob,0102,2"]
+    ends = [line.split("\t")[-3:] for line in lines_of(tmp_path / CHAIN)[-4:-2]]
+    assert ends == [["program", "yes", "1"], ["browser", "no", ""]]
+    (tmp_path / JOURNAL).unlink()
+    answer = run("contest", "check", str(tmp_path))
+    assert "answers  9, 3 outside the marks\n" in answer.output
+    assert answer.output.endswith(RIGHT)
+
+
+def test_no_text_of_a_player_becomes_a_formula_in_any_file(tmp_path, run):
+    room = Room()
+    room.types(room.calls(wire=NameChainWire()), found(room.tip, "+1+1", EASY))
+    eve = room.joins("\u202e\uff1d1+1\x1b[2Jeve")
+    word = room.heard[eve][0].split()[3]
+    text = next(
+        text
+        for nonce in range(1000)
+        if sha256((text := f'{room.tip} {word} {nonce}",=1+1;@A1').encode()).digest()[0] < 16
+    )
+    assert room.types(eve, f"BLOCK {text}")[0] == "OK 3"
+    leaves(room, tmp_path)
+    for name, separator in ((CHAIN, "\t"), (SCORES, ","), (POINTS, ",")):
+        written = (tmp_path / name).read_text("utf-8-sig")
+        cells = [
+            cell for row in csv.reader(io.StringIO(written), delimiter=separator) for cell in row
+        ]
+        assert "'+1+1" in cells
+        assert [cell for cell in cells if cell.startswith(tuple("=+-@\uff1d"))] == []
+        assert all(map(str.isprintable, cells))
+    assert '\t"{}"\t'.format(text.replace('"', '""')) in (tmp_path / CHAIN).read_text()
+    assert run("contest", "check", str(tmp_path)).output.endswith(RIGHT)
+
+
+@pytest.mark.parametrize(
+    ("change", "complaint"),
+    [
+        (lambda text: text.replace(",0", ",").replace(",2", ",2.0").replace(",", ";"), RIGHT),
+        (lambda text: text.replace("0101,2", "0101,3"), "the total 3 in gradebook.csv is not from"),
+        (lambda text: text.replace("Anna,0101,2\n", ""), "has no row with the total 2"),
+    ],
+)
+def test_the_gradebook_is_checked(lesson, run, change, complaint):
+    (lesson / GRADEBOOK).write_text(change((lesson / GRADEBOOK).read_text("utf-8-sig")), "utf-16")
+    answer = run("contest", "check", str(lesson))
+    assert complaint in answer.output
+    assert answer.code == (complaint != RIGHT)
+
+
+# Files that have more than the journal.
+
+
+def contents(folder):
+    return {name: (folder / name).read_bytes() for name in (CHAIN, SCORES, POINTS, GRADEBOOK)}
+
+
+@pytest.mark.parametrize(("records", "lost"), [(0, "3 answers"), (-1, "1 answer")])
+def test_a_start_from_a_shorter_journal_keeps_the_last_good_files(
+    room, lesson, run, caplog, records, lost
+):
+    good = contents(lesson)
+    del room.disk.records[records:]
+    room = room.restarts(*PEOPLE, gradebook=LIST)
+    room.mines(room.joins("4712"), "bob")
+    for _ in range(2):  # The second start finds its own files.
+        leaves(room, lesson)
+        room = room.restarts(*PEOPLE, gradebook=LIST)
+    (warning,) = caplog.messages
+    assert f"(it lacks {lost} of chain.txt): they are kept in {lesson / 'earlier-1'}" in warning
+    assert contents(lesson / "earlier-1") == good
+    assert run("contest", "check", str(lesson / "earlier-1")).output.endswith(RIGHT)
+    answer = run("contest", "check", str(lesson))
+    assert answer.code == 1
+    assert f"chain.txt has {lost} that the marks here lack" in answer.output
+
+
+@pytest.mark.parametrize(
+    ("name", "old", "new"),
+    [(SCORES, b"anna,2", b"anna,3"), (GRADEBOOK, b"1,2", b"1,3"), (CHAIN, b"round", b"\xff")],
+)
+def test_a_start_keeps_what_the_lecturer_has_changed_meanwhile(room, lesson, name, old, new):
+    changed = (lesson / name).read_bytes().replace(old, new)
+    (lesson / name).write_bytes(changed)
+    leaves(room.restarts(), lesson)
+    assert (lesson / "earlier-1" / name).read_bytes() == changed
+
+
+def test_a_start_after_a_crash_or_with_another_list_copies_nothing(room, lesson):
+    room.mines(room.joins("4712"), "bob")  # The files do not have it.
+    people = Person("Hanna", "4711"), Person("Carl", "4713")
+    leaves(room.restarts(*people, gradebook=[("Name",), ("Hanna",), ("Carl",)]), lesson)
+    assert not list(lesson.glob("*earlier*"))
+    assert lines_of(lesson / GRADEBOOK)[1:] == ["Hanna,2", "Carl,0"]
+
+
+def test_answers_that_only_the_journal_has_are_named(lesson, run):
+    lines = lines_of(lesson / CHAIN)[:-1]
+    (lesson / CHAIN).write_text("".join(f"{each}\n" for each in lines).replace("\t", ";"))
+    assert "chain.txt lacks 1 answer of the journal" in run("contest", "check", str(lesson)).output
 
 
 # Marks that were given by earlier rules.

@@ -113,6 +113,12 @@ class Node:
         """End `run`, after the core has handled `Stopping`."""
         self._over.set()
 
+    async def persisted(self) -> None:
+        """Wait until the records of all events until now are on disk, or that has failed."""
+        for _ in range(2):  # The present commit, and the one for the records that wait for it.
+            if self._commit is not None:
+                await asyncio.wait([self._commit])
+
     async def run(self) -> None:
         """Drive the core until it finishes or `stop` is called.
 

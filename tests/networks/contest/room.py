@@ -34,10 +34,10 @@ def found(first: str, name: str, bits: int, start: int = 0) -> str:
 class Room(Bench[Contest]):
     """A contest with a disk. `heard` has the lines that each connection got."""
 
-    def __init__(self, *people: Person, disk=None, now: float = 0.0, **settings: object) -> None:
+    def __init__(self, *people: Person, disk=None, now=0.0, gradebook=(), **settings) -> None:
         names = {"zero_bits": EASY, "task": 2, "takes_free_names": not people, **settings}
         made = ContestSettings(**names)  # type: ignore[arg-type]
-        super().__init__(Contest(made, random.Random(1), UNIX, people), now)
+        super().__init__(Contest(made, random.Random(1), UNIX, people, gradebook), now)
         self.wires: dict[int, LineWire] = {}
         self.heard: dict[int, list[str]] = {}
         if disk is not None:

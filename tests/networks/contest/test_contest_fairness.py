@@ -63,6 +63,11 @@ def test_a_student_number_or_mail_address_decides_who_has_the_points(later, poin
     assert points_with(room.restarts(WEI), WEI.code) == 1
 
 
+def test_the_lecturer_is_told_of_a_namesake():
+    room = after_a_block(WEI).restarts(student("Wei Wang", "2", "4"), student("Carl", "3", "5"))
+    assert [each.students for each in room.told(facts.NamesakesAdded)] == ["Wei Wang"]
+
+
 def test_a_namesake_gets_nothing_after_a_list_of_names_alone():
     room = after_a_block(WEI).restarts(student("Wei Wang", "1"))
     assert points_with(room.restarts(student("Wei Wang", "1", "20260004")), "1") == 0

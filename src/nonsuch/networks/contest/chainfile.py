@@ -11,6 +11,7 @@ ends after its text was judged by the first rules.
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable, Iterator, Mapping
 from datetime import UTC, datetime
 
@@ -18,6 +19,7 @@ from nonsuch.errors import LocalError
 from nonsuch.networks.contest.blocks import Refusal
 from nonsuch.networks.contest.marks import START, TASKS, Results
 from nonsuch.networks.contest.records import FIRST_RULES, Answer
+from nonsuch.text.tables import as_text
 
 COLUMNS = ("round", "task", "name", "bits", "block bits", "time", "text")
 """The columns that each file has. Files of the first rules lack those of `_LATER`."""
@@ -25,6 +27,7 @@ COLUMNS = ("round", "task", "name", "bits", "block bits", "time", "text")
 _LATER = ("rules", "by", "marks", "maximum")
 _IS_OUTSIDE = {"": False, "yes": False, "no": True}
 
+_SPLITTING = re.compile('[,;|"]')
 _TASK_NAMES = {START: "start", **TASKS}
 _TASK_NUMBERS = {name: number for number, name in _TASK_NAMES.items()}
 
@@ -47,8 +50,14 @@ def line_of(answer: Answer) -> str:
     cells = [str(answer.round), task, answer.name, bits, block_bits, at, answer.text]
     if answer.rules != FIRST_RULES:
         marks = "no" if answer.outside else "yes"
+        cells[2], cells[6] = as_text(answer.name), _quoted(answer.text)
         cells += str(answer.rules), answer.by, marks, str(answer.most or "")
     return "\t".join(cells) + "\n"
+
+
+def _quoted(text: str) -> str:
+    """A text that a spreadsheet does not split: the rest of a nonce could become a formula."""
+    return '"{}"'.format(text.replace('"', '""')) if _SPLITTING.search(text) else text
 
 
 def answers_of(rows: Iterable[Mapping[str, str]], file: str) -> Iterator[tuple[int, Answer]]:

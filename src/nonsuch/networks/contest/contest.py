@@ -13,7 +13,7 @@ sends very many lines loses its connection, because reading them would delay the
 from __future__ import annotations
 
 import random
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from functools import partial
 
 from nonsuch import core
@@ -41,7 +41,16 @@ from nonsuch.networks.contest.messages import (
 )
 from nonsuch.networks.contest.namechain import NameChainScoresWire, NameChainWire
 from nonsuch.networks.contest.people import People, Person, Player
-from nonsuch.networks.contest.records import NAMECHAIN, PROGRAM, PROVIDED, Answer, Enrolled, Stage
+from nonsuch.networks.contest.records import (
+    NAMECHAIN,
+    PROGRAM,
+    PROVIDED,
+    ROSTER_SUBJECT,
+    Answer,
+    Enrolled,
+    Roster,
+    Stage,
+)
 from nonsuch.networks.contest.report import Reporter
 from nonsuch.networks.contest.settings import ContestSettings
 from nonsuch.networks.contest.statistics import ContestStatistics
@@ -99,7 +108,10 @@ class Session(core.Session, eq=False, kw_only=True):
 
 
 class Contest(Server[Session]):
-    """The core of a contest. `people` are those of the lecturer's list."""
+    """The core of a contest. `people` are those of the lecturer's list.
+
+    `gradebook` has the header of its identifying columns, and then a row for each of its students.
+    """
 
     def __init__(
         self,
@@ -107,6 +119,7 @@ class Contest(Server[Session]):
         rng: random.Random,
         origin_seconds: float = 0.0,
         people: Iterable[Person] = (),
+        gradebook: Sequence[tuple[str, ...]] = (),
     ) -> None:
         super().__init__(
             settings.connections_max,
@@ -118,6 +131,9 @@ class Contest(Server[Session]):
         self._settings = settings
         self._rng = rng
         self.people = People(settings, people)
+        self._gradebook = gradebook
+        self.roster: Roster | None = None
+        self.restored_roster: Roster | None = None
         self.results = Results()
         self.marks = self.results.marks
         self._strangers: dict[str, dict[int, None]] = {}
@@ -134,6 +150,8 @@ class Contest(Server[Session]):
             match record:
                 case Enrolled():
                     self.people.restore(record)
+                case Roster():
+                    self.roster = self.restored_roster = record
                 case Stage():
                     self.results.begin(record)
                     is_begun = True
@@ -141,17 +159,27 @@ class Contest(Server[Session]):
                     self._lesson.restore(record)
                 case _:
                     pass
-        changed, guessed = self.people.enrol()
-        for player in changed:
-            self._lesson.marked.keep_person(player)
-        if guessed:
-            self.emit(facts.StudentsGuessed(", ".join(guessed)))
+        self._enrol()
         if is_begun or self.marks.rounds:  # A mended journal may lack the record of its task.
             self._lesson.resume()
             return
         if self._settings.adds_start and not self.results.answers:
             self._lesson.add_start(self._rng)
         self._lesson.begin(1, self._settings.task)
+
+    def _enrol(self) -> None:
+        """Add the people of the list, and keep its rows: `check` has no list."""
+        done = self.people.enrol()
+        for player in done.changed:
+            self._lesson.marked.keep_person(player)
+        if done.guessed:
+            self.emit(facts.StudentsGuessed(", ".join(done.guessed)))
+        if done.namesakes:
+            self.emit(facts.NamesakesAdded(", ".join(done.namesakes)))
+        if self._gradebook:
+            columns, *rows = self._gradebook
+            self.roster = Roster(columns, dict(zip(done.words, rows, strict=False)))
+            self.replace(ROSTER_SUBJECT, self.roster)
 
     def on_local(self, message: object) -> None:
         """Do what the lecturer wants."""

@@ -57,6 +57,16 @@ class StudentsGuessed(reporting.Fact, frozen=True):
     )
 
 
+class NamesakesAdded(reporting.Fact, frozen=True):
+    """These students begin without points, although the journal has people with their names."""
+
+    students: str
+    why: str = (
+        "the journal has these names with other IDs or mail addresses; if they are the same people,"
+        " start with the list of last time"
+    )
+
+
 class PersonJoined(reporting.Fact, frozen=True):
     """A person has a connection; `people` have one now. Further ones of this person are no news."""
 

@@ -13,6 +13,7 @@ import unicodedata
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from hmac import compare_digest
+from typing import NamedTuple
 
 import msgspec
 
@@ -79,6 +80,19 @@ class Player(msgspec.Struct, eq=False):
         )
 
 
+class Enrolment(NamedTuple):
+    """What a list has changed. `words` has the name in blocks of each of its people.
+
+    The people whose names are in `guessed` have got points of the journal without a proof that they
+    are theirs. `namesakes` have got none, although a person of that name has left the list.
+    """
+
+    words: list[str]
+    changed: list[Player]
+    guessed: list[str]
+    namesakes: list[str]
+
+
 def word_of(text: str) -> str:
     """A name as one word of lower-case ASCII letters and digits; empty if it has none."""
     plain = unicodedata.normalize("NFKD", text.lower().translate(_LETTERS))
@@ -120,16 +134,13 @@ class People:
         player.muted = record.muted
         self.by_word[record.word] = player
 
-    def enrol(self) -> tuple[list[Player], list[str]]:
-        """All records are read: add the people of the list. Without one, all codes stay valid.
-
-        Returns those that are new or changed, and the names of those who have got the points of a
-        person in the journal by a guess.
-        """
+    def enrol(self) -> Enrolment:
+        """All records are read: add the people of the list. Without one, all codes stay valid."""
         known = [each for each in self if each.is_listed]
         if self._settings.takes_free_names:
             self._by_code = {_folded(each.person.code): each for each in known}
-        changed, guessed, earlier = [], [], _matched(self._listed, known)
+        done, earlier = Enrolment([], [], [], []), _matched(self._listed, known)
+        gone = {each.person.name for each in set(known) - set(earlier.values())}
         # People who share their first name all get their whole names.
         firsts = [word_of(each.name.partition(" ")[0]) for each in self._listed]
         counts = Counter(firsts)
@@ -137,14 +148,17 @@ class People:
             player = earlier.get(place)
             if player is None:
                 player = self._add(person, is_listed=True, is_alone=counts[first] == 1)
-                changed.append(player)
+                done.changed.append(player)
+                if person.name in gone:
+                    done.namesakes.append(person.name)
             elif player.person != (renewed := _renewed(person, player.person)):
                 if not person.kind and not _likeness(person, player.person)[0]:
-                    guessed.append(person.name)
+                    done.guessed.append(person.name)
                 player.person = renewed
-                changed.append(player)
+                done.changed.append(player)
             self._by_code[_folded(person.code)] = player
-        return changed, guessed
+            done.words.append(player.word)
+        return done
 
     def _add(self, person: Person, *, is_listed: bool, is_alone: bool = True) -> Player:
         words = _words_for(person.name)

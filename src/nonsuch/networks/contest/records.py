@@ -10,6 +10,7 @@ from nonsuch.protocols.frames import record_codec
 PEOPLE_SUBJECT = "people"
 ANSWERS_SUBJECT = "answers"
 TASK_SUBJECT = "task"
+ROSTER_SUBJECT = "roster"
 
 FIRST_RULES, RULES = 1, 2
 """Versions of the rules for marks. Each answer keeps its own, so stored marks stay as they are.
@@ -40,6 +41,16 @@ class Enrolled(_Record, frozen=True, tag="person"):
     kind: str = ""
     muted: bool = False
     identity: Identity | None = None
+
+
+class Roster(_Record, frozen=True, tag="roster"):
+    """The columns of the lecturer's last list by which a gradebook finds its students.
+
+    `cells` has the row of each student, by the name in blocks.
+    """
+
+    columns: tuple[str, ...]
+    cells: dict[str, tuple[str, ...]]
 
 
 class Stage(_Record, frozen=True, tag="task"):
@@ -81,7 +92,7 @@ class Answer(_Record, frozen=True, tag="answer"):
         return self.text.split(" ")[1]
 
 
-Record = Enrolled | Stage | Answer
+Record = Enrolled | Roster | Stage | Answer
 
 encode_record, decode_record = record_codec(Record)
 """How the journal writes a record, and reads it."""

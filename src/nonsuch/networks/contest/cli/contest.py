@@ -30,7 +30,8 @@ from nonsuch.live.tcp import Address, Listener
 from nonsuch.networks.contest import namechain as mit
 from nonsuch.networks.contest import records
 from nonsuch.networks.contest.cli.dashboard import contest_page
-from nonsuch.networks.contest.cli.marks import JOURNAL, MarksFiles
+from nonsuch.networks.contest.cli.folder import MarksFiles
+from nonsuch.networks.contest.cli.marks import JOURNAL, title_of
 from nonsuch.networks.contest.cli.students import (
     Chosen,
     IdColumn,
@@ -142,11 +143,13 @@ def contest(
             adds_start=False,  # Its chain begins with a certain block.
         )
     people: list[Person] = []
+    gradebook: list[tuple[str, ...]] = []
     separator = SEPARATORS[0]
     if students is not None:
         chosen = Chosen(tuple(name_column or ()), id_column, mail_column)
         listed = read_people(students, chosen)
         people += listed.people
+        gradebook += listed.columns, *listed.cells
         separator = listed.separator
         for fact in facts_of(students, chosen, listed):
             log(fact)
@@ -155,7 +158,7 @@ def contest(
         log(PointsNotKept())
     miners = {secrets.token_hex(16): name for name in PRACTICE} if practice else {}
     people += (Person(name, code, records.BUILT_IN) for code, name in miners.items())
-    core = Contest(settings, new_rng(), origin_seconds(), people)
+    core = Contest(settings, new_rng(), origin_seconds(), people, gradebook)
     jobs: list[Job] = [tell_time, serve_metrics(metrics, core.statistics, log)]
     jobs += (_miner(code, PRACTICE[name]) for code, name in miners.items())
     if data is not None:
@@ -169,7 +172,7 @@ def contest(
     watching = contest_page(
         core,
         None if headless else dashboard,
-        title=f"Contest {data.name}" if data is not None else "Contest",
+        title=title_of(data.resolve().name) if data is not None else "Contest",
         host=host,
         token_file=token_file,
         folder=data,
