@@ -145,7 +145,8 @@ def roles_of(file: str, columns: Sequence[Column], chosen: Chosen) -> Roles:
 
 def identifying(columns: Sequence[Column], roles: Roles) -> list[Column]:
     """The columns by which a gradebook finds its students."""
-    if {"sisloginid", "sisuserid"} & {folded(each.title) for each in columns}:
+    titles = [folded(each.title) for each in columns]
+    if {"sisloginid", "sisuserid"} & set(titles) or titles[:3] == ["student", "id", "section"]:
         canvas = [each for each in columns if folded(each.title) in _CANVAS]
         if {"id", "section", *(folded(each.title) for each in roles.names)} <= {
             folded(each.title) for each in canvas
