@@ -175,7 +175,7 @@ def test_lines_of_a_script_are_those_of_the_script(page: Path) -> None:
 def test_pages_link_to_every_sample_and_say_how_to_get_it() -> None:
     text = "".join(page.read_text(encoding="utf-8") for page in PAGES)
     assert set(re.findall(r"samples/([\w.-]+)\)", text)) == set(SAMPLES)
-    assert set(re.findall(r"nonsuch files ([a-z][\w.-]+)", text)) == set(SAMPLES)
+    assert set(re.findall(r"nonsuch files (\w[a-z][\w.-]+)", text)) == set(SAMPLES)
 
 
 @pytest.mark.parametrize("page", PAGES, ids=name_of)

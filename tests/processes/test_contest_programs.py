@@ -1,4 +1,4 @@
-"""A class with programs in five languages, those of `examples/contest`, at one contest.
+"""A class with programs in five languages, those of `nonsuch files`, at one contest.
 
 They were written from the description of the lines, as students write theirs. Each language that
 this machine lacks is left out.
@@ -25,7 +25,7 @@ from tests.ports import free_port
 from tests.processes.conftest import EVENT_SECONDS, Network, Process
 from tests.processes.test_dashboards import Browser
 
-EXAMPLES = Path(__file__).parents[2] / "examples" / "contest"
+STARTERS = ("miner.py", "miner.mjs", "miner.sh", "miner.c", "Miner.java")
 PROGRAMS = 30
 ZERO_BITS = 2
 REST_SECONDS = 0.4
@@ -34,18 +34,26 @@ REST_SECONDS = 0.4
 FLOOD_LINES = 20_000
 
 
-def languages(folder: Path) -> Iterator[list[str]]:
+@pytest.fixture(scope="module")
+def known(tmp_path_factory: pytest.TempPathFactory) -> list[list[str]]:
     """How each program is started here."""
-    yield [sys.executable, str(EXAMPLES / "miner.py")]
+    folder = tmp_path_factory.mktemp("starters")
+    for name in STARTERS:
+        assert run_here("files", name, "--to", str(folder)).code == 0
+    return list(languages(folder))
+
+
+def languages(folder: Path) -> Iterator[list[str]]:
+    yield [sys.executable, str(folder / "miner.py")]
     if node := shutil.which("node"):
-        yield [node, str(EXAMPLES / "miner.mjs")]
+        yield [node, str(folder / "miner.mjs")]
     elif deno := shutil.which("deno", path=Path(sys.executable).parent):
-        yield [deno, "run", "--quiet", "--allow-all", str(EXAMPLES / "miner.mjs")]
+        yield [deno, "run", "--quiet", "--allow-all", str(folder / "miner.mjs")]
     if shutil.which("nc") and shutil.which("sha256sum"):
-        yield ["sh", str(EXAMPLES / "miner.sh")]
-    if is_built("cc", str(EXAMPLES / "miner.c"), "-lcrypto", "-o", str(folder / "miner")):
+        yield ["sh", str(folder / "miner.sh")]
+    if is_built("cc", str(folder / "miner.c"), "-lcrypto", "-o", str(folder / "miner")):
         yield [str(folder / "miner")]
-    if is_built("javac", "-d", str(folder), str(EXAMPLES / "Miner.java")):
+    if is_built("javac", "-d", str(folder), str(folder / "Miner.java")):
         yield ["java", "-Xshare:auto", "-XX:TieredStopAtLevel=1", "-cp", str(folder), "Miner"]
 
 
@@ -87,6 +95,13 @@ class Class:
             told = len(re.findall(r"^< OK \d+$", self.log(number).read_text(), re.MULTILINE))
             if told >= points or time.monotonic() > until:
                 return told
+            time.sleep(0.05)
+
+    def reads(self, number: int, text: str) -> None:
+        """Wait until a program has printed this."""
+        until = time.monotonic() + EVENT_SECONDS
+        while text not in (printed := self.log(number).read_text()):
+            assert time.monotonic() < until, f"no {text!r} in {printed[-500:]}"
             time.sleep(0.05)
 
     def close(self) -> None:
@@ -134,7 +149,7 @@ def wait_for_blocks(contest: Process, count: int) -> None:
 
 
 def test_thirty_programs_get_the_points_that_they_were_told(
-    network: Network, programs: Class, tmp_path: Path
+    network: Network, programs: Class, known: list[list[str]], tmp_path: Path
 ) -> None:
     names = tmp_path / "names.csv"
     names.write_text("name\n" + "".join(f"Student {n}\n" for n in range(PROGRAMS + 1)))
@@ -143,7 +158,6 @@ def test_thirty_programs_get_the_points_that_they_were_told(
     options = ("--task", "2", "--zero-bits", str(ZERO_BITS), "--data", str(data), "--json")
     options += ("--port", str(port), "--students", str(names), "--dashboard", "0")
     contest = network.start("contest", *options)
-    known = list(languages(tmp_path))
     for number, person in enumerate(people):
         command = known[number % len(known)]
         programs.start(number, *command, "127.0.0.1", str(port), person.code, str(REST_SECONDS))
@@ -156,7 +170,7 @@ def test_thirty_programs_get_the_points_that_they_were_told(
     with contextlib.closing(Browser(contest)) as lecturer:
         lecturer.post("contest", {"to": "pause"})
     points = score(port)
-    contest.signal(signal.SIGINT)  # So the programs end too, and write what they have printed.
+    contest.signal(signal.SIGINT)
     assert contest.wait() == 0, contest.errors
     assert points.pop(f"student{PROGRAMS}") == 0
     for number in range(PROGRAMS):
@@ -164,3 +178,32 @@ def test_thirty_programs_get_the_points_that_they_were_told(
         assert programs.told(number, blocks) == blocks > 0, known[number % len(known)]
     assert not points
     assert run_here("contest", "check", str(data)).code == 0
+
+
+def test_programs_go_on_after_a_restart_and_a_pause_but_not_with_a_wrong_code(
+    network: Network, programs: Class, known: list[list[str]], tmp_path: Path
+) -> None:
+    names = tmp_path / "names.csv"
+    names.write_text("name\n" + "".join(f"Student {n}\n" for n in range(len(known))))
+    people, port = read_people(names).people, str(free_port())
+    options = ("--task", "2", "--port", port, "--students", str(names), "--headless", "--json")
+    options += ("--data", str(tmp_path / "week3"))
+    # No program finds a block here, so each must notice the end while it searches.
+    contest = network.start("contest", *options, "--zero-bits", "32")
+    for number, command in enumerate(known):
+        programs.start(number, *command, "127.0.0.1", port, people[number].code, "0.1")
+    for number in range(len(known)):
+        programs.reads(number, "< WORK")
+    contest.kill()
+    contest = network.start("contest", *options, "--zero-bits", str(ZERO_BITS))
+    wait_for_blocks(contest, len(known))
+    contest.say("pause")
+    for number, command in enumerate(known):
+        programs.reads(number, "< NO pause")
+        programs.start(len(known) + number, *command, "127.0.0.1", port, "wrong")
+    for number, program in enumerate(programs.running[len(known) :], len(known)):
+        assert program.wait(EVENT_SECONDS) == 1
+        assert programs.log(number).read_text().count("< NO code") == 1
+    contest.say("start")
+    contest.wait_for("task began")
+    wait_for_blocks(contest, len(known))

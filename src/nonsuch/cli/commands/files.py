@@ -36,6 +36,11 @@ SAMPLES = {
     "own_node.py": Sample("A server and a client of your own", True),
     "own_scenario.py": Sample("A simulation of your own", True),
     "patient.py": Sample("An attack of your own, for a study"),
+    "miner.py": Sample("A first miner for a contest, in Python"),
+    "miner.mjs": Sample("A first miner for a contest, in JavaScript"),
+    "Miner.java": Sample("A first miner for a contest, in Java"),
+    "miner.c": Sample("A first miner for a contest, in C with OpenSSL"),
+    "miner.sh": Sample("A first miner for a contest, for a shell with nc"),
     "nonsuch-pool.service": Sample("A pool as a service of systemd"),
     "nonsuch-bitcoin.service": Sample("A Bitcoin pool as a service of systemd"),
     "nonsuch-alarms.yaml": Sample("Alerting rules for Prometheus"),
@@ -43,7 +48,7 @@ SAMPLES = {
 }
 
 SIMILARITY_MIN = 0.75
-"""`from` is this similar to `form`, and `miner` is less similar to `liar`."""
+"""`from` is this similar to `form`, and `later` is less similar to `liar`."""
 
 FIRST_LINE_BYTES_MAX = 255
 """Linux reads this much of a script's first line; macOS reads more."""
@@ -84,9 +89,11 @@ def _list() -> None:
 def _sample(name: str) -> Sample:
     if name in SAMPLES:
         return SAMPLES[name]
-    stems = {Path(each).stem: each for each in SAMPLES}
+    stems = {Path(each).stem: each for each in reversed(SAMPLES)}  # The first one of a stem counts.
     similar = difflib.get_close_matches(Path(name).stem, stems, n=1, cutoff=SIMILARITY_MIN)
-    guess = f" (did you mean {stems[similar[0]]}?)" if similar else ""
+    cased = [each for each in SAMPLES if each.lower() == name.lower()]
+    meant = cased or [stems[each] for each in similar]
+    guess = f" (did you mean {meant[0]}?)" if meant else ""
     raise LocalError(f"unknown file {name!r}{guess}; nonsuch files lists all names")
 
 

@@ -1,11 +1,15 @@
 #!/bin/sh
 # Mines in a contest: sh miner.sh HOST PORT CODE
+# On older Macs, write shasum -a 256 instead of sha256sum.
 work=$(mktemp) # has the last line with WORK, with its number and the name before it
-trap 'rm -f "$work"' EXIT INT
+trap 'rm -f "$work"' EXIT
+trap exit INT TERM
 
 mine() {
     echo "HELLO $1"
-    nonce=0
+    # nc notices a lost connection only when it sends. The contest ignores empty lines.
+    while [ -e "$work" ] && sleep 1; do echo; done &
+    nonce=$(date +%s)000 # not those of the last connection again
     while [ -e "$work" ]; do
         read -r number name _ first bits <"$work"
         if [ -z "$bits" ] || [ "$number" = "$done" ]; then # wait for the next line with WORK
@@ -22,9 +26,11 @@ mine() {
         nonce=$((nonce + 1))
         [ -z "$2" ] || sleep "$2" # between two tries
     done
+    echo BYE
 }
 
-mine "$3" "$4" | nc "$1" "$2" | {
+listen() {
+    name= status=0
     while read -r line; do
         echo "< $line"
         case $line in
@@ -33,7 +39,17 @@ mine "$3" "$4" | nc "$1" "$2" | {
             number=$((number + 1))
             echo "$number $name $line" >"$work"
             ;;
+        "NO pause"* | "NO end"*) : >"$work" ;;
+        NO*) [ -n "$name" ] || { status=1 && break; } ;; # HELLO was refused
         esac
     done
-    rm "$work"
+    rm -f "$work"
+    return $status
 }
+
+while mine "$3" "$4" | nc "$1" "$2" | listen; do
+    echo "no connection; trying again in 2 s"
+    sleep 2
+    work=$(mktemp)
+done
+exit 1

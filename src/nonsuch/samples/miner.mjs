@@ -4,18 +4,29 @@ import { createConnection } from 'node:net';
 import { createInterface } from 'node:readline';
 
 const [host, port, code, rest = 0] = process.argv.slice(2); // rest: seconds between two tries
-const server = createConnection(Number(port), host);
-let name, work;
+let server, name, work;
 let nonce = 0;
 
-createInterface({ input: server }).on('line', line => {
+function connect() {
+  server = createConnection(Number(port), host);
+  server.write(`HELLO ${code}\n`);
+  createInterface({ input: server }).on('line', read).on('error', () => {});
+  server.on('error', error => console.log(error.code));
+  server.on('close', () => {
+    console.log('no connection; trying again in 2 s');
+    name = work = undefined;
+    setTimeout(connect, 2000);
+  });
+}
+
+function read(line) {
   console.log('<', line);
   const words = line.split(' ');
+  if (line.startsWith('NO') && !name) process.exit(1); // HELLO was refused
   if (line.startsWith('OK task')) name = words[3];
-  if (words[0] === 'WORK') work = { first: words[1], bits: BigInt(words[2]) };
-});
-server.on('close', () => process.exit());
-server.write(`HELLO ${code}\n`);
+  if (line.startsWith('WORK')) work = { first: words[1], bits: BigInt(words[2]) };
+  if (line.startsWith('NO pause') || line.startsWith('NO end')) work = undefined;
+}
 
 function search() {
   for (let tries = rest > 0 ? 1 : 1000; work && tries > 0; tries--) {
@@ -26,6 +37,8 @@ function search() {
       work = undefined; // wait for the next line with WORK
     }
   }
-  setTimeout(search, 1000 * rest); // meanwhile, lines are read
+  setTimeout(search, work ? 1000 * rest : 20); // meanwhile, lines are read
 }
+
+connect();
 search();
