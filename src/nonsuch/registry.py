@@ -65,7 +65,9 @@ class Network:
     - `records`: for each kind of node, the module that reads its journals of format 1.
 
     `view` is the folder in the package that has `view.js`, which draws the rows in the browser.
-    By default the dashboard shows a chain of blocks.
+    By default the dashboard shows a chain of blocks. `pages` says what further pages have: the
+    dashboard serves the view's `NAME.html` at `/NAME`, and prints this address. It also serves
+    `downloads`, paths of text files from the package's folder, by their names.
     """
 
     package: str
@@ -79,13 +81,23 @@ class Network:
     solver: str = ""
     records: Mapping[str, str] = field(default_factory=dict)
     view: str = ""
+    pages: Mapping[str, str] = field(default_factory=dict)
+    downloads: tuple[str, ...] = ()
 
     @property
     def page(self) -> Path | None:
         """The folder with `view.js`; None if the network has none."""
-        if not self.view:
-            return None
-        return Path(inspect.getfile(import_module(self.package))).parent / self.view
+        return self._folder / self.view if self.view else None
+
+    @property
+    def served(self) -> dict[str, Path]:
+        """The files of its `pages` and `downloads`, by their addresses."""
+        pages = {name: self._folder / self.view / f"{name}.html" for name in self.pages}
+        return pages | {Path(each).name: self._folder / each for each in self.downloads}
+
+    @property
+    def _folder(self) -> Path:
+        return Path(inspect.getfile(import_module(self.package))).parent
 
     def load(self, place: str, kind: type[T]) -> T:
         """The object at a place. Raises `LocalError` if it is missing, or of another type."""

@@ -136,7 +136,9 @@ class Stage:
 @functools.cache
 def _page_of(network: str) -> Page:
     known = {**registry.built_in(), "study": registry.STUDY}.get(network)
-    return Page(network=network, view=known.page if known else None)
+    if known is None:
+        return Page(network=network)
+    return Page(network=network, view=known.page, served=known.served)
 
 
 def _event(message: Row) -> bytes:

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from importlib import resources
+
 import pytest
 from playwright.sync_api import Page, expect
 
@@ -108,6 +110,34 @@ def test_only_the_lecturer_has_the_buttons(stage: Stage, visit: Visit, may_chang
         ("mute", "bob"),
         ("unmute", "noah"),
     ]
+
+
+def test_the_page_for_students_follows_the_task_and_has_the_starters(
+    stage: Stage, visit: Visit
+) -> None:
+    page = opened(stage, visit, 390)
+    expect(page.locator(".for-students")).to_contain_text("192.168.1.20:8000/students")
+    page.get_by_role("link", name="Rules and starter programs").click()
+    transcript = page.locator(".transcript:visible")
+    expect(transcript).to_contain_text("OK task 2")
+    expect(page.get_by_text("python3 miner.py 192.168.1.20 7272 CODE")).to_be_visible()
+    expect(page.get_by_text("play outside the marks")).to_be_visible()
+    assert page.evaluate("document.documentElement.scrollWidth") == 390
+    assert _serious(page) == []
+    tables = contest(task="attack")
+    tables["contest_totals"]["totals"] |= {"most": 10, "marks_all": True, "finished": True}
+    stage.seek(STARTED + 40, tables)
+    expect(transcript).to_contain_text("OK task 4")
+    expect(page.get_by_text("Maximum of points in this task: 10.")).to_be_visible()
+    expect(page.get_by_text("play outside the marks")).to_be_hidden()
+    expect(page.get_by_role("status")).to_have_text("The lecturer has finished the contest.")
+    links = page.locator("a[download]").all()
+    assert len(links) == 5
+    for link in links:
+        with page.expect_download() as got:
+            link.click()
+        sample = resources.files("nonsuch") / "samples" / got.value.suggested_filename
+        assert got.value.path().read_bytes() == sample.read_bytes()
 
 
 def test_points_are_those_of_the_marks(stage: Stage, visit: Visit) -> None:

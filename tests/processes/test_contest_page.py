@@ -3,13 +3,15 @@
 from __future__ import annotations
 
 import contextlib
+import re
 import urllib.error
+import urllib.request
 from pathlib import Path
 
 import pytest
 
 from tests.ports import free_port
-from tests.processes.conftest import Network
+from tests.processes.conftest import EVENT_SECONDS, Network
 from tests.processes.test_contest import BITS, Student
 from tests.processes.test_dashboards import Browse, browse
 
@@ -43,3 +45,13 @@ def test_a_class_reads_the_page_and_the_lecturer_directs_the_contest(
         anna.says(f"BLOCK {text}")
         assert anna.reads("NO").startswith("NO pause")
         page.until(lambda tables: str(tables["people"]["anna"]["refusal"]).startswith("pause"))
+
+
+def test_the_start_prints_the_page_for_students_which_needs_no_token(network: Network) -> None:
+    options = "--port", str(free_port()), "--dashboard", "0"
+    process = network.start("contest", *options, NONSUCH_TOKEN="open sesame")
+    process.wait_for_complaint("starter programs")
+    (url,) = re.findall(r"^students +(\S+)/students$", process.errors, re.MULTILINE)
+    for name, text in (("students", b"Starter programs"), ("miner.c", b"int main")):
+        with urllib.request.urlopen(f"{url}/{name}", timeout=EVENT_SECONDS) as answer:
+            assert text in answer.read()

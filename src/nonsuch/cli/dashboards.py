@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Annotated
 
 import msgspec
 
+from nonsuch import registry
 from nonsuch.cli import options
 from nonsuch.cli.access import parse_address
 from nonsuch.cli.joining import address_remarks
@@ -170,6 +171,9 @@ class Dashboards:
             remarks.append("it asks for the token; a link can carry it: ?token=TOKEN")
         for remark in (*remarks, *more):
             self._say(f"           {remark}")
+        for page, content in registry.find(served.network).pages.items():
+            self._say(f"{page:10} {self._invitation(served, page).link}")
+            self._say(f"           {content}")
         if self._access.is_open and self._access.token:
             self._say(f"control    {url}?token={self._access.token}")
             self._say("           this link has buttons that direct it: keep the link for yourself")

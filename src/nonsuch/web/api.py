@@ -238,7 +238,8 @@ class Dashboard(Guard):
         self.mining = mining
         self.links = Links(access, has_mining=mining is not None)
         network = feed.picture.about.network
-        files = Page(page, first, typed, network, registry.find(network).page)
+        declared = registry.find(network)
+        files = Page(page, first, typed, network, declared.page, declared.served)
         self.api = _api(feed, fleet, access, files, mining, self.links)
         super().__init__(self.api, access)
 

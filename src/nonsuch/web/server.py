@@ -52,6 +52,11 @@ class Serving:
         return f"http://{Place(self._app.access.host, self.port)}/"
 
     @property
+    def network(self) -> str:
+        """The name of the network that it shows."""
+        return self._app.feed.picture.about.network
+
+    @property
     def has_mining(self) -> bool:
         """Whether other devices can mine for the pool that it shows."""
         return self._app.mining is not None

@@ -10,6 +10,7 @@ import base64
 import functools
 import hashlib
 import re
+from collections.abc import Mapping
 from html import escape
 from http import HTTPStatus
 from pathlib import Path, PurePosixPath
@@ -99,7 +100,8 @@ class Page:
 
     `program` is what readers type before the name of a command, and `network` is what the dashboard
     shows. The files in the folder of its `view` get the names `networks/NETWORK/…`, and are read
-    when a browser first asks for one. Raises `LocalError` if the files are unreadable.
+    when a browser first asks for one. So are the network's files that are `served` at addresses of
+    their own. Raises `LocalError` if the files are unreadable.
     """
 
     def __init__(
@@ -109,10 +111,12 @@ class Page:
         program: str = "nonsuch",
         network: str = "",
         view: Path | None = None,
+        served: Mapping[str, Path] | None = None,
     ) -> None:
         self._pages = {**_PAGES, "": first or _PAGES[""]}
         self._network = network
         self._view_folder = view
+        self._served = served or {}
         self._known = f'data-network="{escape(network)}" data-program="{escape(program)}"'
         self._files = {name: self._file(name, body) for name, body in _read(folder).items()}
 
@@ -126,10 +130,15 @@ class Page:
         suffix = PurePosixPath(name).suffix
         if suffix == ".html":  # `program.js` and `views.js` read it there.
             body = body.replace(b"<html ", f"<html {self._known} ".encode(), 1)
-        return File(body, TYPES[suffix], WORKER_POLICY if name == _WORKER else POLICY)
+        kind = TYPES.get(suffix, TYPES[".txt"])
+        return File(body, kind, WORKER_POLICY if name == _WORKER else POLICY)
 
     def find(self, name: str) -> File | None:
         """The file with this name, or the page at this address."""
+        if name in self._served and name not in self._files:
+            path = self._served[name]
+            with os_errors_told(f"cannot read {path}"):
+                self._files[name] = self._file(path.name, path.read_bytes())
         own = name.removeprefix(f"networks/{self._network}/")
         return self._files.get(self._pages.get(name, name)) if own == name else self._view.get(own)
 

@@ -6,6 +6,7 @@ _BELOW = {
     "students": Command(".cli.students:students", "Show how a list is read, and make slips"),
     "check": Command(".cli.check:check", "Compute the marks of a contest again"),
 }
+_STARTERS = ("miner.py", "miner.mjs", "Miner.java", "miner.c", "miner.sh")
 
 NETWORK = Network(
     __name__,
@@ -17,4 +18,6 @@ NETWORK = Network(
     scenarios={"contest": ".scenarios.contest:Play"},
     picture=".web.picture:ContestPart",
     view="web/page",
+    pages={"students": "the rules, an example of the present task, and starter programs"},
+    downloads=tuple(f"../../samples/{name}" for name in _STARTERS),
 )

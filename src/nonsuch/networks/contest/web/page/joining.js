@@ -4,6 +4,7 @@
 import { html, line, say } from "nonsuch/dom.js";
 import { sentence } from "./people.js";
 
+const WHO = " and your code; without codes, your name.";
 const LOCAL =
   "Only this machine can open it. Start the contest with --host 0.0.0.0 to let others in.";
 
@@ -13,13 +14,18 @@ export function joinBox({ store }) {
   const address = html("p", { class: "address" });
   const command = html("p", { class: "address" });
   const remark = html("p", { class: "quiet" });
-  const root = html("section", { class: "joining" }, command, code, address, remark);
+  const hello = html("p", {}, "Then type ", html("b", {}, "HELLO"), WHO);
+  const students = html("p", { class: "address" });
+  const rules = html("a", { href: "students" }, "Rules and starter programs");
+  const box = html("section", { class: "joining" }, command, hello, code, address, remark);
+  const root = html("div", {}, box, html("div", { class: "for-students" }, rules, students));
   let typed = "";
 
   async function learn() {
     try {
       const link = await (await fetch("/api/link")).json();
       address.replaceChildren(line(link.address));
+      students.replaceChildren(line(`${link.address}/students`));
       code.hidden = link.is_local; // no phone can open it
       if (!link.is_local) code.src = "/api/link.svg";
       say(remark, link.remarks.map(sentence).join(" ") || (link.is_local ? LOCAL : ""));
