@@ -523,7 +523,11 @@ def contest(*, task: str = "mine") -> Tables:
             "muted": place == 13,
             "share": share,
             "kept": share * 1.1,
-            "theory": share * 0.4,
+            "theory": share * 0.45,
+            "attacks": place == 0,
+            "total": 2.5 * place,
+            "total_rank": 30 - place,
+            "outside": 0.0,
         }
     blocks_: Table = {
         str(height): block(str(height), "", height, draw.choice(words[:24]))
@@ -531,7 +535,7 @@ def contest(*, task: str = "mine") -> Tables:
     }
     totals = {
         "round": 1,
-        "number": 2,
+        "number": 4 if task == "attack" else 2,
         "task": task,
         "paused": False,
         "height": 79,

@@ -7,9 +7,8 @@ from importlib import resources
 import pytest
 from playwright.sync_api import Page, expect
 
-from nonsuch.networks.contest.marks import points_text
-from tests.browser.conftest import Visit
-from tests.browser.pictures import NAMES, STARTED, about, contest, node
+from tests.browser.conftest import DRAWN, Visit
+from tests.browser.pictures import NAMES, STARTED, about, block, contest, node
 from tests.browser.stage import Stage
 from tests.browser.test_access import _serious
 
@@ -93,7 +92,7 @@ def test_only_the_lecturer_has_the_buttons(stage: Stage, visit: Visit, may_chang
     if not may_change:
         expect(buttons).to_be_hidden()
         return
-    page.on("dialog", lambda dialog: dialog.accept())
+    page.once("dialog", lambda dialog: dialog.accept())
     asked = []
     for name in ("Pause", "Next task", "New round"):
         buttons.get_by_role("button", name=name).click()
@@ -140,17 +139,68 @@ def test_the_page_for_students_follows_the_task_and_has_the_starters(
         assert got.value.path().read_bytes() == sample.read_bytes()
 
 
+def test_the_end_and_a_new_round_need_the_lecturers_yes(stage: Stage, visit: Visit) -> None:
+    page = opened(stage, visit, 1400, may_change=True)
+    buttons = page.get_by_role("group", name="Contest")
+    questions = []
+
+    def answer(*, yes: bool) -> None:
+        page.once(
+            "dialog", lambda d: (questions.append(d.message), d.accept() if yes else d.dismiss())
+        )
+
+    expect(page.get_by_role("heading", name="Round 1, task 2: mine")).to_be_visible()
+    answer(yes=False)
+    buttons.get_by_label("Task").select_option(label="2 mine")
+    answer(yes=False)
+    buttons.get_by_role("button", name="Finish").click()
+    buttons.get_by_label("Task").select_option(label="4 attack")
+    assert stage.next_asked()[1] == {"to": "task", "person": "", "task": 4}
+    stage.tell(STARTED + 34, contest(task="attack"))
+    expect(buttons.get_by_role("button", name="Next task")).to_be_disabled()
+    answer(yes=True)
+    buttons.get_by_role("button", name="Finish").click()
+    assert stage.next_asked()[1]["to"] == "finish"
+    tables = contest()
+    tables["contest_totals"]["totals"] |= {"finished": True, "round": 2}
+    tables["people"]["bob"]["outside"] = 13.2
+    stage.tell(STARTED + 35, tables)
+    expect(page.get_by_role("heading", name="Final standings")).to_be_visible()
+    first = page.locator("tbody tr").first
+    expect(first).to_contain_text(NAMES[-1])
+    expect(first.locator("td").last).to_have_text("72.5")
+    assert row(page, "Bob").endswith("\t28\t(13.2)\t2.5")
+    answer(yes=True)
+    buttons.get_by_role("button", name="New round").click()
+    assert stage.next_asked()[1]["to"] == "begin"
+    assert [each.partition("?")[0] for each in questions[::3]] == [
+        "Begin round 2 with task 2",
+        "Begin round 3 with task 1",
+    ]
+
+
+@pytest.mark.parametrize("marks_all", [False, True])
+def test_a_device_says_that_it_plays_outside_the_marks(
+    stage: Stage, visit: Visit, marks_all: bool
+) -> None:
+    page = opened(stage, visit, 390)
+    picture = {"set": {"contest_totals": {"totals": {"marks_all": marks_all}}}}
+    page.route("**/api/picture?public", lambda route: route.fulfill(json=picture))
+    with page.expect_response("**/api/picture?public"):
+        page.get_by_role("link", name="Mine with this device").click()
+    page.evaluate(DRAWN)
+    expect(page.get_by_text("plays outside the marks")).to_be_visible(visible=not marks_all)
+
+
 def test_points_are_those_of_the_marks(stage: Stage, visit: Visit) -> None:
     page = opened(stage, visit, 1400)
     tables = contest()
-    tables["people"]["bob"]["tasks"] = [2.9, 0.97, 1234.04, 0.0]
+    tables["people"]["bob"]["tasks"] = [2.9, 1.0, 1234.5, 0.0]
     stage.seek(STARTED + 40, tables)
     button = page.get_by_role("button", name="Bob", exact=True)
     cells = page.locator("tbody tr").filter(has=button).locator("td")
-    shown = [points_text(points) for points in (2.9, 0.97)]
-    expect(cells.nth(1)).to_have_text(shown[0])
-    expect(cells.nth(2)).to_have_text(shown[1])
-    expect(cells.nth(3)).to_have_text("1,234")
+    for place, text in enumerate(("2.9", "1", "1,234.5"), 1):
+        expect(cells.nth(place)).to_have_text(text)
 
 
 def test_in_an_attack_theory_stands_beside_the_result(stage: Stage, visit: Visit) -> None:
@@ -158,6 +208,49 @@ def test_in_an_attack_theory_stands_beside_the_result(stage: Stage, visit: Visit
     stage.seek(STARTED + 40, contest(task="attack"))
     expect(page.get_by_role("columnheader", name="Theory")).to_be_visible()
     assert "8 %\t9 %\t3 %" in row(page, "Anna Müller")
+    assert "8 %\t8 %\t–" in row(page, "Bob")
+
+
+def test_an_attack_is_announced_and_drawn_and_thirty_people_still_fit(
+    stage: Stage, visit: Visit
+) -> None:
+    page = opened(stage, visit, 1280, **contest(task="attack"))
+    page.set_viewport_size({"width": 1280, "height": 720})
+    lost = {f"x{at}": block(f"x{at}", f"x{at - 1}", at, "bob") | {"best": False} for at in (77, 78)}
+    attack = {"at": STARTED + 40, "word": "dmitri", "name": "Dmitri", "blocks": 2}
+    stage.tell(STARTED + 34, {"lost_blocks": lost, "attacks": {"1": attack}})
+    news = page.get_by_text("Attack! Dmitri has replaced 2 blocks.")
+    expect(news).to_be_visible()
+    expect(page.locator(".strip del b")).to_have_text(["Bob", "Bob"])
+    expect(page.locator(".strip li").nth(1).locator("del")).to_be_in_viewport(ratio=0.99)
+    expect(page.locator("tbody tr").last).to_be_in_viewport(ratio=0.99)
+    stage.tell(STARTED + 47.5, {})
+    expect(news).to_be_hidden()
+
+
+IS_IN_ORDER = """element => {
+    const text = element.firstChild, range = document.createRange();
+    const places = [...text.data.matchAll(/[a-z0-9(]/gi)].map(({ index }) => {
+        range.setStart(text, index);
+        range.setEnd(text, index + 1);
+        return range.getBoundingClientRect().left;
+    });
+    return places.length > 1 && places.every((left, at) => !at || left > places[at - 1]);
+}"""
+"""Whether the Latin letters and digits of an element stand from left to right."""
+
+
+def test_a_name_does_not_turn_the_text_around_it(stage: Stage, visit: Visit) -> None:
+    tables = contest() | {"about": about("contest")}
+    tables["people"]["bob"] |= {"name": "Bob\u2069\u202e", "kind": "browser"}
+    page = opened(stage, visit, 1900, **tables)
+    attack = {"at": STARTED + 99, "word": "bob", "name": "", "blocks": 12}
+    said = {"at": STARTED, "until": STARTED, "node": "", "kind": "bad", "text": "a שרה 1 2"}
+    stage.tell(STARTED + 34, {"attacks": {"1": attack}, "told": {"1": said}})
+    for selector in (".attack-news", ".people button:has-text('Bob')", "#told .text"):
+        expect(page.locator(selector)).to_be_visible()
+        assert page.locator(selector).evaluate(IS_IN_ORDER), selector
+    expect(page.get_by_label("I am").locator("[value=bob]")).to_have_text("Bob")
 
 
 def test_a_fleet_shows_its_nodes_beside_the_table(stage: Stage, visit: Visit) -> None:

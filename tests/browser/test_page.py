@@ -22,7 +22,7 @@ def _told(page: Page) -> list[str]:
 
 def _streams(requests: list[str]) -> int:
     """How often the page has asked for its stream."""
-    return sum(url.endswith("/api/stream") for url in requests)
+    return sum("/api/stream" in url for url in requests)
 
 
 def _new() -> dict[str, Row]:

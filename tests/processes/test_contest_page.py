@@ -11,40 +11,73 @@ from pathlib import Path
 import pytest
 
 from tests.ports import free_port
-from tests.processes.conftest import EVENT_SECONDS, Network
+from tests.processes.conftest import EVENT_SECONDS, Network, Process
 from tests.processes.test_contest import BITS, Student
 from tests.processes.test_dashboards import Browse, browse
 
 __all__ = ["browse"]
 
 
+def started(network: Network, folder: Path, port: int, *options: str) -> Process:
+    """A contest for two students, whose page all machines can open."""
+    names = folder / "names.csv"
+    names.write_text("Name;Code\nAnna Berg;4711\nBob Stone;4712\n", encoding="utf-8")
+    process = network.start(
+        *("contest", "--host", "0.0.0.0", "--port", str(port), "--students", str(names)),
+        *("--task", "2", "--zero-bits", str(BITS), "--dashboard", "0", "--json", *options),
+        NONSUCH_TOKEN="sesame",
+    )
+    process.wait_for("dashboard served")
+    return process
+
+
 def test_a_class_reads_the_page_and_the_lecturer_directs_the_contest(
     network: Network, browse: Browse, tmp_path: Path
 ) -> None:
-    names = tmp_path / "names.csv"
-    names.write_text("Name;Code\nAnna Müller;4711\nBob;4712\n", encoding="utf-8")
-    port = str(free_port())
-    process = network.start(
-        *("contest", "--host", "0.0.0.0", "--port", port, "--students", str(names)),
-        *("--task", "2", "--zero-bits", str(BITS), "--dashboard", "0", "--json"),
-        NONSUCH_TOKEN="open sesame",
-    )
-    process.wait_for("dashboard served")
-    page, lecturer = browse(process), browse(process, "open sesame")
-    rows = page.until(lambda tables: len(tables["people"]) == 2)["people"]
+    port = free_port()
+    process = started(network, tmp_path, port)
+    page, lecturer = browse(process), browse(process, "sesame")
+    rows = lecturer.until(lambda tables: len(tables["people"]) == 2)["people"]
     assert [row["presence"] for row in rows.values()] == ["absent", "absent"]
-    with contextlib.closing(Student(int(port), "4711")) as anna:
+    with contextlib.closing(Student(port, "4711")) as anna:
         text = anna.mines()
         anna.reads("OK")
-        page.until(lambda tables: tables["people"]["anna"]["blocks"] == 1)
-        assert [each["miner"] for each in page.tables["blocks"].values()] == ["anna"]
+        lecturer.until(lambda tables: tables["blocks"])
+        assert [each["miner"] for each in lecturer.tables["blocks"].values()] == ["anna"]
         with pytest.raises(urllib.error.HTTPError, match="401"):
             page.post("contest", {"to": "pause"})
         lecturer.post("contest", {"to": "pause"})
         page.until(lambda tables: tables["contest_totals"]["totals"]["paused"])
         anna.says(f"BLOCK {text}")
         assert anna.reads("NO").startswith("NO pause")
-        page.until(lambda tables: str(tables["people"]["anna"]["refusal"]).startswith("pause"))
+        lecturer.until(lambda tables: str(tables["people"]["anna"]["refusal"]).startswith("pause"))
+        page.until(lambda tables: tables["refusal_totals"]["totals"]["reasons"])
+    with pytest.raises(urllib.error.HTTPError, match="400"):
+        lecturer.post("contest", {"to": "task", "task": 5})
+    assert lecturer.post("contest", {"to": "task", "task": 4}) == "Task 4 begins: attack."
+    lecturer.post("contest", {"to": "finish"})
+    page.until(lambda tables: tables["contest_totals"]["totals"]["finished"])
+    (row,) = page.tables["people"].values()
+    assert (row["name"], row["blocks"], row["refusal"]) == ("Anna B.", 1, "")
+
+    def read(opener: urllib.request.OpenerDirector, path: str) -> tuple[str, str]:
+        with opener.open(f"{page.url}{path}", timeout=EVENT_SECONDS) as answer:
+            return answer.url, answer.read().decode()
+
+    browser = urllib.request.build_opener(urllib.request.HTTPCookieProcessor())
+    assert "Berg" not in read(browser, "api/picture?control")[1]
+    assert 'nonsuch_rows{table="people"} 1.0' in read(browser, "metrics")[1]
+    assert read(browser, "?token=sesame")[0] == f"{page.url}?control="
+    assert "Anna Berg" in read(browser, "api/picture")[1]
+    assert "Berg" not in read(browser, "api/picture?public")[1]
+
+
+def test_an_option_shows_everything_to_all_readers(
+    network: Network, browse: Browse, tmp_path: Path
+) -> None:
+    page = browse(started(network, tmp_path, free_port(), "--full-names"))
+    rows = page.until(lambda tables: tables["people"])["people"]
+    assert (rows["bob"]["name"], rows["bob"]["presence"]) == ("Bob Stone", "absent")
 
 
 def test_the_start_prints_the_page_for_students_which_needs_no_token(network: Network) -> None:

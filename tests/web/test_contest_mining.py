@@ -33,7 +33,7 @@ class Class:
 
     def __init__(self) -> None:
         settings = ContestSettings(task=2, zero_bits=BITS, takes_free_names=False)
-        self.core = Contest(settings, random.Random(1), people=[Person("Chloé", "4713")])
+        self.core = Contest(settings, random.Random(1), people=[Person("Chloé Martin", "4713")])
         self.blocks: asyncio.Queue[BlockAccepted] = asyncio.Queue()
         self.ready = asyncio.Event()
         self.node = Node(
@@ -91,12 +91,12 @@ async def test_a_person_without_a_program_finds_blocks_by_a_page(
         (2, "chloe"),
     ]
     (person,) = lesson.core.statistics(0.0).people
-    assert (person.name, person.kind, person.points) == ("Chloé", "browser", 0)
+    assert (person.name, person.kind, person.points) == ("Chloé Martin", "browser", 0)
     assert person.outside >= 3
     async with asyncio.timeout(HAPPENS_SECONDS):
         while (state := await page.event()).get("counted") != 3:
             pass
-    assert state["name"] == "chloe"
+    assert state["name"] == "Chloé M."
     page.close()
 
 

@@ -12,12 +12,14 @@ from nonsuch.networks.contest.contest import Contest
 from nonsuch.networks.contest.people import Person
 from nonsuch.networks.contest.settings import ContestSettings
 from nonsuch.networks.contest.statistics import ContestStatistics
+from nonsuch.networks.contest.web.directing import control_of, reports_of
 from nonsuch.node import LOCAL, Received, Started
 from nonsuch.study.theory import selfish
-from nonsuch.web.observations import observed_fact
+from nonsuch.web.observations import Observation, observed_fact
 from nonsuch.web.picture import Picture
 from nonsuch.web.reports import BlockSeen, ChainSeen
 from nonsuch.web.rows import About
+from tests.networks.contest.room import Room
 
 NAMES = ("Anna Müller", "Bob", "Chloé")
 
@@ -58,16 +60,81 @@ def test_each_person_of_the_list_has_a_row_before_it_is_here() -> None:
     assert list(picture.whole()["people"]) == ["anna", "bob"]
 
 
-def test_theory_stands_beside_what_an_attack_has_won() -> None:
+def after_attacks(*done: tuple[float, int, int]) -> list:
+    """The rows of people who have a share, blocks in the chain, and blocks that they replaced."""
     now = statistics()
-    done = [(0.45, 9, 3), (0.35, 3, 0), (0.2, 1, 0)]
     people = tuple(
-        replace(person, share=share, task_points=(0.0, 0.0, 0.0, points), replaced=replaced)
-        for person, (share, points, replaced) in zip(now.people, done, strict=True)
+        replace(each, share=share, attack_blocks=won, longest_attack=lost)
+        for each, (share, won, lost) in zip(now.people, done, strict=True)
     )
-    rows = seen(Picture(About("contest")), replace(now, people=people))["people"]
-    assert [row.kept for row in rows.values()] == [0.6, 0.3, 0.1]
-    assert [row.theory for row in rows.values()] == [selfish(share, 0.0) for share, *_ in done]
+    return list(seen(Picture(About("contest")), replace(now, people=people))["people"].values())
+
+
+def test_theory_stands_beside_what_an_attack_has_won() -> None:
+    rows = after_attacks((0.45, 6, 3), (0.35, 3, 0), (0.2, 1, 0))
+    assert [row.kept for row in rows] == [0.6, 0.3, 0.1]
+    assert [row.theory for row in rows] == pytest.approx([selfish(0.45, 0.0), 0, 0])
+
+
+def test_a_recording_of_the_first_release_has_its_points_and_its_attack() -> None:
+    person = {"rank": 1, "presence": "mining", "connections": 1, "blocks": 3, "luck": 1.0}
+    person |= {"hashes": 9.0, "rate": 1.0, "points": 13.249, "task_points": [0, 0, 9.249, 4]}
+    people = [person | {"name": n, "word": n, "replaced": lost} for n, lost in (("a", 3), ("b", 1))]
+    picture = Picture(About("contest"))
+    values = observed_fact(statistics(), "", 0).values | {"people": people}
+    picture.fold(Observation(5.0, "contest", "contest statistics", values))
+    rows = picture.whole()["people"].values()
+    assert [(row.points, row.kept) for row in rows] == [(13.2, 0.25), (13.2, 0.75)]
+
+
+@pytest.mark.parametrize("before", [controls.Begin(), controls.Pause(), controls.Finish()])
+@pytest.mark.parametrize("task", [2, 4])
+def test_the_sentence_of_each_button_says_what_the_contest_does(task: int, before) -> None:
+    for direction in ("begin", "pause", "next", "task", "again", "finish"):
+        room = Room(task=task)
+        room.directs(before)
+        control, sentence = control_of(direction, "3", {}, room.core.marks.stage)
+        room.directs(control)
+        now = room.core.statistics(room.now)
+        if now.finished or now.paused:
+            assert ("is finished" if now.finished else "is paused") in sentence
+        elif now.round == 2:
+            assert sentence.startswith(f"Round 2 begins with task {now.number},")
+        else:
+            assert ("goes on" if now.number == task else f"Task {now.number} begins") in sentence
+
+
+def test_the_final_standings_have_all_rounds_after_a_restart() -> None:
+    room = Room()
+    anna, bob = room.joins("anna"), room.joins("bob")
+    room.extends(anna, "anna", room.tip, 3)
+    room.directs(controls.NewRound())
+    room.extends(bob, "bob", room.tip, 2)
+    room.directs(controls.Finish())
+    room = room.restarts()
+    tables = seen(Picture(About("contest")), *reports_of(room.core, room.now))
+    assert tables["contest_totals"]["totals"].finished
+    rows = {word: (row.points, row.total, row.total_rank) for word, row in tables["people"].items()}
+    assert rows == {"anna": (0, 3, 1), "bob": (2, 2, 2)}
+
+
+def test_several_attackers_get_no_more_than_the_chain_has() -> None:
+    rows = after_attacks((0.45, 9, 3), (0.45, 9, 3), (0.1, 1, 0))
+    assert [row.theory for row in rows] == pytest.approx([0.5, 0.5, 0])
+
+
+def test_the_lost_branch_is_shown_and_a_late_block_is_no_attack() -> None:
+    room = Room(task=4)
+    anna, bob, late = (room.joins(name) for name in ("anna", "bob", "late"))
+    fork = room.tip
+    room.extends(anna, "anna", fork, 2)
+    room.extends(late, "late", fork)
+    room.extends(bob, "bob", fork, 3)
+    tables = seen(Picture(About("contest")), *reports_of(room.core, room.now))
+    lost = sorted((each.height, each.miner, each.best) for each in tables["lost_blocks"].values())
+    assert lost == [(2, "anna", False), (3, "anna", False)]
+    assert [each.miner for each in tables["blocks"].values()] == ["bob"] * 3
+    assert [word for word, row in tables["people"].items() if row.attacks or row.theory] == ["bob"]
 
 
 def test_the_chain_is_the_present_one() -> None:

@@ -21,7 +21,7 @@ from nonsuch.cli.parameters import running
 from nonsuch.cli.terminal import errors, output, print_json, printable
 from nonsuch.live.sockets.interfaces import own_addresses, own_name_advice
 from nonsuch.text.addresses import ANY_ADDRESS, Place, is_loopback
-from nonsuch.web.guard import DASHBOARD_PORT, Access
+from nonsuch.web.guard import CONTROL, DASHBOARD_PORT, Access
 from nonsuch.web.listener import listen
 
 if TYPE_CHECKING:
@@ -174,9 +174,11 @@ class Dashboards:
         for page, content in registry.find(served.network).pages.items():
             self._say(f"{page:10} {self._invitation(served, page).link}")
             self._say(f"           {content}")
-        if self._access.is_open and self._access.token:
-            self._say(f"control    {url}?token={self._access.token}")
-            self._say("           this link has buttons that direct it: keep the link for yourself")
+        if served.has_public or (self._access.is_open and self._access.token):
+            query = f"token={self._access.token}" if self._access.token else CONTROL
+            has = "full names, and buttons" if served.has_public else "buttons that direct it"
+            self._say(f"control    {url}?{query}")
+            self._say(f"           this link has {has}: keep the link for yourself")
         if served.has_mining and not is_loopback(self._access.host):
             self._say(f"mining     {self._invitation(served, 'mine').link}")
             self._say("           any phone, tablet or laptop that opens this link can mine")

@@ -47,6 +47,9 @@ BLOCKS_SHOWN = 100
 Look = Callable[[float], Iterable[object]]
 """Returns what a node knows at a time of the event loop, as facts."""
 
+Public = Callable[[object], Iterable[object]]
+"""Returns what readers without the token may know of a fact, as facts."""
+
 B = TypeVar("B", bound=Block)
 
 FleetAt = Callable[[About, Place], Fleet]
@@ -73,7 +76,8 @@ class Page(NamedTuple):
     """A dashboard to open. The node `reporter`, which has this role, reports what it shows.
 
     It listens on the node's `host`. Without a token, only this machine can reach it. Everybody may
-    read a page that `is_open`, and only the person with the token can change anything.
+    read a page that `is_open`, and only the person with the token can change anything. With
+    `public`, only that person sees everything.
     """
 
     network: str
@@ -85,6 +89,7 @@ class Page(NamedTuple):
     control: bool = False
     json: bool = False
     is_open: bool = False
+    public: Public | None = None
 
 
 class Watching:
@@ -125,7 +130,11 @@ class Watching:
     def _observe(self, fact: object) -> None:
         if self._opened is not None:
             feed, _dashboards = self._opened
-            feed.observe(observed_fact(fact, self._page.reporter, time.time()))
+            page, now = self._page, time.time()
+            feed.observe(observed_fact(fact, page.reporter, now))
+            if feed.public is not None and page.public is not None:
+                for each in page.public(fact):
+                    feed.public.observe(observed_fact(each, page.reporter, now))
 
     async def serve(self, node: Node) -> None:
         """Serve the dashboard until the node stops. Raises `LocalError` if no port is free."""
@@ -140,7 +149,8 @@ class Watching:
         if self._opened is None:
             return
         feed, dashboards = self._opened
-        feed.describe(structs.replace(feed.picture.about, join=self._typed(node)))
+        for each in filter(None, (feed, feed.public)):
+            each.describe(structs.replace(each.picture.about, join=self._typed(node)))
         host, port = node.addresses[0]
         place = Place(own_host(host), port)
         fleet = self._fleet(feed.picture.about, place)
@@ -209,15 +219,22 @@ def dashboard_token(option: str | None, token_file: Path | None, *, control: boo
 
 
 def _feed(page: Page) -> Feed:
-    from nonsuch.web.feed import Feed
-    from nonsuch.web.picture import Picture
-
     now = time.time()
     about = About(
         page.network, title=page.title, control=page.control, started=now, reporter=page.reporter
     )
+    feed = _begun(about, page.role)
+    if page.public is not None:
+        feed.public = _begun(structs.replace(about, control=False, public=True), page.role)
+    return feed
+
+
+def _begun(about: About, role: str) -> Feed:
+    from nonsuch.web.feed import Feed
+    from nonsuch.web.picture import Picture
+
     picture = Picture(about)
-    picture.fold(observed_fact(ProcessStarted(page.reporter, page.role), "", now))
+    picture.fold(observed_fact(ProcessStarted(about.reporter, role), "", about.started))
     return Feed(picture, clock=time.time)
 
 

@@ -31,7 +31,7 @@ from nonsuch.web import rows
 from nonsuch.web.counts import metrics_text
 from nonsuch.web.feed import Feed, TooManyClients
 from nonsuch.web.fleet import Fleet, NotAdmitted, UnknownNode, Unsupported
-from nonsuch.web.guard import MAY_CHANGE, Access, Guard
+from nonsuch.web.guard import HAS_TOKEN, Access, Guard
 from nonsuch.web.lesson import add_lesson
 from nonsuch.web.linking import Links, add_links
 from nonsuch.web.mining import Mining
@@ -105,10 +105,11 @@ class Transaction:
 
 @_wish
 class Directed:
-    """What a contest should do, and the person whom it should mute."""
+    """What a contest should do, the person whom it should mute, and the task that should begin."""
 
     to: rows.Direction
     person: Annotated[str, Field(strict=True, max_length=NAME_CHARACTERS_MAX)] = ""
+    task: Annotated[int, Field(strict=True)] = 0
 
 
 @_wish
@@ -302,16 +303,24 @@ _STREAM: dict[int | str, dict[str, object]] = {
 def _add_views(app: FastAPI, feed: Feed, fleet: Fleet) -> None:
     """Add the routes that only read."""
 
+    def feed_for(request: Request) -> Feed:
+        is_public = "public" in request.query_params or not request.scope[HAS_TOKEN]
+        return feed.public if is_public and feed.public is not None else feed
+
     @app.get("/api/picture", responses=_PICTURE)
-    async def picture() -> Response:
-        """Every row of every table, as it is now."""
+    async def picture(request: Request) -> Response:
+        """Every row of every table, as it is now.
+
+        Without the token, or with `?public`, a contest gives only what its projector shows.
+        """
         feed.watched.set()
-        return Response(feed.whole(), media_type="application/json")
+        return Response(feed_for(request).whole(), media_type="application/json")
 
     @app.get("/api/stream", responses=_STREAM)
     async def stream(request: Request) -> Response:
         """The whole picture, then its changes, as server-sent events."""
-        return Stream(request, feed.join, feed.leave)
+        shown = feed_for(request)
+        return Stream(request, shown.join, shown.leave)
 
     @app.get("/api/recording", responses={404: _SENTENCE})
     async def recording() -> Response:
@@ -325,8 +334,9 @@ def _add_views(app: FastAPI, feed: Feed, fleet: Fleet) -> None:
         return Response(data, media_type="application/gzip", headers={"content-disposition": name})
 
     @app.get("/metrics", include_in_schema=False)
-    async def metrics() -> Response:
-        return Response(metrics_text(feed), headers={"content-type": CONTENT_TYPE_LATEST})
+    async def metrics(request: Request) -> Response:
+        text = metrics_text(feed_for(request))
+        return Response(text, headers={"content-type": CONTENT_TYPE_LATEST})
 
 
 def _add_actions(app: FastAPI, fleet: Fleet, access: Access) -> None:
@@ -352,7 +362,7 @@ def _add_actions(app: FastAPI, fleet: Fleet, access: Access) -> None:
     @app.get("/api/access")
     async def allowed(request: Request) -> Allowed:
         """Whether requests from here may change anything. Everybody may read an open dashboard."""
-        return Allowed(change=request.scope[MAY_CHANGE])
+        return Allowed(change=access.control and request.scope[HAS_TOKEN])
 
     changes = APIRouter(prefix="/api", dependencies=[Depends(controlled)], responses=_ERRORS)
     _add_node_actions(changes, fleet)
@@ -401,8 +411,9 @@ def _add_network_actions(to: APIRouter, fleet: Fleet) -> None:
 
     @to.post("/contest")
     async def direct(wish: Directed) -> Sentence:
-        """Begin or pause a contest, go on to its next task or round, or mute a person."""
-        return Sentence(text=await fleet.direct(wish.to, wish.person))
+        """Begin, pause or finish a contest, go on to another task or round, or mute a person."""
+        word = str(wish.task) if wish.to == "task" else wish.person
+        return Sentence(text=await fleet.direct(wish.to, word))
 
     @to.post("/recording")
     async def record(wish: Switch) -> Sentence:

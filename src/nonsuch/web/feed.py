@@ -144,7 +144,8 @@ class Feed:
     """A picture and the clients that watch it. Use it in one event loop only.
 
     `clock` gives the time for patches; without it, that is the time of the latest observation.
-    `watched` is set when the first client asks for the picture.
+    `watched` is set when the first client asks for the picture. If a feed has a `public` one,
+    readers without the token get only that.
     """
 
     def __init__(
@@ -157,6 +158,7 @@ class Feed:
         self.picture = picture
         self.watched = asyncio.Event()
         self.listener: Listener | None = None
+        self.public: Feed | None = None
         self.dropped = 0
         self._clock = clock
         self._clients: dict[Client, None] = {}
@@ -226,6 +228,8 @@ class Feed:
     def close(self) -> None:
         """End all streams, and accept no new ones."""
         self._over = True
+        if self.public is not None:
+            self.public.close()
         for timer in (self._timer, self._heart):
             if timer is not None:
                 timer.cancel()

@@ -182,7 +182,7 @@ class Fleet:
         raise self._unsupported("reorganise a chain")
 
     async def direct(self, direction: Direction, word: str) -> str:
-        """Direct a contest. `word` is the person to mute, by its name in blocks."""
+        """Direct a contest. `word` is a task's number, or a person's name in blocks."""
         raise self._unsupported("be directed: only a contest can")
 
     async def record(self, *, on: bool) -> str:

@@ -10,7 +10,8 @@ The guard sees every request first. A request must pass all of these checks:
 * **Token**, if one is set; it is required if other machines can connect. A request has it as a
   bearer token, or once in the address (`?token=…`). The answer to the latter is a cookie and a
   redirect to the address without the token. A browser that has neither gets a page that asks for
-  the token. Everybody may read an open dashboard, and mine there: only changes need its token.
+  the token. Everybody may read an open dashboard, and mine there: only changes need its token,
+  and the whole picture if there is a public one (`Feed.public`).
 * **Key.** Pages that mine need only the key that is in their link. It is computed from the token,
   and opens these pages and nothing else. So a class can mine, but cannot stop nodes or use the
   token with other commands.
@@ -60,8 +61,13 @@ BODY_SECONDS = 10.0
 
 COOKIE_SECONDS = 30 * 86_400
 
-MAY_CHANGE = "nonsuch.may_change"
-"""In the scope of a request: whether the same browser or program may change anything."""
+HAS_TOKEN = "nonsuch.has_token"
+"""In the scope of a request: whether it has the token, or needs none."""
+
+CONTROL = "control"
+"""In the address of an open dashboard: show what the token allows (`page/stream.js`).
+
+All tabs of a browser share the cookie, and one of them may be on a projector."""
 
 STREAMS = ("/api/stream", "/api/mining/")
 """Paths of answers that do not end, which a request for the headers alone cannot have."""
@@ -255,7 +261,7 @@ class Guard:
         request, answer = Request(scope), _with_headers(send)
         try:
             self._check(request, scope["path"])
-            scope = {**scope, MAY_CHANGE: self.access.control and self._has_token(request)}
+            scope = {**scope, HAS_TOKEN: self._has_token(request)}
             if request.method == "POST":
                 receive = _received_again(await _body(request, receive), receive)
         except _Refusal as refusal:
@@ -348,15 +354,17 @@ class Guard:
         access, query = self.access, request.query_params
         token_cookie, key_cookie = _cookie_names(request)
         typed = [query[name] for name in ("token", "key") if name in query]
+        kept = [each for each in query.multi_items() if each[0] not in ("token", "key")]
         if any(map(access.is_token, typed)):
             cookie = f"{token_cookie}={access.cookie}"
+            if access.is_open and path == "/" and CONTROL not in query:
+                kept.append((CONTROL, ""))
         elif any(map(access.is_mining_key, typed)):
             cookie = f"{key_cookie}={access.mining_key}"
             path = path if _is_for_mining(path) else "/mine"
         else:
             return
-        left = urlencode([each for each in query.multi_items() if each[0] not in ("token", "key")])
-        where = "/" + quote(path.lstrip("/")) + (f"?{left}" if left else "")
+        where = "/" + quote(path.lstrip("/")) + (f"?{urlencode(kept)}" if kept else "")
         cookie += f"; Path=/; Max-Age={COOKIE_SECONDS}; HttpOnly; SameSite=Lax"
         if _header(request, "x-forwarded-proto") == "https":
             cookie += "; Secure"  # The browser uses TLS to a proxy, so never send it without.

@@ -16,7 +16,7 @@ GONE: frozenset[NodeState] = frozenset({"dead", "left"})
 
 Kind = Literal["info", "good", "bad", "fault"]
 TravelKind = Literal["block", "work", "answer", "message"]
-Direction = Literal["begin", "pause", "next", "again", "mute", "unmute"]
+Direction = Literal["begin", "pause", "next", "task", "again", "finish", "mute", "unmute"]
 
 
 class About(msgspec.Struct):
@@ -33,6 +33,8 @@ class About(msgspec.Struct):
 
     The members have this `role`, and people call one of them `noun`. They connect to a node with
     the role `hub`. A picture takes these three from the network's plan.
+
+    A `public` picture is for readers without the token, and leaves out what is personal.
     """
 
     network: str
@@ -56,6 +58,7 @@ class About(msgspec.Struct):
     role: str = ""
     noun: str = ""
     hub: str = ""
+    public: bool = False
 
 
 class Node(msgspec.Struct):

@@ -61,6 +61,11 @@ class Serving:
         """Whether other devices can mine for the pool that it shows."""
         return self._app.mining is not None
 
+    @property
+    def has_public(self) -> bool:
+        """Whether its first page shows less than the one that controls it."""
+        return self._app.feed.public is not None
+
     async def ready(self) -> None:
         """Wait until the server answers. Raises the error if it cannot start."""
         ready = asyncio.ensure_future(self._server.ready.wait())

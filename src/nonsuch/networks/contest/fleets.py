@@ -18,6 +18,7 @@ from nonsuch.networks.contest.controls import Control
 from nonsuch.networks.contest.marks import MINE
 from nonsuch.networks.contest.plan import PLAN
 from nonsuch.networks.contest.player import ContestPlayer
+from nonsuch.networks.contest.records import Stage
 from nonsuch.networks.contest.settings import ContestSettings
 from nonsuch.networks.contest.web.directing import BUTTONS, control_of, reports_of
 from nonsuch.networks.contest.web.picture import ContestPart
@@ -40,8 +41,10 @@ class _Directed(Controlled):
             part = self.feed.picture.part
             assert isinstance(part, ContestPart)
             names = {each.word: each.name for each in part.people.rows.values()}
-            control, sentence = control_of(direction, word, names)
-            self._press(direction, control, word if word in names else "")
+            now = part.totals.row
+            stage = Stage(now.round, now.number, finished=now.finished)
+            control, sentence = control_of(direction, word, names, stage)
+            self._press(direction, control, word if word in names or direction == "task" else "")
         return sentence
 
     @abstractmethod

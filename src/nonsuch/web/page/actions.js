@@ -5,6 +5,7 @@
  */
 
 import { html } from "./dom.js";
+import { isolated } from "./format.js";
 
 const SHOWN_SECONDS = 6;
 
@@ -20,7 +21,7 @@ export function actions(box) {
   function show(text, good) {
     clearTimeout(timer);
     const hide = () => (box.hidden = true);
-    const words = html("p", { role: good ? "status" : "alert" }, text);
+    const words = html("p", { role: good ? "status" : "alert" }, isolated(text));
     box.replaceChildren(
       words,
       html("button", { type: "button", class: "plain", click: hide }, "Close"),

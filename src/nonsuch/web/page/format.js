@@ -83,9 +83,19 @@ export function wholeOf(text) {
   return Number.isInteger(whole) ? whole : NaN;
 }
 
-/** A sentence whose numbers stay on one line with their units. @param {string} text */
+const TURNS = /[\p{Bidi_Control}\u2028\u2029]/gu;
+const RIGHT = "[\\u0590-\\u08ff\\ufb1d-\\ufdff\\ufe70-\\ufefc\\u{10800}-\\u{10fff}\\u{1e800}-\\u{1efff}]";
+/** Words that run from right to left, with the dot of an initial at their end. */
+const RIGHT_TO_LEFT = new RegExp(`${RIGHT}(?:[ .'\\u200c-]*${RIGHT})*(?:(?<= ${RIGHT}{1,3})\\.)?`, "gu");
+
+/** A name, or a text with names, that cannot turn the words and numbers around it: without marks of
+ * direction, and with right-to-left words isolated. That also works in menus. @param {string} text */
+export const isolated = (text) => text.replace(TURNS, "").replace(RIGHT_TO_LEFT, "\u2067$&\u2069");
+
+/** A sentence whose names are isolated, and whose numbers stay on one line with their units.
+ * @param {string} text */
 export const whole = (text) =>
-  text.replace(/(\d) (?=(?:[kMGTPE]?H\/s|[mµ]?s|min|h|[kMGTPE]|%|BTC)(?![\w/]))/g, "$1\u00a0");
+  isolated(text).replace(/(\d) (?=(?:[kMGTPE]?H\/s|[mµ]?s|min|h|[kMGTPE]|%|BTC)(?![\w/]))/g, "$1\u00a0");
 
 /** A share of 1 as per cent. @param {number} part @param {number} [digits] */
 export function percent(part, digits = 1) {

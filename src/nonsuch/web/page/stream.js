@@ -11,6 +11,10 @@
 
 const WAIT_SECONDS = [0.5, 1, 2, 4, 8];
 
+/** All tabs share the cookie of the token. So a page asks for the public picture, if the dashboard has
+ * one, unless it was opened by the link that controls the dashboard. */
+const STREAM = `/api/stream${new URLSearchParams(location.search).has("control") ? "" : "?public"}`;
+
 /**
  * @param {(message: import("./store.js").Message) => boolean} take false where a message is missing
  * @param {(state: Connection, seconds: number) => void} tell
@@ -32,7 +36,7 @@ export function listen(take, tell) {
     close();
     if (document.hidden) return;
     tell("connecting", 0);
-    source = new EventSource("/api/stream");
+    source = new EventSource(STREAM);
     source.onmessage = (event) => {
       if (!take(JSON.parse(event.data))) return open();
       if (failures || source?.readyState === EventSource.OPEN) tell("open", 0);

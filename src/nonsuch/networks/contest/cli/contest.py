@@ -105,6 +105,9 @@ def contest(
     headless: Annotated[
         bool, flag("No dashboard; type what its buttons say", "--headless")
     ] = False,
+    full_names: Annotated[
+        bool, flag("Full names, absences and mistakes for all readers", "--full-names")
+    ] = False,
     token_file: options.DashboardTokenFile = None,
     metrics: options.Metrics = None,
     verbose: Annotated[bool, options.verbose("every answer")] = False,
@@ -119,7 +122,7 @@ def contest(
     Example: nonsuch contest --host 0.0.0.0 --data week3
     """
     if headless:
-        refuse_useless(context, dict.fromkeys(("dashboard", "token_file"), NO_PAGE))
+        refuse_useless(context, dict.fromkeys(("dashboard", "full_names", "token_file"), NO_PAGE))
     if students is None:
         columns = ("name_column", "id_column", "mail_column")
         refuse_useless(context, dict.fromkeys(columns, "it needs a list; add --students"))
@@ -178,6 +181,7 @@ def contest(
         folder=data,
         log=log,
         json=json,
+        full_names=full_names,
     )
     return Service(core, log, *jobs, watching=watching, listeners=listeners, journal=kept).run()
 

@@ -1,4 +1,4 @@
-"""The page of `nonsuch contest`: everybody reads it, and the lecturer directs the contest there.
+"""The page of `nonsuch contest`: the class reads it, and the lecturer directs the contest there.
 
 Without a page, the lecturer types what its buttons say.
 """
@@ -25,6 +25,7 @@ from nonsuch.live.tcp import Address
 from nonsuch.networks.contest.contest import Contest
 from nonsuch.networks.contest.lines import PlayerWire
 from nonsuch.networks.contest.web.directing import BUTTONS, control_of, reports_of
+from nonsuch.networks.contest.web.projector import public_facts
 from nonsuch.node import LOCAL, Received
 from nonsuch.text.addresses import Place, own_host
 from nonsuch.web.fleet import Fleet
@@ -36,7 +37,7 @@ if TYPE_CHECKING:
 TOKEN = "token"
 """The file in the folder of a contest that has the token of its page."""
 
-_TYPED = "start, pause, next task, new round, mute NAME, unmute NAME"
+_TYPED = "start, pause, next task, task NUMBER, new round, finish, mute NAME, unmute NAME"
 
 
 def contest_page(
@@ -49,16 +50,19 @@ def contest_page(
     folder: Path | None,
     log: Logger,
     json: bool = False,
+    full_names: bool = False,
 ) -> Watching:
     """The dashboard of a contest, for its `Service`.
 
     If other machines can open it and the lecturer has no token, it makes one, and keeps it in
-    `folder`.
+    `folder`. With `full_names`, readers without the token see all that the lecturer sees.
     """
     token = read_token(token_file) or lasting_token(host, folder)
     page = Page(
         "contest", "contest", "pool", title, host, token, control=True, json=json, is_open=True
     )
+    if not full_names:
+        page = page._replace(public=partial(public_facts, core.people))
     return _Directed(core, dashboard, page, log)
 
 
@@ -138,8 +142,8 @@ class _Directed(Watching):
 
     def direct(self, direction: Direction, word: str) -> str:
         """Tell the core what the lecturer wants; what people read about it."""
-        names = {each.word: each.person.name for each in self._core.people}
-        control, sentence = control_of(direction, word, names)
+        core = self._core
+        control, sentence = control_of(direction, word, core.people.names, core.marks.stage)
         assert self._node is not None
         self._node.deliver((Received(LOCAL, control),))
         return sentence

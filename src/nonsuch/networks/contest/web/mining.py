@@ -21,6 +21,7 @@ from nonsuch.networks.contest.player import (
     ContestPlayer,
     ContestReached,
 )
+from nonsuch.networks.contest.web.projector import aliases
 from nonsuch.web.fleet import NotAdmitted
 from nonsuch.web.mining.messages import State, Visit
 from nonsuch.web.mining.tabs import MinerCore, Mining, Tab
@@ -32,8 +33,9 @@ AGENT = "browser"
 class ContestTab(Tab):
     """A page that may take part in a contest."""
 
-    def __init__(self, mining: Mining) -> None:
+    def __init__(self, mining: ContestMining) -> None:
         super().__init__(mining)
+        self._people = mining.people
         self.code = ""
         self._counted = 0
         self._player: ContestPlayer | None = None
@@ -61,7 +63,9 @@ class ContestTab(Tab):
 
     def _state(self) -> State:
         word = "" if self._player is None else self._player.statistics().name
-        return structs.replace(super()._state(), name=word or self.name, counted=self._counted)
+        alias = aliases(self._people).get(word)  # The name in blocks may be the full name.
+        name = self.name if alias is None else alias.name
+        return structs.replace(super()._state(), name=name, counted=self._counted)
 
 
 class ContestMining(Mining):
@@ -71,7 +75,7 @@ class ContestMining(Mining):
 
     def __init__(self, contest: Address, people: People) -> None:
         super().__init__(contest)
-        self._people = people
+        self.people = people
 
     def visit(self, visit: Visit, host: str = "") -> Tab:
         """The page of this visit. Raises `NotAdmitted` for a wrong code, or the name of another.
@@ -79,10 +83,10 @@ class ContestMining(Mining):
         Both are checked here, because the contest sees only the address of this server.
         """
         try:
-            self._people.check(visit.name, host, asyncio.get_running_loop().time())
+            self.people.check(visit.name, host, asyncio.get_running_loop().time())
         except Refusal as refusal:
             raise NotAdmitted(str(refusal)) from None
-        word = "" if self._people.has_code(visit.name) else word_of(visit.name)
+        word = "" if self.people.has_code(visit.name) else word_of(visit.name)
         if word and self._is_taken(word, visit):
             raise NotAdmitted(f"{word} plays on another device now; choose another name")
         return super().visit(visit)

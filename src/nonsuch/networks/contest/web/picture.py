@@ -9,15 +9,18 @@ from __future__ import annotations
 import math
 from typing import ClassVar
 
+from msgspec.structs import replace
+
 from nonsuch.networks.contest import facts
-from nonsuch.networks.contest.marks import ATTACK, points_text
+from nonsuch.networks.contest.marks import ATTACK, points_text, rounded
 from nonsuch.networks.contest.player import ContestLost, ContestReached
 from nonsuch.networks.contest.statistics import ContestStatistics, PersonStatistics
-from nonsuch.networks.contest.web.rows import ContestTotals, Person
+from nonsuch.networks.contest.web.directing import FINISHED, LostSeen, RefusalsSeen
+from nonsuch.networks.contest.web.rows import Attack, ContestTotals, Person, Refusals
 from nonsuch.text.words import plural
 from nonsuch.web.observations import Observation
 from nonsuch.web.pictures.board import Board, Part
-from nonsuch.web.reports import BLOCKS_MAX, ChainSeen
+from nonsuch.web.reports import BLOCKS_MAX, BlockSeen, ChainSeen
 from nonsuch.web.rows import GONE, Block, NodeState
 from nonsuch.web.tables import TOTALS, Single, Table
 
@@ -40,6 +43,9 @@ class ContestPart(Part):
         self._selfish = selfish
         self.people = Table("people", Person, PEOPLE_MAX)
         self.blocks = Table("blocks", Block, BLOCKS_MAX)
+        self.lost = Table("lost_blocks", Block, BLOCKS_MAX)
+        self.attacks = Table("attacks", Attack, 1)
+        self.refusals = Single("refusal_totals", Refusals())
         self.totals = Single("contest_totals", ContestTotals())
 
     def summary(self) -> str:
@@ -62,37 +68,39 @@ class ContestPart(Part):
     def _described(self, now: Observation, fact: ContestStatistics) -> None:
         if (node := self._board.nodes.get(now.node)) is not None and node.state in GONE:
             return  # The last lines of a process may come after its end.
-        totals = ContestTotals(
-            fact.round,
-            fact.number,
-            fact.task,
-            fact.paused,
-            fact.height,
-            fact.bits,
-            fact.here,
-        )
-        if totals != self.totals.row:
-            self.totals.put(TOTALS, totals)
+        self._set(**{name: getattr(fact, name) for name in ContestTotals.__struct_fields__})
         attacked = math.fsum(map(_blocks_in_attack, fact.people))
-        for each in fact.people[:PEOPLE_MAX]:
-            row = self._row(each, attacked)
-            if row != self.people.get(each.word):
-                self.people.put(each.word, row)
-        for word in self.people.rows.keys() - {each.word for each in fact.people}:
-            self.people.drop(word)
+        gain = self._gain(math.fsum(each.share for each in fact.people if each.longest_attack))
+        people = fact.people[:PEOPLE_MAX]
+        self.people.replace({each.word: self._row(each, attacked, gain) for each in people})
 
-    def _row(self, person: PersonStatistics, attacked: float) -> Person:
+    def _set(self, **fields: object) -> None:
+        """Change the totals. A fact does so at once, or the buttons would be a second late."""
+        if (totals := replace(self.totals.row, **fields)) != self.totals.row:
+            self.totals.put(TOTALS, totals)
+
+    def _gain(self, share: float) -> float:
+        """What attackers with this share of the work get of the chain, in multiples of the share.
+
+        The formula holds for one attacker. Applied to each, it would give more than the chain has.
+        """
+        if share <= 0:
+            return 0.0
+        return (self._selfish(share, 0.0) if share < MAJORITY else 1.0) / share
+
+    def _row(self, person: PersonStatistics, attacked: float, gain: float) -> Person:
         """The row of a person. All people have found `attacked` blocks in the task *attack*."""
-        share = person.share
+        share, attacks = person.share, person.longest_attack > 0
+        is_unsaid = self._board.about.row.public and person.presence == "connected"
         return Person(
             person.rank,
             person.name,
             person.word,
-            person.presence,
+            "" if is_unsaid else person.presence,
             kind=person.kind,
             heard=person.heard_at if person.presence == "silent" else 0.0,
-            tasks=person.task_points,
-            points=person.points,
+            tasks=tuple(map(rounded, person.task_points)),  # Earlier recordings have more digits.
+            points=rounded(person.points),
             blocks=person.blocks,
             luck=person.luck,
             rate=person.rate,
@@ -101,27 +109,36 @@ class ContestPart(Part):
             muted=person.muted,
             share=share,
             kept=_blocks_in_attack(person) / attacked if attacked else 0.0,
-            theory=self._selfish(share, 0.0) if 0 <= share < MAJORITY else 1.0,
+            theory=share * gain if attacks else 0.0,
+            attacks=attacks,
+            total=person.total,
+            total_rank=person.total_rank,
+            outside=person.outside,
         )
 
     def _chain(self, now: Observation, fact: ChainSeen) -> None:
-        blocks = {
-            each.id: Block(each.id, each.parent, each.height, each.finder, each.at, best=True)
-            for each in fact.blocks[-BLOCKS_MAX:]
-        }
-        for gone in self.blocks.rows.keys() - blocks.keys():
-            self.blocks.drop(gone)
-        for key, block in blocks.items():
-            if key not in self.blocks.rows:
-                self.blocks.put(key, block)
+        self.blocks.replace(_blocks(fact.blocks, best=True))
+
+    def _beside(self, now: Observation, fact: LostSeen) -> None:
+        self.lost.replace(_blocks(fact.blocks, best=False))
+
+    def _refused(self, now: Observation, fact: RefusalsSeen) -> None:
+        self.refusals.replace({TOTALS: Refusals(fact.reasons)})
 
     # What happened.
 
     def _began(self, now: Observation, fact: facts.TaskBegan) -> None:
         self._board.tell(now.at, "", f"Round {fact.round}, task {fact.number} begins: {fact.task}.")
+        self._set(round=fact.round, number=fact.number, task=fact.task)
+        self._set(paused=False, finished=False)
 
     def _paused(self, now: Observation, fact: facts.TaskPaused) -> None:
         self._board.tell(now.at, "", "The lecturer has paused the contest.")
+        self._set(paused=True)
+
+    def _finished(self, now: Observation, fact: facts.ContestFinished) -> None:
+        self._board.tell(now.at, "", FINISHED)
+        self._set(paused=True, finished=True)
 
     def _reached(self, now: Observation, fact: ContestReached) -> None:
         self._board.set_linked(now.node, now.at, linked=True)
@@ -134,8 +151,19 @@ class ContestPart(Part):
     def _replaced(self, now: Observation, fact: facts.ChainReplaced) -> None:
         text = f"{fact.name} had a longer branch: {plural(fact.blocks, 'block')} left the chain."
         self._board.tell(now.at, "", text, "bad")
+        self.attacks.append(Attack(now.at, fact.word, fact.name, fact.blocks))
+
+
+def _blocks(seen: tuple[BlockSeen, ...], *, best: bool) -> dict[str, Block]:
+    return {
+        each.id: Block(each.id, each.parent, each.height, each.finder, each.at, best=best)
+        for each in seen[-BLOCKS_MAX:]
+    }
 
 
 def _blocks_in_attack(person: PersonStatistics) -> float:
     """Blocks in the chain that a person has found in the task *attack*."""
+    if person.total_rank:
+        return person.attack_blocks
+    # Earlier recordings have neither of these fields.
     return max(0.0, sum(person.task_points[ATTACK - 1 :]) - person.replaced)

@@ -10,7 +10,7 @@
 import { put, say } from "../dom.js";
 import { figures } from "../draw/plot.js";
 import { hash } from "../draw/words.js";
-import { amount, percent, plural, rate } from "../format.js";
+import { amount, isolated, percent, plural, rate } from "../format.js";
 import { stored } from "../stored.js";
 import { theme } from "../theme.js";
 import { screen } from "./awake.js";
@@ -35,6 +35,16 @@ if (isContest) {
   say(element("name-label"), "Your code from the lecturer, or a name if you have none");
   say(element("what"), "This device can take part in the contest for you.");
   put(name, { placeholder: null, required: true, maxlength: 64, autocomplete: "off" });
+  tellOfMarks();
+}
+
+async function tellOfMarks() {
+  try {
+    const { set } = await (await fetch("/api/picture?public")).json();
+    element("outside").hidden = set.contest_totals.totals.marks_all;
+  } catch {
+    // Start says that the contest does not answer
+  }
 }
 
 const LAST = isContest ? "Answers that counted" : "Your part of the job";
@@ -104,7 +114,7 @@ function show() {
   const chip = element("mode");
   say(chip, mode);
   put(chip, { class: `chip ${look}` });
-  say(element("status"), sentence);
+  say(element("status"), isolated(sentence));
   tiles.set("Hash rate", connection ? rate(device.rate) : "–", workers());
   tiles.set("Hashes", device.hashes ? amount(device.hashes) : "–", "since you came");
   const total = Number(state?.total ?? 0);

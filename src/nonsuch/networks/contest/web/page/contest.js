@@ -5,10 +5,12 @@
  */
 
 import { html, put, say, sync } from "nonsuch/dom.js";
+import { plural } from "nonsuch/format.js";
 import { READABLE_SECONDS, paced } from "nonsuch/frames.js";
 import { directing } from "./directing.js";
 import { joinBox } from "./joining.js";
 import { nameOf, ownRow, peopleTable, remember, remembered, sentenceOf } from "./people.js";
+import { attackNews, strip } from "./strip.js";
 
 /** @typedef {import("nonsuch/store.js").Row} Row */
 
@@ -16,21 +18,22 @@ import { nameOf, ownRow, peopleTable, remember, remembered, sentenceOf } from ".
 const WORDS = {
   find: "Find a nonce for each of five texts.",
   mine: "Find the next block before the others.",
-  fast: "Points are proven work, not luck: the faster program wins.",
-  attack: "Hold blocks back: a longer branch replaces the blocks of the others. Does theory agree?",
+  fast: "Points are proven work, not luck.",
+  attack: "Hold blocks back: the longer branch wins.",
 };
 const REFUSALS = 6;
 const SECOND_MS = 1000;
 
 /** @type {import("nonsuch/views.js").Part} */
 export function contest(page, root) {
-  const { store, colours } = page;
+  const { store } = page;
   let own = remembered();
   let timer = 0;
   const task = html("h2", { class: "task" });
   const about = html("p", { class: "quiet" });
   const buttons = directing(page);
-  const chain = html("ol", { class: "strip", "aria-label": "The last blocks, the newest first" });
+  const chain = strip(page);
+  const news = attackNews(page);
   const table = peopleTable(page, choose);
   const self = ownRow(page, choose);
   const refusals = refusalList(page);
@@ -38,7 +41,7 @@ export function contest(page, root) {
   const head = html("div", { class: "task-line" }, task, about, buttons.root);
   const beside = html("div", { class: "beside" }, joining.root, refusals.root);
   const kind = store.about.reporter ? "contest projected" : "contest";
-  root.append(html("div", { class: kind }, head, self.root, chain, table.root, beside));
+  root.append(html("div", { class: kind }, news.root, head, self.root, chain.root, table.root, beside));
 
   /** @param {string} word */
   function choose(word) {
@@ -49,32 +52,41 @@ export function contest(page, root) {
   }
 
   function draw() {
-    const now = store.totals("contest");
-    const people = store.table("people");
-    say(task, now.task ? `Task ${now.number}: ${now.task}${now.paused ? ", paused" : ""}` : "");
-    const bits = now.task === "find" ? "" : ` A block needs ${now.bits} zero bits.`;
-    say(about, now.task ? `${WORDS[now.task] ?? ""}${bits}` : "");
-    buttons.draw();
-    self.draw(own, now.task);
-    table.draw(own, now.task);
-    refusals.draw();
-    joining.draw();
-    sync(
-      chain,
-      [...store.table("blocks").values()].sort((left, right) => right.height - left.height),
-      ({ id }) => id,
-      ({ height }) => html("li", {}, html("span", {}, String(height)), html("b")),
-      (item, { miner }) => {
-        put(item, { class: colours.of(miner) });
-        say(item.children[1], nameOf(store, miner));
-      },
-    );
+    const [heading, words] = headOf(store.totals("contest"));
+    say(task, heading);
+    say(about, words);
+    for (const part of [buttons, self, table, chain, news, refusals, joining]) part.draw(own);
     clearTimeout(timer);
-    const isSilent = [...people.values()].some(({ presence }) => presence === "silent");
-    if (isSilent) timer = window.setTimeout(page.ask, SECOND_MS); // its time goes on
+    const isSilent = [...store.table("people").values()].some(({ presence }) => presence === "silent");
+    if (isSilent || !news.root.hidden) timer = window.setTimeout(page.ask, SECOND_MS); // time goes on
   }
 
   return paced(page.ask, READABLE_SECONDS, draw);
+}
+
+/** The heading, and the sentences beside it. @param {Row} totals @returns {[string, string]} */
+function headOf({ round, number, task, paused, finished, bits, most, is_outside }) {
+  if (finished) return ["Final standings", `The contest has ended after ${plural(round, "round")}.`];
+  if (!task) return ["", ""];
+  const words = [
+    is_outside ? "This chain is outside the marks." : WORDS[task],
+    task !== "find" && `A block needs ${bits} zero bits.`,
+    most && `At most ${plural(most, "point")}.`,
+  ];
+  const heading = `Round ${round}, task ${number}: ${task}${paused ? ", paused" : ""}`;
+  return [heading, words.filter(Boolean).join(" ")];
+}
+
+/** The newest first. A public picture has them without names.
+ * @param {import("nonsuch/store.js").Store} store @returns {Row[]} */
+function lastRefused(store) {
+  if (store.totals("contest").finished) return [];
+  const { reasons = [] } = store.totals("refusal");
+  if (store.about.public) return reasons.map((/** @type {string} */ refusal) => ({ refusal }));
+  return [...store.table("people").values()]
+    .filter(({ refusal, muted, kind }) => refusal && !muted && kind !== "built-in")
+    .sort((left, right) => right.refused - left.refused)
+    .slice(0, REFUSALS);
 }
 
 /** @param {import("nonsuch/views.js").Page} page */
@@ -85,19 +97,16 @@ function refusalList({ store, colours }) {
   return {
     root,
     draw() {
-      const last = [...store.table("people").values()]
-        .filter(({ refusal, muted, kind }) => refusal && !muted && kind !== "built-in")
-        .sort((left, right) => right.refused - left.refused)
-        .slice(0, REFUSALS);
+      const last = lastRefused(store);
       root.hidden = !last.length;
       sync(
         list,
         last,
-        ({ word }) => word,
+        ({ word, refusal }) => word ?? refusal,
         () => html("li", {}, html("b"), " ", html("span")),
-        (item, { name, word, refusal }) => {
+        (item, { word, refusal }) => {
           put(item.children[0], { class: colours.of(word) });
-          say(item.children[0], name);
+          say(item.children[0], word ? nameOf(store, word) : "");
           say(item.children[1], sentenceOf(refusal));
         },
       );

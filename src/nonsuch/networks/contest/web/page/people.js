@@ -2,46 +2,80 @@
 /** The people of a contest: the table with one row for each, and the row of the person who looks. */
 
 import { html, put, say, sync } from "nonsuch/dom.js";
-import { byName, count, percent, rate } from "nonsuch/format.js";
+import { byName, count, isolated, percent, rate } from "nonsuch/format.js";
 import { stored } from "nonsuch/stored.js";
 import { round } from "nonsuch/draw/words.js";
 
 /** @typedef {import("nonsuch/store.js").Row} Row */
+/** @typedef {import("nonsuch/store.js").Store} Store */
+
+/**
+ * A column of the table. A phone has no room for those of the kind `more`.
+ * @typedef {{head: string, text: (person: Row) => string, kind?: string, title?: string}} Column
+ */
 
 export const TASKS = ["find", "mine", "fast", "attack"];
 const HIDDEN = "•••"; // the name of a muted person
 const KEY = "nonsuch-contest-person";
 
-/** What the columns behind the points say; in an attack, theory stands beside the result. */
-const USUAL = ["Blocks", "Speed", "By luck"];
-const ATTACK = ["Work", "Chain", "Theory"];
-const TITLES = [
-  "Part of all work in this task",
-  "Part of all blocks of this task",
-  "Part of the blocks that a selfish miner with this part of the work gets in theory",
+/** @type {Column[]} */
+const USUAL = [
+  { head: "Blocks", text: ({ blocks }) => count(blocks) },
+  { head: "Speed", text: (person) => (person.rate ? rate(person.rate) : "–") },
+  { head: "By luck", text: ({ blocks, luck }) => (blocks ? `± ${Math.round(luck)}` : "–") },
 ];
 
-/** Best first. @param {import("nonsuch/store.js").Store} store @returns {Row[]} */
+/** @type {Column[]} */
+const ATTACK = [
+  {
+    head: "Work",
+    title: "Part of all work in this task",
+    text: ({ share }) => (share ? percent(share, 0) : "–"),
+  },
+  {
+    head: "Chain",
+    title: "Part of all blocks of this task",
+    text: ({ share, kept }) => (share ? percent(kept, 0) : "–"),
+  },
+  {
+    head: "Theory",
+    title: "Part of the blocks that theory gives an attacker; all attackers count as one selfish miner",
+    // Rounded down, so that the parts never add up to more than 100 %.
+    text: ({ attacks, theory }) => (attacks ? `${Math.floor(theory * 100 + 1e-9)} %` : "–"),
+  },
+];
+
+/** @type {Column} */
+const OUTSIDE = {
+  head: "Outside",
+  title: "Points outside the marks, won with a browser or with nonsuch miner",
+  kind: "number outside",
+  text: ({ outside }) => (outside ? `(${points(outside)})` : "–"),
+};
+
+/** In the round, or at the end in all rounds. @param {Store} store @param {Row} person */
+const rankOf = (store, person) => (store.totals("contest").finished ? person.total_rank : person.rank);
+
+/** Best first. @param {Store} store @returns {Row[]} */
 export const ranked = (store) =>
   [...store.table("people").values()].sort(
-    (left, right) => left.rank - right.rank || byName(left.name, right.name),
+    (left, right) =>
+      rankOf(store, left) - rankOf(store, right) ||
+      right.outside - left.outside ||
+      byName(left.name, right.name),
   );
 
-/** The name to show, by the name in blocks. @param {import("nonsuch/store.js").Store} store @param {string} word */
+/** The name to show, by the key of its row. @param {Store} store @param {string} word */
 export function nameOf(store, word) {
   const person = store.table("people").get(word);
-  return person?.muted ? HIDDEN : (person?.name ?? word);
+  return person?.muted ? HIDDEN : isolated(person?.name ?? word);
 }
 
-/** Points with one decimal place, if they have a fraction, as in the files with the marks.
- * @param {number} value */
-function points(value) {
-  const tenths = Math.round(value * 10);
-  return count(Math.floor(tenths / 10)) + (tenths % 10 ? `.${tenths % 10}` : "");
-}
+/** The contest has rounded the points, so this only groups their digits. @param {number} value */
+const points = (value) => String(value).replace(/^\d+/, count);
 
 /** @type {Record<string, string>} */
-const STATES = { absent: "not here yet", connected: "here" };
+const STATES = { absent: "not here yet", refused: "last answer refused" };
 
 /** What a person does now. @param {Row} person @param {number} now */
 function stateOf({ presence, heard, muted }, now) {
@@ -50,86 +84,90 @@ function stateOf({ presence, heard, muted }, now) {
   return STATES[presence] ?? presence;
 }
 
-/** Three texts about a person, as the heads of the columns say. @param {Row} person @param {boolean} isAttack */
-function measured(person, isAttack) {
-  if (isAttack) {
-    const parts = [person.share, person.kept, person.theory];
-    return parts.map((part) => (person.share ? percent(part, 0) : "–"));
+/** The columns from the points on. In an attack, theory stands beside the result.
+ * @param {Store} store @returns {Column[]} */
+function results(store) {
+  const { finished, round, task } = store.totals("contest");
+  const outside = [...store.table("people").values()].some((each) => each.outside) ? [OUTSIDE] : [];
+  const text = (/** @type {Row} */ person) => points(person.points);
+  if (finished) {
+    const total = (/** @type {Row} */ person) => points(person.total);
+    const last = { head: `Round ${round}`, text };
+    return [last, ...outside, { head: "All rounds", kind: "number total", text: total }];
   }
   return [
-    count(person.blocks),
-    person.rate ? rate(person.rate) : "–",
-    person.blocks ? `± ${Math.round(person.luck)}` : "–",
+    { head: "Points", kind: "number", text },
+    ...outside,
+    ...(task === "attack" ? ATTACK : USUAL),
+    { head: "Now", kind: "now", text: (person) => stateOf(person, store.now()) },
   ];
 }
 
+/** @param {Store} store @returns {Column[]} */
+const columnsOf = (store) => [
+  { head: "", kind: "number", text: (person) => String(rankOf(store, person)) },
+  {
+    head: "Name",
+    kind: "name",
+    text: ({ word, kind }) => nameOf(store, word) + (kind ? ` (${kind})` : ""),
+  },
+  ...TASKS.map((head, place) => ({
+    head,
+    text: (/** @type {Row} */ { tasks }) => (tasks[place] ? points(tasks[place]) : "–"),
+  })),
+  ...results(store),
+];
+
 /** @param {import("nonsuch/views.js").Page} page @param {(word: string) => void} choose a person */
 export function peopleTable({ store, colours }, choose) {
-  const heads = ["", "Name", ...TASKS, "Points", ...USUAL, "Now"].map((head, place) =>
-    html("th", { scope: "col", class: columnOf(place) }, head),
-  );
+  const heads = html("tr");
   const body = html("tbody");
   const root = html(
     "table",
     { class: "people" },
     html("caption", { class: "unseen" }, "All people of the contest, the best first"),
-    html("thead", {}, html("tr", {}, ...heads)),
+    html("thead", {}, heads),
     body,
   );
+  const key = (/** @type {Column} */ { head }) => head;
 
-  /** @param {Row} person */
-  function make({ word }) {
+  /** @param {Column} column @param {Row} person */
+  function cell({ kind = "number more" }, { word }) {
+    if (kind !== "name") return html("td", { class: kind });
     const button = html("button", { type: "button", click: () => choose(word) });
-    const cells = heads.map((_, place) =>
-      place === 1
-        ? html("th", { scope: "row", class: columnOf(place) }, button)
-        : html("td", { class: columnOf(place) }),
-    );
-    return html("tr", {}, ...cells);
+    return html("th", { scope: "row", class: kind }, button);
   }
 
-  /** @param {string} own @param {string} task */
-  function draw(own, task) {
-    const people = ranked(store);
-    const isAttack = task === "attack";
-    const now = store.now();
+  /** @param {string} own */
+  function draw(own) {
+    const [people, columns] = [ranked(store), columnsOf(store)];
+    const { task, finished } = store.totals("contest");
     root.style.setProperty("--people", String(people.length));
-    (isAttack ? ATTACK : USUAL).forEach((head, place) => {
-      say(heads[place + 7], head);
-      put(heads[place + 7], { title: isAttack ? TITLES[place] : null });
-    });
-    TASKS.forEach((name, place) =>
-      put(heads[place + 2], { "aria-current": name === task ? "true" : null }),
+    sync(
+      heads,
+      columns,
+      key,
+      ({ head, title, kind = "number more" }) => html("th", { scope: "col", class: kind, title }, head),
+      (head, column) => put(head, { "aria-current": column.head === task && !finished && "true" }),
     );
-    sync(body, people, (person) => person.word, make, (row, person) => {
-      const texts = [
-        String(person.rank),
-        nameOf(store, person.word) + (person.kind ? ` (${person.kind})` : ""),
-        ...TASKS.map((_, place) => (person.tasks[place] ? points(person.tasks[place]) : "–")),
-        points(person.points),
-        ...measured(person, isAttack),
-        stateOf(person, now),
-      ];
-      texts.forEach((text, place) => {
-        const cell = row.children[place];
-        say(cell.firstElementChild ?? cell, text);
-      });
+    sync(body, people, (person) => person.word, () => html("tr"), (row, person) => {
+      sync(
+        row,
+        columns,
+        key,
+        (column) => cell(column, person),
+        (made, { text }) => say(made.firstElementChild ?? made, text(person)),
+      );
+      const state = person.muted ? "muted" : finished ? "" : person.presence;
       put(row, {
-        class: `${person.muted ? "muted" : person.presence} ${colours.of(person.word)}`,
-        "aria-current": person.word === own ? "true" : null,
+        class: `${state} ${colours.of(person.word)}`,
+        "aria-current": person.word === own && "true",
       });
     });
   }
 
   return { root, draw };
 }
-
-/** The class of a column: numbers stand on the right, and a phone has no room for some.
- * @param {number} place */
-const columnOf = (place) => COLUMNS[place] ?? "number more";
-
-/** @type {Record<number, string>} */
-const COLUMNS = { 0: "number", 1: "name", 6: "number", 10: "now" };
 
 /** The row of the person who looks, and why its last block was refused.
  * @param {import("nonsuch/views.js").Page} page @param {(word: string) => void} choose */
@@ -148,8 +186,8 @@ export function ownRow({ store }, choose) {
     refused,
   );
 
-  /** @param {string} own @param {string} task */
-  function draw(own, task) {
+  /** @param {string} own */
+  function draw(own) {
     const people = ranked(store)
       .filter(({ word, muted }) => !muted || word === own)
       .sort((left, right) => byName(left.name, right.name));
@@ -157,13 +195,13 @@ export function ownRow({ store }, choose) {
       who,
       [{ word: "", name: "choose your name" }, ...people],
       ({ word }) => word,
-      ({ word, name }) => html("option", { value: word }, name),
+      ({ word, name }) => html("option", { value: word }, isolated(name)),
     );
     const person = store.table("people").get(own);
     who.value = person ? own : "";
     put(root, { class: `panel own-row${person ? " chosen" : ""}` });
-    say(place, person ? `${person.rank}.` : "");
-    say(told, person ? factsOf(person, task === "attack", store.now()) : "");
+    say(place, person ? `${rankOf(store, person)}.` : "");
+    say(told, person ? factsOf(store, person) : "");
     const why = person?.refusal;
     say(refused, why ? `Your last line was refused. ${sentenceOf(why)}` : "");
   }
@@ -171,12 +209,12 @@ export function ownRow({ store }, choose) {
   return { root, draw };
 }
 
-/** A row in words. @param {Row} person @param {boolean} isAttack @param {number} now */
-function factsOf(person, isAttack, now) {
-  const heads = isAttack ? ATTACK : USUAL;
-  const facts = measured(person, isAttack).map((text, place) => `${heads[place]}: ${text}`);
-  return [`Points: ${points(person.points)}`, ...facts, stateOf(person, now)].join(" · ");
-}
+/** A row in words. @param {Store} store @param {Row} person */
+const factsOf = (store, person) =>
+  results(store)
+    .map(({ head, kind, text }) => (kind === "now" ? text(person) : `${head}: ${text(person)}`))
+    .filter(Boolean)
+    .join(" · ");
 
 /** "work: 19 zero bits, 24 needed" as a sentence. @param {string} refusal */
 export const sentenceOf = (refusal) => sentence(refusal.replace(/^[a-z ]+: /, ""));

@@ -10,12 +10,12 @@ export default {
   shows: [
     "Programs search for blocks: texts whose hashes begin with many zero bits.",
     "Each person has one row. “By luck” says how many blocks more or fewer luck explains.",
-    "The coloured line is the chain: the newest blocks, and the people who have found them.",
+    "The coloured line is the chain: the newest blocks, and the people who have found them. Blocks that have lost stand below it.",
   ],
   tries: [
     [maySteer, "Kill the contest (⋯ beside its name), and restart it: all points are still there."],
     [({ join }) => Boolean(join), "Type the command beside the table in a terminal, and then HELP."],
-    "Click your name: your row stays on top, with the reason if a block was refused.",
+    "Click your name: your row stays on top.",
     "Compare two people: is the difference of their blocks larger than what luck explains?",
   ],
   draw: contest,

@@ -1,0 +1,62 @@
+// @ts-check
+/** The last blocks with their finders' names, the branches that have lost, and the news of an attack. */
+
+import { html, put, say, sync } from "nonsuch/dom.js";
+import { plural } from "nonsuch/format.js";
+import { nameOf } from "./people.js";
+
+/** @typedef {import("nonsuch/store.js").Row} Row */
+
+const NEWS_SECONDS = 8;
+
+/** One column for each height: the block of the chain, and below it one that has lost.
+ * @param {import("nonsuch/views.js").Page} page */
+export function strip({ store, colours }) {
+  const root = html("ol", { class: "strip", "aria-label": "The last blocks, the newest first" });
+
+  /** @param {Row} block @param {boolean} isFirst of its branch */
+  function make({ best, height }, isFirst) {
+    const label = best ? String(height) : isFirst ? "↳ lost" : "lost";
+    return html(best ? "p" : "del", {}, html("span", {}, label), html("b"));
+  }
+
+  function draw() {
+    const lost = store.table("lost_blocks");
+    const beside = new Map([...lost.values()].map((block) => [block.height, block]));
+    put(root, { class: `strip${store.totals("contest").task === "attack" ? " forked" : ""}` });
+    sync(
+      root,
+      [...store.table("blocks").values()].sort((left, right) => right.height - left.height),
+      ({ id }) => id,
+      () => html("li"),
+      (item, block) =>
+        sync(
+          item,
+          beside.has(block.height) ? [block, /** @type {Row} */ (beside.get(block.height))] : [block],
+          ({ id }) => id,
+          (each) => make(each, !lost.has(each.parent)),
+          (box, { miner }) => {
+            put(box, { class: colours.of(miner) });
+            say(box.children[1], nameOf(store, miner));
+          },
+        ),
+    );
+  }
+
+  return { root, draw };
+}
+
+/** Says for some seconds who has replaced blocks. It lies over the page's first line, so nothing moves.
+ * @param {import("nonsuch/views.js").Page} page */
+export function attackNews({ store }) {
+  const root = html("p", { class: "attack-news", role: "status", hidden: true });
+
+  function draw() {
+    const [attack] = store.table("attacks").values();
+    root.hidden = !attack || store.now() - attack.at > NEWS_SECONDS * (store.about.speed ?? 1);
+    if (root.hidden) return;
+    say(root, `Attack! ${nameOf(store, attack.word)} has replaced ${plural(attack.blocks, "block")}.`);
+  }
+
+  return { root, draw };
+}
