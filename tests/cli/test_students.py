@@ -203,7 +203,7 @@ def test_codes_of_the_lecturer_are_used_and_only_missing_ones_are_made(tmp_path)
     [
         ("", "names.csv is empty: write one name on each line"),
         ("name,code\n", "names.csv has no names: write one in each row"),
-        ("Anna,4711\nBob,4712\n", "for example: --name-column 1"),
+        ("Anna,4711\nBob,4712\n", "for example, --name-column 1"),
         ("code,group\n4711,A\n", 'no column with names: write "name" above it'),
         ("Course 5,\n\nname,mail\nAnna,a@b.c\n,b@b.c\n", "row 5 has no name: write one, or delete"),
         ("name,code\nAnna,k7\nBob,48\nCleo,K7\n", "rows 2 and 4 have the same code: delete"),

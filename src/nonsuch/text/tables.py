@@ -25,10 +25,13 @@ _log = logging.getLogger(__name__)
 FILE_BYTES_MAX = 2**20
 """A larger file is not a list that people keep: this one has some ten thousand rows."""
 
+LINES_MAX = 100_000
+"""The marks of 2,000 students in 50 rounds."""
+
 HEADER_ROWS_MAX = 30
 """The names of the columns are in one of the first rows that are not empty."""
 
-CELLS_MAX = 10**7
+CELLS_MAX = 2**22
 """A table with more of them, empty ones included, is no list that people keep."""
 
 SEPARATORS = (",", ";", "\t", "|")
@@ -96,13 +99,14 @@ def folded(name: str) -> str:
     return "".join(filter(str.isalnum, unicodedata.normalize("NFKD", name.casefold())))
 
 
-def read_table(path: Path, known: Collection[str], lines_max: int = FILE_BYTES_MAX) -> Table:
+def read_table(path: Path, known: Collection[str], bytes_max: int = FILE_BYTES_MAX) -> Table:
     """Read a table that has at least one of the `known` columns (`folded`).
 
     Raises `LocalError`, with the row, for a file that cannot be understood.
     """
     found = find_header(
-        readings_of(path, lines_max), lambda cells: sum(folded(each) in known for each in cells)
+        readings_of(path, bytes_max=bytes_max),
+        lambda rows, place: sum(folded(each) in known for each in rows[place].cells),
     )
     if found is None:
         raise LocalError(
@@ -112,9 +116,11 @@ def read_table(path: Path, known: Collection[str], lines_max: int = FILE_BYTES_M
     return reading.table(path.name, reading.rows[place].cells, reading.rows[place + 1 :])
 
 
-def readings_of(path: Path, lines_max: int) -> list[Reading]:
+def readings_of(
+    path: Path, *, lines_max: int = LINES_MAX, bytes_max: int = FILE_BYTES_MAX
+) -> list[Reading]:
     """The file with each separator that it may have. It counts the lines first: that is quick."""
-    text = read_table_text(path).replace("\r", "\n")
+    text = read_table_text(path, bytes_max).replace("\r", "\n")
     if (lines := sum(1 for _ in _FILLED_LINE.finditer(text))) > lines_max:
         raise LocalError(
             f"{path.name} has {lines} rows; the limit is {lines_max}: check that it is the right"
@@ -127,24 +133,24 @@ def readings_of(path: Path, lines_max: int) -> list[Reading]:
 
 
 def find_header(
-    readings: Iterable[Reading], score: Callable[[Sequence[str]], int]
+    readings: Iterable[Reading], score: Callable[[Sequence[Row], int], int]
 ) -> tuple[Reading, int] | None:
     """The row with the highest score above 0: its reading, and its place there.
 
-    Of equal rows, the one with more cells wins, and then the first one.
+    `score` gets all rows and a place. In a tie, the widest row wins, and then the first one.
     """
     headers = [
         ((points, len(row.cells), -place), reading, place)
         for reading in readings
         for place, row in enumerate(reading.rows[:HEADER_ROWS_MAX])
-        if (points := score(row.cells))
+        if (points := score(reading.rows, place))
     ]
     return max(headers, key=lambda each: each[0])[1:] if headers else None
 
 
-def read_table_text(path: Path) -> str:
+def read_table_text(path: Path, bytes_max: int = FILE_BYTES_MAX) -> str:
     """The text of a table."""
-    return read_text(path, FILE_BYTES_MAX, partial(_from_windows, path.name))
+    return read_text(path, bytes_max, partial(_from_windows, path.name))
 
 
 def _from_windows(file: str, content: bytes) -> str | None:

@@ -25,8 +25,22 @@ _SUMMARY = phrases(
 )
 """The words of rows with points, dates and means, above or below the students."""
 
+_TEST_STUDENTS = phrases(
+    "Test Student, Student Test, Demo Student, ZZDemo ZZStudent, Estudiante de prueba"
+)
+"""Canvas and Brightspace add one to a course. That of Blackboard ends with `_PreviewUser`."""
+
+_STAFF = phrases(
+    "organizer, organiser, Organisator, teacher, non-editing teacher, instructor, lecturer, TA,"
+    "teaching assistant, tutor, administrator, Kursadministrator, Kurstutor, Dozent, Trainer/in"
+)
+
 _MAIL = re.compile(r"[^\s@<>,;]++@[^\s@<>,;]++")
-_ROUNDED = re.compile(r"\d([.,]\d+)?E\+\d+", re.IGNORECASE)
+ROUNDED = re.compile(r"\d([.,]\d+)?E\+\d+", re.IGNORECASE)
+"""What a spreadsheet makes of a long number: `2.03E+11`."""
+
+_ERROR = re.compile(r"#(.*[!?]|NV)")
+_THOUSANDS = re.compile(r"\d{1,3}([ ,.'’]\d{3})+")
 _NUMBER = re.compile(r"[a-z]{0,4}-?(\d[\d-]*)[a-z]{0,2}", re.IGNORECASE)
 
 
@@ -51,14 +65,16 @@ def mail_in(cell: str) -> str:
 
 
 def id_in(cell: str) -> str:
-    """The ID in this cell, without what programs add: `#1001`, `="1001"`, `1001.0`.
+    """The ID in this cell, without what programs add: `#1001`, `="1001"`, `1001.0`, `1,001`.
 
-    It is empty for a placeholder, and for a number that a spreadsheet has rounded: `2.03E+11`.
+    It is empty for a placeholder, an error of a spreadsheet such as `#REF!`, and a rounded number.
     """
     text = cell.lstrip("#='").strip('"').removesuffix(".0")
     word = folded(text)
     is_none = not word.strip("0") or word in _NOTHING or word in _SUMMARY
-    return "" if is_none or _ROUNDED.fullmatch(text) else text
+    if is_none or ROUNDED.fullmatch(text) or _ERROR.fullmatch(cell):
+        return ""
+    return word if _THOUSANDS.fullmatch(text) else text
 
 
 def digits_in(cell: str) -> int:
@@ -83,6 +99,13 @@ def is_summary(name: str) -> bool:
     """Whether this stands for points, a date or a mean, and not for a student."""
     words = [each for each in words_of(name) if not each.isdigit()]
     return bool(words) and _SUMMARY.issuperset(words)
+
+
+def why_no_student(name: str, role: str) -> str:
+    """Why this person of a course is no student; an empty text for a student."""
+    if folded(name) in _TEST_STUDENTS or "previewuser" in folded(name):
+        return "the test student of the course"
+    return f"the role is {role}" if folded(role) in _STAFF else ""
 
 
 def first_name_first(name: str) -> str:

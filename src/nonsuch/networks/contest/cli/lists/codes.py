@@ -22,8 +22,14 @@ from nonsuch import LocalError
 from nonsuch.live.files import write_private
 from nonsuch.networks.contest.cli.lists.cells import first_name_first
 from nonsuch.networks.contest.cli.lists.columns import GUESSED, Column, Roles, columns_of, roles_of
-from nonsuch.networks.contest.cli.lists.headers import CODE, KNOWN_BY, SHOWN_AS, Kind, exact_kind
-from nonsuch.networks.contest.cli.lists.layout import LINES_MAX
+from nonsuch.networks.contest.cli.lists.headers import (
+    CODE,
+    KNOWN_BY,
+    SHOWN_AS,
+    Kind,
+    exact_kind,
+    words_of,
+)
 from nonsuch.networks.contest.cli.lists.rows import (
     BY_NAME,
     Entry,
@@ -33,7 +39,7 @@ from nonsuch.networks.contest.cli.lists.rows import (
     entries_of,
 )
 from nonsuch.networks.contest.identity import Identity
-from nonsuch.text.tables import folded, read_table, table_bytes
+from nonsuch.text.tables import FILE_BYTES_MAX, folded, read_table, table_bytes
 
 CODE_DIGITS = 8
 """Digits are read aloud and typed in the same way in all languages. In a lesson of 90 minutes, ten
@@ -41,6 +47,9 @@ tries a minute find one of 200 codes with a probability of 0.2 %."""
 
 ENDING = "-codes"
 """At the end of the name of the file with codes."""
+
+CODES_BYTES_MAX = 8 * FILE_BYTES_MAX
+"""The file has more columns and rows than its list, and may be in UTF-16."""
 
 _OURS = (CODE, SHOWN_AS, *KNOWN_BY)
 _NUMBERED = re.compile(r" \(\d+\)$")
@@ -63,7 +72,7 @@ def codes_path(path: Path) -> Path:
 
 def read_kept(path: Path, roles: Roles) -> Kept:
     """Read a codes file. `roles` are those of today's list."""
-    table = read_table(path, [*map(folded, _OURS), "pin"], LINES_MAX)
+    table = read_table(path, [*map(folded, _OURS), "pin"], CODES_BYTES_MAX)
     columns = columns_of(table)
     entries = entries_of(table, columns, _earlier_roles(path.name, columns, roles))
     known = zip(entries, entries_of(table, columns, Roles()), strict=True)
@@ -111,14 +120,25 @@ def _is_misread(entry: Entry, columns: Sequence[Column], at: int) -> bool:
 # Codes and names.
 
 
-def recall(file: str, entries: Sequence[Entry], earlier: Sequence[Entry]) -> list[Entry]:
-    """Give the students their earlier codes and shown names. Returns the rows of other students."""
+def recall(
+    file: str, entries: Sequence[Entry], earlier: Sequence[Entry]
+) -> tuple[list[Entry], list[str]]:
+    """Give the students their earlier codes and shown names.
+
+    Returns the rows of other students, and remarks for the lecturer.
+    """
+    remarks = []
     given = {each.code.lower(): each for each in entries if each.code}
     left = dict.fromkeys(earlier)
     for entry, old in _pairs(entries, earlier):
         del left[old]
         if old.code.lower() not in given:
             entry.code = entry.code or old.code
+        if set(words_of(entry.identity.name)).isdisjoint(words_of(old.identity.name)):
+            remarks.append(
+                f"row {entry.row} keeps the code and the points of a student with another name,"
+                " because the ID or the mail address is the same"
+            )
         is_chosen = _NUMBERED.sub("", old.shown) != old.identity.name
         if is_chosen or old.identity.name == entry.identity.name:
             entry.shown = entry.shown or old.shown
@@ -133,7 +153,7 @@ def recall(file: str, entries: Sequence[Entry], earlier: Sequence[Entry]) -> lis
                 " codes file: give the new student another code, or none"
             )
         del left[old]  # The lecturer has corrected the name.
-    return list(left)
+    return list(left), [*remarks, *_remarks_about(entries, list(left))]
 
 
 def _seen_from(old: Entry, new: Entry) -> Identity:
@@ -170,20 +190,20 @@ def _pairs(entries: Sequence[Entry], earlier: Sequence[Entry]) -> list[tuple[Ent
     return list(pairs.items())
 
 
-def remarks_about(file: str, entries: Sequence[Entry], left: Sequence[Entry]) -> Iterator[str]:
+def _remarks_about(entries: Sequence[Entry], left: Sequence[Entry]) -> Iterator[str]:
     """What the lecturer should know about the rows of the codes file that no student has got."""
     index = Index(entries)
     for old in left:
         for each in dict.fromkeys(index.like(old)):
             if each.identity.sureness(old.identity):
                 yield (
-                    f"row {each.row}: {file} has a second code for this student; only the first"
-                    " one works, so delete the other row there"
+                    f"row {each.row}: the codes file has a second code for this student;"
+                    " only the first one works. Delete the row with the code that is not in use"
                 )
             elif not each.code:
                 yield (
-                    f"row {each.row} gets a new code: an earlier student in {file} is similar, but"
-                    " has another ID or mail address"
+                    f"row {each.row} gets a new code: an earlier student was similar, but had"
+                    " another ID or mail address"
                 )
             break
 

@@ -14,6 +14,7 @@ from typing import NamedTuple
 
 from nonsuch import LocalError
 from nonsuch.networks.contest.cli.lists.cells import (
+    ROUNDED,
     cleaned,
     digits_in,
     first_name_first,
@@ -23,6 +24,7 @@ from nonsuch.networks.contest.cli.lists.cells import (
     is_whole_name,
     mail_in,
     mostly,
+    why_no_student,
 )
 from nonsuch.networks.contest.cli.lists.headers import IDS, NAMES, Kind, header_of, phrases
 from nonsuch.networks.contest.cli.lists.layout import NUMBER_DIGITS_MIN
@@ -41,7 +43,8 @@ RUNNING_NUMBER_MAX = 99
 _CANVAS = phrases(
     "Student, LastName, FirstName, ID, SIS User ID, SIS Login ID, Integration ID, Section"
 )
-_PARTICIPANT = re.compile(r"[^\W\d][^\d]{6,30}\d+")
+_NUMBERING = re.compile(r"^\d{1,3}[.)] ")
+_PARTICIPANT = re.compile(r"[^\W\d]{6,20}[ /]\D{0,8}\d+")
 """`Participant 1234`, in the grading worksheet of Moodle. Each assignment has other numbers."""
 
 
@@ -100,7 +103,7 @@ class Roles:
         kinds = {each.kind for each in parts}
         whole = next((each for each in parts if each.kind is Kind.NAME), None)
         if whole is not None:
-            text = first_name_first(parts.pop(whole))
+            text = first_name_first(_NUMBERING.sub("", parts.pop(whole)))
             if not {Kind.FIRST, Kind.LAST} <= kinds:
                 if parts and set(" ".join(parts.values()).split()) <= set(text.split()):
                     return text
@@ -112,8 +115,10 @@ class Roles:
 def columns_of(table: Table) -> list[Column]:
     """The columns of a table, each with the kind that its header proposes."""
     return [
-        Column(place, title, [cleaned(row.cells[place]) for row in table.rows], *header_of(title))
-        for place, title in enumerate(table.columns)
+        Column(place, title, [cell and cleaned(cell) for cell in cells], *header_of(title))
+        for place, (title, *cells) in enumerate(
+            zip(table.columns, *(row.cells for row in table.rows), strict=True)
+        )
     ]
 
 
@@ -129,9 +134,9 @@ def roles_of(file: str, columns: Sequence[Column], chosen: Chosen) -> Roles:
     else:
         roles.names = _names(file, columns)
     rest = [each for each in columns if each not in roles.names]
-    names = [roles.name(row).casefold() for row in range(len(columns[0].cells))]
+    names = _students(columns, roles)
     if chosen.mail is None:
-        roles.mail = _mail(rest, names)
+        _add_mail(roles, rest, names)
     elif chosen.mail != NONE:
         roles.mail = _named(file, columns, "--mail-column", chosen.mail)
         if not roles.mail.has_mail:
@@ -218,9 +223,12 @@ def _names(file: str, columns: Sequence[Column]) -> Sequence[Column]:
             Kind.LAST in kinds or not mostly(is_whole_name, named[0].cells)
         )
         beside = [each for each in unknown if abs(each.place - named[0].place) == 1]
-        if not is_half or not beside:
+        rivals = beside if is_half else []
+        if not any(each.is_exact for each in named):  # `Name of the mother` is a name too.
+            rivals += (each for each in unknown if mostly(is_whole_name, each.cells))
+        if not rivals:
             return named
-        unknown = sorted([*named, *beside], key=lambda each: each.place)
+        unknown = sorted({*named, *rivals}, key=lambda each: each.place)
     elif len(unknown) == 1 and mostly(is_whole_name, unknown[0].cells):
         unknown[0].kind = Kind.NAME
         return unknown
@@ -240,6 +248,11 @@ def _best_of_kind(file: str, columns: Sequence[Column], kind: Kind) -> Column | 
         and mostly(lambda cell: not digits_in(cell) and not mail_in(cell), each.cells)
         and (each.is_exact or mostly(is_name, each.cells))
     ]
+    if len({each.title for each in found}) < len({tuple(each.cells) for each in found}):
+        raise LocalError(
+            f"{file} has several columns {found[0]}: write the students below each other, or add"
+            f" --name-column with one of: {_listed(found)}"
+        )
     if kind is Kind.NAME and len(found) > 1:
         whole = [each for each in found if mostly(is_whole_name, each.cells)]
         exact = [each for each in whole or found if each.is_exact]
@@ -276,14 +289,24 @@ def _doubt(file: str, candidates: Sequence[Column], columns: Sequence[Column]) -
             f'{file} has no column with names: write "name" above it, or add --name-column with'
             f" one of: {_listed(columns)}"
         )
-    options = " ".join(f"--name-column {each.place + 1}" for each in candidates[:2])
     return LocalError(
-        f"{file}: it is not clear which of these columns have the name: {_listed(candidates)}."
-        f" Name each part, the first name first, for example: {options}"
+        f"{file}: it is not clear which columns have the whole name ({_listed(candidates)}); add,"
+        f" for example, --name-column {candidates[0].place + 1}. If the name has several columns,"
+        " repeat the option, the first name first"
     )
 
 
 # Identities.
+
+
+def _students(columns: Sequence[Column], roles: Roles) -> list[str]:
+    """The name in each row; an empty text if the row has no student."""
+    role = next((each.cells for each in columns if each.kind is Kind.ROLE), None)
+    names = (roles.name(row).casefold() for row in range(len(columns[0].cells)))
+    return [
+        "" if is_summary(name) or why_no_student(name, role[row] if role else "") else name
+        for row, name in enumerate(names)
+    ]
 
 
 def _owners_per_value(values: Sequence[str], names: Sequence[str]) -> float:
@@ -294,49 +317,54 @@ def _owners_per_value(values: Sequence[str], names: Sequence[str]) -> float:
 
 def _is_personal(column: Column, values: Sequence[str], names: Sequence[str]) -> bool:
     """Below a known header, a student may have two spellings."""
-    return _owners_per_value(values, names) <= (2 if column.is_exact else 1)
+    return _owners_per_value(values, names) <= (
+        2 if column.is_exact or column.kind is Kind.MAIL else 1
+    )
 
 
-def _mail(columns: Sequence[Column], names: Sequence[str]) -> Column | None:
+def _add_mail(roles: Roles, columns: Sequence[Column], names: Sequence[str]) -> None:
     found = [
         each
         for each in columns
-        if each.kind not in (Kind.OTHER, Kind.OURS, Kind.CODE)
-        and each.has_mail
-        and _is_personal(each, [mail_in(cell) for cell in each.cells], names)
+        if each.kind not in (Kind.OTHER, Kind.OURS, Kind.CODE) and each.has_mail
     ]
-    return max(found, key=lambda each: (each.kind is Kind.MAIL, each.is_exact), default=None)
+    own = (each for each in found if _is_personal(each, [*map(mail_in, each.cells)], names))
+    roles.mail = max(own, key=lambda each: (each.kind is Kind.MAIL, each.is_exact), default=None)
+    if found and roles.mail is None:
+        roles.remarks.append(
+            f"{found[0]} is not used, because students share its addresses; to use it, add"
+            f" --mail-column {found[0].place + 1}"
+        )
 
 
 def _add_ids(roles: Roles, columns: Sequence[Column], names: Sequence[str]) -> None:
     """Add the columns with IDs, the best first; or remarks about those that may have some."""
-    sure: list[Column] = []
+    sure: dict[Column, tuple[int, int]] = {}
     likely: list[Column] = []
     doubtful: list[Column] = []
     for each in columns:
-        cells = zip(each.cells, names, strict=True)
-        values = [id_in(cell) if name and not is_summary(name) else "" for cell, name in cells]
+        if each.kind not in (*IDS, Kind.NAME, Kind.NUMBER, Kind.UNKNOWN) or not any(each.cells):
+            continue
+        values = [id_in(cell) if name else "" for cell, name in zip(each.cells, names, strict=True)]
         digits = {digits_in(value) for value in values if value}
-        is_long = min(digits, default=0) >= NUMBER_DIGITS_MIN
         is_own = _is_personal(each, values, names) and not _is_running(values)
-        if each.kind in IDS and not mostly(_PARTICIPANT.fullmatch, _with_blanks(each, values)):
-            if any(each.cells):
-                (sure if is_own else doubtful).append(each)
-        elif is_own and each.kind in (Kind.NAME, Kind.NUMBER, Kind.UNKNOWN) and is_long:
-            is_sure = each.kind is not Kind.UNKNOWN or _are_student_numbers(values, digits)
-            (likely if is_sure else doubtful).append(each)
-    sure.sort(key=lambda each: (-sum(map(bool, map(id_in, each.cells))), IDS.index(each.kind)))
-    roles.ids = sure or (likely if len(likely) == 1 else [])
+        if each.kind is Kind.ID and mostly(_PARTICIPANT.fullmatch, values):
+            continue
+        if each.kind in IDS and any(map(ROUNDED.fullmatch, each.cells)):
+            roles.remarks.append(f"a spreadsheet has rounded IDs in {each}: export the list again")
+        if each.kind in IDS and is_own:
+            sure[each] = values.count(""), IDS.index(each.kind)
+        elif each.kind in IDS:
+            doubtful.append(each)
+        elif is_own and min(digits) >= NUMBER_DIGITS_MIN:
+            is_likely = each.kind is not Kind.UNKNOWN or _are_student_numbers(values, digits)
+            (likely if is_likely else doubtful).append(each)
+    roles.ids = sorted(sure, key=sure.__getitem__) or (likely if len(likely) == 1 else [])
     if not roles.ids:
         roles.remarks += (
             f"{each} is not used as the ID; if it is one, add --id-column {each.place + 1}"
             for each in (*likely, *doubtful)
         )
-
-
-def _with_blanks(column: Column, values: Sequence[str]) -> Sequence[str]:
-    """The values of a column that may be Moodle's `Identifier`; a user name is never that."""
-    return values if column.kind is Kind.ID else ()
 
 
 def _is_running(values: Sequence[str]) -> bool:

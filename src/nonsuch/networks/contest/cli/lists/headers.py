@@ -87,8 +87,9 @@ _PARTS = {
     ),
     Kind.STUDENT_NUMBER: phrases(
         "student number, student no, student ID, ID number, SIS user ID, registration number,"
-        "matriculation number, matric no, roll number, roll no, enrollment number, OrgDefinedId,"
-        "Matrikelnummer, Matrikelnr, Matrikel, Matr Nr, Mtknr, ID-Nummer, numéro étudiant,"
+        "matriculation number, matric no, SID, roll no, enrollment number, OrgDefinedId,"
+        "roll number, Matrikelnummer,"
+        "Matrikelnr, Matrikel, Matr Nr, Mtknr, ID-Nummer, numéro étudiant,"
         "numéro d'étudiant, n° étudiant, code étudiant, numéro d'identification, matricule,"
         "matrícula, matricola, número de ID, studentnummer, opiskelijanumero, numer albumu,"
         "nr albumu, numer indeksu, UČO, osobní číslo, Neptun kód, öğrenci no, 学号, 學號, 学籍番号,"
@@ -134,7 +135,8 @@ _OTHER = phrases(
     "department, institution, comment, comments, notes, gender, parent, guardian, teacher, tutor,"
     "instructor, advisor, supervisor, partner, phonetic, password, Platz, Sitzplatz, Raum, Gruppe,"
     "Klasse, Kurs, Übung, Telefon, Handy, PLZ, Ort, Studiengang, groupe, classe, place, grupo,"
-    "teléfono, telefono, asiento"
+    "teléfono, telefono, asiento, lab, bench, table, station, computer, PC, device, session,"
+    "submission, attempt, response"
 )
 """A header with one of these words is about something else, or about another person."""
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Sequence
 from functools import partial
+from itertools import takewhile, zip_longest
 from pathlib import Path
 from typing import NamedTuple
 
@@ -51,7 +52,7 @@ class Layout(NamedTuple):
 
 def layout_of(path: Path, chosen: Collection[str] = ()) -> Layout:
     """Find the table. `chosen` are headers that the lecturer has named. Raises `LocalError`."""
-    readings = readings_of(path, LINES_MAX)
+    readings = readings_of(path, lines_max=LINES_MAX)
     if not readings:
         raise LocalError(f"{path.name} is empty: write one name on each line")
     if any(len(row.cells) > COLUMNS_MAX for each in readings for row in each.rows):
@@ -60,12 +61,11 @@ def layout_of(path: Path, chosen: Collection[str] = ()) -> Layout:
         )
     score = partial(_score, {folded(each) for each in chosen if not each.isdigit()} - {""})
     found = find_header(readings, score)
-    if found is None or _is_repeated(*found):
+    if found is None:
         reading = _by_separators(readings)
         place = _header_by_contents(reading.rows)
         if place is None:
-            width = max((len(row.cells) for row in reading.rows), default=1)
-            return Layout(reading.table(path.name, [""] * width, reading.rows))
+            return _without_header(path.name, reading)
         found = reading, place
     reading, place = found
     header = reading.rows[place]
@@ -74,24 +74,33 @@ def layout_of(path: Path, chosen: Collection[str] = ()) -> Layout:
     return Layout(reading.table(path.name, header.cells, rows), above + below)
 
 
-def _score(chosen: Collection[str], cells: Sequence[str]) -> int:
-    """How much a row looks like a header."""
+def _without_header(file: str, reading: Reading) -> Layout:
+    width = max((len(row.cells) for row in reading.rows), default=1)
+    titles: list[Row] = []
+    if any(len(_filled(row)) > 1 for row in reading.rows):
+        titles += takewhile(lambda row: len(_filled(row)) == 1 and _is_title(row), reading.rows)
+    table = reading.table(file, [""] * width, reading.rows[len(titles) :])
+    return Layout(table, [LeftOut(row.number, "a title") for row in titles])
+
+
+def _score(chosen: Collection[str], rows: Sequence[Row], place: int) -> int:
+    """How much the row at this place looks like a header.
+
+    A word that a row beside it has too is a value, such as the role `Student`. A word above a
+    number is no header of names: Zoom begins with a count of `Participants`.
+    """
+    cells = rows[place].cells
     if any(mail_in(each.strip()) for each in cells):
         return 0
-    kinds = [kind for kind in map(exact_kind, cells) if kind]
+    above, below = (rows[at].cells if 0 <= at < len(rows) else () for at in (place - 1, place + 1))
+    known = [
+        (kind, under.strip())
+        for cell, over, under in zip_longest(cells, above, below, fillvalue="")
+        if (kind := exact_kind(cell)) and (cell not in (over, under) or cells in (above, below))
+    ]
+    has_names = any(kind in NAMES and not under.isdigit() for kind, under in known)
     named = sum(folded(each) in chosen for each in cells)
-    return len(kinds) + _NAME_SCORE * any(each in NAMES for each in kinds) + _CHOSEN_SCORE * named
-
-
-def _is_repeated(reading: Reading, place: int) -> bool:
-    """Whether the next row has the same known words: then they are values, such as `Student`."""
-    header, *below = reading.rows[place : place + 2]
-    return any(
-        row.cells != header.cells
-        and all(a == b for a, b in zip(header.cells, row.cells, strict=False) if exact_kind(a))
-        and len(row.cells) == len(header.cells)
-        for row in below
-    )
+    return len(known) + _NAME_SCORE * has_names + _CHOSEN_SCORE * named
 
 
 def _by_separators(readings: Sequence[Reading]) -> Reading:
@@ -153,7 +162,7 @@ def _is_header(row: Row) -> bool:
     """Whether the row names a column of names, and one more. `Student` may also be a role."""
     kinds = [exact_kind(each) for each in row.cells if is_name(each) and folded(each) != "student"]
     known = [each for each in kinds if each not in (None, Kind.NUMBER)]
-    return len(known) > 1 and _score((), row.cells) > _NAME_SCORE
+    return len(known) > 1 and _score((), [row], 0) > _NAME_SCORE
 
 
 def _is_title(row: Row) -> bool:

@@ -80,8 +80,7 @@ def read_people(path: Path, chosen: Chosen = GUESSED, *, writes: bool = True) ->
     given = [(each.shown or each.identity.name, each.code) for each in students]
     kept = codes.codes_path(path)
     earlier = codes.read_kept(kept, roles) if kept != path and kept.exists() else codes.Kept()
-    left = codes.recall(path.name, students, earlier.entries)
-    remarks += codes.remarks_about(kept.name, students, left)
+    left, changes = codes.recall(path.name, students, earlier.entries)
     new_codes = sum(not each.code for each in students)
     codes.make_codes(students, left)
     codes.tell_apart(students)
@@ -110,7 +109,7 @@ def read_people(path: Path, chosen: Chosen = GUESSED, *, writes: bool = True) ->
             [hide.student(each) for each in students],
             new_codes,
             [each._replace(name=hide(each.name)) for each in sorted([*around, *left_out])],
-            remarks,
+            [*remarks, *changes],
         ),
     )
 

@@ -15,9 +15,10 @@ from nonsuch.networks.contest.cli.lists.cells import (
     is_whole_name,
     mail_in,
     mostly,
+    why_no_student,
 )
 from nonsuch.networks.contest.cli.lists.columns import Column, Roles
-from nonsuch.networks.contest.cli.lists.headers import KNOWN_BY, SHOWN_AS, Kind, header_of, phrases
+from nonsuch.networks.contest.cli.lists.headers import KNOWN_BY, SHOWN_AS, Kind, header_of
 from nonsuch.networks.contest.cli.lists.layout import LeftOut
 from nonsuch.networks.contest.identity import Identity
 from nonsuch.networks.contest.people import NAME_CHARACTERS_MAX
@@ -28,16 +29,6 @@ CODE_CHARACTERS_MAX = 32
 
 BY_NAME = 1
 """The `Identity.sureness` of two rows of which only the names can be compared."""
-
-_TEST_STUDENTS = phrases(
-    "Test Student, Student Test, Demo Student, ZZDemo ZZStudent, Estudiante de prueba"
-)
-"""Canvas and Brightspace add one to a course. That of Blackboard ends with `_PreviewUser`."""
-
-_STAFF = phrases(
-    "organizer, organiser, Organisator, teacher, non-editing teacher, instructor, lecturer, TA,"
-    "teaching assistant, tutor, administrator, Kursadministrator, Kurstutor, Dozent, Trainer/in"
-)
 
 _NO_NAME = re.compile(r"[@;|\t:]|\d{4}")
 """What a cell has that is not a name alone."""
@@ -103,7 +94,8 @@ def entries_of(table: Table, columns: Sequence[Column], roles: Roles) -> list[En
     for at, row in enumerate(table.rows):
         ids = [Identity.of("", id_in(each.cells[at])).id for each in roles.ids]
         read = Identity.of(roles.name(at), ids[0] if ids else "", mail_in(_cell(roles.mail, at)))
-        identity = completed(read, Identity.of(*(_cell(each, at) for each in known)))
+        name, id_, mail = (_cell(each, at) for each in known)
+        identity = completed(read, Identity.of(name, id_in(id_), mail))
         all_ids = frozenset([*ids, identity.id]) - {""}
         entries.append(
             Entry(row.number, row.cells, identity, all_ids, *(_cell(each, at) for each in others))
@@ -139,10 +131,8 @@ def students_in(file: str, entries: Sequence[Entry]) -> tuple[list[Entry], list[
 def _why_no_student(entry: Entry, *, is_strict: bool) -> str:
     """With `is_strict`, the students of this list have whole names, and an ID or an address."""
     name = entry.identity.name
-    if folded(name) in _TEST_STUDENTS or "previewuser" in folded(name):
-        return "the test student of the course"
-    if folded(entry.role) in _STAFF:
-        return f"the role is {entry.role}"
+    if why := why_no_student(name, entry.role):
+        return why
     if is_summary(name) and not entry.identity.mail:
         return "points, a date or a sum"
     if entry.is_identified or entry.code:
