@@ -158,6 +158,20 @@ def test_equal_names_without_an_id_are_two_students_and_a_remark(tmp_path):
     assert again.people == first.people[::-1]
 
 
+@pytest.mark.parametrize(
+    ("content", "remark"),
+    [
+        ("Last,Prefix,First\nBerg,van den,Anna\n", "Prefix is not used; if it has a part of the"),
+        ("name,role\nAnna Berg,Member\nKim Lee,Owner\n", "row 3 has another role than most rows"),
+        ("name,ID\nAnna Berg,1001\nPrinted by Kim,\n", "row 3 has no ID and no mail address"),
+        ("name\nAnna Berg <a@b.c>\n", "the name in row 2 does not look like a name"),
+        ("name,ID\nAnna Berg,2.03E+11\n", "a spreadsheet has rounded IDs in ID"),
+    ],
+)
+def test_a_reading_that_may_be_wrong_has_a_remark(tmp_path, content, remark):
+    assert read_people(written(tmp_path, content)).account.remarks[0].startswith(remark)
+
+
 def test_too_many_rows_are_refused_before_one_is_read(tmp_path):
     path = written(tmp_path, '"\n' + "a\n" * 500_000)  # Reading would find the quotation mark.
     with pytest.raises(LocalError, match="has 500000 rows; the limit is 20000"):

@@ -32,7 +32,8 @@ _TEST_STUDENTS = phrases(
 
 _STAFF = phrases(
     "organizer, organiser, Organisator, teacher, non-editing teacher, instructor, lecturer, TA,"
-    "teaching assistant, tutor, administrator, Kursadministrator, Kurstutor, Dozent, Trainer/in"
+    "professor, teaching assistant, tutor,"
+    " administrator, Kursadministrator, Kurstutor, Dozent, Trainer/in"
 )
 
 _MAIL = re.compile(r"[^\s@<>,;]++@[^\s@<>,;]++")

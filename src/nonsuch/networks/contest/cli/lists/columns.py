@@ -133,6 +133,12 @@ def roles_of(file: str, columns: Sequence[Column], chosen: Chosen) -> Roles:
         _as_github_classroom(roles, columns)
     else:
         roles.names = _names(file, columns)
+        places = [each.place for each in roles.names]
+        roles.remarks += (
+            f"{each} is not used; if it has a part of the name, give --name-column for each part"
+            for each in columns[min(places) : max(places)]
+            if each.kind is Kind.UNKNOWN and each not in roles.names and mostly(is_name, each.cells)
+        )
     rest = [each for each in columns if each not in roles.names]
     names = _students(columns, roles)
     if chosen.mail is None:
@@ -362,7 +368,7 @@ def _add_ids(roles: Roles, columns: Sequence[Column], names: Sequence[str]) -> N
     roles.ids = sorted(sure, key=sure.__getitem__) or (likely if len(likely) == 1 else [])
     if not roles.ids:
         roles.remarks += (
-            f"{each} is not used as the ID; if it is one, add --id-column {each.place + 1}"
+            f"{each} is not used; if it has student numbers, add --id-column {each.place + 1}"
             for each in (*likely, *doubtful)
         )
 

@@ -69,8 +69,8 @@ _PARTS = {
         "segon cognom, cognom 2"
     ),
     Kind.MIDDLE: phrases(
-        "middle name, middle names, tussenvoegsel, voorvoegsel, segundo nombre, отчество,"
-        "по батькові"
+        "middle name, middle names, tussenvoegsel, voorvoegsel, voorvoegsels, segundo nombre,"
+        "отчество, по батькові"
     ),
     Kind.FIRST: phrases(
         "first name, first names, given name, given names, forename, forenames, Vorname, Vornamen,"

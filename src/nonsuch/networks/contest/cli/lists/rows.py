@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 
@@ -191,6 +191,7 @@ def check_codes(file: str, entries: Iterable[Entry]) -> None:
 def doubts_about(students: Sequence[Entry]) -> Iterator[str]:
     """Remarks about rows that count as students, and that the lecturer should look at."""
     is_usual = 2 * sum(each.is_identified for each in students) >= len(students)
+    usual_role = Counter(each.role for each in students).most_common(1)[0][0]
     firsts: dict[tuple[str, str], Entry] = {}
     for each in students:
         name, id_ = each.identity.name, each.identity.id
@@ -208,8 +209,10 @@ def doubts_about(students: Sequence[Entry]) -> Iterator[str]:
             )
         elif is_usual and not each.is_identified:
             yield f"row {each.row} has no ID and no mail address: check that it is a student"
+        elif each.role != usual_role:
+            yield f"row {each.row} has another role than most rows: check that it is a student"
     if odd := [each.row for each in students if _NO_NAME.search(each.identity.name)]:
         yield (
-            f"{len(odd)} of the names do not look like names, the first in row {odd[0]}: check the"
-            " row, or add --name-column"
+            f"the name in row {odd[0]} does not look like a name (rows of this kind: {len(odd)});"
+            " check the row, or add --name-column"
         )
