@@ -351,3 +351,12 @@ def test_a_hostile_name_keeps_its_code(tmp_path):
     first = codes_by_name(tmp_path, content)
     assert kept(tmp_path)[1][:3] == ["Doe, '=1+1", first["=1+1 Doe"], "'=1+1 Doe"]
     assert codes_by_name(tmp_path, content) == first
+
+
+@pytest.mark.parametrize(
+    "text",
+    ["Anna\nMax\nMax points\n", "Name,Role,Code\nAnna,Student,1\nMax,Tutor,2\nBen,Tutor,\n"],
+)
+def test_max_is_a_student_and_so_is_a_tutor_with_a_code(tmp_path, text):
+    (tmp_path / "names.csv").write_text(text)
+    assert [each.name for each in read_people(tmp_path / "names.csv").people] == ["Anna", "Max"]

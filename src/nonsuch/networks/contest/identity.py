@@ -20,6 +20,10 @@ class Identity(msgspec.Struct, frozen=True, array_like=True):
         """Without capitals, and without the zeros at the beginning, which spreadsheets remove."""
         return cls(name, id_.strip().casefold().lstrip("0"), mail.strip().casefold())
 
+    def completed(self, other: Identity) -> Identity:
+        """This identity, with the parts that only another one of the same person has."""
+        return Identity(self.name or other.name, self.id or other.id, self.mail or other.mail)
+
     def is_comparable(self, other: Identity) -> bool:
         """Whether both have an ID, or both have a mail address."""
         return bool((self.id and other.id) or (self.mail and other.mail))

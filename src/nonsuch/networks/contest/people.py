@@ -299,9 +299,9 @@ def _matched(listed: Sequence[Person], known: Iterable[Player]) -> dict[int, Pla
 def _renewed(new: Person, old: Person) -> Person:
     """A person as the list has it. An ID or mail address that only an earlier list had stays."""
     one, other = new.identity, old.identity
-    if one is not None and other is not None:
-        one = Identity(one.name, one.id or other.id, one.mail or other.mail)
-    return msgspec.structs.replace(new, identity=one or other)
+    return msgspec.structs.replace(
+        new, identity=one.completed(other) if one and other else one or other
+    )
 
 
 def _folded(code: str) -> str:

@@ -18,7 +18,7 @@ _SUFFIXES = phrases("Jr., Sr., II, III, IV")
 _NOTHING = phrases("n/a, none, null, nan, unknown, tbd, tba, pending, guest, keine, k. A.")
 
 _SUMMARY = phrases(
-    "total, totals, sum, count, average, averages, mean, median, maximum, minimum, max, points,"
+    "total, totals, sum, count, average, averages, mean, median, maximum, minimum, points,"
     "possible, date, due, class, overall, group, grand, students, participants, of, number, Summe,"
     "gesamt, Anzahl, Durchschnitt, Gesamtdurchschnitt, Mittelwert, Punkte, Datum, moyenne,"
     "générale, globale, promedio, media, general, puntos, fecha, totale, totaal, gemiddelde, итого"
@@ -99,7 +99,7 @@ def is_whole_name(cell: str) -> bool:
 def is_summary(name: str) -> bool:
     """Whether this stands for points, a date or a mean, and not for a student."""
     words = [each for each in words_of(name) if not each.isdigit()]
-    return bool(words) and _SUMMARY.issuperset(words)
+    return bool(set(words) & _SUMMARY) and set(words) <= {*_SUMMARY, "max"}  # Max is a name too.
 
 
 def why_no_student(name: str, role: str) -> str:

@@ -30,14 +30,7 @@ from nonsuch.networks.contest.cli.lists.headers import (
     exact_kind,
     words_of,
 )
-from nonsuch.networks.contest.cli.lists.rows import (
-    BY_NAME,
-    Entry,
-    Index,
-    check_codes,
-    completed,
-    entries_of,
-)
+from nonsuch.networks.contest.cli.lists.rows import BY_NAME, Entry, Index, check_codes, entries_of
 from nonsuch.networks.contest.identity import Identity
 from nonsuch.text.tables import FILE_BYTES_MAX, folded, read_table, table_bytes
 
@@ -142,7 +135,7 @@ def recall(
         is_chosen = _NUMBERED.sub("", old.shown) != old.identity.name
         if is_chosen or old.identity.name == entry.identity.name:
             entry.shown = entry.shown or old.shown
-        entry.identity = completed(_seen_from(old, entry), old.identity)
+        entry.identity = _seen_from(old, entry).completed(old.identity)
     for old in [each for each in left if each.code.lower() in given]:
         entry = given[old.code.lower()]
         if not entry.identity.sureness(

@@ -77,13 +77,6 @@ class Index:
         )
 
 
-def completed(identity: Identity, other: Identity) -> Identity:
-    """An identity with the parts that only another one of the same person has."""
-    return Identity(
-        identity.name or other.name, identity.id or other.id, identity.mail or other.mail
-    )
-
-
 def entries_of(table: Table, columns: Sequence[Column], roles: Roles) -> list[Entry]:
     """An entry for each row. A codes file has the identities that its other columns may lack."""
     by_title = {folded(each.title): each for each in reversed(columns)}
@@ -95,7 +88,7 @@ def entries_of(table: Table, columns: Sequence[Column], roles: Roles) -> list[En
         ids = [Identity.of("", id_in(each.cells[at])).id for each in roles.ids]
         read = Identity.of(roles.name(at), ids[0] if ids else "", mail_in(_cell(roles.mail, at)))
         name, id_, mail = (_cell(each, at) for each in known)
-        identity = completed(read, Identity.of(name, id_in(id_), mail))
+        identity = read.completed(Identity.of(name, id_in(id_), mail))
         all_ids = frozenset([*ids, identity.id]) - {""}
         entries.append(
             Entry(row.number, row.cells, identity, all_ids, *(_cell(each, at) for each in others))
@@ -131,7 +124,8 @@ def students_in(file: str, entries: Sequence[Entry]) -> tuple[list[Entry], list[
 def _why_no_student(entry: Entry, *, is_strict: bool) -> str:
     """With `is_strict`, the students of this list have whole names, and an ID or an address."""
     name = entry.identity.name
-    if why := why_no_student(name, entry.role):
+    # A tutor to whom the lecturer has given a code takes part.
+    if why := why_no_student(name, "" if entry.code else entry.role):
         return why
     if is_summary(name) and not entry.identity.mail:
         return "points, a date or a sum"
@@ -153,7 +147,7 @@ def _merged(entry: Entry, index: Index) -> str:
     if same is None or entry.identity.sureness(same.identity) <= BY_NAME:
         return ""
     what = "ID" if entry.identity.id == same.identity.id != "" else "mail address"
-    if (whole := completed(same.identity, entry.identity)) != same.identity:
+    if (whole := same.identity.completed(entry.identity)) != same.identity:
         same.identity = whole
         index.add(same)
     same.code = same.code or entry.code
