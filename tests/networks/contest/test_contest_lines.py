@@ -98,8 +98,9 @@ def test_utf_16_is_named_once_for_each_line(encoding):
     assert first == second
 
 
-def test_a_zero_byte_within_a_line_is_not_called_utf_16():
-    refused, _ = messages_of(b"HELLO 4711\0SCORE\0\n")
+@pytest.mark.parametrize("data", [b"HELLO 4711\0SCORE\0\n", b"GET /\0 HTTP/1.1\n"])
+def test_a_zero_byte_within_a_line_is_not_called_utf_16(data):
+    refused, _ = messages_of(data)
     assert refused.why == r"the line has a zero byte: send only the text, and \n"
 
 

@@ -79,7 +79,7 @@ _UTF_16 = re.compile("[^\0]\0[^\0]\0")
 
 _UNDECIDED = re.compile(rb"\0[^\0]?")
 _WRITE_UTF = re.compile(rb"\0[^\0][ -~]")
-_NO_TEXT = re.compile(rb"\0(?![^\0]\0)|\x16|[A-Z]{3,7} \S+ HTTP/1\.")
+_NO_TEXT = re.compile(rb"\0(?![^\0]\0)|\x16|[A-Z]{3,7} [^\s\0]+ HTTP/1\.")
 """First bytes. After a zero, the next two tell UTF-16 from Java's length and from a frame."""
 
 _GLUED = re.compile("hello|block", re.IGNORECASE)
