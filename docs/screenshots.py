@@ -66,9 +66,10 @@ JOB: dict[str, object] = {"message": "Your transaction data", "upto": 3_000_000_
 SIMULATION = ["--sim", "--nodes", "40", "--speed", "20", "--seed", "1"]
 
 CLASS = (
-    *("Anna Müller", "Bob", "Chloé", "Dmitri", "Emre", "Fatima", "Georg", "Hannah"),
-    *("Ines", "Jonas", "Kim", "Łukasz", "Maria", "Noah", "Olga", "Pablo", "Quentin"),
-    *("Rosa", "Søren", "Tariq"),
+    *("Anna Müller", "Anna Meyer", "Chloé Roux", "Dmitri Volkov", "Emre Kaya", "Fatima Haddad"),
+    *("Georg Huber", "Hannah Lang", "Ines Costa", "Jonas Weber", "Kim Nguyen", "Łukasz Nowak"),
+    *("Maria Rossi", "Noah Klein", "Olga Petrova", "Pablo Ruiz", "Quentin Faure", "Rosa Luna"),
+    *("Søren Holm", "Tariq Aziz"),
 )
 """The students of the contest. The last two do not come."""
 

@@ -139,6 +139,19 @@ def test_the_page_for_students_follows_the_task_and_has_the_starters(
         assert got.value.path().read_bytes() == sample.read_bytes()
 
 
+def test_only_the_lecturers_address_asks_for_the_whole_picture(
+    stage: Stage, visit: Visit, requests: list[str]
+) -> None:
+    tables = {"about": about("contest", reporter="contest", public=True)}
+    tables["refusal_totals"] = {"totals": {"reasons": ["work: 3 zero bits, 8 needed"]}}
+    page = opened(stage, visit, 1280, **tables)
+    expect(page.locator(".refusals li")).to_have_text(["3 zero bits, 8 needed."])
+    page.goto(f"{stage.url}?control=")
+    expect(page.locator(".people")).to_be_visible()
+    streams = [url.removeprefix(stage.url) for url in requests if "/api/stream" in url]
+    assert (streams[0], streams[-1]) == ("api/stream?public", "api/stream")
+
+
 def test_the_end_and_a_new_round_need_the_lecturers_yes(stage: Stage, visit: Visit) -> None:
     page = opened(stage, visit, 1400, may_change=True)
     buttons = page.get_by_role("group", name="Contest")

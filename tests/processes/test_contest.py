@@ -146,7 +146,12 @@ def test_without_a_page_the_lecturer_types_what_its_buttons_say(network):
         assert contest.wait_for(event)["task"] == task
     contest.say("new round")
     contest.wait_for("task began", round=2, task="mine")
+    contest.say("task 4")
+    contest.wait_for("task began", round=2, task="attack")
+    contest.say("finish")
+    contest.wait_for("contest finished", round=2)
     for line, answer in (
+        ("task 5", "there is no task '5'; choose one from 1 to 4"),
         ("nxt", "'nxt' is unknown; type start, pause, next task"),
         ("mute eve", "there is no person 'eve'"),
     ):

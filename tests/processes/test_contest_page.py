@@ -72,6 +72,12 @@ def test_a_class_reads_the_page_and_the_lecturer_directs_the_contest(
     assert "Berg" not in read(browser, "api/picture?public")[1]
 
 
+def test_without_a_token_the_lecturer_gets_a_second_link_too(network: Network) -> None:
+    process = network.start("contest", "--port", str(free_port()), "--dashboard", "0")
+    process.wait_for_complaint("keep the link for yourself")
+    assert re.search(r"^control +http://127.0.0.1:\d+/\?control$", process.errors, re.MULTILINE)
+
+
 def test_an_option_shows_everything_to_all_readers(
     network: Network, browse: Browse, tmp_path: Path
 ) -> None:

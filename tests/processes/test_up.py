@@ -664,6 +664,10 @@ def test_a_contest_is_directed_and_keeps_its_points_when_it_is_killed(up: Start)
     assert (player.points, player.muted) == (points, True)
     lesson.do("contest", {"to": "pause"})
     lesson.see_told("has paused the contest")
+    assert lesson.do("contest", {"to": "task", "task": 4}) == "Task 4 begins: attack."
+    lesson.see_told("task 4 begins")
+    lesson.do("contest", {"to": "finish"})
+    lesson.see_told("is finished")
     lesson.stop()
 
 

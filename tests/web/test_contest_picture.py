@@ -76,7 +76,7 @@ def test_theory_stands_beside_what_an_attack_has_won() -> None:
     assert [row.theory for row in rows] == pytest.approx([selfish(0.45, 0.0), 0, 0])
 
 
-def test_a_recording_of_the_first_release_has_its_points_and_its_attack() -> None:
+def test_an_earlier_recording_has_its_points_and_its_attack() -> None:
     person = {"rank": 1, "presence": "mining", "connections": 1, "blocks": 3, "luck": 1.0}
     person |= {"hashes": 9.0, "rate": 1.0, "points": 13.249, "task_points": [0, 0, 9.249, 4]}
     people = [person | {"name": n, "word": n, "replaced": lost} for n, lost in (("a", 3), ("b", 1))]

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 
 import msgspec
 import pytest
@@ -58,9 +59,7 @@ def test_the_projector_has_no_surname_absence_or_mistake_of_a_student() -> None:
         facts.PersonLeft("Anna Cole", "annacole", "it hung up", 3),
     )
     text = json.dumps(tables).lower()
-    assert [
-        word for word in ("berg", "cole", "stone", "nina", "rudi", "absent") if word in text
-    ] == []
+    assert not re.findall("berg|cole|stone|nina|rudi|absent", text)
     people = tables["people"]
     shown = {row["name"]: row["presence"] for row in people.values()}
     assert shown == {"Anna B.": "mining", "Anna C.": "", "Emil S.": ""}
@@ -68,7 +67,8 @@ def test_the_projector_has_no_surname_absence_or_mistake_of_a_student() -> None:
         ("", 0, 0)
     }
     assert tables["refusal_totals"]["totals"]["reasons"] == [room.row("emil").refusal]
-    assert [each["miner"] for each in tables["blocks"].values()] == ["#Anna B.", "#Anna B.", "•••"]
+    finders = [each["miner"] for each in tables["blocks"].values()]
+    assert finders == ["student Anna B.", "student Anna B.", "•••"]
     assert [people[each["miner"]]["name"] for each in tables["lost_blocks"].values()] == ["Anna C."]
     assert [each["name"] for each in tables["attacks"].values()] == ["Anna B."]
 

@@ -84,12 +84,13 @@ def _last_refusals(people: list[PersonStatistics]) -> RefusalsSeen:
 def aliases(people: People) -> dict[str, Alias]:
     """Those of all people who are not muted, by their names in blocks.
 
-    A student's name in blocks may be the full name, so the key is made of the short one.
+    A student's name in blocks may be the full name, so the key is made of the short one. Its blank
+    keeps it apart from all names in blocks.
     """
     students = {e.word: e.person.name for e in people if e.is_listed and not e.person.kind}
     short = dict(zip(students, short_names(tuple(students.values())), strict=True))
     return {
-        word: Alias(f"#{short[word]}", short[word])
+        word: Alias(f"student {short[word]}", short[word])
         if word in short
         else Alias(word, player.person.name)
         for word, player in people.by_word.items()

@@ -69,9 +69,9 @@ function headOf({ round, number, task, paused, finished, bits, most, is_outside 
   if (finished) return ["Final standings", `The contest has ended after ${plural(round, "round")}.`];
   if (!task) return ["", ""];
   const words = [
-    is_outside ? "This chain is outside the marks." : WORDS[task],
-    task !== "find" && `A block needs ${bits} zero bits.`,
+    task !== "find" && bits && `A block needs ${bits} zero bits.`,
     most && `At most ${plural(most, "point")}.`,
+    is_outside ? "This chain is outside the marks." : WORDS[task],
   ];
   const heading = `Round ${round}, task ${number}: ${task}${paused ? ", paused" : ""}`;
   return [heading, words.filter(Boolean).join(" ")];

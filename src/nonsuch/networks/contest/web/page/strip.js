@@ -23,7 +23,8 @@ export function strip({ store, colours }) {
   function draw() {
     const lost = store.table("lost_blocks");
     const beside = new Map([...lost.values()].map((block) => [block.height, block]));
-    put(root, { class: `strip${store.totals("contest").task === "attack" ? " forked" : ""}` });
+    const { task, finished } = store.totals("contest");
+    put(root, { class: `strip${task === "attack" ? " forked" : ""}`, hidden: Boolean(finished) });
     sync(
       root,
       [...store.table("blocks").values()].sort((left, right) => right.height - left.height),
