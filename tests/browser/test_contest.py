@@ -118,6 +118,7 @@ def test_the_page_for_students_follows_the_task_and_has_the_starters(
     expect(page.locator(".for-students")).to_contain_text("192.168.1.20:8000/students")
     page.get_by_role("link", name="Rules and starter programs").click()
     transcript = page.locator(".transcript:visible")
+    expect(transcript).to_have_count(1)  # Until the picture arrives, the page has all four.
     expect(transcript).to_contain_text("OK task 2")
     expect(page.get_by_text("python3 miner.py 192.168.1.20 7272 CODE")).to_be_visible()
     expect(page.get_by_text("play outside the marks")).to_be_visible()
