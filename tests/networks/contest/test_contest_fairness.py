@@ -1,4 +1,4 @@
-"""What makes marks fair: who gets a point, for what, how many, and what others may read."""
+"""Fair marks: which student gets a point, for what, how many, and what others may read."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ def after_a_block(person):
     return room
 
 
-# Who gets a point.
+# Which student gets a point.
 
 WEI = student("Wei Wang", "1", "20260002", "wei1@example.org")
 

@@ -40,7 +40,7 @@ class ContestFinished(reporting.Fact, frozen=True):
 
 
 class MaximumKept(reporting.Fact, frozen=True):
-    """The present task goes on with the maximum of its first answer; 0 is none."""
+    """The present task goes on with the maximum of its first answer; 0 means no maximum."""
 
     task: str
     points: int

@@ -1,4 +1,4 @@
-"""Who a student is: the one rule for two rows of a list, two lists, and a list and a journal."""
+"""The identity of a student: one rule for two rows, two lists, and a list and a journal."""
 
 from __future__ import annotations
 

@@ -108,9 +108,8 @@ class Lesson:
             judge.begin()
 
     def choose(self, task: int) -> None:
-        """Begin this task. A task that has ended is final, so it can only begin in a new round."""
-        stage = self.stage
-        self.begin(stage.round + (stage.finished or task <= stage.task), task)
+        """Begin this task, if necessary in a new round."""
+        self.begin(self.stage.round_of(task), task)
 
     def next_task(self) -> None:
         """Begin the next task. The end follows the last one, and a new round follows the end."""

@@ -19,9 +19,8 @@ By the first rules, a block paid each time that it was replaced, and a branch th
 earlier task could still win.
 """
 
-PROGRAM, NAMECHAIN, BUILT_IN, BROWSER, MINER = (
-    *("program", "namechain", "built-in", "browser", "nonsuch"),
-)
+PROGRAM, NAMECHAIN, BUILT_IN = "program", "namechain", "built-in"
+BROWSER, MINER = "browser", "nonsuch"
 """What an answer comes from. The last two say this in their hello."""
 
 PROVIDED = BROWSER, MINER
@@ -64,6 +63,10 @@ class Stage(_Record, frozen=True, tag="task"):
     bits: int = 0
     paused: bool = False
     finished: bool = False
+
+    def round_of(self, task: int) -> int:
+        """The round in which this task can begin: a task that has ended is final."""
+        return self.round + (self.finished or task <= self.task)
 
 
 class Answer(_Record, frozen=True, tag="answer"):

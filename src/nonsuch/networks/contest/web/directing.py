@@ -94,8 +94,8 @@ def _result(direction: Direction, stage: Stage) -> str:
 
 
 def _begins(task: int, stage: Stage) -> str:
-    if stage.finished or task <= stage.task:
-        return f"Round {stage.round + 1} begins with task {task}, and with all points at zero."
+    if (round_ := stage.round_of(task)) != stage.round:
+        return f"Round {round_} begins with task {task}, and with all points at zero."
     return f"Task {task} begins: {TASKS[task]}."
 
 
