@@ -11,9 +11,11 @@ from pathlib import Path
 import pytest
 
 from nonsuch.live.journal import Journal
+from nonsuch.networks.contest import facts
+from nonsuch.networks.contest.cli.audit import read_task
 from nonsuch.networks.contest.cli.folder import MarksFiles
 from nonsuch.networks.contest.cli.marks import CHAIN, GRADEBOOK, JOURNAL, POINTS, SCORES, tables_of
-from nonsuch.networks.contest.controls import NewRound
+from nonsuch.networks.contest.controls import Finish, NewRound
 from nonsuch.networks.contest.marks import FAST, Results
 from nonsuch.networks.contest.namechain import NameChainWire
 from nonsuch.networks.contest.people import Person
@@ -282,6 +284,30 @@ def test_a_start_after_a_crash_or_with_another_list_copies_nothing(room, lesson)
     leaves(room.restarts(*people, gradebook=[("Name",), ("Hanna",), ("Carl",)]), lesson)
     assert not list(lesson.glob("*earlier*"))
     assert lines_of(lesson / GRADEBOOK)[1:] == ["Hanna,2", "Carl,0"]
+
+
+@pytest.mark.parametrize(
+    ("button", "stage"), [(Finish(), (1, 2, True)), (NewRound(), (2, 2, False))]
+)
+def test_a_task_stays_ended_if_the_journal_loses_that_record(room, lesson, button, stage):
+    before = list(room.disk.records)
+    room.directs(button)
+    leaves(room, lesson)
+    room.disk.records[:] = before
+    for told in ([facts.TaskRecovered()], []):
+        room = room.restarts(*PEOPLE, reached=read_task(lesson))
+        now = room.core.statistics(room.now)
+        assert ((now.round, now.number, now.finished), room.told(facts.TaskRecovered)) == (
+            stage,
+            told,
+        )
+
+
+def test_a_student_with_marks_who_is_not_on_the_list_is_named(room, lesson, run):
+    room = room.restarts(PEOPLE[0], gradebook=LIST[:2])
+    assert [each.students for each in room.told(facts.StudentsMissing)] == ["+Bob"]
+    leaves(room, lesson)
+    assert "and so not in gradebook.csv: +Bob\n" in run("contest", "check", str(lesson)).output
 
 
 def test_answers_that_only_the_journal_has_are_named(lesson, run):

@@ -214,7 +214,7 @@ def test_a_student_who_left_keeps_row_and_identity_if_the_columns_change(tmp_pat
 def test_a_user_name_finds_a_student_if_only_one_list_has_student_numbers(tmp_path):
     both, users = "name,student ID,login\nAnna Berg,1001,aberg\n", "name,login\nAnna Berg,aberg\n"
     people = [read_people(written(tmp_path, each)).people for each in (both, users, both)]
-    assert people[0] == people[1] == people[2]
+    assert len({(each.code, each.identity.ids) for (each,) in people}) == 1
 
 
 def test_the_same_id_with_another_name_is_said(tmp_path):

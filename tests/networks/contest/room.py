@@ -8,7 +8,7 @@ from hashlib import sha256
 from nonsuch.networks.contest import controls
 from nonsuch.networks.contest.contest import Contest
 from nonsuch.networks.contest.lines import LineWire
-from nonsuch.networks.contest.people import Person
+from nonsuch.networks.contest.people import Listing, Person
 from nonsuch.networks.contest.settings import ContestSettings
 from nonsuch.node import LOCAL, Connected, Disconnected, Received, Started
 from tests.networks.bench import Bench
@@ -34,10 +34,13 @@ def found(first: str, name: str, bits: int, start: int = 0) -> str:
 class Room(Bench[Contest]):
     """A contest with a disk. `heard` has the lines that each connection got."""
 
-    def __init__(self, *people: Person, disk=None, now=0.0, gradebook=(), **settings) -> None:
+    def __init__(
+        self, *people: Person, disk=None, now=0.0, gradebook=(), former=(), reached=None, **settings
+    ) -> None:
         names = {"zero_bits": EASY, "task": 2, "takes_free_names": not people, **settings}
         made = ContestSettings(**names)  # type: ignore[arg-type]
-        super().__init__(Contest(made, random.Random(1), UNIX, people, gradebook), now)
+        listing = Listing(gradebook, former)
+        super().__init__(Contest(made, random.Random(1), UNIX, people, listing, reached), now)
         self.wires: dict[int, LineWire] = {}
         self.heard: dict[int, list[str]] = {}
         if disk is not None:

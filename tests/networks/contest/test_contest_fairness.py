@@ -50,6 +50,8 @@ WEI = student("Wei Wang", "1", "20260002", "wei1@example.org")
         (student("Wang Wei", "2", "020260002"), 1, False),
         (student("Wei Berg", "2", mail="WEI1@example.org"), 1, False),
         (student("Wei Wang", "2", "20260002", "new@example.org"), 1, False),
+        (student("Wei Berg", "2", "20260002", "new@example.org"), 1, False),
+        (student("Li Wang", "2", "20260004", "wei1@example.org"), 0, False),
         (student("Wei Wang", "1"), 1, False),
         (student("Wei Wang", "2"), 1, True),
         (student("Wei Berg", "1"), 1, True),

@@ -27,7 +27,7 @@ COLUMNS = ("round", "task", "name", "bits", "block bits", "time", "text")
 _LATER = ("rules", "by", "marks", "maximum")
 _IS_OUTSIDE = {"": False, "yes": False, "no": True}
 
-_SPLITTING = re.compile('[,;|"]')
+_SPLITTING = re.compile(r'[,;|"]| [=+@]| -(?!\d+$)')
 _TASK_NAMES = {START: "start", **TASKS}
 _TASK_NUMBERS = {name: number for number, name in _TASK_NAMES.items()}
 

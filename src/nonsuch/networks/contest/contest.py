@@ -13,7 +13,7 @@ sends very many lines loses its connection, because reading them would delay the
 from __future__ import annotations
 
 import random
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable
 from functools import partial
 
 from nonsuch import core
@@ -24,7 +24,7 @@ from nonsuch.networks.contest import controls, facts
 from nonsuch.networks.contest.blocks import Refusal, split
 from nonsuch.networks.contest.judge import Judge
 from nonsuch.networks.contest.lesson import Lesson
-from nonsuch.networks.contest.marks import TASKS, Marks, Results
+from nonsuch.networks.contest.marks import TASKS, Marks, Results, unlisted
 from nonsuch.networks.contest.messages import (
     Ask,
     Block,
@@ -40,7 +40,7 @@ from nonsuch.networks.contest.messages import (
     Welcome,
 )
 from nonsuch.networks.contest.namechain import NameChainScoresWire, NameChainWire
-from nonsuch.networks.contest.people import People, Person, Player
+from nonsuch.networks.contest.people import Listing, People, Person, Player
 from nonsuch.networks.contest.records import (
     NAMECHAIN,
     PROGRAM,
@@ -110,7 +110,7 @@ class Session(core.Session, eq=False, kw_only=True):
 class Contest(Server[Session]):
     """The core of a contest. `people` are those of the lecturer's list.
 
-    `gradebook` has the header of its identifying columns, and then a row for each of its students.
+    `reached` is the task of its last run, if a file says it: the journal may have been cut.
     """
 
     def __init__(
@@ -119,7 +119,8 @@ class Contest(Server[Session]):
         rng: random.Random,
         origin_seconds: float = 0.0,
         people: Iterable[Person] = (),
-        gradebook: Sequence[tuple[str, ...]] = (),
+        listing: Listing | None = None,
+        reached: Stage | None = None,
     ) -> None:
         super().__init__(
             settings.connections_max,
@@ -131,7 +132,8 @@ class Contest(Server[Session]):
         self._settings = settings
         self._rng = rng
         self.people = People(settings, people)
-        self._gradebook = gradebook
+        self._listing = listing or Listing()
+        self._reached = reached
         self.roster: Roster | None = None
         self.restored_roster: Roster | None = None
         self.results = Results()
@@ -162,6 +164,7 @@ class Contest(Server[Session]):
         self._enrol()
         if is_begun or self.marks.rounds:  # A mended journal may lack the record of its task.
             self._lesson.resume()
+            self._lesson.catch_up(self._reached or self.marks.stage)
             return
         if self._settings.adds_start and not self.results.answers:
             self._lesson.add_start(self._rng)
@@ -169,17 +172,18 @@ class Contest(Server[Session]):
 
     def _enrol(self) -> None:
         """Add the people of the list, and keep its rows: `check` has no list."""
-        done = self.people.enrol()
+        done = self.people.enrol(self._listing.former)
         for player in done.changed:
             self._lesson.marked.keep_person(player)
-        if done.guessed:
-            self.emit(facts.StudentsGuessed(", ".join(done.guessed)))
-        if done.namesakes:
-            self.emit(facts.NamesakesAdded(", ".join(done.namesakes)))
-        if self._gradebook:
-            columns, *rows = self._gradebook
+        for kind, names in done.doubts.items():
+            self.emit(kind(", ".join(names)))
+        if self._listing.gradebook:
+            columns, *rows = self._listing.gradebook
             self.roster = Roster(columns, dict(zip(done.words, rows, strict=False)))
             self.replace(ROSTER_SUBJECT, self.roster)
+            students = {each.word: each.person.name for each in self.people if not each.person.kind}
+            if missing := unlisted(self.marks, self.roster, students):
+                self.emit(facts.StudentsMissing(missing))
 
     def on_local(self, message: object) -> None:
         """Do what the lecturer wants."""

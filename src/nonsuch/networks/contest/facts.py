@@ -67,6 +67,28 @@ class NamesakesAdded(reporting.Fact, frozen=True):
     )
 
 
+class CodesChanged(reporting.Fact, frozen=True):
+    """These students keep their points, and have other codes than last time."""
+
+    students: str
+    why: str = (
+        "their old codes no longer work; to keep these, give the list the file name of last time"
+    )
+
+
+class StudentsMissing(reporting.Fact, frozen=True):
+    """These students have marks, and are not on the present list."""
+
+    students: str
+    why: str = "they have marks, but gradebook.csv has rows only for the students of this list"
+
+
+class TaskRecovered(reporting.Fact, frozen=True):
+    """The journal lacks the record of the task that the contest had reached."""
+
+    why: str = "the journal ends before the task in task.txt; the contest goes on from that task"
+
+
 class PersonJoined(reporting.Fact, frozen=True):
     """A person has a connection; `people` have one now. Further ones of this person are no news."""
 

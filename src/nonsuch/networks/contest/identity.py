@@ -2,40 +2,78 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
+
 import msgspec
+
+from nonsuch.errors import LocalError
 
 
 class Identity(msgspec.Struct, frozen=True, array_like=True):
     """A student's name in the lecturer's list, ID and mail address. What is not known is empty.
 
-    The ID is a student number or a user name. `of` makes one from the cells of a row.
+    The ID is a student number or a user name. `others` are further ones: next week's list may have
+    only one of them. `of` makes an identity from the cells of a row.
     """
 
     name: str
     id: str = ""
     mail: str = ""
+    others: tuple[str, ...] = ()
 
     @classmethod
-    def of(cls, name: str, id_: str = "", mail: str = "") -> Identity:
+    def of(cls, name: str, id_: str = "", mail: str = "", others: Iterable[str] = ()) -> Identity:
         """Without capitals, and without the zeros at the beginning, which spreadsheets remove."""
-        return cls(name, id_.strip().casefold().lstrip("0"), mail.strip().casefold())
+        id_, *rest = (each.strip().casefold().lstrip("0") for each in (id_, *others))
+        return cls(name, id_, mail.strip().casefold(), tuple(sorted(set(rest) - {id_, ""})))
+
+    @property
+    def ids(self) -> frozenset[str]:
+        """All IDs."""
+        return frozenset((self.id, *self.others)) - {""}
 
     def completed(self, other: Identity) -> Identity:
         """This identity, with the parts that only another one of the same person has."""
-        return Identity(self.name or other.name, self.id or other.id, self.mail or other.mail)
+        name, id_, mail = self.name or other.name, self.id or other.id, self.mail or other.mail
+        return Identity.of(name, id_, mail, self.ids | other.ids)
 
     def is_comparable(self, other: Identity) -> bool:
         """Whether both have an ID, or both have a mail address."""
-        return bool((self.id and other.id) or (self.mail and other.mail))
+        return bool((self.ids and other.ids) or (self.mail and other.mail))
+
+    def has_word_of(self, other: Identity) -> bool:
+        """Whether the two names have a word in common."""
+        return not set(self.name.casefold().split()).isdisjoint(other.name.casefold().split())
 
     def sureness(self, other: Identity) -> int:
         """0 if these are two people. Otherwise from 1 (only the name is known of both) to 5.
 
         An ID or a mail address decides. If the two disagree, the name decides between them.
         """
-        pairs = (self.id, other.id), (self.mail, other.mail)
-        equal = [one == two for one, two in pairs if one and two]
-        has_same_name = self.name.casefold() == other.name.casefold()
-        if equal and (not any(equal) or not (all(equal) or has_same_name)):
-            return 0
-        return 2 * sum(equal) + has_same_name
+        has_name = self.name.casefold() == other.name.casefold()
+        ours, theirs = self.ids, other.ids
+        # One common number may be this student's ID in Canvas, and that one's student number.
+        has_id = bool(ours & theirs) and (has_name or ours <= theirs or theirs <= ours)
+        has_mail = self.mail == other.mail != ""
+        if has_id:  # A wedding changes the surname and the address, but not the first name.
+            is_same = has_mail or not (self.mail and other.mail) or self.has_word_of(other)
+        elif has_mail:  # Siblings may share an address.
+            is_same = has_name or not (ours and theirs)
+        else:
+            is_same = not self.is_comparable(other)
+        return (2 * (has_id + has_mail) + has_name) * is_same
+
+
+def check_steady(pairs: Iterable[tuple[Identity, Identity]], listed: Iterable[Identity]) -> None:
+    """Raise `LocalError` if the IDs of a list have moved to other rows, as running numbers do.
+
+    `pairs` has the students who are `listed` now, each with the earlier one that it seems to be.
+    """
+    names = {each.name for each in listed}
+    for new, old in pairs:
+        has_only_id = new.ids & old.ids and not (new.mail and old.mail)
+        if has_only_id and new.name != old.name and old.name in names:
+            raise LocalError(
+                f"{new.name} has the earlier ID of {old.name}, and both are on the list: correct"
+                " the IDs, or add --id-column none if they only number the rows"
+            )

@@ -85,6 +85,18 @@ class Lesson:
         elif self.marked.tasks.most != self._settings.points_max[stage.task - 1]:
             core.emit(facts.MaximumKept(TASKS[stage.task], self.marked.tasks.most))
 
+    def catch_up(self, reached: Stage) -> None:
+        """Go on to a later task, or to the end: no task that has ended may begin again."""
+        stage = self.stage
+        there, here = (reached.round, reached.task), (stage.round, stage.task)
+        if (there, reached.finished) <= (here, stage.finished):
+            return
+        self._core.emit(facts.TaskRecovered())
+        if there > here:
+            self.begin(*there)
+        if reached.finished:
+            self.finish()
+
     def add_start(self, rng: random.Random) -> None:
         """Add a random block, or students could find the first ones at home."""
         tip, at = self.results.marks.tip.block.id.hex(), self.marked.at

@@ -37,7 +37,7 @@ from nonsuch.networks.contest.blocks import (
     split,
     target_of,
 )
-from nonsuch.networks.contest.records import FIRST_RULES, RULES, Answer, Stage
+from nonsuch.networks.contest.records import FIRST_RULES, RULES, Answer, Roster, Stage
 
 START, FIND, MINE, FAST, ATTACK = 0, 1, 2, 3, 4
 TASKS = {FIND: "find", MINE: "mine", FAST: "fast", ATTACK: "attack"}
@@ -333,6 +333,12 @@ def ranking(marks: Marks, names: Mapping[str, str], round_: int) -> list[tuple[i
     standings = {word: marks.found(word, round_) for word in names}
     ranked = ranks({word: each.total for word, each in standings.items()}, names)
     return [(rank, word, standings[word]) for word, rank in ranked.items()]
+
+
+def unlisted(marks: Marks, roster: Roster, names: Mapping[str, str]) -> str:
+    """The names of people who have marks, and no row in the gradebook."""
+    gone = (word for word in names if word not in roster.cells and marks.total(word))
+    return ", ".join(names[word] for word in gone)
 
 
 def rounded(points: float) -> float:

@@ -11,7 +11,7 @@ import math
 import re
 import unicodedata
 from collections import Counter, defaultdict
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from hmac import compare_digest
 from typing import NamedTuple
 
@@ -19,8 +19,9 @@ import msgspec
 
 from nonsuch.basics.recent import Recent
 from nonsuch.chain.budget import Budget
+from nonsuch.networks.contest import facts
 from nonsuch.networks.contest.blocks import Refusal
-from nonsuch.networks.contest.identity import Identity
+from nonsuch.networks.contest.identity import Identity, check_steady
 from nonsuch.networks.contest.lines import shown
 from nonsuch.networks.contest.records import Enrolled
 from nonsuch.networks.contest.settings import ContestSettings
@@ -46,6 +47,11 @@ class Person(msgspec.Struct, frozen=True):
     code: str = ""
     kind: str = ""
     identity: Identity | None = None
+
+    @property
+    def who(self) -> Identity:
+        """The identity, or else the name alone."""
+        return self.identity or Identity(self.name)
 
 
 class Player(msgspec.Struct, eq=False):
@@ -80,17 +86,26 @@ class Player(msgspec.Struct, eq=False):
         )
 
 
+class Listing(NamedTuple):
+    """What the lecturer's list has beside its people.
+
+    `gradebook` has the header of its identifying columns, and then a row for each student. `former`
+    students have left the list.
+    """
+
+    gradebook: Sequence[tuple[str, ...]] = ()
+    former: Sequence[Person] = ()
+
+
 class Enrolment(NamedTuple):
     """What a list has changed. `words` has the name in blocks of each of its people.
 
-    The people whose names are in `guessed` have got points of the journal without a proof that they
-    are theirs. `namesakes` have got none, although a person of that name has left the list.
+    `doubts` has the names of students about whom the lecturer should be told, by the kind of fact.
     """
 
     words: list[str]
     changed: list[Player]
-    guessed: list[str]
-    namesakes: list[str]
+    doubts: defaultdict[Callable[[str], object], list[str]]
 
 
 def word_of(text: str) -> str:
@@ -134,12 +149,13 @@ class People:
         player.muted = record.muted
         self.by_word[record.word] = player
 
-    def enrol(self) -> Enrolment:
+    def enrol(self, former: Iterable[Person]) -> Enrolment:
         """All records are read: add the people of the list. Without one, all codes stay valid."""
         known = [each for each in self if each.is_listed]
         if self._settings.takes_free_names:
             self._by_code = {_folded(each.person.code): each for each in known}
-        done, earlier = Enrolment([], [], [], []), _matched(self._listed, known)
+        done = Enrolment([], _identify(known, former), defaultdict(list))
+        earlier = _matched(self._listed, known)
         gone = {each.person.name for each in set(known) - set(earlier.values())}
         # People who share their first name all get their whole names.
         firsts = [word_of(each.name.partition(" ")[0]) for each in self._listed]
@@ -150,10 +166,10 @@ class People:
                 player = self._add(person, is_listed=True, is_alone=counts[first] == 1)
                 done.changed.append(player)
                 if person.name in gone:
-                    done.namesakes.append(person.name)
+                    done.doubts[facts.NamesakesAdded].append(person.name)
             elif player.person != (renewed := _renewed(person, player.person)):
-                if not person.kind and not _likeness(person, player.person)[0]:
-                    done.guessed.append(person.name)
+                for kind in _doubts(person, player.person):
+                    done.doubts[kind].append(person.name)
                 player.person = renewed
                 done.changed.append(player)
             self._by_code[_folded(person.code)] = player
@@ -258,7 +274,7 @@ def _likeness(new: Person, old: Person) -> tuple[int, ...]:
     The first number is 2 for the same ID or mail address, 1 for the same code and name, and 0 if
     only the code or only the name is the same. Earlier journals have no identities.
     """
-    one, other = (each.identity or Identity(each.name) for each in (new, old))
+    one, other = new.who, old.who
     sureness, has_code, has_name = one.sureness(other), new.code == old.code, new.name == old.name
     if new.kind != old.kind:
         return ()
@@ -273,8 +289,9 @@ def _matched(listed: Sequence[Person], known: Iterable[Player]) -> dict[int, Pla
     """The people of the journal by their places in the list. The surest pairs are made first."""
 
     def keys(person: Person) -> list[str]:
-        name, *others = msgspec.structs.astuple(person.identity or Identity(person.name))
-        return [each for each in (person.code, person.name, name.casefold(), *others) if each]
+        who = person.who
+        found = person.code, person.name, who.name.casefold(), who.mail, *sorted(who.ids)
+        return [each for each in found if each]
 
     by_key = defaultdict[str, list[Player]](list)
     for player in known:
@@ -293,7 +310,26 @@ def _matched(listed: Sequence[Person], known: Iterable[Player]) -> dict[int, Pla
         if place not in matched and player not in taken:
             matched[place] = player
             taken.add(player)
+    found = ((listed[place].who, player.person.who) for place, player in matched.items())
+    check_steady(found, (each.who for each in listed))
     return matched
+
+
+def _identify(known: Iterable[Player], former: Iterable[Person]) -> list[Player]:
+    """Give people of an earlier journal the identities that their codes have; return these."""
+    identities = {each.code: each.identity for each in former}
+    found = [e for e in known if e.person.identity is None and identities.get(e.person.code)]
+    for each in found:
+        each.person = msgspec.structs.replace(each.person, identity=identities[each.person.code])
+    return found
+
+
+def _doubts(new: Person, old: Person) -> Iterator[Callable[[str], object]]:
+    """The kinds of facts that name a student who goes on with the points of this person."""
+    if not new.kind and not _likeness(new, old)[0]:
+        yield facts.StudentsGuessed
+    if not new.kind and new.code != old.code:
+        yield facts.CodesChanged
 
 
 def _renewed(new: Person, old: Person) -> Person:

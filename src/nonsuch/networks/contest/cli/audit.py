@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import contextlib
 import csv
 import io
+import re
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from pathlib import Path
@@ -16,16 +18,20 @@ from nonsuch.networks.contest.cli.marks import (
     GRADEBOOK,
     SCORE_COLUMNS,
     SCORES,
+    TASK,
     gradebook_rows,
     score_rows,
 )
 from nonsuch.networks.contest.marks import START, TASKS, Marks
-from nonsuch.networks.contest.records import Answer, Roster
+from nonsuch.networks.contest.records import Answer, Roster, Stage
 from nonsuch.text.encodings import read_text
 from nonsuch.text.tables import SEPARATORS, folded, read_table
 
 CHAIN_BYTES_MAX = 2**28
 """More than all answers that a contest keeps."""
+
+TASK_BYTES_MAX = 1000
+_TASK = re.compile(r"round (\d{1,3}), task ([1-4])(, finished)?")
 
 NOTHING = ("0",) * (1 + len(TASKS))
 """The points of a person who has none: all together, and those of each task."""
@@ -74,6 +80,14 @@ def separator_of(text: str) -> str:
 def count_missing(wanted: Iterable[Answer], there: Iterable[Answer]) -> int:
     """How many of the `wanted` answers of players are not `there`."""
     return len({each.text for each in wanted if each.task != START} - {each.text for each in there})
+
+
+def read_task(folder: Path) -> Stage | None:
+    """What `task.txt` says; None if it is missing or invalid."""
+    with contextlib.suppress(LocalError):
+        if found := _TASK.fullmatch(read_text(folder / TASK, TASK_BYTES_MAX).strip()):
+            return Stage(int(found[1]), int(found[2]), finished=bool(found[3]))
+    return None
 
 
 # The tables.

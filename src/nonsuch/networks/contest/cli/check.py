@@ -27,6 +27,7 @@ from nonsuch.networks.contest.cli.marks import (
     tables_of,
     title_of,
 )
+from nonsuch.networks.contest.marks import unlisted
 from nonsuch.networks.contest.records import Answer, Enrolled, Roster, decode_record
 from nonsuch.text.tables import read_table_text
 from nonsuch.text.words import plural
@@ -54,6 +55,9 @@ def check(
     problems = [*audit.score_faults(scores, results.marks), *_lost(folder, kept, results.answers)]
     if (folder / GRADEBOOK).exists() and roster is not None:
         problems += audit.gradebook_faults(folder / GRADEBOOK, results.marks, roster)
+        students = {e.word: e.name for e in records if isinstance(e, Enrolled) and not e.kind}
+        if missing := unlisted(results.marks, roster, students):
+            output.print(printable(f"not on the last list, and so not in {GRADEBOOK}: {missing}"))
     elif (folder / GRADEBOOK).exists():
         output.print(f"{GRADEBOOK} is not checked: that needs the journal of a stopped contest")
     if records and (count := audit.count_missing(results.answers, kept)):

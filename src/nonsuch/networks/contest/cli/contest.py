@@ -29,6 +29,7 @@ from nonsuch.live.driver import Node
 from nonsuch.live.tcp import Address, Listener
 from nonsuch.networks.contest import namechain as mit
 from nonsuch.networks.contest import records
+from nonsuch.networks.contest.cli.audit import read_task
 from nonsuch.networks.contest.cli.dashboard import contest_page
 from nonsuch.networks.contest.cli.folder import MarksFiles
 from nonsuch.networks.contest.cli.marks import JOURNAL, title_of
@@ -44,7 +45,7 @@ from nonsuch.networks.contest.contest import Contest
 from nonsuch.networks.contest.judge import ANSWERS_MAX
 from nonsuch.networks.contest.lines import LineWire, PlayerWire
 from nonsuch.networks.contest.marks import MINE, TASKS
-from nonsuch.networks.contest.people import Person
+from nonsuch.networks.contest.people import Listing, Person
 from nonsuch.networks.contest.player import ContestPlayer
 from nonsuch.networks.contest.settings import ContestSettings
 from nonsuch.protocols import services
@@ -146,13 +147,13 @@ def contest(
             adds_start=False,  # Its chain begins with a certain block.
         )
     people: list[Person] = []
-    gradebook: list[tuple[str, ...]] = []
+    listing = Listing()
     separator = SEPARATORS[0]
     if students is not None:
         chosen = Chosen(tuple(name_column or ()), id_column, mail_column)
         listed = read_people(students, chosen)
         people += listed.people
-        gradebook += listed.columns, *listed.cells
+        listing = Listing((listed.columns, *listed.cells), listed.former)
         separator = listed.separator
         for fact in facts_of(students, chosen, listed):
             log(fact)
@@ -161,7 +162,8 @@ def contest(
         log(PointsNotKept())
     miners = {secrets.token_hex(16): name for name in PRACTICE} if practice else {}
     people += (Person(name, code, records.BUILT_IN) for code, name in miners.items())
-    core = Contest(settings, new_rng(), origin_seconds(), people, gradebook)
+    reached = None if data is None else read_task(data)
+    core = Contest(settings, new_rng(), origin_seconds(), people, listing, reached)
     jobs: list[Job] = [tell_time, serve_metrics(metrics, core.statistics, log)]
     jobs += (_miner(code, PRACTICE[name]) for code, name in miners.items())
     if data is not None:

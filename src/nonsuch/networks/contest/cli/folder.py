@@ -27,8 +27,10 @@ from nonsuch.networks.contest.cli.marks import (
     JOURNAL,
     POINTS,
     SCORES,
+    TASK,
     chain_bytes,
     tables_of,
+    task_bytes,
     title_of,
 )
 from nonsuch.networks.contest.contest import Contest
@@ -123,7 +125,7 @@ class MarksFiles:
         core = self._core
         names, separator = core.people.names, self._separator
         tables = tables_of(core.results, names, core.roster, separator, self._title)
-        return len(core.results.answers), tables
+        return len(core.results.answers), {TASK: task_bytes(core.marks.stage), **tables}
 
     def _write(self, count: int, tables: Mapping[str, bytes]) -> None:
         """Write the tables, and then their answers: if these are complete, so are the tables.

@@ -4,6 +4,7 @@ chain.txt       each answer that counts, see `chainfile`
 scores.csv      the marks of each person in each round and task
 points.csv      what won the points, also those beyond a maximum or outside the marks
 gradebook.csv   the columns of the lecturer's list, and the total of all rounds
+    task.txt        the round and task that the contest has reached
 """
 
 from __future__ import annotations
@@ -12,7 +13,7 @@ from collections.abc import Iterable, Mapping, Sequence
 
 from nonsuch.networks.contest.chainfile import header, line_of
 from nonsuch.networks.contest.marks import TASKS, Marks, Results, points_text, ranking
-from nonsuch.networks.contest.records import Answer, Roster
+from nonsuch.networks.contest.records import Answer, Roster, Stage
 from nonsuch.text.tables import table_bytes
 
 JOURNAL = "contest.journal"
@@ -20,6 +21,7 @@ CHAIN = "chain.txt"
 SCORES = "scores.csv"
 POINTS = "points.csv"
 GRADEBOOK = "gradebook.csv"
+TASK = "task.txt"
 
 SCORE_COLUMNS = ("round", "rank", "name", "name in blocks", "points", *TASKS.values())
 POINT_COLUMNS = ("round", "task", "name", "name in blocks", "won by", "for marks", "points")
@@ -85,6 +87,11 @@ def _for_spreadsheet(rows: Sequence[Sequence[str]], separator: str) -> bytes:
         first = rows[0].index("points")
         rows = [[*row[:first], *(each.replace(".", ",") for each in row[first:])] for row in rows]
     return table_bytes(separator, rows)
+
+
+def task_bytes(stage: Stage) -> bytes:
+    """The file `task.txt`."""
+    return f"round {stage.round}, task {stage.task}{', finished' * stage.finished}\n".encode()
 
 
 def chain_bytes(answers: Iterable[Answer]) -> bytes:

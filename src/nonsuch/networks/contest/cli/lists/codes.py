@@ -31,7 +31,7 @@ from nonsuch.networks.contest.cli.lists.headers import (
     words_of,
 )
 from nonsuch.networks.contest.cli.lists.rows import BY_NAME, Entry, Index, check_codes, entries_of
-from nonsuch.networks.contest.identity import Identity
+from nonsuch.networks.contest.identity import check_steady
 from nonsuch.text.tables import FILE_BYTES_MAX, folded, read_table, table_bytes
 
 CODE_DIGITS = 8
@@ -71,7 +71,7 @@ def read_kept(path: Path, roles: Roles) -> Kept:
     known = zip(entries, entries_of(table, columns, Roles()), strict=True)
     for at, (entry, stored) in enumerate(known):
         if stored.identity.name:
-            entry.identity, entry.ids = stored.identity, entry.ids | stored.ids
+            entry.identity = stored.identity.completed(entry.identity)
         elif not entry.identity.name:
             name = _NUMBERED.sub("", entry.shown)
             entry.identity = msgspec.structs.replace(entry.identity, name=name)
@@ -123,7 +123,11 @@ def recall(
     remarks = []
     given = {each.code.lower(): each for each in entries if each.code}
     left = dict.fromkeys(earlier)
-    for entry, old in _pairs(entries, earlier):
+    pairs = _pairs(entries, earlier)
+    check_steady(
+        ((new.identity, old.identity) for new, old in pairs), (e.identity for e in entries)
+    )
+    for entry, old in pairs:
         del left[old]
         if old.code.lower() not in given:
             entry.code = entry.code or old.code
@@ -132,10 +136,15 @@ def recall(
                 f"row {entry.row} keeps the code and the points of a student with another name,"
                 " because the ID or the mail address is the same"
             )
+        elif old.is_identified and not entry.identity.is_comparable(old.identity):
+            remarks.append(
+                f"row {entry.row} keeps the code and the points of an earlier student only because"
+                " the name is the same: the two lists have no ID or mail address in common"
+            )
         is_chosen = _NUMBERED.sub("", old.shown) != old.identity.name
         if is_chosen or old.identity.name == entry.identity.name:
             entry.shown = entry.shown or old.shown
-        entry.identity = _seen_from(old, entry).completed(old.identity)
+        entry.identity = entry.identity.completed(old.identity)
     for old in [each for each in left if each.code.lower() in given]:
         entry = given[old.code.lower()]
         if not entry.identity.sureness(
@@ -149,13 +158,6 @@ def recall(
     return list(left), [*remarks, *_remarks_about(entries, list(left))]
 
 
-def _seen_from(old: Entry, new: Entry) -> Identity:
-    """The new identity; with the old ID if the lists share another one, such as a user name."""
-    if old.identity.id and old.identity.name == new.identity.name and old.ids & new.ids:
-        return msgspec.structs.replace(new.identity, id=old.identity.id)
-    return new.identity
-
-
 def _pairs(entries: Sequence[Entry], earlier: Sequence[Entry]) -> list[tuple[Entry, Entry]]:
     """Students with their earlier rows. The surest pairs come first, and then the most similar."""
     index = Index(earlier)
@@ -163,7 +165,7 @@ def _pairs(entries: Sequence[Entry], earlier: Sequence[Entry]) -> list[tuple[Ent
     taken = set[Entry]()
 
     def sureness(new: Entry, old: Entry) -> int:
-        return 0 if old in taken else _seen_from(old, new).sureness(old.identity)
+        return 0 if old in taken else new.identity.sureness(old.identity)
 
     def best(new: Entry) -> tuple[int, int, Entry] | None:
         cells = set(new.cells)
@@ -252,7 +254,8 @@ def _rows(kept: Kept) -> Iterator[dict[tuple[str, int], str]]:
     """The cells of each student by their columns. Ours replace those of the list."""
     keys = [*_keys(kept.titles), *_keys(_OURS)]
     for each in kept.entries:
-        cells = *each.cells, each.code, each.shown, *msgspec.structs.astuple(each.identity)
+        who = each.identity
+        cells = *each.cells, each.code, each.shown, who.name, who.id, who.mail
         yield dict(zip(keys, cells, strict=True))
 
 

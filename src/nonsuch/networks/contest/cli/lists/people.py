@@ -12,6 +12,7 @@ from nonsuch import LocalError
 from nonsuch.networks.contest.cli.lists import codes
 from nonsuch.networks.contest.cli.lists.columns import (
     GUESSED,
+    NONE,
     Chosen,
     Column,
     Roles,
@@ -22,6 +23,7 @@ from nonsuch.networks.contest.cli.lists.columns import (
 from nonsuch.networks.contest.cli.lists.headers import KNOWN_BY
 from nonsuch.networks.contest.cli.lists.layout import LeftOut, layout_of
 from nonsuch.networks.contest.cli.lists.rows import Entry, doubts_about, entries_of, students_in
+from nonsuch.networks.contest.identity import Identity
 from nonsuch.networks.contest.people import NAME_CHARACTERS_MAX, Person
 
 HIDDEN = "(code)"
@@ -56,6 +58,8 @@ class Listed(NamedTuple):
     """The headers of the list's columns by which a gradebook finds its students."""
     cells: tuple[tuple[str, ...], ...]
     """For each person, the cells of these columns as the list has them."""
+    former: tuple[Person, ...]
+    """The students of the codes file who are no longer listed."""
     account: Account
 
 
@@ -80,6 +84,9 @@ def read_people(path: Path, chosen: Chosen = GUESSED, *, writes: bool = True) ->
     given = [(each.shown or each.identity.name, each.code) for each in students]
     kept = codes.codes_path(path)
     earlier = codes.read_kept(kept, roles) if kept != path and kept.exists() else codes.Kept()
+    if chosen.id == NONE:  # The codes file has the IDs of earlier starts too.
+        for each in (*students, *earlier.entries):
+            each.identity = Identity(each.identity.name, mail=each.identity.mail)
     left, changes = codes.recall(path.name, students, earlier.entries)
     new_codes = sum(not each.code for each in students)
     codes.make_codes(students, left)
@@ -102,6 +109,7 @@ def read_people(path: Path, chosen: Chosen = GUESSED, *, writes: bool = True) ->
         table.separator,
         tuple(titles[place] for place in places),
         tuple(tuple(each.cells[place] for place in places) for each in students),
+        tuple(Person(each.shown, each.code, identity=each.identity) for each in left if each.code),
         Account(
             " + ".join(map(str, filter(None, (*roles.names, roles.spare_name)))),
             str(roles.ids[0]) if roles.ids else "",

@@ -41,8 +41,6 @@ class Entry:
     row: int
     cells: Sequence[str]
     identity: Identity
-    ids: frozenset[str]
-    """All its IDs, such as a student number and a user name."""
     code: str
     shown: str
     role: str
@@ -50,7 +48,7 @@ class Entry:
     @property
     def is_identified(self) -> bool:
         """Whether more than the name is known."""
-        return bool(self.identity.id or self.identity.mail)
+        return bool(self.identity.ids or self.identity.mail)
 
 
 class Index:
@@ -73,7 +71,7 @@ class Index:
     @staticmethod
     def _keys(entry: Entry) -> Iterator[str]:
         return filter(
-            None, (entry.identity.id, entry.identity.mail, entry.identity.name.casefold())
+            None, (*sorted(entry.identity.ids), entry.identity.mail, entry.identity.name.casefold())
         )
 
 
@@ -85,14 +83,12 @@ def entries_of(table: Table, columns: Sequence[Column], roles: Roles) -> list[En
     others = by_kind.get(Kind.CODE), by_title.get(folded(SHOWN_AS)), by_kind.get(Kind.ROLE)
     entries = []
     for at, row in enumerate(table.rows):
-        ids = [Identity.of("", id_in(each.cells[at])).id for each in roles.ids]
-        read = Identity.of(roles.name(at), ids[0] if ids else "", mail_in(_cell(roles.mail, at)))
+        ids = [id_in(each.cells[at]) for each in roles.ids]
+        mail = mail_in(_cell(roles.mail, at))
+        read = Identity.of(roles.name(at), ids[0] if ids else "", mail, ids)
         name, id_, mail = (_cell(each, at) for each in known)
         identity = read.completed(Identity.of(name, id_in(id_), mail))
-        all_ids = frozenset([*ids, identity.id]) - {""}
-        entries.append(
-            Entry(row.number, row.cells, identity, all_ids, *(_cell(each, at) for each in others))
-        )
+        entries.append(Entry(row.number, row.cells, identity, *(_cell(e, at) for e in others)))
     return entries
 
 
@@ -146,7 +142,7 @@ def _merged(entry: Entry, index: Index) -> str:
     same = max(index.like(entry), key=lambda e: entry.identity.sureness(e.identity), default=None)
     if same is None or entry.identity.sureness(same.identity) <= BY_NAME:
         return ""
-    what = "ID" if entry.identity.id == same.identity.id != "" else "mail address"
+    what = "ID" if entry.identity.ids & same.identity.ids else "mail address"
     if (whole := same.identity.completed(entry.identity)) != same.identity:
         same.identity = whole
         index.add(same)
