@@ -229,6 +229,7 @@ def test_no_text_of_a_player_becomes_a_formula_in_any_file(tmp_path, run):
     ("change", "complaint"),
     [
         (lambda text: text.replace(",0", ",").replace(",2", ",2.0").replace(",", ";"), RIGHT),
+        (lambda text: text.replace("\n", ",a note\n"), RIGHT),
         (lambda text: text.replace("0101,2", "0101,3"), "the total 3 in gradebook.csv is not from"),
         (lambda text: text.replace("Anna,0101,2\n", ""), "has no row with the total 2"),
     ],

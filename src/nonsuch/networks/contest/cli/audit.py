@@ -13,6 +13,7 @@ from typing import TypeAlias
 
 from nonsuch import LocalError
 from nonsuch.networks.contest.chainfile import COLUMNS, answers_of, with_header
+from nonsuch.networks.contest.cli.lists.cells import cleaned
 from nonsuch.networks.contest.cli.marks import (
     CHAIN,
     GRADEBOOK,
@@ -21,6 +22,7 @@ from nonsuch.networks.contest.cli.marks import (
     TASK,
     gradebook_rows,
     score_rows,
+    title_of,
 )
 from nonsuch.networks.contest.marks import START, TASKS, Marks
 from nonsuch.networks.contest.records import Answer, Roster, Stage
@@ -32,6 +34,9 @@ CHAIN_BYTES_MAX = 2**28
 
 TASK_BYTES_MAX = 1000
 _TASK = re.compile(r"round (\d{1,3}), task ([1-4])(, finished)?")
+
+_TOTAL = title_of("")
+"""The beginning of the last header in the gradebook: its folder may have been renamed."""
 
 NOTHING = ("0",) * (1 + len(TASKS))
 """The points of a person who has none: all together, and those of each task."""
@@ -96,16 +101,18 @@ def read_task(folder: Path) -> Stage | None:
 def read_scores(path: Path) -> Scores:
     """The rows of `scores.csv`. Raises `LocalError`."""
     rows = _cells_of(path, SCORE_COLUMNS)
-    return {(row[0], row[3]): (row[2], tuple(row[4:])) for row in rows}
+    return {(row[0].removesuffix(".0"), row[3]): (row[2], tuple(row[4:])) for row in rows}
 
 
-def _cells_of(path: Path, columns: Sequence[str], *, and_last: bool = False) -> list[list[str]]:
-    """The cells of these columns in each row, and perhaps that of the last column."""
+def _cells_of(path: Path, columns: Sequence[str]) -> list[list[str]]:
+    """The cells of these columns in each row."""
     table = read_table(path, [folded(each) for each in columns])
     found = [folded(name) for name in table.columns]
+    known, total = set(map(folded, columns)), folded(_TOTAL)
+    found = [total if each not in known and each.startswith(total) else each for each in found]
     if missing := [name for name in columns if folded(name) not in found]:
         raise LocalError(f"{path} has no column {missing[0]!r}: take the file of the contest")
-    places = [found.index(folded(each)) for each in columns] + [-1] * and_last
+    places = [found.index(folded(each)) for each in columns]
     return [[row.cells[place].strip() for place in places] for row in table.rows]
 
 
@@ -130,7 +137,7 @@ def score_faults(found: Scores, marks: Marks) -> Iterator[str]:
 
 def gradebook_faults(path: Path, marks: Marks, roster: Roster) -> Iterator[str]:
     """The same for `gradebook.csv`. Raises `LocalError` if it cannot be read."""
-    rows = _cells_of(path, roster.columns, and_last=True)
+    rows = _cells_of(path, [*roster.columns, _TOTAL])
     right = gradebook_rows(marks, roster, "")[1:]
     found, wanted = Counter(map(_compared, rows)), Counter(map(_compared, right))
     for row in right:
@@ -143,7 +150,7 @@ def gradebook_faults(path: Path, marks: Marks, roster: Roster) -> Iterator[str]:
 
 def _compared(row: Sequence[str]) -> tuple[object, ...]:
     """A row of the gradebook. A spreadsheet removes the zeros at the beginning of a number."""
-    return *(each.strip().lstrip("0") for each in row[:-1]), _number(row[-1])
+    return *(cleaned(each).removesuffix(".0").lstrip("0") for each in row[:-1]), _number(row[-1])
 
 
 def _number(cell: str) -> float | None:
