@@ -149,7 +149,7 @@ class People:
         player.muted = record.muted
         self.by_word[record.word] = player
 
-    def enrol(self, former: Iterable[Person]) -> Enrolment:
+    def enrol(self, former: Iterable[Person] = ()) -> Enrolment:
         """All records are read: add the people of the list. Without one, all codes stay valid."""
         known = [each for each in self if each.is_listed]
         if self._settings.takes_free_names:
