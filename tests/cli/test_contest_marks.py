@@ -16,9 +16,9 @@ from nonsuch.networks.contest.cli.audit import read_task
 from nonsuch.networks.contest.cli.folder import MarksFiles
 from nonsuch.networks.contest.cli.marks import CHAIN, GRADEBOOK, JOURNAL, POINTS, SCORES, tables_of
 from nonsuch.networks.contest.controls import Finish, NewRound
+from nonsuch.networks.contest.identity import Person
 from nonsuch.networks.contest.marks import FAST, Results
 from nonsuch.networks.contest.namechain import NameChainWire
-from nonsuch.networks.contest.people import Person
 from nonsuch.networks.contest.records import decode_record, encode_record
 from nonsuch.node import Persist
 from nonsuch.text.tables import as_text, from_text
@@ -221,6 +221,7 @@ def test_no_text_of_a_player_becomes_a_formula_in_any_file(tmp_path, run):
         assert "'+1+1" in cells
         assert [cell for cell in cells if cell.startswith(tuple("=+-@\uff1d"))] == []
         assert all(map(str.isprintable, cells))
+    assert '\t"' in lines_of(tmp_path / CHAIN)[2]  # A spreadsheet may also split at blanks.
     assert '\t"{}"\t'.format(text.replace('"', '""')) in (tmp_path / CHAIN).read_text()
     assert run("contest", "check", str(tmp_path)).output.endswith(RIGHT)
 

@@ -9,9 +9,8 @@ import pytest
 
 from nonsuch.networks.contest import controls, facts
 from nonsuch.networks.contest.activity import Activities
-from nonsuch.networks.contest.identity import Identity
+from nonsuch.networks.contest.identity import Identity, Person
 from nonsuch.networks.contest.marks import FAST, Marks
-from nonsuch.networks.contest.people import Person
 from tests.networks.contest.room import EASY, Room, found
 
 CODE = "47110815"

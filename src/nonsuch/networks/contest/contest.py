@@ -22,6 +22,7 @@ from nonsuch.chain.budget import Budget
 from nonsuch.core import Server
 from nonsuch.networks.contest import controls, facts
 from nonsuch.networks.contest.blocks import Refusal, split
+from nonsuch.networks.contest.identity import Person
 from nonsuch.networks.contest.judge import Judge
 from nonsuch.networks.contest.lesson import Lesson
 from nonsuch.networks.contest.marks import TASKS, Marks, Results, unlisted
@@ -40,7 +41,7 @@ from nonsuch.networks.contest.messages import (
     Welcome,
 )
 from nonsuch.networks.contest.namechain import NameChainScoresWire, NameChainWire
-from nonsuch.networks.contest.people import Listing, People, Person, Player
+from nonsuch.networks.contest.people import Listing, People, Player
 from nonsuch.networks.contest.records import (
     NAMECHAIN,
     PROGRAM,
@@ -181,8 +182,7 @@ class Contest(Server[Session]):
             columns, *rows = self._listing.gradebook
             self.roster = Roster(columns, dict(zip(done.words, rows, strict=False)))
             self.replace(ROSTER_SUBJECT, self.roster)
-            students = {each.word: each.person.name for each in self.people if not each.person.kind}
-            if missing := unlisted(self.marks, self.roster, students):
+            if missing := unlisted(self.marks, self.roster, (each.record for each in self.people)):
                 self.emit(facts.StudentsMissing(missing))
 
     def on_local(self, message: object) -> None:

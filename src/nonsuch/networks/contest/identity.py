@@ -32,6 +32,11 @@ class Identity(msgspec.Struct, frozen=True, array_like=True):
         """All IDs."""
         return frozenset((self.id, *self.others)) - {""}
 
+    @property
+    def keys(self) -> list[str]:
+        """Texts for an index: two identities of one person share at least one."""
+        return [each for each in (*sorted(self.ids), self.mail, self.name.casefold()) if each]
+
     def completed(self, other: Identity) -> Identity:
         """This identity, with the parts that only another one of the same person has."""
         name, id_, mail = self.name or other.name, self.id or other.id, self.mail or other.mail
@@ -62,6 +67,23 @@ class Identity(msgspec.Struct, frozen=True, array_like=True):
         else:
             is_same = not self.is_comparable(other)
         return (2 * (has_id + has_mail) + has_name) * is_same
+
+
+class Person(msgspec.Struct, frozen=True):
+    """A person of the lecturer's list. `kind` marks programs, such as the built-in miners.
+
+    `name` is the one on the lecturer's page, which no other person of the list has.
+    """
+
+    name: str
+    code: str = ""
+    kind: str = ""
+    identity: Identity | None = None
+
+    @property
+    def who(self) -> Identity:
+        """The identity, or else the name alone."""
+        return self.identity or Identity(self.name)
 
 
 def check_steady(pairs: Iterable[tuple[Identity, Identity]], listed: Iterable[Identity]) -> None:

@@ -6,7 +6,7 @@ An answer is on disk before it is acknowledged, so a point that a student has se
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Sequence
 
 from msgspec import structs
 
@@ -100,11 +100,13 @@ class Judge:
     def _halt_of(self, player: Player) -> Refused | None:
         """Why the answers of this person do not count now."""
         stage = self.marks.stage
-        return (
-            MUTED if player.muted else ENDED if stage.finished else PAUSED if stage.paused else None
-        )
+        if player.muted:
+            return MUTED
+        if stage.finished:
+            return ENDED
+        return PAUSED if stage.paused else None
 
-    def direct(self, player: Player, sessions: Iterable[int]) -> None:
+    def direct(self, player: Player, sessions: Sequence[int]) -> None:
         """Tell a player what to search, or why it must wait."""
         halt = self._halt_of(player)
         if halt is None:
@@ -116,14 +118,15 @@ class Judge:
     def _give_work(self) -> None:
         """Tell all players what to search."""
         for player in self._people:
-            if player.sessions:
-                self.send_work(player, self.sessions_of(player))
+            self.send_work(player, self.sessions_of(player))
         self._plan()
 
-    def send_work(self, player: Player, sessions: Iterable[int]) -> None:
+    def send_work(self, player: Player, sessions: Sequence[int]) -> None:
         """Tell a player what to search, at these connections."""
-        for number in sessions if self._halt_of(player) is None else ():
-            if (work := self.tasks.work(player.word, self.at)) is not None:
+        if not sessions or self._halt_of(player) is not None:
+            return
+        if (work := self.tasks.work(player.word, self.at)) is not None:
+            for number in sessions:
                 self._core.send(number, work)
 
     def _plan(self) -> None:

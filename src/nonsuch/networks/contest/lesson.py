@@ -42,7 +42,7 @@ class Lesson:
         self, core: BaseCore, settings: ContestSettings, people: People, results: Results
     ) -> None:
         self._core = core
-        self._settings = settings
+        self.settings = settings
         self._people = people
         self.results = results
         self.marked = Judge(core, settings, people, results, is_outside=False)
@@ -56,7 +56,7 @@ class Lesson:
 
     def judge_of(self, by: str) -> Judge:
         """The judge of the answers that come from this kind of player."""
-        return self.outside if by in PROVIDED and not self._settings.marks_all else self.marked
+        return self.outside if by in PROVIDED and not self.settings.marks_all else self.marked
 
     # The beginning.
 
@@ -82,7 +82,7 @@ class Lesson:
         core.emit(facts.Restored(len(results.answers), people, results.marks.tip.height))
         if stage.finished:
             core.emit(facts.ContestFinished(stage.round))
-        elif self.marked.tasks.most != self._settings.points_max[stage.task - 1]:
+        elif self.marked.tasks.most != self.settings.points_max[stage.task - 1]:
             core.emit(facts.MaximumKept(TASKS[stage.task], self.marked.tasks.most))
 
     def catch_up(self, reached: Stage) -> None:

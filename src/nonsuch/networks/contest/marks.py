@@ -37,7 +37,7 @@ from nonsuch.networks.contest.blocks import (
     split,
     target_of,
 )
-from nonsuch.networks.contest.records import FIRST_RULES, RULES, Answer, Roster, Stage
+from nonsuch.networks.contest.records import FIRST_RULES, RULES, Answer, Enrolled, Roster, Stage
 
 START, FIND, MINE, FAST, ATTACK = 0, 1, 2, 3, 4
 TASKS = {FIND: "find", MINE: "mine", FAST: "fast", ATTACK: "attack"}
@@ -335,10 +335,12 @@ def ranking(marks: Marks, names: Mapping[str, str], round_: int) -> list[tuple[i
     return [(rank, word, standings[word]) for word, rank in ranked.items()]
 
 
-def unlisted(marks: Marks, roster: Roster, names: Mapping[str, str]) -> str:
-    """The names of people who have marks, and no row in the gradebook."""
-    gone = (word for word in names if word not in roster.cells and marks.total(word))
-    return ", ".join(names[word] for word in gone)
+def unlisted(marks: Marks, roster: Roster, people: Iterable[Enrolled]) -> str:
+    """The names of students who have marks, and no row in the gradebook."""
+    gone = {
+        each.word: each.name for each in people if not each.kind and each.word not in roster.cells
+    }
+    return ", ".join(name for word, name in gone.items() if marks.total(word))
 
 
 def rounded(points: float) -> float:

@@ -19,9 +19,9 @@ import msgspec
 
 from nonsuch.basics.recent import Recent
 from nonsuch.chain.budget import Budget
-from nonsuch.networks.contest import facts
+from nonsuch.networks.contest import facts, matching
 from nonsuch.networks.contest.blocks import Refusal
-from nonsuch.networks.contest.identity import Identity, check_steady
+from nonsuch.networks.contest.identity import Person
 from nonsuch.networks.contest.lines import shown
 from nonsuch.networks.contest.records import Enrolled
 from nonsuch.networks.contest.settings import ContestSettings
@@ -35,23 +35,6 @@ ADDRESSES_MAX = 4096
 _LETTERS = str.maketrans({"ß": "ss", "ø": "o", "đ": "d", "ð": "d", "þ": "th", "ł": "l", "ı": "i"})
 _LETTERS |= str.maketrans({"æ": "ae", "œ": "oe"})
 """Letters that Unicode does not take apart into a plain one and a mark."""
-
-
-class Person(msgspec.Struct, frozen=True):
-    """A person of the lecturer's list. `kind` marks programs, such as the built-in miners.
-
-    `name` is the one on the lecturer's page, which no other person of the list has.
-    """
-
-    name: str
-    code: str = ""
-    kind: str = ""
-    identity: Identity | None = None
-
-    @property
-    def who(self) -> Identity:
-        """The identity, or else the name alone."""
-        return self.identity or Identity(self.name)
 
 
 class Player(msgspec.Struct, eq=False):
@@ -155,7 +138,8 @@ class People:
         if self._settings.takes_free_names:
             self._by_code = {_folded(each.person.code): each for each in known}
         done = Enrolment([], _identify(known, former), defaultdict(list))
-        earlier = _matched(self._listed, known)
+        places = matching.matched(self._listed, [each.person for each in known])
+        earlier = {new: known[old] for new, old in places.items()}
         gone = {each.person.name for each in set(known) - set(earlier.values())}
         # People who share their first name all get their whole names.
         firsts = [word_of(each.name.partition(" ")[0]) for each in self._listed]
@@ -163,12 +147,12 @@ class People:
         for place, (person, first) in enumerate(zip(self._listed, firsts, strict=True)):
             player = earlier.get(place)
             if player is None:
-                player = self._add(person, is_listed=True, is_alone=counts[first] == 1)
+                player = self._add(person, is_alone=counts[first] == 1)
                 done.changed.append(player)
                 if person.name in gone:
                     done.doubts[facts.NamesakesAdded].append(person.name)
-            elif player.person != (renewed := _renewed(person, player.person)):
-                for kind in _doubts(person, player.person):
+            elif player.person != (renewed := matching.renewed(person, player.person)):
+                for kind in matching.doubts(person, player.person):
                     done.doubts[kind].append(person.name)
                 player.person = renewed
                 done.changed.append(player)
@@ -176,12 +160,12 @@ class People:
             done.words.append(player.word)
         return done
 
-    def _add(self, person: Person, *, is_listed: bool, is_alone: bool = True) -> Player:
+    def _add(self, person: Person, *, is_alone: bool) -> Player:
         words = _words_for(person.name)
         if not is_alone:
             next(words)
         word = next(each for each in words if each not in self.by_word)
-        player = self.by_word[word] = self._player(person, word, is_listed=is_listed)
+        player = self.by_word[word] = self._player(person, word, is_listed=True)
         return player
 
     def _player(self, person: Person, word: str, *, is_listed: bool) -> Player:
@@ -268,53 +252,6 @@ class People:
             raise Refusal("full", f"the contest has {len(self.by_word)} people, its limit")
 
 
-def _likeness(new: Person, old: Person) -> tuple[int, ...]:
-    """How sure it is that a person of the list is this one of the journal; empty if it is not.
-
-    The first number is 2 for the same ID or mail address, 1 for the same code and name, and 0 if
-    only the code or only the name is the same. Earlier journals have no identities.
-    """
-    one, other = new.who, old.who
-    sureness, has_code, has_name = one.sureness(other), new.code == old.code, new.name == old.name
-    if new.kind != old.kind:
-        return ()
-    if one.is_comparable(other):
-        return (2, sureness, has_code) if sureness else ()
-    if has_code or sureness or has_name:
-        return has_code and (sureness or has_name), has_code, has_name
-    return ()
-
-
-def _matched(listed: Sequence[Person], known: Iterable[Player]) -> dict[int, Player]:
-    """The people of the journal by their places in the list. The surest pairs are made first."""
-
-    def keys(person: Person) -> list[str]:
-        who = person.who
-        found = person.code, person.name, who.name.casefold(), who.mail, *sorted(who.ids)
-        return [each for each in found if each]
-
-    by_key = defaultdict[str, list[Player]](list)
-    for player in known:
-        for key in keys(player.person):
-            by_key[key].append(player)
-    pairs = [
-        (likeness, place, player)
-        for place, person in enumerate(listed)
-        for key in keys(person)
-        for player in by_key[key]
-        if (likeness := _likeness(person, player.person))
-    ]
-    matched: dict[int, Player] = {}
-    taken: set[Player] = set()
-    for _, place, player in sorted(pairs, key=lambda pair: pair[0], reverse=True):
-        if place not in matched and player not in taken:
-            matched[place] = player
-            taken.add(player)
-    found = ((listed[place].who, player.person.who) for place, player in matched.items())
-    check_steady(found, (each.who for each in listed))
-    return matched
-
-
 def _identify(known: Iterable[Player], former: Iterable[Person]) -> list[Player]:
     """Give people of an earlier journal the identities that their codes have; return these."""
     identities = {each.code: each.identity for each in former}
@@ -322,22 +259,6 @@ def _identify(known: Iterable[Player], former: Iterable[Person]) -> list[Player]
     for each in found:
         each.person = msgspec.structs.replace(each.person, identity=identities[each.person.code])
     return found
-
-
-def _doubts(new: Person, old: Person) -> Iterator[Callable[[str], object]]:
-    """The kinds of facts that name a student who goes on with the points of this person."""
-    if not new.kind and not _likeness(new, old)[0]:
-        yield facts.StudentsGuessed
-    if not new.kind and new.code != old.code:
-        yield facts.CodesChanged
-
-
-def _renewed(new: Person, old: Person) -> Person:
-    """A person as the list has it. An ID or mail address that only an earlier list had stays."""
-    one, other = new.identity, old.identity
-    return msgspec.structs.replace(
-        new, identity=one.completed(other) if one and other else one or other
-    )
 
 
 def _folded(code: str) -> str:

@@ -11,7 +11,6 @@ from nonsuch.networks.contest.lesson import Lesson
 from nonsuch.networks.contest.marks import ATTACK, TASKS, points_text, ranking, ranks
 from nonsuch.networks.contest.messages import Standings
 from nonsuch.networks.contest.people import People, Player
-from nonsuch.networks.contest.records import PROVIDED
 from nonsuch.networks.contest.statistics import ContestStatistics, PersonStatistics, Presence
 
 BLOCKS_SHOWN = 10
@@ -75,7 +74,7 @@ class Reporter:
             paused=stage.paused,
             finished=stage.finished,
             most=lesson.marked.tasks.most,
-            marks_all=all(lesson.judge_of(each) is lesson.marked for each in PROVIDED),
+            marks_all=lesson.settings.marks_all,
             is_outside=shown is lesson.outside,
             height=shown.marks.tip.height,
             tip=shown.marks.tip.block.id.hex(),

@@ -55,8 +55,8 @@ def check(
     problems = [*audit.score_faults(scores, results.marks), *_lost(folder, kept, results.answers)]
     if (folder / GRADEBOOK).exists() and roster is not None:
         problems += audit.gradebook_faults(folder / GRADEBOOK, results.marks, roster)
-        students = {e.word: e.name for e in records if isinstance(e, Enrolled) and not e.kind}
-        if missing := unlisted(results.marks, roster, students):
+        people = (each for each in records if isinstance(each, Enrolled))
+        if missing := unlisted(results.marks, roster, people):
             output.print(printable(f"not on the last list, and so not in {GRADEBOOK}: {missing}"))
     elif (folder / GRADEBOOK).exists():
         output.print(f"{GRADEBOOK} is not checked: that needs the journal of a stopped contest")

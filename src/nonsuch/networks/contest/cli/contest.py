@@ -42,10 +42,11 @@ from nonsuch.networks.contest.cli.students import (
     read_people,
 )
 from nonsuch.networks.contest.contest import Contest
+from nonsuch.networks.contest.identity import Person
 from nonsuch.networks.contest.judge import ANSWERS_MAX
 from nonsuch.networks.contest.lines import LineWire, PlayerWire
 from nonsuch.networks.contest.marks import MINE, TASKS
-from nonsuch.networks.contest.people import Listing, Person
+from nonsuch.networks.contest.people import Listing
 from nonsuch.networks.contest.player import ContestPlayer
 from nonsuch.networks.contest.settings import ContestSettings
 from nonsuch.protocols import services

@@ -23,8 +23,8 @@ from nonsuch.networks.contest.cli.lists.columns import (
 from nonsuch.networks.contest.cli.lists.headers import KNOWN_BY
 from nonsuch.networks.contest.cli.lists.layout import LeftOut, layout_of
 from nonsuch.networks.contest.cli.lists.rows import Entry, doubts_about, entries_of, students_in
-from nonsuch.networks.contest.identity import Identity
-from nonsuch.networks.contest.people import NAME_CHARACTERS_MAX, Person
+from nonsuch.networks.contest.identity import Identity, Person
+from nonsuch.networks.contest.people import NAME_CHARACTERS_MAX
 
 HIDDEN = "(code)"
 

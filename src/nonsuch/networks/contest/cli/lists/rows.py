@@ -61,18 +61,12 @@ class Index:
 
     def add(self, entry: Entry) -> None:
         """Add an entry, or add it again if more of its identity is known."""
-        for key in self._keys(entry):
+        for key in entry.identity.keys:
             self._entries[key].append(entry)
 
     def like(self, entry: Entry) -> Iterator[Entry]:
         """Those with the same ID, mail address or name; some come more than once."""
-        return (each for key in self._keys(entry) for each in self._entries.get(key, ()))
-
-    @staticmethod
-    def _keys(entry: Entry) -> Iterator[str]:
-        return filter(
-            None, (*sorted(entry.identity.ids), entry.identity.mail, entry.identity.name.casefold())
-        )
+        return (each for key in entry.identity.keys for each in self._entries.get(key, ()))
 
 
 def entries_of(table: Table, columns: Sequence[Column], roles: Roles) -> list[Entry]:

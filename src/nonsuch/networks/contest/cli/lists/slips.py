@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from html import escape
 
-from nonsuch.networks.contest.people import Person
+from nonsuch.networks.contest.identity import Person
 from nonsuch.text.addresses import Place
 
 _BEGINNING = """<!doctype html>
