@@ -25,7 +25,14 @@ function start() {
   const store = new Store();
   const ask = frames(draw);
   /** @type {import("./views.js").Page} */
-  const page = { store, colours: new Colours(), act: actions(element("answer")), ask, view: {} };
+  const page = {
+    store,
+    colours: new Colours(),
+    act: actions(element("answer")),
+    ask,
+    view: {},
+    hero: element("hero"),
+  };
   /** @type {import("./views.js").Draw[]} */
   const shared = [
     (changes) => page.colours.learn(page, changes),
@@ -49,6 +56,7 @@ function start() {
     const view = await load(wanted).catch((error) => void (network === wanted && fail(error)));
     if (network !== wanted) return;
     page.view = view ?? {};
+    page.hero.replaceChildren();
     own = [fill("view", page.view.draw), fill("own-controls", page.view.controls)];
     store.renew();
     ask();
