@@ -665,7 +665,7 @@ async def test_what_makes_no_sense_is_refused_in_a_sentence(
         ("/api/loss", b"[]", "The body is JSON, but not an object."),
         ("/api/loss", b"{}", "share is missing."),
         ("/api/loss", b'{"share": 0, "x": 1}', "There is no field x."),
-        ("/api/loss", b'{"share": 2}', "share: it should be less than or equal to 1."),
+        ("/api/loss", b'{"share": 2}', "share: it should be at most 1."),
     ],
 )
 async def test_what_was_wrong_is_said_and_what_to_send(

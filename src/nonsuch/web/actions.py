@@ -1,0 +1,271 @@
+"""What the buttons of a page can ask of a fleet: one table of actions, with their checks.
+
+The dashboard's server and a browser's tab (`nonsuch.play`) both answer with `perform`. So this file
+imports no web framework.
+"""
+
+from __future__ import annotations
+
+import json
+import re
+import sys
+from collections.abc import Awaitable, Callable
+from http import HTTPStatus
+from typing import Annotated, Any, Literal, NamedTuple
+
+import msgspec
+from msgspec import Meta
+
+from nonsuch.errors import LocalError, check_text, shown
+from nonsuch.web.feed import TooManyClients
+from nonsuch.web.fleet import Fleet, NotAdmitted, UnknownNode, Unsupported
+from nonsuch.web.rows import Direction
+
+NAME_CHARACTERS_MAX = 128
+MESSAGE_BYTES_MAX = 65_536
+RUNS_MAX = 1_000_000
+"""Runs of a point of a study: each has a seed of its own."""
+
+UPTO_MAX = 2**64 - 2
+"""The pool's numbers have 64 bits, and a job's count is one more than its last nonce."""
+
+Number = Annotated[float, Meta(ge=-sys.float_info.max, le=sys.float_info.max)]
+Text = Annotated[str, Meta(min_length=1, max_length=MESSAGE_BYTES_MAX)]
+Name = Annotated[str, Meta(min_length=1, max_length=NAME_CHARACTERS_MAX)]
+
+
+class Invalid(LocalError):
+    """A request lacks a field of its action, or has an invalid one."""
+
+
+# Requests.
+
+
+class Wish(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """A request. It must have exactly these fields, with these types."""
+
+    def __post_init__(self) -> None:
+        for name, value in msgspec.structs.asdict(self).items():
+            if isinstance(value, str):
+                check_text(value, name)
+                if (length := len(value.encode())) > MESSAGE_BYTES_MAX:
+                    raise Invalid(f"{name}: at most {MESSAGE_BYTES_MAX:,} bytes, not {length:,}")
+
+
+class OnNode(Wish, frozen=True):
+    """A node, and the method of `Fleet` to call with it. Both are parts of the path."""
+
+    name: Name
+    action: Literal["kill", "freeze", "thaw", "restart", "lie", "cut", "mend"]
+
+
+class NewNode(Wish, frozen=True):
+    """A request to add a node."""
+
+    role: Name
+
+
+class Loss(Wish, frozen=True):
+    """The share of all messages to lose, from 0 to 1."""
+
+    share: Annotated[float, Meta(ge=0, le=1)]
+
+
+class NewJob(Wish, frozen=True):
+    """A job for the pool. `upto` is its last nonce."""
+
+    message: Text
+    upto: Annotated[int, Meta(ge=0, extra_json_schema={"maximum": UPTO_MAX})]
+
+    def __post_init__(self) -> None:
+        super().__post_init__()
+        if self.upto > UPTO_MAX:  # msgspec has no bounds above 2**63.
+            raise Invalid(f"upto: at most {UPTO_MAX:,}, not {shown(self.upto)}")
+
+
+class Transaction(Wish, frozen=True):
+    """The text of a transaction."""
+
+    text: Text
+
+
+class Directed(Wish, frozen=True):
+    """What a contest should do, the person whom it should mute, and the task that should begin."""
+
+    to: Direction
+    person: Annotated[str, Meta(max_length=NAME_CHARACTERS_MAX)] = ""
+    task: int = 0
+
+
+class Switch(Wish, frozen=True):
+    """On or off."""
+
+    on: bool
+
+
+class Clock(Wish, frozen=True):
+    """Changes to the clock of a replay. Missing fields stay as they are."""
+
+    at: Number | None = None
+    paused: bool | None = None
+    speed: Number | None = None
+
+
+class ChosenRun(Wish, frozen=True):
+    """A point of a study, and one of its runs. Both are counted from 0."""
+
+    point: Annotated[int, Meta(ge=0)]
+    run: Annotated[int, Meta(ge=0, lt=RUNS_MAX)] = 0
+
+
+# The table.
+
+
+class Action(NamedTuple):
+    """What is at a path. `name` and `summary` are those in the description of the API.
+
+    `call` gets the fleet and the `wish`. Only an action that `changes` the network needs control.
+    """
+
+    name: str
+    summary: str
+    wish: type[Wish] | None
+    call: Callable[[Fleet, Any], Awaitable[str]]  # type: ignore[explicit-any]
+    changes: bool = True
+
+
+NODE_PATH = "/api/nodes/{name}/{action}"
+
+ACTIONS = {
+    NODE_PATH: Action(
+        "act",
+        "Kill, freeze, thaw, restart, cut off or reconnect a node, or make it lie.",
+        OnNode,
+        lambda fleet, wish: getattr(fleet, wish.action)(wish.name),
+    ),
+    "/api/nodes": Action("add", "Add a node.", NewNode, lambda fleet, wish: fleet.add(wish.role)),
+    "/api/loss": Action(
+        "lose", "Lose a share of all messages.", Loss, lambda fleet, wish: fleet.lose(wish.share)
+    ),
+    "/api/heal": Action(
+        "heal", "Restore all links, and lose no more messages.", None, lambda fleet, _: fleet.heal()
+    ),
+    "/api/jobs": Action(
+        "submit",
+        "Submit a job to the pool.",
+        NewJob,
+        lambda fleet, wish: fleet.submit(wish.message, wish.upto),
+    ),
+    "/api/transactions": Action(
+        "transact",
+        "Send a transaction.",
+        Transaction,
+        lambda fleet, wish: fleet.transact(wish.text),
+    ),
+    "/api/reorganise": Action(
+        "reorganise",
+        "Replace the last blocks of a Bitcoin chain by a longer branch.",
+        None,
+        lambda fleet, _: fleet.reorganise(),
+    ),
+    "/api/contest": Action(
+        "direct",
+        "Begin, pause or finish a contest, go on to another task or round, or mute a person.",
+        Directed,
+        lambda fleet, wish: fleet.direct(
+            wish.to, str(wish.task) if wish.to == "task" else wish.person
+        ),
+    ),
+    "/api/recording": Action(
+        "record", "Begin or end a recording.", Switch, lambda fleet, wish: fleet.record(on=wish.on)
+    ),
+    "/api/replay": Action(
+        "replay",
+        "Set the clock of a replay. This changes only what is shown.",
+        Clock,
+        lambda fleet, wish: fleet.replay(wish.at, wish.paused, wish.speed),
+        changes=False,
+    ),
+    "/api/play": Action(
+        "play",
+        "Play a run of a study, and show its blocks. This changes only what is shown.",
+        ChosenRun,
+        lambda fleet, wish: fleet.play(wish.point, wish.run),
+        changes=False,
+    ),
+}
+
+_NODE = re.compile(NODE_PATH.format(name="(?P<name>[^/]+)", action="(?P<action>[^/]+)"))
+
+_STATUSES: dict[type[Exception], HTTPStatus] = {
+    NotAdmitted: HTTPStatus.FORBIDDEN,
+    UnknownNode: HTTPStatus.NOT_FOUND,
+    Unsupported: HTTPStatus.CONFLICT,
+    Invalid: HTTPStatus.UNPROCESSABLE_ENTITY,
+    TooManyClients: HTTPStatus.SERVICE_UNAVAILABLE,
+}
+
+
+def status_of(error: Exception) -> HTTPStatus:
+    """The status of the answer that tells a `LocalError`."""
+    return _STATUSES.get(type(error), HTTPStatus.BAD_REQUEST)
+
+
+async def perform(fleet: Fleet, path: str, body: bytes, *, control: bool) -> str:
+    """Check a request, carry it out, and say what was done. Raises `LocalError` to refuse it.
+
+    `path` has no %-escapes. Without `control`, only what is shown may change.
+    """
+    node = _NODE.fullmatch(path)
+    action = ACTIONS.get(NODE_PATH if node else path)
+    if action is None:
+        raise Unsupported(f"there is no action {path[:80]!r}")
+    if action.changes and not control:
+        raise NotAdmitted(
+            "This dashboard is read-only: start it with --control to change anything."
+        )
+    if action.wish is None:
+        return await action.call(fleet, None)
+    try:
+        wish = _converted(node.groupdict() if node else _parsed(body), action.wish)
+    except LocalError as error:
+        raise Invalid(f"{error}.{'' if node else _wanted(action.wish)}") from None
+    return await action.call(fleet, wish)
+
+
+def _parsed(body: bytes) -> object:
+    """The JSON of a body. Unlike msgspec, `json` also reads UTF-16 and a byte-order mark."""
+    try:
+        return json.loads(body)
+    except json.JSONDecodeError as error:
+        place = f"is not JSON: the error is at character {error.pos}" if body else "is empty"
+        raise Invalid(f"The body {place}") from None
+    except (ValueError, RecursionError):
+        raise Invalid("The body is not JSON") from None
+
+
+_PLAINER = {
+    r"Object missing required field `(\w+)`": r"\1 is missing",
+    r"(?s)Object contains unknown field `(.{0,80}).*`": r"There is no field \1",
+    r"Expected `object`, got .*": "The body is JSON, but not an object",
+    r"Expected `\w+` <= (\S+?)(?:\.0)? - at `\$\.(\w+)`": r"\2: it should be at most \1",
+    r"(?s)(.{0,120}).* - at `\$\.(\w+)`": r"\2: \1",
+}
+"""The messages of msgspec, and the same with the field first."""
+
+
+def _converted(fields: object, kind: type[Wish]) -> Wish:
+    try:
+        return msgspec.convert(fields, kind)
+    except UnicodeEncodeError:
+        raise Invalid("The body has half of a surrogate pair") from None
+    except msgspec.ValidationError as error:
+        found = ((re.fullmatch(theirs, str(error)), ours) for theirs, ours in _PLAINER.items())
+        text = next((each.expand(ours) for each, ours in found if each), str(error))
+        raise Invalid(text) from None
+
+
+def _wanted(kind: type[Wish]) -> str:
+    *names, last = (f'"{name}"' for name in kind.__struct_fields__)
+    fields = f"{', '.join(names)} and {last}" if names else last
+    return f" Send a JSON object with {fields}; /api/openapi.json describes it."
