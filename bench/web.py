@@ -35,7 +35,7 @@ from typing import NamedTuple
 
 from nonsuch.fleets.localhost import LocalHost
 from nonsuch.networks.pool.facts import Progressed
-from nonsuch.networks.pool.fleets import Processes
+from nonsuch.networks.pool.fleets.processes import Processes
 from nonsuch.web import server
 from nonsuch.web.feed import Feed
 from nonsuch.web.listener import listen

@@ -73,7 +73,7 @@ NODE_COMMANDS = (
 def test_nodes_log_into_a_pipe_without_rich_and_without_a_dashboard():
     story = f"""
 import typer.main
-import nonsuch.networks.pool.fleets
+import nonsuch.networks.pool.fleets.processes
 from nonsuch.cli import commands, facts, logs, terminal
 
 for name in {NODE_COMMANDS}:

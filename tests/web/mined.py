@@ -14,9 +14,10 @@ from msgspec.structs import replace
 from nonsuch.live.driver import Node
 from nonsuch.live.tcp import Address, Listener
 from nonsuch.networks.pool import facts
+from nonsuch.networks.pool.client import job_for
 from nonsuch.networks.pool.pool import Pool
 from nonsuch.networks.pool.settings import PoolSettings
-from nonsuch.networks.pool.submitting import job_for, wait_for_answer
+from nonsuch.networks.pool.submitting import wait_for_answer
 from nonsuch.networks.pool.wire import PoolWire
 from nonsuch.search.generators.layout import WORD_BITS
 from nonsuch.search.searcher import search
@@ -72,7 +73,7 @@ class LivePool:
     async def answer(self, upto: int, after: str = "") -> int | None:
         """Submit a job, and wait for its answer. `after` is the text behind the nonce."""
         answers: list[object] = []
-        job = job_for(MESSAGE, upto)
+        job = job_for(MESSAGE, upto, random.Random())
         job = replace(job, puzzle=replace(job.puzzle, suffix=after.encode()))
         port = self.address.port
         await wait_for_answer(job, HOST, port, TOKEN, answers.append)

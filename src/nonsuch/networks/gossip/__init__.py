@@ -7,8 +7,8 @@ NETWORK = Network(
     {"gossip": Command(".cli.gossip:gossip", "Run a miner that sends its blocks by UDP")},
     section="Other networks",
     plan=".plan:PLAN",
-    processes=".fleets:Processes",
-    simulated=".fleets:Simulated",
+    processes=".fleets.processes:Processes",
+    simulated=".fleets.simulated:Simulated",
     scenarios={
         "gossip": ".scenarios.gossip:Play",
         "gossip-published": ".scenarios.mixed:Play",

@@ -10,8 +10,8 @@ NETWORK = Network(
     },
     section="Other networks",
     plan=".plan:PLAN",
-    processes=".fleets:Processes",
-    simulated=".fleets:Simulated",
+    processes=".fleets.processes:Processes",
+    simulated=".fleets.simulated:Simulated",
     scenarios={
         "peer": ".scenarios.peer:Play",
         "peer-published": ".scenarios.mixed:Play",

@@ -21,8 +21,8 @@ NETWORK = Network(
     },
     section="Pool",
     plan=".plan:PLAN",
-    processes=".fleets:Processes",
-    simulated=".fleets:Simulated",
+    processes=".fleets.processes:Processes",
+    simulated=".fleets.simulated:Simulated",
     scenarios={"pool": ".scenarios.pool:Play", "relay": ".scenarios.relay:Play"},
     roles={
         "pool": ".check.pool:Pool",

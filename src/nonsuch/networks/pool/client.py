@@ -17,12 +17,22 @@ from nonsuch.networks.pool import facts, messages
 from nonsuch.networks.pool.link import Link
 from nonsuch.networks.pool.liteminer import LITEMINER
 from nonsuch.node import Connected, Disconnected, Started
+from nonsuch.work.presets import plain
 
 RESEND_SECONDS = 5.0
 """If the pool is silent for this long, the request is sent again. A pool reports a job's progress
 twice a second."""
 
+SHORT_JOB_BYTES = 4
+"""Random bytes in the id of a dashboard's job: eight hex digits are enough for one pool."""
+
 Wish = messages.Request
+
+
+def job_for(message: str, upto: int, rng: random.Random) -> messages.Submit:
+    """A dashboard's job for the lowest hash of nonces 0 to `upto`."""
+    puzzle = messages.PuzzleForm.of(plain(message.encode(errors="replace")))
+    return messages.Submit(rng.randbytes(SHORT_JOB_BYTES).hex(), puzzle, 0, upto, None)
 
 
 class Client(Caller):

@@ -40,16 +40,12 @@ from nonsuch.search.solve import Question, first_question, lowest_question, whol
 from nonsuch.system.loops import run_in_loop
 from nonsuch.text.addresses import Place, read_place
 from nonsuch.work.goals import First
-from nonsuch.work.presets import plain
 from nonsuch.work.puzzle import Proof, Puzzle
 from nonsuch.work.shares import UNSEARCHED_ODDS, expected_lower, expected_shares
 from nonsuch.work.target import Target
 
 JOB_BYTES = 8
 PERSON_BYTES = 16
-
-SHORT_JOB_BYTES = 4
-"""Random bytes in the id of a dashboard's job: eight hex digits are enough for one pool."""
 
 WITHDRAW_SECONDS = 2.0
 """How long a call that is interrupted tries to tell the pool."""
@@ -276,12 +272,6 @@ class _Watcher(msgspec.Struct, eq=False):
 
 
 # For dashboards and fleets.
-
-
-def job_for(message: str, upto: int) -> Submit:
-    """A job for the lowest hash of nonces 0 to `upto`."""
-    puzzle = plain(message.encode(errors="replace"))
-    return Submit(secrets.token_hex(SHORT_JOB_BYTES), PuzzleForm.of(puzzle), 0, upto, None)
 
 
 async def wait_for_answer(

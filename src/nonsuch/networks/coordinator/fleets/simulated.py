@@ -1,8 +1,7 @@
-"""A coordinator and its agents for `nonsuch up`: as processes, and in a simulation."""
+"""A coordinator and its agents in a simulation, for `nonsuch up --sim`."""
 
 from __future__ import annotations
 
-from nonsuch.fleets.processes import Arguments, Ports, ProcessFleet, at
 from nonsuch.fleets.simulated import SimulatedFleet
 from nonsuch.networks.coordinator.agent import Agent
 from nonsuch.networks.coordinator.coordinator import Coordinator
@@ -11,21 +10,6 @@ from nonsuch.networks.coordinator.scenarios.cheats import Cheat
 from nonsuch.networks.coordinator.settings import AgentSettings, CoordinatorSettings
 from nonsuch.node import Core
 from nonsuch.scenarios.plans import ORIGIN_SECONDS, Member
-
-
-class Processes(ProcessFleet):
-    """Each node is a process."""
-
-    plan = PLAN
-    members_listen = False
-    names_callers = True
-
-    def arguments(self, member: Member, ports: Ports) -> Arguments:
-        """See `ProcessFleet`."""
-        if member.role == "agent":
-            return "agent", at(ports[0]), *self.threads
-        journal = self.kept("--journal", "coordinator.journal")
-        return "coordinator", *self.listens(member.name), "--target", self.target, *journal
 
 
 class Simulated(SimulatedFleet):

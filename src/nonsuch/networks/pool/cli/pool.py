@@ -5,6 +5,7 @@ With `--upstream` it is a relay: its miners do the work of another pool.
 
 from __future__ import annotations
 
+import random
 import socket
 import ssl
 from pathlib import Path
@@ -229,9 +230,10 @@ class _Jobs(Fleet):
 
     async def submit(self, message: str, upto: int) -> str:
         """See `Fleet`."""
-        from nonsuch.networks.pool.submitting import job_for, submit_job
+        from nonsuch.networks.pool.client import job_for
+        from nonsuch.networks.pool.submitting import submit_job
 
-        job = job_for(message, upto)
+        job = job_for(message, upto, random.Random())
         await submit_job(job, self._pool, self._token)
         return f"Job {job.job} was submitted: nonces 0 to {upto:,}."
 

@@ -1,0 +1,71 @@
+"""A Bitcoin node, a pool and its miners as processes, for `nonsuch up`."""
+
+from __future__ import annotations
+
+import random
+
+from nonsuch.errors import LocalError
+from nonsuch.fleets.localhost import HOST, LocalHost
+from nonsuch.fleets.processes import Arguments, Order, Ports, ProcessFleet, Tell, at
+from nonsuch.live.driver import Node
+from nonsuch.live.run import answered_in_time
+from nonsuch.live.tcp import Address
+from nonsuch.networks.bitcoin.bitcoind.regtest import kernel
+from nonsuch.networks.bitcoin.bitcoind.rpc import RpcNode
+from nonsuch.networks.bitcoin.fleets import REPLACED_BLOCKS, BitcoinFleet, stratum_user
+from nonsuch.networks.bitcoin.miner.link import Login
+from nonsuch.networks.bitcoin.miner.miner import Miner
+from nonsuch.networks.bitcoin.plan import PLAN
+from nonsuch.networks.bitcoin.scenarios.miners import Cheat
+from nonsuch.networks.bitcoin.stratum import MinerWire
+from nonsuch.scenarios.plans import Member, Plan
+
+COOKIE = "node.cookie"
+"""The file with the password of the Bitcoin node."""
+
+
+def _liar(order: Order, tell: Tell) -> Node:
+    cheat = Cheat(Miner(Login(stratum_user(order.name)), random.Random()))
+    pool = Address(HOST, order.ports[0], lambda: MinerWire(HOST))
+    return Node(cheat, dial=pool, threads=order.threads, observe=tell)
+
+
+class Processes(BitcoinFleet, ProcessFleet):
+    """Each node is a process."""
+
+    listening = ("listening", "node served")
+    members_listen = False
+    liar = _liar
+
+    @classmethod
+    def plan_on(cls, host: LocalHost) -> Plan:
+        """Raises `LocalError` if there is no Bitcoin node to start: a child's message is cut."""
+        try:
+            kernel()
+        except LocalError as error:
+            raise LocalError(f"{error}; nonsuch up --sim needs no node") from None
+        return PLAN
+
+    def arguments(self, member: Member, ports: Ports) -> Arguments:
+        """See `ProcessFleet`."""
+        name, cookie = member.name, self.kept("--cookie", COOKIE)
+        if member.role == "miner":
+            return "bitcoin", "miner", at(ports[0]), "--user", stratum_user(name), *self.threads
+        if member.role == "node":
+            chain = self.kept("--data", "chain")
+            return "bitcoin", "node", "--port", str(self.host.port(name)), *chain, *cookie
+        node = ("--node", f"http://{at(ports[0])}", *cookie)
+        settings = ("--block-seconds", str(PLAN.block.real), "--verbose")
+        journal = self.kept("--journal", "pool.journal")
+        return "bitcoin", "pool", *node, *self.listens(name), *journal, *settings
+
+    def how_to_join(self) -> str:
+        """See `ProcessFleet`."""
+        place = self._members["pool"].address
+        return f"any program on this machine that speaks Stratum can mine too: {place}"
+
+    async def _reorganise(self) -> int:
+        address = f"http://{at(self.host.port(PLAN.source))}"
+        async with answered_in_time():
+            node = await RpcNode.connect(address, cookie=self.host.file(COOKIE))
+            return await node.reorganise(REPLACED_BLOCKS)

@@ -1,0 +1,40 @@
+"""A contest and its players for `nonsuch up`: as processes, and in a simulation.
+
+It begins with the task *mine*, since programs find the five texts of *find* at once. Its players
+are all `nonsuch miner`, so they play for marks.
+"""
+
+from __future__ import annotations
+
+from abc import abstractmethod
+
+from nonsuch.fleets.controlled import Controlled
+from nonsuch.networks.contest.controls import Control
+from nonsuch.networks.contest.plan import PLAN
+from nonsuch.networks.contest.records import Stage
+from nonsuch.networks.contest.web.directing import control_of
+from nonsuch.networks.contest.web.picture import ContestPart
+from nonsuch.web.rows import Direction
+
+
+class DirectedFleet(Controlled):
+    """A fleet with the lecturer's buttons."""
+
+    plan = PLAN
+
+    async def direct(self, direction: Direction, word: str) -> str:
+        """See `Fleet`."""
+        async with self._acting:
+            self._check_awake(PLAN.hub)
+            part = self.feed.picture.part
+            assert isinstance(part, ContestPart)
+            names = {each.word: each.name for each in part.people.rows.values()}
+            now = part.totals.row
+            stage = Stage(now.round, now.number, finished=now.finished)
+            control, sentence = control_of(direction, word, names, stage)
+            self._press(direction, control, word if word in names or direction == "task" else "")
+        return sentence
+
+    @abstractmethod
+    def _press(self, direction: Direction, control: Control, word: str) -> None:
+        """Tell the contest what the lecturer wants."""

@@ -1,0 +1,31 @@
+"""A contest and its players as processes, for `nonsuch up`."""
+
+from __future__ import annotations
+
+from nonsuch.fleets.processes import Arguments, Ports, ProcessFleet, at
+from nonsuch.networks.contest.controls import Control
+from nonsuch.networks.contest.fleets import DirectedFleet
+from nonsuch.networks.contest.marks import MINE
+from nonsuch.networks.contest.plan import PLAN
+from nonsuch.networks.contest.web.directing import BUTTONS
+from nonsuch.scenarios.plans import Member
+from nonsuch.web.rows import Direction
+
+
+class Processes(DirectedFleet, ProcessFleet):
+    """Each node is a process. The fleet types the buttons into the contest's standard input."""
+
+    members_listen = False
+    hub_reads = True
+
+    def arguments(self, member: Member, ports: Ports) -> Arguments:
+        """See `ProcessFleet`."""
+        if member.role == PLAN.role:
+            return "miner", at(ports[0]), "--name", member.name, *self.threads
+        lesson = "--task", str(MINE), "--block-seconds", str(PLAN.block.real), "--mark-all"
+        folder = self.kept("--data", "contest")
+        return "contest", *self.listens(member.name), "--headless", *lesson, *folder
+
+    def _press(self, direction: Direction, control: Control, word: str) -> None:
+        button = next(each for each, meant in BUTTONS.items() if meant == direction)
+        self._children.write(PLAN.hub, f"{button} {word}")

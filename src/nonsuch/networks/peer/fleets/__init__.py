@@ -1,0 +1,1 @@
+"""Peers for `nonsuch up`: as processes, and in a simulation."""

@@ -1,0 +1,105 @@
+"""A pool and its miners as processes, for `nonsuch up`."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import random
+import time
+from functools import cached_property
+from typing import TYPE_CHECKING
+
+from nonsuch.errors import LocalError
+from nonsuch.fleets.localhost import HOST
+from nonsuch.fleets.processes import Arguments, Order, Ports, ProcessFleet, Tell, at
+from nonsuch.fleets.simulated import CLIENT
+from nonsuch.live.driver import Node
+from nonsuch.live.tcp import Address
+from nonsuch.networks.pool.fleets import AUDIT_FRACTION, PoolFleet, sleeping
+from nonsuch.networks.pool.messages import Hello, Submit
+from nonsuch.networks.pool.miner import Miner
+from nonsuch.networks.pool.submitting import wait_for_answer
+from nonsuch.networks.pool.wire import PoolWire
+from nonsuch.scenarios.plans import Member
+from nonsuch.web.observations import observed_fact
+
+if TYPE_CHECKING:
+    from nonsuch.web.mining import Mining
+
+SHARD_SECONDS = 1.0
+"""Seconds for one shard: less than a pool's default, so that people see more of them."""
+
+TASKS_MAX = 100
+"""Jobs to wait for at the same time; a pool takes no more from one client."""
+
+
+def _address(port: int) -> Address:
+    return Address(HOST, port, lambda: PoolWire(accepts_puzzles=True))
+
+
+def _liar(order: Order, tell: Tell) -> Node:
+    rng, token = random.Random(), os.environ.get(order.token_variable, "")
+    hello = Hello("miner", token=token, name=order.name, threads=order.threads, rate=order.rate)
+    core = sleeping(Miner(hello, rng), rng)
+    return Node(core, dial=_address(order.ports[0]), threads=order.threads, observe=tell)
+
+
+class Processes(PoolFleet, ProcessFleet):
+    """Each node is a process."""
+
+    members_listen = False
+    uses = ("device", "token_file")
+    liar = _liar
+
+    def arguments(self, member: Member, ports: Ports) -> Arguments:
+        """See `ProcessFleet`."""
+        if member.role == "miner":
+            device = () if self.host.device is None else ("--device", self.host.device)
+            return "miner", at(ports[0]), "--name", member.name, *self.threads, *device, "--verbose"
+        settings = ("--shard-seconds", str(SHARD_SECONDS), "--audit", str(AUDIT_FRACTION))
+        journal = self.kept("--journal", "pool.journal")
+        return "pool", *self.listens(member.name), *journal, *settings, "--verbose"
+
+    async def give_work(self, seconds: float) -> None:
+        """Submit one job that takes `seconds`."""
+        await self.submit("the first job of this pool", int(self.total_rate * seconds))
+
+    def work_given(self, seconds: float) -> str:
+        """See `ProcessFleet`."""
+        return f"a first job of some {seconds:.0f} s was submitted"
+
+    def mining(self, token: str) -> Mining:
+        """See `Controlled`."""
+        from nonsuch.networks.pool.web.mining import PoolMining
+
+        return PoolMining(_address(self.host.port("pool")), token, self.observe)
+
+    @property
+    def _job_rng(self) -> random.Random:
+        return self.host.rng
+
+    @cached_property
+    def _tasks(self) -> set[asyncio.Future[None]]:
+        return set()
+
+    def _submit(self, job: Submit) -> None:
+        if "pool" not in self.running:
+            raise LocalError("the pool is not running: restart it, then submit the job again")
+        if len(self._tasks) >= TASKS_MAX:
+            raise LocalError(f"{TASKS_MAX} jobs are running: wait until one ends")
+
+        def observe(fact: object) -> None:
+            self.observe(observed_fact(fact, CLIENT, time.time()))
+
+        answer = wait_for_answer(job, HOST, self.host.port("pool"), self.host.token, observe)
+        task = asyncio.ensure_future(answer)
+        self._tasks.add(task)
+        task.add_done_callback(self._tasks.discard)
+
+    async def close(self) -> None:
+        """Wait for no more answers, then end all processes."""
+        self._over = True
+        for task in self._tasks:
+            task.cancel()
+        await asyncio.gather(*self._tasks, return_exceptions=True)
+        await super().close()
