@@ -147,7 +147,7 @@ def test_friends_see_how_the_next_block_is_shared(stage: Stage, visit: Visit) ->
     stage.tell(STARTED + 34, {"bitcoin_totals": {"totals": totals}, "shared_parts": parts})
     expect(panel.locator("path.layer")).to_have_count(2)
     expect(paid).to_have_count(3)
-    expect(page.get_by_text("Bitcoin: each block pays all miners")).to_be_visible()
+    expect(page.locator("#network")).to_have_text("Bitcoin: each block pays all miners")
     expect(panel.get_by_text("1Friend: 25.0 % of the work, 0.75 BTC")).to_be_visible()
     expect(panel.get_by_text("part of the last 10¹⁸ hashes")).to_be_visible()
     expect(panel.get_by_text("The window is 40.0 % full")).to_be_visible()

@@ -49,7 +49,7 @@ def test_a_lost_connection_is_said_and_comes_back(stage: Stage, visit: Visit) ->
     stage.tell(STARTED + 60, {"told": told((60, "", "While nobody looked.", "info"))})
     stage.come_back()
     expect(notice).to_be_hidden()
-    expect(page.locator("#connection")).to_have_text("Connected")
+    expect(page.locator("#connection")).to_have_class("chip link-open")
     expect(page.locator(".told")).to_contain_text("While nobody looked.")
 
 
@@ -99,7 +99,7 @@ def test_a_hidden_page_hears_nothing_and_catches_up(
     streams = _streams(requests)
     page.evaluate(HIDE, False)
     expect(page.locator(".told")).to_contain_text("New.")
-    expect(page.locator("#connection")).to_have_text("Connected")
+    expect(page.locator("#connection")).to_have_class("chip link-open")
     assert _streams(requests) == streams + 1
 
 
@@ -135,7 +135,7 @@ def test_a_seventh_tab_is_served_while_the_others_are_hidden(stage: Stage, visit
     first.evaluate(HIDE, True)
     seventh = first.context.new_page()
     seventh.goto(stage.url)
-    expect(seventh.locator("#connection")).to_have_text("Connected")
+    expect(seventh.locator("#connection")).to_have_class("chip link-open")
     expect(seventh.locator(".told li")).to_have_count(4)
     seventh.evaluate(HIDE, True)
     first.evaluate(HIDE, False)
@@ -345,7 +345,7 @@ COUNT_SPOKEN = """() => {
     window.began = performance.now();
     window.spoken = 0;
     new MutationObserver(changes => window.spoken += changes.length)
-        .observe(document.querySelector('#spoken'), { childList: true });
+        .observe(document.querySelector('[role=log]'), { childList: true, subtree: true });
 }"""
 
 
@@ -360,7 +360,7 @@ def test_only_a_few_events_a_second_are_spoken(stage: Stage, visit: Visit) -> No
     expect(page.get_by_role("log")).to_contain_text("Event 39.")
     expect(page.locator(".told li").first).to_contain_text("Event 39.")
     spoken, seconds = page.evaluate("[spoken, (performance.now() - began) / 1000]")
-    assert spoken <= 1 + seconds / 1.49, "one at once, and then one in 1.5 s"
+    assert spoken <= 1 + seconds / 2.99, "one at once, and then one in 3 s"
 
 
 # A replay.
@@ -396,5 +396,5 @@ def test_the_clock_of_a_replay_goes_on_while_nothing_is_told(stage: Stage, visit
 def test_a_simulation_counts_from_its_beginning(stage: Stage, visit: Visit) -> None:
     stage.tell(STARTED + 40, chain(watched={"virtual": True, "speed": 60}))
     page = visit()
-    expect(page.locator("#mode")).to_have_text("Simulated ×60")
+    expect(page.locator("#mode")).to_have_text("Virtual time ×60")
     expect(page.locator(".told time").first).to_have_text("0:20")

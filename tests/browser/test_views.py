@@ -100,7 +100,7 @@ def test_only_the_shown_view_loads_at_once_and_gets_what_came_meanwhile(
         with page.expect_request("**/networks/pool/view.js"):
             page.reload(wait_until="commit")
         main.set()
-        expect(page.locator("#connection")).to_have_text("Connected")
+        expect(page.locator("#connection")).to_have_class("chip link-open")
         stage.tell(STARTED + 1, pool())
     finally:
         main.set()

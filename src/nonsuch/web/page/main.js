@@ -14,6 +14,7 @@ import { controls } from "./panels/controls.js";
 import { guide } from "./panels/guide.js";
 import { connection, header } from "./panels/header.js";
 import { links } from "./panels/links.js";
+import { news } from "./panels/news.js";
 import { nodes } from "./panels/nodes.js";
 import { replay } from "./panels/replay.js";
 import { sentences } from "./panels/sentences.js";
@@ -37,6 +38,7 @@ function start() {
   const shared = [
     (changes) => page.colours.learn(page, changes),
     header(page, element("title")),
+    news(page, element("news")),
     guide(element("explain"))(page, element("guide")),
     replay(page, element("replay")),
     controls(page, element("controls")),

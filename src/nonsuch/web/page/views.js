@@ -14,7 +14,7 @@
  * its headline and its guide in place of those that are missing.
  *
  * @typedef {object} View
- * @property {string | ((store: Store) => string)} [headline] the words beside the title
+ * @property {string | ((store: Store) => string)} [headline] the first line of the guide
  * @property {string[]} [shows] the guide's sentences on what the page shows
  * @property {(string | [Condition, string])[]} [tries] things to try, some only under a condition; the
  *   guide has the first three that are possible

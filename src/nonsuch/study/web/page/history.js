@@ -66,6 +66,7 @@ export function history(page, play) {
     results,
     blocks,
     html("div", { class: "pair" }, found.root, element("told")),
+    element("links"),
     list.root,
   );
   forest.root.after(element("replay"));

@@ -4,7 +4,7 @@
  * to try. They stay closed until a person clicks the button for them.
  */
 
-import { html, put, sync } from "../dom.js";
+import { html, put, say, sync } from "../dom.js";
 
 const TRIED = 3;
 
@@ -30,10 +30,11 @@ export const guide =
   (button) =>
   (page, root) => {
     const [shows, tries] = [html("ul"), html("ol")];
+    const network = html("p", { id: "network" });
     const part = (/** @type {string} */ title, /** @type {HTMLElement} */ list) =>
       html("div", {}, html("h2", {}, title), list);
     const close = html("button", { type: "button", click: () => open(false) }, "Close");
-    root.append(part("What this page shows", shows), part("Try this", tries), close);
+    root.append(network, part("What this page shows", shows), part("Try this", tries), close);
     button.addEventListener("click", () => open(Boolean(root.hidden)));
 
     /** @param {boolean} isOpen */
@@ -44,12 +45,14 @@ export const guide =
     }
 
     return (changes) => {
-      if (!changes.any("about")) return;
       const { store, view } = page;
-      button.hidden = !view.shows;
-      if (!view.shows) return open(false);
+      const { headline = "" } = view;
+      say(network, typeof headline === "function" ? headline(store) : headline);
+      if (!changes.any("about")) return;
+      button.hidden = !view.shows && !headline;
+      if (button.hidden) return open(false);
       for (const [list, texts] of /** @type {const} */ ([
-        [shows, view.shows],
+        [shows, view.shows ?? []],
         [tries, triesOf(view, store.about)],
       ]))
         sync(list, texts, String, (text) => html("li", {}, text));

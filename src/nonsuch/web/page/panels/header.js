@@ -1,30 +1,26 @@
 // @ts-check
-/** The first line of the page: the network, its mode, and the state of the connection. */
+/** The first line of the page: the network, and one chip for its mode or for a lost connection. */
 
 import { html, put, say } from "../dom.js";
 
 /** @type {import("../views.js").Part} */
-export function header(page, title) {
-  const { store } = page;
-  const network = /** @type {HTMLElement} */ (document.getElementById("network"));
+export function header({ store }, title) {
   const mode = /** @type {HTMLElement} */ (document.getElementById("mode"));
   return (changes) => {
+    if (!changes.any("about")) return;
     const about = store.about;
-    if (changes.any("about")) {
-      say(title, about.title || "Nonsuch");
-      document.title = about.title ? `${about.title} · Nonsuch` : "Nonsuch";
-      say(mode, modeOf(about));
-      put(mode, { class: `chip ${about.recording ? "recording" : ""}`, title: titleOf(about) });
-    }
-    const { headline = "" } = page.view;
-    say(network, typeof headline === "function" ? headline(store) : headline);
+    say(title, about.title || "Dashboard");
+    put(title, { title: about.title || null }); // a narrow window cuts it
+    document.title = about.title ? `${about.title} · Nonsuch` : "Nonsuch";
+    say(mode, modeOf(about));
+    put(mode, { class: about.recording ? "recording" : null, title: titleOf(about) });
   };
 }
 
 /** @param {import("../store.js").Row} about */
 function modeOf(about) {
   const speed = about.speed && about.speed !== 1 ? ` ×${about.speed}` : "";
-  const what = about.replay ? "Replay" : about.virtual ? "Simulated" : "Live";
+  const what = about.replay ? "Replay" : about.virtual ? "Virtual time" : "Live";
   const state = about.paused ? ", paused" : about.recording ? ", recording" : "";
   return what + speed + state;
 }
@@ -39,7 +35,7 @@ function titleOf(about) {
 /** @type {Record<import("../stream.js").Connection, string>} */
 const STATES = {
   connecting: "Connecting",
-  open: "Connected",
+  open: "", // the chip shows the mode
   waiting: "Not connected",
   refused: "Refused",
 };
@@ -49,7 +45,7 @@ const STATES = {
  * @param {import("../stream.js").Connection} state @param {number} seconds @param {() => void} retry
  */
 export function connection(chip, notice, state, seconds, retry) {
-  say(chip, STATES[state]);
+  say(/** @type {Element} */ (chip.lastElementChild), STATES[state]);
   put(chip, { class: `chip link-${state}` });
   if (state === "connecting") return; // keep the notice until the stream is open
   notice.hidden = state === "open";

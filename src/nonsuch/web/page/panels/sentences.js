@@ -1,19 +1,18 @@
 // @ts-check
-/**
- * Sentences about what happened, the newest first. Screen readers get only a few of them, since they
- * cannot read fifty a second.
- */
+/** Sentences about what happened, the newest first. */
 
 import { html, say, sync } from "../dom.js";
 import { READABLE_SECONDS, paced } from "../frames.js";
 import { moment } from "../moment.js";
-import { plural, whole } from "../format.js";
+import { whole } from "../format.js";
 
 const SHOWN_MAX = 120;
-const SPOKEN_SECONDS = 1.5;
 
 /** @type {Record<string, string>} */
-const MARKS = { info: "·", good: "✓", bad: "!", fault: "×" };
+export const MARKS = { info: "·", good: "✓", bad: "!", fault: "×" };
+
+/** @param {import("../store.js").Row} row @returns {string} */
+export const kindOf = (row) => (row.kind in MARKS ? row.kind : "info");
 
 /** @type {import("../views.js").Part} */
 export function sentences({ store, ask }, root) {
@@ -24,7 +23,6 @@ export function sentences({ store, ask }, root) {
     list,
   );
   root.replaceChildren(html("h2", { id: "told-title" }, "What happened"), box);
-  const speak = speaker();
   return paced(ask, READABLE_SECONDS, (changes) => {
     if (!changes.any("told", "about")) return;
     // Repeated events move to the top, so sort by the time of the latest report.
@@ -41,14 +39,12 @@ export function sentences({ store, ask }, root) {
         say(item.children[2], whole(row.text));
       },
     );
-    if (changes.reset) return;
-    for (const key of changes.tables.get("told") ?? []) speak(store.table("told").get(key)?.text);
   });
 }
 
 /** @param {import("../store.js").Row} row */
 function line(row) {
-  const kind = row.kind in MARKS ? row.kind : "info";
+  const kind = kindOf(row);
   return html(
     "li",
     { class: `kind-${kind}` },
@@ -56,27 +52,4 @@ function line(row) {
     html("time"),
     html("span", { class: "text" }),
   );
-}
-
-/** Gives a screen reader the newest sentence of the last seconds, and the number of others. */
-function speaker() {
-  const region = /** @type {HTMLElement} */ (document.getElementById("spoken"));
-  let waiting = 0;
-  let text = "";
-  let timer = 0;
-
-  function speak() {
-    timer = 0;
-    if (!waiting) return;
-    say(region, waiting > 1 ? `${text} And ${plural(waiting - 1, "other event")}.` : text);
-    waiting = 0;
-    timer = window.setTimeout(speak, SPOKEN_SECONDS * 1000);
-  }
-
-  return (/** @type {string | undefined} */ sentence) => {
-    if (!sentence) return;
-    waiting += 1;
-    text = sentence;
-    if (!timer) speak();
-  };
 }
