@@ -10,10 +10,10 @@ import subprocess
 import sys
 import threading
 from collections.abc import Callable, Iterator
-from urllib.parse import parse_qs
+from urllib.parse import parse_qs, urlencode
 
 import pytest
-from playwright.sync_api import Browser, Page, Route, expect
+from playwright.sync_api import Browser, Locator, Page, Route, expect
 
 from nonsuch import Target, first, presets
 from nonsuch.chain.tree import BlockTree
@@ -147,7 +147,9 @@ def test_one_letter_changes_the_hash_and_undo_brings_it_back(visit: Visit) -> No
     text.press("End")
     text.press_sequentially("'s")
     expect(shown).to_have_text(hashlib.sha256(b"Hello's").hexdigest())
-    expect(page.get_by_role("status").first).to_contain_text("of 64 digits have changed.")
+    old = hashlib.sha256(b"Hello'").hexdigest()
+    differing = sum(a != b for a, b in zip(old, shown.inner_text(), strict=True))
+    expect(page.get_by_role("status").first).to_contain_text(f"differ in {differing} of 64 digits")
     done = subprocess.run(["sh", "-c", command_of(page)], capture_output=True, check=True)
     assert done.stdout.decode().split()[0] == shown.inner_text()
     page.get_by_role("button", name="Undo").click()
@@ -195,6 +197,7 @@ def test_a_nonce_is_found_by_keyboard_and_the_command_finds_the_same(
 def test_it_begins_with_valid_blocks_and_one_change_breaks_them(visit: Visit) -> None:
     page = visit("")
     expect(page.locator("h1")).to_contain_text("proof of work")
+    expect(page.get_by_role("banner")).to_contain_text("Nonsuch")
     states = page.locator(".blocks .verdict")
     expect(states).to_have_text(["✓ valid"] * 5)
     page.get_by_label("Data of block 4").fill("Eve pays Ann 0")
@@ -276,6 +279,113 @@ def test_each_peer_finds_its_part_of_the_blocks(visit: Visit) -> None:
     }""")
     assert abs(found[0] - 3_000 / 16) < 60
     assert abs(found[1] - 1_000 / 16) < 35
+
+
+def tile(page: Page, name: str) -> Locator:
+    return page.locator(".figures > div", has_text=name).locator("dd").first
+
+
+def test_the_same_blocks_have_the_same_work_on_both_pages(visit: Visit) -> None:
+    """Also if the difficulty changes after a first look at the peers."""
+    page = visit("chain")
+    for zeros in (4, 2):
+        work = f"{5 * Target.from_zero_digits(zeros).work:,}"
+        page.get_by_role("slider").fill(str(zeros))
+        expect(tile(page, "Work, in expected hashes")).to_have_text(work)
+        page.get_by_role("link", name="4 Peers").click()
+        expect(page.locator(".work b").first).to_have_text(work)
+        page.get_by_role("link", name="3 Chain").click()
+        expect(page.locator("h1")).to_have_text("A change breaks the chain")
+    page.get_by_label("Data of block 2").fill("Ann pays Eve 5")
+    expect(tile(page, "Work, in expected hashes")).to_have_text("256")
+    expect(tile(page, "Work still to do")).to_have_text("1,024")
+
+
+def test_blocks_that_are_too_hard_for_a_race_are_mined_again_and_the_page_says_so(
+    visit: Visit,
+) -> None:
+    page = visit("chain")
+    page.get_by_role("slider").fill("7")
+    page.get_by_role("link", name="4 Peers").click()
+    expect(page.locator(".rule")).to_contain_text("mined again. With 4 zeros")
+    expect(page.locator(".work b").first).to_have_text("327,680")
+
+
+def link_to_peers(zeros: int, ours: int, theirs: int) -> str:
+    """Valid chains of these lengths, which differ from block 2 on. All releases write it so."""
+    link, target = [("zeros", str(zeros))], Target.from_zero_digits(zeros)
+    for name, length in (("ours", ours), ("theirs", theirs)):
+        parent = ROOT
+        for data in ["first"] + [name] * (length - 1):
+            proof = first(presets.gossip(data, parent), target)
+            link.append((name, f"{proof.nonce} {data}"))
+            parent = bytes.fromhex(proof.hexdigest)
+    return f"peers?{urlencode(link)}"
+
+
+@pytest.mark.parametrize("zeros", [3, 5])
+def test_a_link_to_the_peers_keeps_its_blocks_and_their_difficulty(
+    visit: Visit, zeros: int
+) -> None:
+    link = link_to_peers(zeros, 2, 2)
+    page = visit(link)
+    expect(page.locator(".work b")).to_have_text([f"{2 * 16**zeros:,}"] * 3)
+    expect(page.get_by_role("status").first).to_contain_text("have the same work")
+    page.clock.run_for(1_000)
+    assert page.url.partition("#")[2].replace("&share=25", "") == link
+
+
+def test_a_hash_is_shown_from_its_first_digit_and_only_enough_zeros_look_valid(
+    visit: Visit,
+) -> None:
+    page = visit("peers")
+    blocks = blocks_of(page, "theirs")
+    eve = page.locator(".peers > li").last
+    expect(eve.locator(".digits")).to_have_text([f"{each.id.hex()[:8]}…" for each in blocks])
+    expect(eve.locator(".met")).to_have_text(["0000"])
+    expect(eve.locator(".invalid .missed")).to_have_count(4)
+    page = visit("nonce?text=hello&nonce=28&zeros=2")
+    expect(page.locator(".digits .missed")).to_have_text("02")
+    page.get_by_role("slider").fill("1")
+    expect(page.locator(".digits .met")).to_have_text("0")
+
+
+def test_eve_stays_in_the_picture_and_a_later_speed_does_not_explain_her_loss(
+    visit: Visit,
+) -> None:
+    page = visit(link_to_peers(1, 11, 2) + "&share=5")
+    ann, _, eve = page.locator(".cells").all()
+    expect(ann.locator("b, .gap")).to_have_text(["2", "3", "…", "9", "10", "11"])
+    expect(eve.locator("li")).to_have_text([re.compile("^2★0")])
+    page.get_by_role("button", name="Let all three mine").click()
+    page.clock.run_for(60_000)
+    page.get_by_role("slider").fill("75")
+    expect(page.get_by_role("status").first).to_contain_text("With less than half")
+
+
+def test_eve_has_her_part_of_the_speed_if_a_block_needs_only_few_hashes(visit: Visit) -> None:
+    page = visit("peers?zeros=1")
+    page.evaluate("""async () => {
+        let seed = 1;
+        Math.random = () => (seed = (seed * 48271) % 2147483647) / 2147483647;
+        const { race } = await import('/learn/race.js');
+        const [ours, theirs] = ['a', 'b'].map(data => [{ data, nonce: 0 }]);
+        self.found = { ours: 0, theirs: 0 };
+        const state = { zeros: 1, share: 25, ours, theirs };
+        race(() => state, '', new AbortController().signal, mined => {
+            found[mined.hasWon || mined.theirs !== theirs ? 'theirs' : 'ours'] += 1;
+        });
+    }""")
+    page.clock.run_for(100_000)
+    found = page.evaluate("found")
+    assert 0.17 < found["theirs"] / sum(found.values()) < 0.33
+
+
+def test_a_short_search_gives_no_speed(visit: Visit) -> None:
+    page = visit("nonce?zeros=1")
+    page.get_by_role("button", name="Find a nonce").click()
+    expect(tile(page, "Hashes tried")).to_have_text("29")
+    expect(tile(page, "Speed of this device")).to_have_text("–")
 
 
 def test_a_class_opens_the_lesson_by_a_code(visit: Visit) -> None:

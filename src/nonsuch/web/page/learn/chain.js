@@ -8,7 +8,7 @@
 
 import { html, put, say } from "../dom.js";
 import { figures } from "../draw/plot.js";
-import { count, rate } from "../format.js";
+import { count } from "../format.js";
 import { program } from "../program.js";
 import { linked, mine, validCount, workOf } from "./blocks.js";
 import * as parts from "./parts.js";
@@ -28,6 +28,7 @@ export function readBlock(text) {
 
 /** @type {import("./main.js").PageOf<State>} */
 export const chainPage = {
+  feeds: "peers",
   read(link, texts) {
     const given = link.getAll("block").map(readBlock);
     const zeros = parts.numberIn(link.get("zeros"), parts.ZEROS_MIN, parts.ZEROS_MAX, ZEROS);
@@ -43,7 +44,7 @@ export const chainPage = {
     const difficulty = parts.difficulty(texts, (zeros) => lesson.edit("zeros", { zeros }));
     const status = html("p", { class: "said long", role: "status" });
     const button = html("button", { type: "button", class: "main large", click: toggle });
-    const tiles = figures([words.invalidBlocks, words.expected, words.needed, words.rate]);
+    const tiles = figures([words.work, words.tried, words.left, words.rate]);
     const same = parts.command(texts, words.command);
     const cards = blockCards(lesson, texts);
 
@@ -79,13 +80,13 @@ export const chainPage = {
         say(button, isRunning ? texts.common.stop : words.mine);
         put(button, { class: isRunning ? "large running" : "main large" });
         button.disabled = !invalid && !isRunning;
-        const hashes = state.blocks.reduce((sum, { nonce }) => sum + nonce + 1, 0);
-        const needed = isRunning ? lesson.tried : invalid ? 0 : hashes;
-        const work = (invalid || links.length) * workOf(state.zeros);
-        tiles.set(words.invalidBlocks, String(invalid));
-        tiles.set(words.expected, count(work), parts.timeFor(texts, work, lesson.rate));
-        tiles.set(words.needed, needed ? count(needed) : "–");
-        tiles.set(words.rate, lesson.rate ? rate(lesson.rate) : "–");
+        const tried = state.blocks.slice(0, valid).reduce((sum, { nonce }) => sum + nonce + 1, 0);
+        const left = invalid * workOf(state.zeros);
+        tiles.set(words.work, ...parts.workFor(texts, valid, state.zeros));
+        if (isRunning) tiles.set(words.tried, count(lesson.tried), words.searching);
+        else tiles.set(words.tried, count(tried), words.forValid);
+        tiles.set(words.left, count(left), left ? parts.timeFor(texts, left, lesson.rate) : "");
+        tiles.set(words.rate, parts.speedOf(lesson.rate), texts.common.perSecond);
         const last = links.length - 1;
         same.set(commandFor(links[last], state.blocks[last].nonce, state.zeros));
       },
@@ -144,8 +145,10 @@ export function blockCards(lesson, texts, isBrief = false) {
   return {
     root: html("ol", { class: "blocks" }, ...cards.map(({ root }) => root)),
     /** @param {import("./blocks.js").Link[]} links */
-    draw: (links) =>
-      cards.forEach((each, place) => each.draw(lesson.state.blocks[place], links[place])),
+    draw(links) {
+      const { blocks, zeros } = lesson.state;
+      cards.forEach((each, place) => each.draw(blocks[place], links[place], zeros));
+    },
   };
 }
 
@@ -153,9 +156,9 @@ export function blockCards(lesson, texts, isBrief = false) {
 function card({ chain: words }, place, isBrief, change) {
   const number = place + 1;
   const data = parts.field(words.data, change, { "aria-label": fill(words.dataOf, { number }) });
-  const parent = parts.digits();
+  const parent = parts.digits(ID_DIGITS);
   const nonce = html("b");
-  const id = parts.digits();
+  const id = parts.digits(ID_DIGITS);
   const verdict = html("span");
   const proof = [
     html("p", { class: "named" }, html("span", {}, words.parent), place ? parent.root : words.none),
@@ -171,12 +174,12 @@ function card({ chain: words }, place, isBrief, change) {
   );
   return {
     root,
-    /** @param {Block} block @param {import("./blocks.js").Link} link */
-    draw(block, link) {
+    /** @param {Block} block @param {import("./blocks.js").Link} link @param {number} zeros */
+    draw(block, link, zeros) {
       data.set(block.data);
-      parent.set(link.parent, ID_DIGITS);
-      say(nonce, count(block.nonce));
-      id.set(link.id, ID_DIGITS);
+      parent.set(link.parent, zeros);
+      say(nonce, String(block.nonce));
+      id.set(link.id, zeros);
       parts.judge(verdict, link.isValid, link.isValid ? words.valid : words.invalid);
       put(root, { class: link.isValid ? "valid" : "invalid" });
     },

@@ -41,6 +41,7 @@ export const hashPage = {
     );
     const now = digits();
     const before = digits();
+    const label = html("span");
     const old = html("span");
     const difference = html("p", { class: "said", role: "status" });
     const same = command(texts, words.command);
@@ -50,9 +51,9 @@ export const hashPage = {
         { class: "page" },
         ...opening(words),
         text.root,
-        html("div", { class: "named" }, html("span", {}, words.hash), now.root),
-        difference,
+        html("div", { class: "named" }, label, now.root),
         html("div", { class: "named before" }, old, before.root),
+        difference,
         same.root,
       ),
       draw() {
@@ -61,6 +62,7 @@ export const hashPage = {
         text.set(state.text);
         now.set(new_);
         before.set(old_);
+        say(label, fill(words.hash, { text: state.text }));
         say(old, fill(words.old, { text: state.before }));
         const changed = [...new_].filter((digit, place) => digit !== old_[place]).length;
         say(difference, fill(words.changed, { count: changed }));

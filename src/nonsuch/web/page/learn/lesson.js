@@ -8,6 +8,7 @@
 
 const PAST_MAX = 100;
 const SHOWN_MS = 100; // numbers that change faster cannot be read
+const MEASURED_MIN = 10_000; // hashes; a shorter search mostly waits for its workers
 
 /** @template S */
 export class Lesson {
@@ -105,7 +106,8 @@ export class Lesson {
   #count(tried) {
     const now = performance.now();
     this.tried += tried;
-    this.rate = (1000 * this.tried) / Math.max(1, now - this.#began);
+    if (this.tried >= MEASURED_MIN)
+      this.rate = (1000 * this.tried) / Math.max(1, now - this.#began);
     if (now - this.#shown < SHOWN_MS) return;
     this.#shown = now;
     this.#tell();

@@ -21,6 +21,7 @@ import { whyPage } from "./why.js";
  * @typedef {object} PageOf a page whose state is an S
  * @property {(link: URLSearchParams, texts: Texts, kept: Record<string, any>) => S} read the state
  *   in a link. What the link does not have is as at the beginning; `kept` has the other pages' states
+ * @property {string} [feeds] a page that begins with this one's state, and begins again if it changes
  * @property {(state: S) => [string, string][]} write
  * @property {(lesson: Lesson<S>, texts: Texts) => {root: HTMLElement, draw: () => void,
  *   begin?: () => void}} view
@@ -70,6 +71,7 @@ function start(texts) {
       view.draw();
       undo.disabled = !opened.canUndo;
       problem.hidden = !opened.hasFailed;
+      if (page.feeds && kept[name] !== opened.state) delete kept[page.feeds];
       kept[name] = opened.state;
       clearTimeout(timer);
       timer = window.setTimeout(save, Math.max(0, saved + SAVE_MS - performance.now()));
@@ -96,7 +98,7 @@ function start(texts) {
   }
 
   document.documentElement.lang = texts.language;
-  put(element("home"), { "aria-label": texts.common.home });
+  put(element("home"), { title: texts.common.home });
   put(element("pages"), { "aria-label": texts.common.pages });
   element("pages").append(...links);
   const page = location.pathname === "/" ? "" : "learn"; // a dashboard has the lesson behind a link

@@ -12,7 +12,7 @@
 
 import { html, put, say } from "../dom.js";
 import { figures } from "../draw/plot.js";
-import { count, rate } from "../format.js";
+import { count } from "../format.js";
 import { program } from "../program.js";
 import { bytesOf, textPuzzle, workOf } from "./blocks.js";
 import * as parts from "./parts.js";
@@ -47,6 +47,7 @@ export const noncePage = {
     const difficulty = parts.difficulty(texts, (zeros) =>
       lesson.edit("zeros", { zeros, from: -1, past: [] }),
     );
+    const hashed = html("span");
     const digits = parts.digits();
     const verdict = html("p", { role: "status" });
     const button = html("button", { type: "button", class: "main large", click: toggle });
@@ -84,7 +85,7 @@ export const noncePage = {
         { class: "page" },
         ...parts.opening(words),
         html("div", { class: "row" }, text.root, nonce.root),
-        html("div", { class: "named" }, html("span", {}, words.hash), digits.root),
+        html("div", { class: "named" }, hashed, digits.root),
         verdict,
         html("div", { class: "row search" }, difficulty.root, button),
         tiles.root,
@@ -97,7 +98,8 @@ export const noncePage = {
         text.set(state.text);
         nonce.set(String(state.nonce));
         difficulty.set(zeros);
-        digits.set(hashWith(textPuzzle(state.text, zeros), state.nonce));
+        say(hashed, fill(words.hash, { text: state.text + state.nonce }));
+        digits.set(hashWith(textPuzzle(state.text, zeros), state.nonce), zeros);
         const told = valid ? words.valid : words.invalid;
         parts.judge(verdict, valid, fill(told, { zeros: parts.zerosText(texts, zeros) }));
         say(button, isRunning ? texts.common.stop : valid ? words.next : words.find);
@@ -112,7 +114,7 @@ export const noncePage = {
           past.length ? count(sum / past.length) : "–",
           fill(words.searches, { count: past.length }),
         );
-        tiles.set(words.rate, lesson.rate ? rate(lesson.rate) : "–");
+        tiles.set(words.rate, parts.speedOf(lesson.rate), texts.common.perSecond);
         same.set(commandFor(state));
       },
     };

@@ -38,17 +38,18 @@ export function field(label, change, attributes = {}) {
   };
 }
 
-/** All digits of a hash, or a part of them, with the leading zeros marked. */
-export function digits() {
-  const zeros = html("span", { class: "zeros" });
+/** A hash from its first digit on. The digits that must be zeros are marked, as right or as wrong.
+ * @param {number} [shown] how many digits */
+export function digits(shown = 64) {
+  const first = html("span");
   const others = html("span");
   return {
-    root: html("code", { class: "digits" }, zeros, others),
-    /** @param {string} hash @param {number} [shown] how many digits, from the first on */
-    set(hash, shown = hash.length) {
-      const length = Math.min(shown, zeroDigits(hash));
-      say(zeros, hash.slice(0, length));
-      say(others, hash.slice(length, shown) + (shown < hash.length ? "…" : ""));
+    root: html("code", { class: "digits" }, first, others),
+    /** @param {string} hash @param {number} [zeros] the difficulty */
+    set(hash, zeros = 0) {
+      say(first, hash.slice(0, zeros));
+      put(first, { class: zeroDigits(hash) < zeros ? "missed" : "met" });
+      say(others, hash.slice(zeros, shown) + (shown < hash.length ? "…" : ""));
     },
   };
 }
@@ -95,6 +96,16 @@ export function difficulty(texts, change) {
  * @param {Texts} texts @param {number} work @param {number} rate */
 export const timeFor = ({ common }, work, rate) =>
   rate ? fill(common.time, { time: seconds(work / rate) }) : "";
+
+/** The speed of this device in two significant digits, if it is known. @param {number} rate */
+export const speedOf = (rate) => (rate ? count(Number(rate.toPrecision(2))) : "–");
+
+/** The work of so many blocks, and how it is computed.
+ * @param {Texts} texts @param {number} blocks @param {number} zeros @returns {[string, string]} */
+export const workFor = ({ common }, blocks, zeros) => [
+  count(blocks * workOf(zeros)),
+  fill(common.product, { blocks, work: count(workOf(zeros)) }),
+];
 
 /** A text as one word of a shell. @param {string} text */
 export const quoted = (text) => `'${text.replaceAll("'", "'\\''")}'`;

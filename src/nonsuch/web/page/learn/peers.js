@@ -5,6 +5,7 @@
  * @typedef {import("./blocks.js").Block} Block
  * @typedef {import("./blocks.js").Link} Link
  * @typedef {import("./race.js").State} State
+ * @typedef {{place: number, isGap: boolean}} Column of the three chains
  */
 
 import { html, put, say, sync } from "../dom.js";
@@ -13,27 +14,32 @@ import { program } from "../program.js";
 import { linked, mine, validCount, workOf } from "./blocks.js";
 import { chainPage, commandFor, readBlock, untouched, writeBlock } from "./chain.js";
 import * as parts from "./parts.js";
-import { BLOCKS_MAX, agreed, behindOf, chanceOf, race, situation } from "./race.js";
+import { BLOCKS_MAX, RACE_ZEROS_MAX, agreed, behindOf, chanceOf, race, situation } from "./race.js";
 
 const { fill } = parts;
-const ZEROS_MAX = 3; // a phone then finds blocks as fast as a laptop
 const SHARES = { min: 5, max: 95, step: 10 }; // per cent; none is a half, which decides nothing
 const SHARE = 25;
-const SHOWN = 8; // blocks that a phone shows in one line
+const SHOWN = 6; // blocks that a phone shows in one line
 const CHANGED = 1; // the place of the changed block
-const ID_DIGITS = 4;
+const ID_DIGITS = 8;
+const SIGNS = { valid: "✓", other: "★", invalid: "✗" };
 
 /** @type {import("./main.js").PageOf<State>} */
 export const peersPage = {
   read(link, texts, kept) {
+    /** @type {import("./chain.js").State} */
     const { zeros, blocks } = kept.chain ?? chainPage.read(link, texts, kept);
     const given = (/** @type {string} */ name) =>
       link.getAll(name).slice(0, BLOCKS_MAX).map(readBlock);
-    const ours = given("ours").length > CHANGED ? given("ours") : blocks;
-    const theirs = given("theirs").length > CHANGED ? given("theirs") : changed(ours, texts);
     const wanted = parts.numberIn(link.get("zeros"), parts.ZEROS_MIN, parts.ZEROS_MAX, zeros);
+    const isGiven = given("ours").length > CHANGED;
+    // The same blocks must have the same work on each page. So easier ones get other nonces.
+    const isEasier = !isGiven && wanted > RACE_ZEROS_MAX;
+    const first = isEasier ? blocks.map(({ data }) => ({ data, nonce: 0 })) : blocks;
+    const ours = isGiven ? given("ours") : first;
+    const theirs = given("theirs").length > CHANGED ? given("theirs") : changed(ours, texts);
     const share = parts.numberIn(link.get("share"), SHARES.min, SHARES.max, SHARE);
-    return agreed({ zeros: Math.min(ZEROS_MAX, wanted), share, ours, theirs });
+    return agreed({ zeros: isEasier ? RACE_ZEROS_MAX : wanted, share, ours, theirs, isEasier });
   },
   write: ({ zeros, share, ours, theirs }) => [
     ["zeros", String(zeros)],
@@ -47,13 +53,14 @@ export const peersPage = {
     const honest = [words.first, words.second].map((name) => {
       const says = html("b");
       const label = html("span", {}, fill(words.block, { number: CHANGED + 1 }));
-      return { says, ...row(words, name, html("div", { class: "content" }, label, says)) };
+      return { says, ...row(texts, name, html("div", { class: "content" }, label, says)) };
     });
     const data = parts.field(fill(words.block, { number: CHANGED + 1 }), (value) => {
       const { theirs } = lesson.state;
       lesson.edit("theirs", { theirs: withData(theirs, value) });
     });
-    const third = row(words, words.third, html("div", { class: "content" }, data.root));
+    const third = row(texts, words.third, html("div", { class: "content" }, data.root));
+    const rule = html("p", { class: "rule" });
     const status = html("p", { class: "said long", role: "status" });
     const button = html("button", { type: "button", class: "main large", click: toggle });
     const same = parts.command(texts, words.command);
@@ -93,6 +100,7 @@ export const peersPage = {
         { class: "page" },
         ...parts.opening(words),
         html("ul", { class: "peers" }, ...[...honest, third].map(({ root }) => root)),
+        rule,
         status,
         html("div", { class: "row search" }, speed.root, button),
         same.root,
@@ -109,13 +117,15 @@ export const peersPage = {
       draw() {
         const { state, isRunning } = lesson;
         const [ours, theirs] = [state.ours, state.theirs].map((each) => linked(each, state.zeros));
-        const first = Math.max(0, Math.max(ours.length, theirs.length) - SHOWN);
+        const columns = columnsFor(Math.max(ours.length, theirs.length), validCount(theirs));
         for (const each of honest) {
           say(each.says, state.ours[CHANGED].data);
-          each.draw(ours, ours, state.zeros, first);
+          each.draw(ours, ours, state.zeros, columns);
         }
         data.set(state.theirs[CHANGED].data);
-        third.draw(theirs, ours, state.zeros, first);
+        third.draw(theirs, ours, state.zeros, columns);
+        const values = { zeros: parts.zerosText(texts, state.zeros), work: count(workOf(state.zeros)) };
+        say(rule, fill(state.isEasier ? `${words.easier} ${words.rule}` : words.rule, values));
         const { name, isOver } = situation(state);
         const sentence = fill(words[isRunning ? "mining" : name], {
           data: state.ours[CHANGED].data,
@@ -160,36 +170,50 @@ const withData = (blocks, data) =>
 /** @param {Block[]} blocks @param {parts.Texts} texts */
 const changed = (blocks, texts) => withData(blocks, texts.peers.changed);
 
-/** A peer and its chain. @param {Record<string, string>} words @param {string} name @param {HTMLElement} content */
-function row(words, name, content) {
-  const work = html("b");
+/**
+ * The places of the blocks that are shown: the last ones. If the third peer is too far behind for
+ * that, they are its last valid block and the next one, a gap, and the last ones.
+ * @param {number} length of the longest chain @param {number} valid blocks of the third peer
+ * @returns {Column[]}
+ */
+function columnsFor(length, valid) {
+  const all = Array.from({ length }, (_, place) => ({ place, isGap: false }));
+  const from = Math.max(0, valid - 1);
+  if (from >= length - SHOWN) return all.slice(-SHOWN);
+  return [all[from], all[from + 1], { place: from + 2, isGap: true }, ...all.slice(3 - SHOWN)];
+}
+
+/** A peer and its chain. @param {parts.Texts} texts @param {string} name @param {HTMLElement} content */
+function row(texts, name, content) {
+  const [work, product] = [html("b"), html("span")];
   const cells = html("ol", { class: "cells" });
-  const worked = html("div", { class: "work" }, html("span", {}, words.work), work);
+  const worked = html("div", { class: "work" }, html("span", {}, texts.peers.work), work, product);
   return {
     root: html("li", {}, html("h2", {}, name), content, cells, worked),
     /** @param {Link[]} links @param {Link[]} others that the blocks are compared with
-     * @param {number} zeros @param {number} first place that is shown */
-    draw(links, others, zeros, first) {
-      say(work, count(validCount(links) * workOf(zeros)));
+     * @param {number} zeros @param {Column[]} columns */
+    draw(links, others, zeros, columns) {
+      const [total, how] = parts.workFor(texts, validCount(links), zeros);
+      say(work, total);
+      say(product, how);
+      /** @param {number} place */
+      const lookOf = (place) =>
+        !links[place].isValid ? "invalid" : links[place].id === others[place]?.id ? "valid" : "other";
       sync(
         cells,
-        links.map((link, place) => ({ link, place })).slice(first),
-        ({ place }) => String(place),
-        ({ place }) => html("li", {}, html("b", {}, String(place + 1)), html("span"), html("code")),
-        (cell, { link, place }) => {
-          const look = !link.isValid
-            ? "invalid"
-            : link.id === others[place]?.id
-              ? "valid"
-              : "other";
-          put(cell, { class: look });
-          say(
-            /** @type {Element} */ (cell.children[2]),
-            link.id.replace(/^0+/, "").slice(0, ID_DIGITS),
-          );
-          say(/** @type {Element} */ (cell.children[1]), link.isValid ? "✓" : "✗");
-        },
+        columns.filter(({ place }) => place < links.length),
+        ({ place, isGap }) => (isGap ? "gap" : `${place} ${links[place].id} ${lookOf(place)}`),
+        ({ place, isGap }) =>
+          isGap ? html("li", { class: "gap" }, "…") : cell(place, links[place], lookOf(place), zeros),
       );
     },
   };
+}
+
+/** @param {number} place @param {Link} link @param {keyof SIGNS} look @param {number} zeros */
+function cell(place, link, look, zeros) {
+  const id = parts.digits(ID_DIGITS);
+  id.set(link.id, zeros);
+  const head = [html("b", {}, String(place + 1)), html("span", {}, SIGNS[look])];
+  return html("li", { class: look }, ...head, id.root);
 }

@@ -11,6 +11,8 @@
  * @property {Block[]} ours the chain of the two honest peers
  * @property {Block[]} theirs the chain of the third one
  * @property {boolean} [hasWon] whether the others have taken the chain of the third one
+ * @property {number} [raced] the share with which the last block was mined
+ * @property {boolean} [isEasier] whether the page before has more zeros than a race can have
  */
 
 import { linked, validCount, workOf } from "./blocks.js";
@@ -18,6 +20,7 @@ import { writeBlock } from "./chain.js";
 import { scan } from "./search.js";
 
 export const BLOCKS_MAX = 50;
+export const RACE_ZEROS_MAX = 4; // 164,000 hashes a second; a link with more zeros gets slower blocks
 const BEHIND_MAX = 10; // blocks, after which the third peer gives up
 const STEP_MS = 50;
 const BLOCK_MS = 400; // mean time until any peer finds a block
@@ -26,13 +29,15 @@ const BLOCK_MS = 400; // mean time until any peer finds a block
  * @param {string} data of new blocks @param {AbortSignal} signal @param {(changes: Partial<State>) => void} show */
 export async function race(now, data, signal, show) {
   const { zeros } = now();
-  const hashes = (workOf(zeros) * STEP_MS) / BLOCK_MS;
+  const hashes = (workOf(Math.min(zeros, RACE_ZEROS_MAX)) * STEP_MS) / BLOCK_MS;
   const [mineOurs, mineTheirs] = [miner(data, zeros), miner(data, zeros)];
   while (!signal.aborted && !situation(now()).isOver) {
     const { share, ours, theirs } = now();
-    const part = Math.round((hashes * share) / 100);
+    // Rounded at random: with one zero, a step has only two hashes.
+    const part = Math.floor((hashes * share) / 100 + Math.random());
     const mined = { ours: mineOurs(ours, hashes - part), theirs: mineTheirs(theirs, part) };
-    if (mined.ours !== ours || mined.theirs !== theirs) show(agreed({ ...now(), ...mined }));
+    if (mined.ours !== ours || mined.theirs !== theirs)
+      show(agreed({ ...now(), ...mined, raced: share }));
     await new Promise((done) => setTimeout(done, STEP_MS));
   }
 }
@@ -86,13 +91,13 @@ export const behindOf = ({ zeros, ours, theirs }) =>
  * @param {State} state @returns {{name: string, isOver: boolean}}
  */
 export function situation(state) {
-  const { ours, theirs, share, hasWon } = state;
+  const { ours, theirs, share, raced = share, hasWon } = state;
   const behind = behindOf(state);
   const isSame =
     ours.length === theirs.length && ours.every((block, place) => block === theirs[place]);
   if (isSame) return { name: hasWon ? "won" : "same", isOver: true };
   if (behind >= BEHIND_MAX || ours.length >= BLOCKS_MAX)
-    return { name: share < 50 ? "lost" : "unlucky", isOver: true };
+    return { name: raced < 50 ? "lost" : "unlucky", isOver: true };
   const isValid = validCount(linked(theirs, state.zeros)) === theirs.length;
   return { name: !isValid ? "invalid" : behind ? "less" : "equal", isOver: false };
 }

@@ -49,7 +49,7 @@ async function searchAll(puzzle, start, signal, tell) {
       next += RANGE;
       const found = await ask(worker, { puzzle, start: from, stop: from + RANGE });
       best = Math.min(best, found);
-      tell(RANGE);
+      tell(Math.min(RANGE, found + 1 - from));
     }
   }
 
