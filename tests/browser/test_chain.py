@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import pytest
 from playwright.sync_api import Locator, Page, expect
 
 from tests.browser.conftest import Visit
@@ -25,8 +26,7 @@ def _fork() -> dict[str, dict[str, Row]]:
 
 
 def _at(page: Page, row: Row) -> Locator:
-    """The block's drawing, by the digits under it."""
-    return page.locator(".block", has_text=str(row["id"]).lstrip("0")[:6])
+    return page.locator(f".block[data-id='{row['id']}']")
 
 
 def _level(drawn: Locator) -> float:
@@ -46,7 +46,7 @@ def test_a_fork_and_its_resolution(stage: Stage, visit: Visit) -> None:
     expect(stale).to_have_count(1)
     assert _level(_at(page, left)) == _level(_at(page, root))
     assert _level(_at(page, right)) > _level(_at(page, root))
-    expect(page.locator(".figures")).to_contain_text("1 of 2")
+    expect(page.locator("#hero h2")).to_contain_text("no two nodes have the same tip")
     expect(page.locator(".flag")).to_have_count(2)
 
     # node-2 finds the next block on its own: the other branch is now the longer one.
@@ -77,7 +77,7 @@ def test_a_fork_and_its_resolution(stage: Stage, visit: Visit) -> None:
     expect(_at(page, left)).to_have_class("block hue hue-0 stale")
     assert _level(_at(page, right)) == _level(_at(page, root)) == _level(_at(page, further))
     assert _level(_at(page, left)) != _level(_at(page, root))
-    expect(page.locator(".figures")).to_contain_text("2 of 2")
+    expect(page.locator("#hero h2")).to_contain_text("all 2 nodes agree on block 2")
     reorg = page.get_by_role("group", name="Reorganisations").locator("tbody tr")
     expect(reorg).to_have_count(1)
     expect(reorg).to_contain_text("node-1")
@@ -90,13 +90,11 @@ def test_a_block_moves_to_its_new_lane_and_arrives(stage: Stage, visit: Visit) -
     root, left, right = tables["blocks"].values()
     swapped = {str(left["id"]): {**left, "best": False}, str(right["id"]): {**right, "best": True}}
     stage.tell(STARTED + 3, {"blocks": swapped})
-    line = _at(page, root).get_attribute("transform")
-    assert line is not None
-    height = line.split()[1]
+    expect(_at(page, left)).to_have_class("block hue hue-0 stale")
     page.wait_for_function(
-        "([digits, height]) => [...document.querySelectorAll('.block')].some(block =>"
-        " block.textContent.includes(digits) && block.getAttribute('transform').endsWith(height))",
-        arg=[str(right["id"]).lstrip("0")[:6], height],
+        """ids => new Set(ids.map(id => document.querySelector(`[data-id='${id}']`)
+            .getAttribute('transform').split(' ')[1])).size === 1""",
+        arg=[root["id"], right["id"]],
     )
 
 
@@ -122,15 +120,63 @@ def test_a_long_chain_is_drawn_in_part_and_can_be_walked(stage: Stage, visit: Vi
     page = visit(still=True)
     blocks = page.locator(".block")
     assert blocks.count() < 60
-    expect(page.locator(".heights text").last).to_have_text("998")
+    expect(page.locator(".block .height").last).to_have_text("999")
     expect(page.locator(".flag")).to_have_count(2)  # one a block, for two hundred nodes
     page.get_by_role("group", name="Block tree").focus()
     page.keyboard.press("Home")
-    expect(page.locator(".heights text").first).to_have_text("0")
+    expect(page.locator(".block .height").first).to_have_text("0")
     follow = page.get_by_role("button", name="Follow the tip")
     expect(follow).to_have_attribute("aria-pressed", "false")
     follow.click()
-    expect(page.locator(".heights text").last).to_have_text("998")
+    expect(page.locator(".block .height").last).to_have_text("999")
+
+
+SIDES = """stage => {
+    const room = stage.getBoundingClientRect();
+    const boxes = [...stage.querySelectorAll('.block rect')].map(it => it.getBoundingClientRect());
+    const isInside = boxes.every(box => box.top >= room.top - 2 && box.bottom <= room.bottom + 2);
+    return isInside ? boxes[0].height / room.height : 0;
+}"""
+"""The side of a block as a part of the picture's height; 0 if a lane is cut off."""
+
+
+def test_blocks_fill_the_picture_and_make_room_for_branches(stage: Stage, visit: Visit) -> None:
+    tables = chain(nodes=4, blocks=5)
+    stage.tell(STARTED, tables)
+    page = visit(still=True)
+    picture = page.locator("#hero").get_by_role("group", name="Block tree")
+    *_, before, tip = tables["blocks"].values()
+    expect(_at(page, tip).locator(".height")).to_have_text("4")
+    expect(_at(page, tip).locator(".finder")).to_have_text(str(tip["miner"]))
+    expect(page.locator("#hero h2")).to_contain_text("3 of 4 nodes agree on block 4")
+    large = picture.evaluate(SIDES)
+    assert large > 0.45
+    page.get_by_role("button", name="Smaller").click()
+    page.wait_for_function(
+        f"stage => ({SIDES})(stage) < {large * 0.8}", arg=picture.element_handle()
+    )
+    page.get_by_role("button", name="Larger").click()
+    rivals = [
+        block(f"rival {each}", str(before["id"]), 4, "node-1", best=False) for each in range(9)
+    ]
+    stage.tell(STARTED + 1, {"blocks": {str(row["id"]): row for row in rivals}})
+    expect(page.locator(".block.stale")).to_have_count(9)
+    assert 0.04 < picture.evaluate(SIDES) < 0.1
+    expect(page.locator(".heights text").first).to_have_text("0")  # The blocks have no room for it.
+
+
+def test_a_node_that_is_behind_stays_in_sight(stage: Stage, visit: Visit) -> None:
+    tables = chain(nodes=4, blocks=40)
+    old = next(row for row in tables["blocks"].values() if row["height"] == 30)
+    tables["nodes"]["node-1"] = node("node-1", "gossip", tip=old["id"], height=30)
+    stage.tell(STARTED, tables)
+    page = visit(still=True)
+    expect(page.locator("#hero h2")).to_contain_text("on block 39, and node-1 is at 30")
+    flag, below = page.locator(".flag.hue-0").bounding_box(), _at(page, old).bounding_box()
+    assert flag is not None
+    assert below is not None
+    assert 0 < below["x"] < flag["x"] < below["x"] + below["width"]
+    assert flag["y"] + flag["height"] == pytest.approx(below["y"], abs=3)
 
 
 def test_the_tree_is_a_table_too(stage: Stage, visit: Visit) -> None:
@@ -161,8 +207,8 @@ def test_shares_have_their_error_bars_and_what_was_expected(stage: Stage, visit:
 def test_the_tree_is_moved_by_hand(stage: Stage, visit: Visit) -> None:
     stage.tell(STARTED, chain(blocks=200))
     page = visit(still=True)
-    last = page.locator(".heights text").last
-    expect(last).to_have_text("198")
+    last = page.locator(".block .height").last
+    expect(last).to_have_text("199")
     box = page.get_by_role("group", name="Block tree").bounding_box()
     assert box is not None
     page.mouse.move(box["x"] + 100, box["y"] + 60)
@@ -172,16 +218,16 @@ def test_the_tree_is_moved_by_hand(stage: Stage, visit: Visit) -> None:
     expect(page.get_by_role("button", name="Follow the tip")).to_have_attribute(
         "aria-pressed", "false"
     )
-    expect(last).not_to_have_text("198")
+    expect(last).not_to_have_text("199")
     page.mouse.wheel(10_000, 0)
-    expect(last).to_have_text("198")
+    expect(last).to_have_text("199")
 
 
 def test_tiles_count_blocks_whose_rows_have_gone(stage: Stage, visit: Visit) -> None:
     totals = {"totals": {"blocks": 4000, "stale": 100}}
     stage.tell(STARTED + 40, {**chain(), "block_totals": totals})
     page = visit()
-    for text in ("4,000 blocks", "2.5 %", "100 of 4,000"):
+    for text in ("2.5 %", "100 of 4,000"):
         expect(page.get_by_text(text, exact=True)).to_be_visible()
 
 
@@ -194,6 +240,7 @@ def test_a_block_that_few_nodes_have_yet_is_new_and_not_stale(stage: Stage, visi
     stage.tell(STARTED + 2, {**tables, "blocks": blocks, "block_totals": totals})
     page = visit(still=True)
     expect(page.get_by_text("0 of 3", exact=True)).to_be_visible()
+    assert _level(_at(page, young)) == pytest.approx(_level(_at(page, root)), abs=3)
     _at(page, young).click()
     expect(page.locator(".tree-box .detail")).to_contain_text("Height 2, new:")
 

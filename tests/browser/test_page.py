@@ -377,7 +377,7 @@ def test_the_slider_of_a_replay(stage: Stage, visit: Visit) -> None:
     assert stage.next_asked() == ("/api/replay", {"at": STARTED + 45})
     expect(page.locator(".clock")).to_have_text("0:45 of 1:30")
     stage.seek(STARTED + 45, chain(blocks=20, watched={**replayed, "paused": True}))
-    expect(page.locator(".heights text").last).to_have_text("18")
+    expect(page.locator(".block .height").last).to_have_text("19")
     page.get_by_role("button", name="Play").click()
     assert stage.next_asked() == ("/api/replay", {"paused": False})
     page.get_by_label("Speed").select_option("×10")

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import pytest
 from playwright.sync_api import expect
 
 from tests.browser.conftest import Visit
@@ -74,8 +75,9 @@ def test_a_value_opens_the_blocks_of_a_run(stage: Stage, visit: Visit) -> None:
     expect(page.locator(".figures")).to_contain_text("0.2 in all runs")
     expect(page.locator("#links")).to_be_hidden()  # It would have no links, and move the page.
     attacker, others = page.locator(".block.hue-1"), page.locator(".block.hue-none.stale")
-    expect(attacker.locator("rect")).to_have_attribute("rx", "11")
-    expect(others.locator("rect")).to_have_attribute("rx", "5")
+    rounded = "box => box.rx.baseVal.value / box.width.baseVal.value"
+    assert attacker.locator("rect").evaluate(rounded) == pytest.approx(0.5, abs=0.01)
+    assert others.locator("rect").evaluate(rounded) < 0.2
     attacker.click()
     expect(page.locator(".tree-box .detail")).to_contain_text("It was secret for")
     page.get_by_role("button", name="Next fork").click()

@@ -2,13 +2,13 @@
 /** The blocks of one run of a study: who found them, when, and which were kept secret. */
 
 import { Colours } from "nonsuch/colours.js";
-import { html, panel, put, say, sync, table, tableLine } from "nonsuch/dom.js";
+import { html, put, say, sync, table, tableLine } from "nonsuch/dom.js";
 import { seconds, shortId } from "nonsuch/format.js";
 import { READABLE_SECONDS, motion, paced } from "nonsuch/frames.js";
 import { moment } from "nonsuch/moment.js";
 import { figures } from "nonsuch/draw/plot.js";
 import { shares } from "nonsuch/draw/shares.js";
-import { tree } from "nonsuch/draw/tree.js";
+import { known, tree } from "nonsuch/draw/tree.js";
 
 const HEADS = ["#Found at", "#Height", "Block", "Parent", "Finder", "Chain", "Secret"];
 
@@ -37,14 +37,14 @@ class Sides extends Colours {
 export function history(page, play) {
   const { store } = page;
   const own = { ...page, colours: new Sides(page) };
-  const forest = tree(own);
+  const forest = tree(own, { ...known(store), legend: () => legendOf(row()?.plotters ?? []) });
+  say(forest.title, "Block tree");
   const found = shares(own);
   const list = blockList(store);
   const title = html("h2", { tabindex: -1 });
   const facts = html("p", { class: "quiet" });
   const results = html("div");
   const command = html("code");
-  const legend = html("p", { class: "quiet caption" });
   const row = () => store.table("history").get("study");
   const button = (/** @type {string} */ text, /** @type {() => void} */ click) =>
     html("button", { type: "button", click }, text);
@@ -58,13 +58,13 @@ export function history(page, play) {
     button("Next fork", () => walk(1)),
   );
   const repeat = html("div", { class: "repeat quiet" }, "This command shows it again:", command);
-  const blocks = panel("Block tree", forest.root, legend);
+  const blocks = html("section", { class: "panel" }, forest.root);
   const root = html(
     "div",
     { class: "history", hidden: true },
     html("section", { class: "panel" }, title, facts, steps, repeat),
-    results,
     blocks,
+    results,
     html("div", { class: "pair" }, found.root, element("told")),
     element("links"),
     list.root,
@@ -95,7 +95,6 @@ export function history(page, play) {
     );
     put(before, { disabled: !now.run });
     say(command, now.command);
-    say(legend, legendOf(now.plotters));
     const tiles = figures(Object.keys(now.measures));
     for (const [name, value] of Object.entries(now.measures))
       tiles.set(name, value, allRuns(name, now.point));
@@ -138,9 +137,7 @@ const element = (id) => /** @type {HTMLElement} */ (document.getElementById(id))
 /** @param {string[]} plotters */
 function legendOf(plotters) {
   const stale = "Pale blocks are not on the best chain.";
-  if (!plotters.length) return `The number on a block is that of its finder. ${stale}`;
-  const letters = plotters.map((name) => `${name.slice(0, 1).toUpperCase()} is the ${name}`);
-  return `${letters.join(", ")}. Round blocks were kept secret at first. ${stale}`;
+  return plotters.length ? `Round blocks were kept secret at first. ${stale}` : stale;
 }
 
 /** The tree in words; made only while it is open. @param {import("nonsuch/store.js").Store} store */

@@ -2,15 +2,15 @@
 /** A network with a chain: the block tree, the spread and finders of blocks, reorganisations. */
 
 import { mayAct, maySteer } from "../actions.js";
-import { html, panel, sync, table } from "../dom.js";
-import { count, isGone, median, percent, plural, seconds, shortId } from "../format.js";
+import { html, panel, say, sync, table } from "../dom.js";
+import { count, median, percent, plural, seconds, shortId, whole } from "../format.js";
 import { READABLE_SECONDS, paced } from "../frames.js";
 import { moment } from "../moment.js";
 import { figures } from "./plot.js";
 import { propagation, travelled } from "./propagation.js";
 import { shares } from "./shares.js";
 import { transaction } from "./transaction.js";
-import { tree } from "./tree.js";
+import { byTip, tree } from "./tree.js";
 import { bestHeight, isNew } from "./words.js";
 
 /** @type {import("../views.js").View} for a network without a drawing of its own */
@@ -26,7 +26,7 @@ export const PLAIN = {
     [maySteer, "Kill a node, and restart it later. Does it get the blocks that it has missed?"],
     "Click a block to see its hash, its time and its finder.",
     "Find a pale block in the tree. It is stale: the others went on behind another one.",
-    "Watch “Nodes agree” while a new block spreads.",
+    "Watch the circles of the nodes move to a new block while it spreads.",
   ],
   draw: chain,
 };
@@ -42,8 +42,6 @@ export function chain(page, root, { hasTransactions = false, remark = "" } = {})
   // One node alone does not know how fast blocks travel, or which node found them.
   const alone = Boolean(store.about.reporter);
   const summary = figures([
-    "Height",
-    "Nodes agree",
     "Stale blocks",
     ...(alone ? ["Found here"] : ["Reach half", "Reach 90 %"]),
   ]);
@@ -59,10 +57,14 @@ export function chain(page, root, { hasTransactions = false, remark = "" } = {})
     panel("How fast blocks travel", travel.root),
     found.root,
   );
-  root.append(ask, summary.root, panel("Block tree", forest.root), pair, undone.root, listed.root);
+  page.hero.append(forest.root);
+  root.append(ask, summary.root, pair, undone.root, listed.root);
   const slow = paced(page.ask, READABLE_SECONDS, (changes) => {
     if (changes.any("about")) ask.hidden = !mayAct(store.about) || !hasTransactions;
-    if (changes.any("blocks", "nodes")) summarise(store, summary);
+    if (changes.any("blocks", "nodes")) {
+      say(forest.title, whole(`Block tree${agreement(store)}`));
+      summarise(store, summary);
+    }
     listed.root.hidden = !store.table("blocks").size;
     pair.hidden = alone || listed.root.hidden;
     if (!alone) {
@@ -78,21 +80,31 @@ export function chain(page, root, { hasTransactions = false, remark = "" } = {})
   };
 }
 
+const BEHIND_LEAST = 3; // a node that lacks fewer blocks may just be getting them
+
+/** How many nodes have the same tip, and which one is far behind.
+ * @param {import("../store.js").Store} store */
+function agreement(store) {
+  const groups = [...byTip(store).values()];
+  if (!groups.length) return "";
+  const all = groups.flat();
+  const [most] = groups.sort((a, b) => b.length - a.length || b[0].height - a[0].height);
+  const block = `block ${count(most[0].height)}`;
+  if (all.length === 1) return `: ${all[0].name} is at ${block}`;
+  if (groups.length === 1) return `: all ${plural(all.length, "node")} agree on ${block}`;
+  if (most.length === 1) return `: no two nodes have the same tip`;
+  const last = all.reduce((lowest, node) => (node.height < lowest.height ? node : lowest));
+  const isBehind = most[0].height - last.height >= BEHIND_LEAST;
+  const behind = isBehind ? `, and ${last.name} is at ${count(last.height)}` : "";
+  return `: ${count(most.length)} of ${count(all.length)} nodes agree on ${block}${behind}`;
+}
+
 /** @param {import("../store.js").Store} store @param {import("./plot.js").Figures} tiles */
 function summarise(store, tiles) {
   const known = [...store.table("blocks").values()];
   const height = bestHeight(known);
   const { blocks = 0, stale: others = 0 } = store.totals("block");
   const stale = Math.max(0, others - known.filter((block) => isNew(block, height)).length);
-  const nodes = [...store.table("nodes").values()];
-  const standing = nodes.filter((node) => node.tip && !isGone(node));
-  const tips = [...Map.groupBy(standing, (node) => node.tip).values()].map((some) => some.length);
-  tiles.set("Height", String(Math.max(0, height)), plural(blocks, "block"));
-  tiles.set(
-    "Nodes agree",
-    standing.length ? `${Math.max(...tips)} of ${standing.length}` : "–",
-    tips.length > 1 ? `${tips.length} tips` : "one tip",
-  );
   tiles.set(
     "Stale blocks",
     blocks ? percent(stale / blocks) : "–",

@@ -1,34 +1,68 @@
 // @ts-check
 /**
- * The block tree. Only visible heights are in the document. Each block keeps its element, and moves
- * to another lane when the best chain changes. The view can be moved and zoomed by pointer, wheel or
- * keyboard; until then it follows the tip.
+ * The block tree. Its blocks are as large as the branches in sight allow. Only visible heights are in
+ * the document. Each block keeps its element, and moves to another lane when the best chain changes.
+ * The view can be moved and zoomed by pointer, wheel or keyboard; until then it follows the tip.
  */
 
 import { html, put, say, svg, sync } from "../dom.js";
-import { badge, byName, isGone, plural, seconds, shortId, whole } from "../format.js";
+import { count, isGone, plural, seconds, shortId, whole } from "../format.js";
 import { motion } from "../frames.js";
 import { moment } from "../moment.js";
 import { approach, clamp, niceStep } from "../scale.js";
 import { steer } from "./steering.js";
-import { layOut } from "./tree_layout.js";
+import { LANES_MAX, layOut } from "./tree_layout.js";
+import { FLAG, HOLDS, fillBlock, fillFlag, flagsOf, makeBlock, makeFlag } from "./tree_parts.js";
 import { bestHeight, isNew, noBlock } from "./words.js";
 
-const HEIGHT = 270;
-const MIDDLE = 118; // of the best chain, with flags above it, and names and heights below
-const LANE = 56;
-const SIZE = 22; // of a block, if there is room
-const BADGE_FROM = 17; // a block that is large enough for a number
-const TIP = 96; // from the tip to the right edge
-const CELL = { least: 15, first: 46, most: 130 }; // distance between blocks
-const IDS_FROM = 44; // a cell that is wide enough for an id
-const DRAWN_MAX = 140; // heights
-const PENNANTS_MAX = 12; // with more nodes, each block has one flag with a count
+const SIDE = { least: 0.3, behind: 3, most: 7.5 }; // of a block, in em; see `fit` for `behind`
+const CELL = 1.25; // from a block to the next, in sides
+const MARGIN = 0.8; // from the first and the last block to the edge, in cells
+const ACROSS_LEAST = 4.2; // the width of the picture, in sides
+const GAP = 0.4; // between two lanes, in em
+const ABOVE = 0.42; // the most room for flags above a block, in sides
+const AXIS = 1.1; // in em: the line with the heights of blocks that are too small for them
+const DRAWN_MAX = 200; // heights
+const ZOOM = 1.4;
 
 /** @typedef {import("../store.js").Row} Block */
 
-/** @param {import("../views.js").Page} page */
-export function tree(page) {
+/**
+ * What a tree shows. A block has `id`, `parent`, `height`, `at`, `best` and `miner`. A `label` takes
+ * the place of the miner's name on it.
+ *
+ * @typedef {object} Source
+ * @property {string[]} tables those of which the blocks are made
+ * @property {() => ReadonlyMap<string, Block>} blocks by their ids
+ * @property {(block: Block, state: State) => string} note the third line on a block
+ * @property {(block: Block, state: State) => string} words about the selected block
+ * @property {() => string} legend what its blocks mean, beyond their words and flags
+ * @property {() => string} empty while there is no block
+ *
+ * @typedef {"best" | "new" | "stale"} State
+ */
+
+/** The table of all blocks that the nodes know. @param {import("../store.js").Store} store
+ * @returns {Source} */
+export const known = (store) => ({
+  tables: ["blocks"],
+  blocks: () => store.table("blocks"),
+  note: (block, state) => (block.secret ? "secret" : state === "best" ? shortId(block.id) : state),
+  words: (block, state) => wordsOf(block, state, store.about),
+  legend: () => "Pale blocks are not on the best chain.",
+  empty: () => noBlock(store.about),
+});
+
+/** The running nodes by their tips. @param {import("../store.js").Store} store
+ * @returns {Map<string, import("../store.js").Row[]>} */
+export const byTip = (store) =>
+  Map.groupBy(
+    [...store.table("nodes").values()].filter((node) => node.tip && !isGone(node)),
+    (node) => node.tip,
+  );
+
+/** @param {import("../views.js").Page} page @param {Source} [source] */
+export function tree(page, source = known(page.store)) {
   const { store, colours } = page;
   const [rules, links, blocks, flags] = [
     svg("g", { class: "heights" }),
@@ -36,27 +70,19 @@ export function tree(page) {
     svg("g"),
     svg("g"),
   ];
-  const camera = svg("g", {}, rules, links, blocks, flags);
-  const drawing = svg("svg", { class: "tree", height: HEIGHT, "aria-hidden": "true" }, camera);
+  const drawing = svg("svg", { class: "tree", "aria-hidden": "true" }, links, blocks, flags, rules);
+  const title = html("h2");
+  const waiting = html("p", { class: "waiting" });
   const detail = html("p", { class: "detail", role: "status" });
-  const follow = html(
-    "button",
-    { type: "button", "aria-pressed": "true", click: () => look(null) },
-    "Follow the tip",
-  );
+  /** @param {string} text @param {() => void} click @param {string} [name] */
+  const button = (text, click, name) =>
+    html("button", { type: "button", class: "plain", "aria-label": name, click }, text);
+  const follow = button("Follow the tip", () => look(null));
   const tools = html(
     "div",
     { class: "tools" },
-    html(
-      "button",
-      { type: "button", class: "plain", "aria-label": "Smaller", click: () => zoom(1 / 1.4) },
-      "−",
-    ),
-    html(
-      "button",
-      { type: "button", class: "plain", "aria-label": "Larger", click: () => zoom(1.4) },
-      "+",
-    ),
+    button("−", () => zoom(1 / ZOOM), "Smaller"),
+    button("+", () => zoom(ZOOM), "Larger"),
     follow,
   );
   const stage = html(
@@ -69,295 +95,143 @@ export function tree(page) {
         "Block tree. Left and right go along the chain, up and down to other branches, plus and minus zoom, End follows the tip.",
     },
     drawing,
+    waiting,
   );
-  const root = html("div", { class: "tree-box" }, tools, stage, detail);
+  const root = html("div", { class: "tree-box" }, title, tools, stage, detail);
 
+  /** @type {ReadonlyMap<string, Block>} */
+  let rows = new Map();
   /** @type {Map<string, number>} */
   let lanes = new Map();
   /** @type {Map<number, Block[]>} */
   let byHeight = new Map();
+  /** @type {ReturnType<typeof byTip>} */
+  let standing = new Map();
+  /** @type {Block[]} those in sight */
+  let current = [];
+  /** @type {import("./tree_parts.js").Flag[]} */
+  let flying = [];
   /** @type {Map<string, number>} lanes as they are drawn now, on their way */
   const drawnLane = new Map();
-  /** @type {Map<string, {height: number, lane: number, right: number, up: number}>} */
+  /** @type {Map<string, {height: number, lane: number, slot: number}>} */
   const drawnFlag = new Map();
-  /** @type {{key: string, block: Block, slot: number, hue: string, text: string}[]} */
-  let tips = [];
-  let top = 0; // the greatest height
+  let [bottom, top, best] = [0, 0, -1]; // heights: the least, the greatest, and the best chain's
+  let arrived = Infinity; // blocks above this height have just come
   let looked = /** @type {number | null} */ (null); // the height at the tip's place; null follows
-  let [here, cell, wanted] = [0, CELL.first, CELL.first];
-  let origin = 0;
-  let [width, wide] = [800, true];
+  let zoomed = 1;
   let selected = "";
-  let lane = LANE;
+  let [width, tall, em] = [800, 250, 16];
+  /** The height at the tip's place, the side of a block, and the lane in the middle. */
+  const [now, goal] = [0, 1].map(() => ({ here: 0, side: 100, middle: 0 }));
+  let [isStale, jumps] = [true, true];
 
-  const x = (/** @type {number} */ height) => (height - origin) * cell;
-  const side = () => Math.min(SIZE, cell * 0.75);
-  const y = (/** @type {number} */ of) => MIDDLE + of * lane;
+  const laneOf = (/** @type {Block} */ block) => lanes.get(block.id) ?? 0;
+  /** @param {Block} block @returns {State} */
+  const stateOf = (block) => (block.best ? "best" : isNew(block, best) ? "new" : "stale");
 
-  /** @param {number | null} height */
-  function look(height) {
-    looked = height === null || height >= top ? null : Math.max(0, height);
-    put(follow, { "aria-pressed": String(looked === null) });
-    page.ask();
+  // Sizes, in pixels.
+
+  const between = () => (GAP + (standing.size ? FLAG.most : 0)) * em;
+  /** From one lane to the next. @param {number} side */
+  const pitch = (side) => side + Math.min(between(), side * ABOVE);
+  /** @param {number} side */
+  const floor = (side) => tall - (side < HOLDS.height * em ? AXIS * em : 0);
+  /** The steps from the first place to the last. @param {number} side */
+  const across = (side) => width / (side * CELL) - 2 * MARGIN;
+  /** The height at the last place: a short chain begins at the left. @param {typeof now} view */
+  const last = ({ here, side }) => Math.max(here, bottom + across(side));
+  const x = (/** @type {number} */ height) =>
+    width + (height - last(now) - MARGIN) * now.side * CELL;
+  const y = (/** @type {number} */ lane) =>
+    (floor(now.side) + Math.min(between() - GAP * em, pitch(now.side) - now.side)) / 2 +
+    (lane - now.middle) * pitch(now.side);
+
+  /** The side with which `number` lanes fill the picture. @param {number} number */
+  function sideFor(number) {
+    const within = (/** @type {number} */ room) =>
+      Math.max(room / number - between(), room / number / (1 + ABOVE));
+    const side = within(floor(within(tall)));
+    return Math.max(SIDE.least * em, Math.min(side, SIDE.most * em, width / ACROSS_LEAST));
   }
 
-  /** @param {number} factor */
-  function zoom(factor) {
-    wanted = clamp(wanted * factor, CELL.least, CELL.most);
-    page.ask();
-  }
-
-  /** @param {import("../store.js").Changes} changes */
-  function arrange(changes) {
-    if (changes.reset) {
-      drawnLane.clear();
-      drawnFlag.clear();
-      here = -1;
-    }
-    const rows = store.table("blocks");
-    lanes = layOut(rows.values(), lanes);
-    byHeight = new Map();
-    top = 0;
-    for (const row of rows.values()) {
-      const same = byHeight.get(row.height);
-      if (same) same.push(row);
-      else byHeight.set(row.height, [row]);
-      top = Math.max(top, row.height);
-    }
-    for (const id of drawnLane.keys()) if (!rows.has(id)) drawnLane.delete(id);
-    if (here < 0) here = top;
-  }
-
-  /** @returns {[number, number]} the visible heights */
-  function sight() {
-    const last = Math.ceil(here + TIP / cell) + 1;
-    return [Math.max(last - DRAWN_MAX, Math.floor(here - (width - TIP) / cell) - 1), last];
-  }
-
-  /** @returns {Block[]} */
-  function inSight() {
-    const [first, last] = sight();
+  /** @param {typeof now} view @returns {Block[]} */
+  function inSight(view) {
+    const end = Math.ceil(last(view) + MARGIN);
+    const first = Math.floor(last(view) - across(view.side) - MARGIN);
     const seen = [];
-    for (let height = first; height <= last; height += 1)
+    for (let height = Math.max(first, end - DRAWN_MAX); height <= end; height += 1)
       seen.push(...(byHeight.get(height) ?? []));
     return seen;
   }
 
-  /** Create the elements of visible blocks. @param {Block[]} seen */
-  function populate(seen) {
-    // Positions are relative to a whole thousand, since SVG coordinates are only floats.
-    origin = Math.round(here / 1000) * 1000;
-    for (const block of seen) if (!drawnLane.has(block.id)) drawnLane.set(block.id, startOf(block));
-    const used = seen.map((block) => lanes.get(block.id) ?? 0);
-    const above = (MIDDLE - SIZE) / Math.max(1, -Math.min(0, ...used));
-    lane = Math.min(LANE, above, (HEIGHT - MIDDLE - 2 * SIZE) / Math.max(1, ...used));
-    sync(
-      links,
-      seen.filter((block) => block.parent),
-      (block) => block.id,
-      () => svg("path"),
-      (path, block) => put(path, { class: block.best ? "link best" : "link" }),
-    );
-    sync(blocks, seen, (block) => block.id, make, update);
-    const step = Math.max(1, niceStep(60 / cell));
-    const [first, last] = sight();
-    const marked = [];
-    for (
-      let height = Math.ceil(Math.max(0, first) / step) * step;
-      byHeight.size && height <= Math.min(last, top);
-      height += step
-    )
-      marked.push(height);
-    sync(
-      rules,
-      marked,
-      String,
-      () => svg("text", { "text-anchor": "middle", y: HEIGHT - 6 }),
-      (text, height) => say(text, String(height)),
-    );
+  /** The uppermost and the lowest lane in sight. @param {number} side */
+  function spread(side) {
+    const used = [0, ...new Set(inSight({ ...goal, side }).map(laneOf))];
+    return [Math.min(...used), Math.max(...used)];
   }
 
-  /** A new block starts at the position of its parent. @param {Block} block */
-  const startOf = (block) =>
-    (motion() ? drawnLane.get(block.parent) : undefined) ?? lanes.get(block.id) ?? 0;
-
-  /** @param {Block} block */
-  function make(block) {
-    const box = svg("rect");
-    const label = svg("text", { class: "badge", dy: "0.35em" });
-    const id = svg("text", { class: "id", y: SIZE / 2 + 12 }, shortId(block.id));
-    const group = svg("g", {}, box, label, id);
-    group.addEventListener("click", () => select(block.id));
-    return group;
-  }
-
-  /** @param {SVGGElement} group @param {Block} block */
-  function update(group, block) {
-    const chosen = block.id === selected ? " selected" : "";
-    put(group, { class: `block ${colours.of(block.miner)}${block.best ? "" : " stale"}${chosen}` });
-    const size = side();
-    const rx = isSecret(block) ? size / 2 : 5;
-    put(group.children[0], { x: -size / 2, y: -size / 2, width: size, height: size, rx });
-    say(group.children[1], block.miner ? badge(block.miner) : "");
-    put(group.children[1], { visibility: size < BADGE_FROM ? "hidden" : null });
-    put(group.children[2], { visibility: cell >= IDS_FROM ? null : "hidden" });
-  }
-
-  /** Flags at the tips of the nodes: one for each node, or one for each block if there are many. */
-  function flag() {
-    const rows = [...store.table("nodes").values()].filter(
-      (node) => node.tip && !isGone(node) && store.table("blocks").has(node.tip),
-    );
-    const at = Map.groupBy(
-      rows.sort((left, right) => byName(left.name, right.name)),
-      (node) => node.tip,
-    );
-    tips = [...at].flatMap(([tip, nodes]) => {
-      const block = /** @type {Block} */ (store.table("blocks").get(tip));
-      if (rows.length > PENNANTS_MAX)
-        return [{ key: tip, block, slot: -1, hue: "many", text: String(nodes.length) }];
-      return nodes.map((node, slot) => ({
-        key: node.name,
-        block,
-        slot,
-        hue: colours.of(node.name),
-        text: badge(node.name),
-      }));
-    });
-    const keys = new Set(tips.map((tip) => tip.key));
-    for (const key of drawnFlag.keys()) if (!keys.has(key)) drawnFlag.delete(key);
-    sync(
-      flags,
-      tips,
-      (tip) => tip.key,
-      makeFlag,
-      (group, tip) => {
-        put(group, { class: `flag ${tip.hue}` });
-        say(/** @type {Element} */ (group.lastChild), tip.text);
-        const width = Math.max(15, 6 + 7 * tip.text.length);
-        put(group.children[1], { x: -width / 2, width });
-      },
-    );
-  }
-
-  /** @param {(typeof tips)[number]} tip */
-  function makeFlag(tip) {
-    return svg(
-      "g",
-      {},
-      svg("path", { class: "pole", d: tip.slot < 0 ? `M0 ${-SIZE / 2 - 1}V-19` : "" }),
-      svg("rect", { y: -33, height: 14, rx: 3 }),
-      svg("text", { y: -26, dy: "0.35em" }),
-    );
-  }
-
-  /** One step of all movements. @param {number} elapsed */
-  function move(elapsed) {
-    const time = motion() ? elapsed : Infinity;
-    let moving = false;
-    /** @param {number} from @param {number} to @param {number} close */
-    const go = (from, to, close) => {
-      const next = approach(from, to, time, close);
-      moving ||= next !== to;
-      return next;
-    };
-    const cellBefore = cell;
-    here = go(here, looked ?? top, 0.01);
-    cell = go(cell, wanted, 0.05);
-    const changed = new Set();
-    for (const block of current) {
-      const from = drawnLane.get(block.id) ?? 0;
-      const to = go(from, lanes.get(block.id) ?? 0, 0.01);
-      if (from !== to) changed.add(block.id);
-      drawnLane.set(block.id, to);
+  /** The largest side up to `most` with which all lanes in sight have room. @param {number} most */
+  function largest(most) {
+    for (let number = 1; ; number += 1) {
+      const side = Math.min(most, sideFor(number));
+      const [upper, lower] = spread(side);
+      if (lower - upper < number || number >= LANES_MAX) return side;
     }
-    for (const tip of tips) {
-      const goal = {
-        height: tip.block.height,
-        lane: lanes.get(tip.block.id) ?? 0,
-        ...flagOffset(tip.slot),
-      };
-      const from = drawnFlag.get(tip.key) ?? goal;
-      drawnFlag.set(tip.key, {
-        height: go(from.height, goal.height, 0.01),
-        lane: go(from.lane, goal.lane, 0.01),
-        right: go(from.right, goal.right, 0.3),
-        up: go(from.up, goal.up, 0.3),
-      });
-    }
-    return { moving, changed, all: cell !== cellBefore };
   }
 
-  /** @param {Set<string>} changed @param {boolean} all */
-  function place(changed, all) {
-    put(camera, { transform: `translate(${(width - TIP - x(here)).toFixed(2)} 0)` });
-    current.forEach((block, index) => {
-      if (!all && !changed.has(block.id) && !changed.has(block.parent)) return;
-      const own = y(drawnLane.get(block.id) ?? 0);
-      put(blocks.children[index], {
-        transform: `translate(${x(block.height).toFixed(1)} ${own.toFixed(1)})`,
-      });
-      const path = linkOf.get(block.id);
-      if (path) put(path, { d: curve(block, own) });
-    });
-    if (all)
-      for (const text of rules.children) put(text, { x: x(Number(text.textContent)).toFixed(1) });
-    tips.forEach((tip, index) => {
-      const spot = drawnFlag.get(tip.key);
-      if (!spot) return;
-      const [left, high] = [x(spot.height) + spot.right, y(spot.lane) - spot.up];
-      put(flags.children[index], { transform: `translate(${left.toFixed(1)} ${high.toFixed(1)})` });
-    });
+  /** Choose the view. A node that is behind stays in sight, while blocks have `SIDE.behind`. */
+  function fit() {
+    goal.here = looked ?? top;
+    const sides = [...standing.keys()].map(
+      (tip) => width / CELL / (top - rows.get(tip)?.height + 2 * MARGIN),
+    );
+    const usual = largest(Math.min(...sides.filter((side) => side >= SIDE.behind * em)));
+    zoomed = clamp(zoomed, (SIDE.least * em) / usual, sideFor(1) / usual);
+    goal.side = zoomed < 1 ? largest(usual * zoomed) : usual * zoomed;
+    const [upper, lower] = spread(goal.side);
+    const hidden = Math.max(0, lower - upper + 1 - floor(goal.side) / pitch(goal.side)) / 2;
+    const middle = (upper + lower) / 2;
+    goal.middle = clamp(lanes.get(selected) ?? 0, middle - hidden, middle + hidden);
   }
 
-  /** The line from a block to its parent, or a short stub if the parent has no row.
-   * @param {Block} block @param {number} own */
-  function curve(block, own) {
-    const right = x(block.height);
-    const parent = store.table("blocks").get(block.parent);
-    if (!parent) return `M${(right - side() / 2).toFixed(1)} ${own.toFixed(1)}h-8`;
-    const left = x(parent.height);
-    const from = y(drawnLane.get(parent.id) ?? lanes.get(parent.id) ?? 0);
-    const middle = (left + right) / 2;
-    return `M${left.toFixed(1)} ${from.toFixed(1)}C${middle.toFixed(1)} ${from.toFixed(1)} ${middle.toFixed(1)} ${own.toFixed(1)} ${right.toFixed(1)} ${own.toFixed(1)}`;
+  // What people do.
+
+  function again() {
+    isStale = true;
+    page.ask();
+  }
+
+  /** @param {number | null} height */
+  function look(height) {
+    const least = bottom + across(goal.side);
+    looked = height === null || Math.max(height, least) >= top ? null : Math.max(height, least);
+    again();
+  }
+
+  /** @param {number} factor */
+  function zoom(factor) {
+    zoomed *= factor;
+    again();
   }
 
   /** @param {string} id @param {boolean} [centred] move it to the middle */
   function select(id, centred = false) {
     selected = id;
-    const block = store.table("blocks").get(id);
-    if (block && centred) look(block.height + Math.max(0, (width / 2 - TIP) / cell));
-    else if (block && (block.height > here + 1 || block.height < here - (width - TIP - 40) / cell))
-      look(block.height);
-    stale = true;
-    page.ask();
+    const height = rows.get(id)?.height;
+    const isHidden = height > last(goal) || height < last(goal) - across(goal.side);
+    if (height != null && (centred || isHidden)) look(height + across(goal.side) / 2);
+    again();
   }
 
-  function describe() {
-    const block = store.table("blocks").get(selected);
-    if (block) {
-      const young = isNew(block, bestHeight(store.table("blocks").values()));
-      say(detail, whole(wordsOf(block, young, store.about)));
-    } else if (!byHeight.size) say(detail, whole(noBlock(store.about)));
-    else {
-      const what = tips[0]?.slot === -1 ? "how many nodes have" : "which nodes have";
-      say(
-        detail,
-        `Flags show ${what} a block as their tip. Click a block or use the arrow keys for details.`,
-      );
-    }
-  }
-
-  /** Select the next block along the chain, or on another branch at the same height. @param {number} along @param {number} across */
-  function step(along, across) {
-    const block =
-      store.table("blocks").get(selected) ??
-      byHeight.get(top)?.find((one) => one.best) ??
-      byHeight.get(top)?.[0];
+  /** Select the next block along the chain, or on another branch at the same height.
+   * @param {number} along @param {number} down */
+  function step(along, down) {
+    const tips = byHeight.get(top);
+    const block = rows.get(selected) ?? tips?.find((one) => one.best) ?? tips?.[0];
     if (!block) return;
-    if (!selected) return select(block.id);
+    if (block.id !== selected) return select(block.id);
     const beside = (byHeight.get(block.height + along) ?? []).toSorted(
-      (left, right) => (lanes.get(left.id) ?? 0) - (lanes.get(right.id) ?? 0),
+      (left, right) => laneOf(left) - laneOf(right),
     );
     const next =
       along < 0
@@ -365,91 +239,201 @@ export function tree(page) {
         : along > 0
           ? (beside.find((one) => one.parent === block.id && one.best) ??
             beside.find((one) => one.parent === block.id))
-          : beside[beside.indexOf(block) + across];
+          : beside[beside.indexOf(block) + down];
     if (next) select(next.id);
   }
 
-  /** @type {Record<string, () => void>} */
-  const keys = {
-    ArrowLeft: () => step(-1, 0),
-    ArrowRight: () => step(1, 0),
-    ArrowUp: () => step(0, -1),
-    ArrowDown: () => step(0, 1),
-    Home: () => look(Math.min(...byHeight.keys())),
-    End: () => look(null),
-    PageUp: () => look(here - (width - TIP) / cell),
-    PageDown: () => look(here + (width - TIP) / cell),
-    "+": () => zoom(1.4),
-    "=": () => zoom(1.4),
-    "-": () => zoom(1 / 1.4),
-    Escape: () => select(""),
-  };
   steer(stage, {
-    keys,
+    keys: {
+      ArrowLeft: () => step(-1, 0),
+      ArrowRight: () => step(1, 0),
+      ArrowUp: () => step(0, -1),
+      ArrowDown: () => step(0, 1),
+      Home: () => look(bottom),
+      End: () => look(null),
+      PageUp: () => look(goal.here - across(goal.side)),
+      PageDown: () => look(goal.here + across(goal.side)),
+      "+": () => zoom(ZOOM),
+      "=": () => zoom(ZOOM),
+      "-": () => zoom(1 / ZOOM),
+      Escape: () => select(""),
+    },
     zoom,
-    pan: (pixels) => look((looked ?? top) + pixels / cell),
+    pan: (pixels) => look((looked ?? top) + pixels / (now.side * CELL)),
     drag: (pixels) => {
-      here = clamp(here - pixels / cell, 0, top);
-      look(here);
+      look(now.here - pixels / (now.side * CELL));
+      now.here = looked ?? top;
     },
   });
-  new ResizeObserver(([entry]) => {
-    width = entry.contentRect.width || width;
-    wide = true;
-    page.ask();
+  new ResizeObserver(([{ contentRect }]) => {
+    if (!contentRect.width) return;
+    [width, tall] = [contentRect.width, contentRect.height];
+    em = parseFloat(getComputedStyle(stage).fontSize);
+    jumps = true;
+    again();
   }).observe(stage);
 
-  /** @type {Block[]} */
-  let current = [];
-  /** @type {Map<string, Element>} */
-  let linkOf = new Map();
-  let range = "";
-  let stale = true;
+  // Drawing.
 
-  /** @type {import("../views.js").Draw} */
-  function draw(changes, elapsed) {
-    const other = changes.any("blocks");
-    if (other) arrange(changes);
-    if (changes.any("blocks", "nodes")) flag();
-    const { moving, changed, all } = move(elapsed);
-    const seen = `${sight()} ${cell >= IDS_FROM} ${side()}`;
-    const populated = other || stale || wide || seen !== range || changes.any("nodes");
-    if (populated) {
-      current = inSight();
-      populate(current);
-      linkOf = new Map(
-        current
-          .filter((block) => block.parent)
-          .map((block, index) => [block.id, links.children[index]]),
-      );
+  /** @param {boolean} reset */
+  function arrange(reset) {
+    jumps ||= reset || !byHeight.size;
+    arrived = reset ? Infinity : top;
+    rows = source.blocks();
+    lanes = layOut(rows.values(), lanes);
+    byHeight = Map.groupBy(rows.values(), (block) => block.height);
+    const heights = rows.size ? [...byHeight.keys()] : [0];
+    [bottom, top, best] = [Math.min(...heights), Math.max(...heights), bestHeight(rows.values())];
+    for (const id of drawnLane.keys()) if (!rows.has(id)) drawnLane.delete(id);
+  }
+
+  /** One step of all movements; true if there is more to do. @param {number} elapsed */
+  function move(elapsed) {
+    const time = motion() && !jumps ? elapsed : Infinity;
+    let moving = false;
+    /** @param {number} from @param {number} to */
+    const go = (from, to, close = 0.005) => {
+      const next = approach(from, to, time, close);
+      moving ||= next !== to;
+      return next;
+    };
+    now.here = go(now.here, goal.here);
+    now.side = go(now.side, goal.side, 0.2);
+    now.middle = go(now.middle, goal.middle);
+    current = inSight(now);
+    for (const block of current) {
+      const start = block.height > arrived ? drawnLane.get(block.parent) : undefined;
+      drawnLane.set(block.id, go(drawnLane.get(block.id) ?? start ?? laneOf(block), laneOf(block)));
     }
-    if (populated || stale) describe();
-    [range, stale, wide] = [seen, false, false];
-    place(changed, all || populated);
+    const before = new Map(drawnFlag);
+    drawnFlag.clear();
+    for (const { key, tip, slot } of flying) {
+      const to = { height: rows.get(tip)?.height, lane: lanes.get(tip) ?? 0, slot };
+      const from = before.get(key) ?? to;
+      drawnFlag.set(key, {
+        height: go(from.height, to.height),
+        lane: go(from.lane, to.lane),
+        slot: go(from.slot, to.slot),
+      });
+    }
     return moving;
   }
 
-  return { root, draw, select };
+  /** The flags of all nodes on one block reach no further than the margin. @param {number} side */
+  function flagSize(side) {
+    const nodes = [...standing.values()].reduce((sum, some) => sum + some.length, 0);
+    return Math.min(FLAG.most * em, side / 2, (2 * MARGIN * side * CELL) / nodes);
+  }
+
+  const hasFlagEach = () => flagSize(goal.side) >= FLAG.least * em;
+
+  /** @param {number} left @param {number} down */
+  const at = (left, down) => ({ transform: `translate(${left.toFixed(1)} ${down.toFixed(1)})` });
+  /** @param {Block} block */
+  const level = (block) => y(drawnLane.get(block.id) ?? laneOf(block));
+
+  function place() {
+    const idOf = (/** @type {Block} */ block) => block.id;
+    sync(blocks, current, idOf, make, (group, block) => {
+      const state = stateOf(block);
+      const marks = `${block.best ? "" : ` ${state}`}${block.id === selected ? " selected" : ""}`;
+      put(group, { class: `block ${colours.of(block.miner)}${marks}` });
+      put(group, at(x(block.height), level(block)));
+      fillBlock(group, block, source.note(block, state), now.side, em);
+    });
+    sync(
+      links,
+      current.filter((block) => block.parent && block.height > 0),
+      idOf,
+      () => svg("path"),
+      (path, block) => put(path, { class: block.best ? "link best" : "link", d: curve(block) }),
+    );
+    put(links, { "stroke-width": clamp(now.side / 18, 1.5, 8).toFixed(1) });
+    const room = hasFlagEach() ? flagSize(now.side) : now.side / 2;
+    const size = Math.round(clamp(room, FLAG.least * em, FLAG.most * em));
+    sync(flags, flying, (flag) => flag.key, makeFlag, (group, flag) => {
+      const { height = 0, lane = 0, slot = 0 } = drawnFlag.get(flag.key) ?? {};
+      const foot = Math.max(size, y(lane) - now.side / 2); // not beyond the upper edge
+      put(group, at(x(height) + slot * size, foot));
+      fillFlag(group, flag, size);
+    });
+    const every = Math.max(1, niceStep((4.5 * em) / (now.side * CELL)));
+    const heights = floor(now.side) < tall ? new Set(current.map((block) => block.height)) : [];
+    sync(
+      rules,
+      [...heights].filter((height) => height % every === 0),
+      String,
+      (height) => svg("text", {}, count(height)),
+      (text, height) => put(text, at(x(height), tall - 0.2 * em)),
+    );
+  }
+
+  /** @param {Block} block */
+  function make(block) {
+    const group = makeBlock();
+    put(group, { click: () => select(block.id), "data-id": block.id });
+    put(group, { "data-arrives": block.height > arrived });
+    return group;
+  }
+
+  /** The line from a block to its parent, or a stub if the parent has no row. @param {Block} block */
+  function curve(block) {
+    const parent = rows.get(block.parent);
+    const [end, own] = [x(block.height) - now.side / 2, level(block)];
+    const start = parent ? x(parent.height) + now.side / 2 : end - now.side * (CELL - 1);
+    const from = parent ? level(parent) : own;
+    const [left, middle, right, up, down] = [start, (start + end) / 2, end, from, own].map((each) =>
+      each.toFixed(1),
+    );
+    return `M${left} ${up}C${middle} ${up} ${middle} ${down} ${right} ${down}`;
+  }
+
+  function describe() {
+    const block = rows.get(selected);
+    const hint = [
+      goal.side < HOLDS.height * em && "A number names the finder.",
+      standing.size && `${hasFlagEach() ? "Circles are nodes on" : "Labels count the nodes on"} their tips.`,
+      source.legend(),
+      "Click a block or use the arrow keys for details.",
+    ];
+    const usual = rows.size ? hint.filter(Boolean).join(" ") : "";
+    say(detail, whole(block ? source.words(block, stateOf(block)) : usual));
+    say(waiting, rows.size ? "" : whole(source.empty()));
+    put(follow, { "aria-pressed": String(looked === null) });
+  }
+
+  let isMoving = false;
+
+  /** @type {import("../views.js").Draw} */
+  function draw(changes, elapsed) {
+    if (changes.any(...source.tables)) arrange(changes.reset);
+    if (isStale || changes.any("nodes", "about", ...source.tables)) {
+      standing = new Map([...byTip(store)].filter(([tip]) => rows.has(tip)));
+      fit();
+      const counted = goal.side >= HOLDS.note * em ? "words" : "number";
+      flying = flagsOf(standing, colours, hasFlagEach() ? "each" : counted);
+      describe();
+    } else if (!isMoving) return false;
+    isMoving = move(elapsed);
+    place();
+    [isStale, jumps] = [false, false];
+    if (!isMoving) arrived = Infinity;
+    return isMoving;
+  }
+
+  return { root, title, draw, select };
 }
 
-/** Whether the finder of a block did not send it at once. @param {Block} block */
-const isSecret = (block) => block.secret || block.sent != null;
-
-/** The position of a flag relative to its block: rows of four, from the bottom up. @param {number} slot */
-const flagOffset = (slot) =>
-  slot < 0 ? { right: 0, up: 0 } : { right: (slot % 4) * 17, up: Math.floor(slot / 4) * 16 };
-
-/** A description of a block, which may be too new for the best chain.
- * @param {Block} block @param {boolean} young @param {import("../store.js").Row} about */
-function wordsOf(block, young, about) {
+/** @param {Block} block @param {State} state @param {import("../store.js").Row} about */
+function wordsOf(block, state, about) {
   const ninth = block.t90 == null ? "" : `, nine tenths after ${seconds(block.t90)}`;
   const spread =
     block.t50 == null ? "" : ` Half of the nodes had it after ${seconds(block.t50)}${ninth}.`;
-  const chain = block.best ? "on the best chain" : young ? "new" : "stale";
+  const chain = state === "best" ? "on the best chain" : state;
   const who = block.miner ? ` by ${block.miner}` : "";
   const data = block.data ? ` Data: “${block.data}”.` : "";
-  const known = `known to ${plural(block.seen ?? 0, "node")}`;
+  const seen = `known to ${plural(block.seen ?? 0, "node")}`;
   const kept = block.sent == null ? "" : ` It was secret for ${seconds(block.sent - block.at)}.`;
   const secret = block.secret ? " It is secret." : kept;
-  return `Height ${block.height}, ${chain}: ${block.id}, mined${who} at ${moment(block.at, about, 3)}, ${known}.${secret}${spread}${data}`;
+  return `Height ${block.height}, ${chain}: ${block.id}, mined${who} at ${moment(block.at, about, 3)}, ${seen}.${secret}${spread}${data}`;
 }

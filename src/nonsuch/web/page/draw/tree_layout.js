@@ -1,13 +1,14 @@
 // @ts-check
 /**
- * The lanes of the blocks in a tree. The best chain is lane 0, a straight line. Each other branch
- * takes the nearest lane that is free at all its heights, and keeps it if possible, so that blocks
- * do not jump.
+ * The lanes of the blocks in a tree. The best chain is lane 0, a straight line, and so are new blocks
+ * on its tip. Each other branch takes the nearest lane that is free at all its heights, and keeps it
+ * if possible, so that blocks do not jump.
  *
  * @typedef {import("../store.js").Row} Block
  */
 
 const LANES = 12; // on each side; further branches share the outermost
+export const LANES_MAX = 2 * LANES + 1;
 
 /**
  * @param {Iterable<Block>} blocks
@@ -37,12 +38,13 @@ export function layOut(blocks, before) {
 }
 
 /**
- * The greatest height of each branch, and the child that continues it after a stale block: the one
- * whose branch is highest.
+ * The greatest height of each branch, and the child that continues it after a stale block or the
+ * best tip: the one whose branch is highest.
  * @param {Block[]} sorted by height
  */
 function heirsOf(sorted) {
   const pale = new Set(sorted.filter((block) => !block.best).map((block) => block.id));
+  const tip = sorted.findLast((block) => block.best)?.id;
   /** @type {Map<string, number>} */
   const reach = new Map();
   /** @type {Map<string, string>} */
@@ -51,7 +53,8 @@ function heirsOf(sorted) {
     if (block.best) continue;
     const own = Math.max(block.height, reach.get(block.id) ?? 0);
     reach.set(block.id, own);
-    if (!pale.has(block.parent) || own < (reach.get(block.parent) ?? 0)) continue;
+    const isOpen = pale.has(block.parent) || block.parent === tip;
+    if (!isOpen || own < (reach.get(block.parent) ?? 0)) continue;
     reach.set(block.parent, own);
     branch.set(block.parent, block.id);
   }

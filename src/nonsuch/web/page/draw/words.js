@@ -2,7 +2,7 @@
 /** Short texts that several views share. */
 
 import { html } from "../dom.js";
-import { seconds, zeroBits, zeroDigits } from "../format.js";
+import { badge, seconds, zeroBits, zeroDigits } from "../format.js";
 
 /** A hash with its leading zeros highlighted, and its leading zero bits. @param {string} digits */
 export function hash(digits) {
@@ -23,6 +23,16 @@ export const node = (colours, name) =>
     html("span", { class: `swatch ${colours.of(name)}`, "aria-hidden": "true" }),
     name || "–",
   );
+
+/** A name in at most this many characters. Of "ADDRESS.garage", only the last part counts.
+ * @param {string} name @param {number} characters */
+export function fitting(name, characters) {
+  if (name.length <= characters) return name;
+  const last = /\.(\D[^.]*)$/.exec(name)?.[1] ?? name;
+  if (last.length <= characters) return last;
+  const isShort = characters < 5 || /\d$/.test(last); // "miner-1" is 1, since "mine…" is any miner
+  return isShort ? badge(last) : `${last.slice(0, characters - 1)}…`;
+}
 
 /** A planned duration: "2 s", not "2.00 s". @param {number} value */
 export const round = (value) => seconds(value).replace(/\.0+ /, " ");

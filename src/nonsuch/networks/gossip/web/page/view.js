@@ -19,7 +19,7 @@ export default {
     [maySteer, "Kill a miner, and restart it later: it gets the blocks that it has missed."],
     "Click a block to see its hash, its time and its finder.",
     "Find a pale block in the tree. It is stale: the others went on behind another one.",
-    "Watch “Nodes agree” while a new block spreads.",
+    "Watch the circles of the nodes move to a new block while it spreads.",
   ],
   draw: (page, root) =>
     chain(page, root, { remark: "Block 0 does not count: only one node searches it." }),

@@ -9,7 +9,7 @@ export default {
   headline: "Peers: a chain with transactions",
   shows: [
     "Peers pass transactions on, put them into blocks, and mine these.",
-    "The flags in the block tree show which block each peer has as its last one.",
+    "The circles in the block tree show which block each peer has as its last one.",
     "If two blocks follow the same one, the branch with more work wins, and the other is stale.",
   ],
   tries: [
@@ -18,7 +18,7 @@ export default {
     [maySteer, "Kill a peer, and restart it later: it gets the blocks that it has missed."],
     "Click a block to see its hash, its time, and how many peers know it.",
     "Find a pale block in the tree. It is stale: the others went on behind another one.",
-    "Watch “Nodes agree” while a new block spreads.",
+    "Watch the circles of the nodes move to a new block while it spreads.",
   ],
   draw: (page, root) => chain(page, root, { hasTransactions: true }),
 };

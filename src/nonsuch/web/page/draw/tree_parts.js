@@ -1,0 +1,115 @@
+// @ts-check
+/** What the block tree is made of: a block with its words, and the flags of the nodes on it. */
+
+import { put, say, svg } from "../dom.js";
+import { badge, byName, count, plural } from "../format.js";
+import { fitting } from "./words.js";
+
+/** In em: the smallest letters, and the smallest blocks that hold one, two and three lines. */
+const LETTERS = 0.8;
+export const HOLDS = { badge: 1, height: 2.1, note: 4 };
+/** In em: the flag of one node. If such flags would be smaller, each block has one with a count. */
+export const FLAG = { least: 1, most: 1.55 };
+const CHARACTER = 0.6; // the width of a character, as a part of its font's size
+
+/** @typedef {import("../store.js").Row} Row */
+
+export const makeBlock = () =>
+  svg(
+    "g",
+    {},
+    svg("rect"),
+    ...["height", "finder", "note"].map((name) => svg("text", { class: name, dy: "0.35em" })),
+  );
+
+/**
+ * A square with as many lines as it can hold: its height, its finder, and a note.
+ * @param {Element} group @param {Row} block @param {string} note
+ * @param {number} side @param {number} em both in pixels
+ */
+export function fillBlock(group, block, note, side, em) {
+  const [box, ...texts] = group.children;
+  const [size, corner] = [side.toFixed(1), (-side / 2).toFixed(1)];
+  const isSecret = block.secret || block.sent != null;
+  const rx = (side * (isSecret ? 0.5 : 0.1)).toFixed(1);
+  put(box, { x: corner, y: corner, width: size, height: size, rx });
+  const lines = linesOf(block, note, isSecret ? side * 0.9 : side, side / em, em);
+  let top = -lines.reduce((sum, [, font]) => sum + font, 0) * 0.56;
+  lines.forEach(([words, font], place) => {
+    say(texts[place], words);
+    put(texts[place], { "font-size": font.toFixed(1), y: (top + font * 0.56).toFixed(1) });
+    top += font * 1.12;
+  });
+}
+
+/**
+ * The three lines of a block, each with the size of its font; that of a missing line is 0.
+ * @param {Row} block @param {string} note @param {number} room its width in pixels
+ * @param {number} size its side in em @param {number} em
+ * @returns {[string, number][]}
+ */
+function linesOf({ height, miner, label = miner ?? "" }, note, room, size, em) {
+  const font = (/** @type {string} */ words, /** @type {number} */ most) =>
+    words ? Math.min(most, (room * 0.86) / CHARACTER / words.length) : 0;
+  const none = /** @type {[string, number]} */ (["", 0]);
+  if (size < HOLDS.height) {
+    const mark = miner && size >= HOLDS.badge ? badge(miner) : "";
+    return [none, [mark, font(mark, room * 0.7)], none];
+  }
+  const name = fitting(label, Math.floor(room / (LETTERS * em * CHARACTER)));
+  const finder = name !== label && name === badge(label) ? `by ${name}` : name;
+  const small = (/** @type {string} */ words, /** @type {number} */ part) =>
+    words ? Math.max(LETTERS * em, font(words, room * part)) : 0;
+  const third = size < HOLDS.note ? "" : note;
+  return [
+    [count(height), font(count(height), room * 0.42)],
+    [finder, small(finder, 0.2)],
+    [third, small(third, 0.13)],
+  ];
+}
+
+/**
+ * @typedef {object} Flag
+ * @property {string} key
+ * @property {string} tip the id of its block
+ * @property {number} slot its place in the row on that block; 0 is the middle
+ * @property {string} hue
+ * @property {string} text
+ */
+
+/**
+ * One flag for each node, or one for each block with the number of its nodes.
+ * @param {Map<string, Row[]>} standing the nodes, by their tips
+ * @param {import("../colours.js").Colours} colours
+ * @param {"each" | "words" | "number"} kind
+ * @returns {Flag[]}
+ */
+export function flagsOf(standing, colours, kind) {
+  return [...standing].flatMap(([tip, nodes]) => {
+    const text = kind === "words" ? plural(nodes.length, "node") : count(nodes.length);
+    if (kind !== "each") return [{ key: tip, tip, slot: 0, hue: "many", text }];
+    return nodes
+      .map((node) => node.name)
+      .sort(byName)
+      .map((name, place) => ({
+        key: name,
+        tip,
+        slot: place - (nodes.length - 1) / 2,
+        hue: colours.of(name),
+        text: badge(name),
+      }));
+  });
+}
+
+export const makeFlag = () => svg("g", {}, svg("rect"), svg("text", { dy: "0.35em" }));
+
+/** @param {Element} group @param {Flag} flag @param {number} size in pixels */
+export function fillFlag(group, { hue, text }, size) {
+  const [box, words] = group.children;
+  const font = size * (hue === "many" || text.length < 2 ? 0.76 : 1.2 / text.length);
+  const width = hue === "many" ? Math.max(size, (text.length + 1.4) * font * CHARACTER) : size;
+  put(group, { class: `flag ${hue}` });
+  put(box, { x: -width / 2, y: -size, width, height: size, rx: size / 2 });
+  put(words, { y: -size / 2, "font-size": font.toFixed(1) });
+  say(words, text);
+}
