@@ -37,6 +37,10 @@ class Fact(msgspec.Struct, frozen=True):
     sentence: ClassVar[Sentence | None] = None
     """For dashboards, if the fact changes nothing else there."""
 
+    def for_people(self) -> dict[str, object]:
+        """Values that a log line for people has in place of the fields; None leaves one out."""
+        return {}
+
 
 class Gauge(NamedTuple):
     """Marks a number that rises and falls, or a mapping from the values of `labels` to numbers."""

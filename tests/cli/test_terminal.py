@@ -14,11 +14,13 @@ from rich.console import Console
 from rich.text import Text
 
 import nonsuch
+from nonsuch.chain.facts import BlockAccepted
 from nonsuch.cli import terminal
 from nonsuch.cli.access import Access, Place
 from nonsuch.cli.commands import _complain
 from nonsuch.cli.facts import Listening
 from nonsuch.cli.logs import fact_logger
+from nonsuch.networks.bitcoin.pool import facts as bitcoin
 from nonsuch.networks.pool.cli import submit
 from nonsuch.networks.pool.cli.progress import _describe_job, format_miners, format_silence
 from nonsuch.networks.pool.client import Client
@@ -67,6 +69,34 @@ def test_a_log_for_people_quotes_a_text_whose_end_would_be_unclear(
 def test_a_log_for_people_keeps_the_backslashes_of_a_path(capsys) -> None:
     fact_logger(json=False)(MinerJoined(r"C:\my files\a", "127.0.0.1:1", "a b\\", 1))
     assert r"miner='C:\my files\a' address=127.0.0.1:1 wire='a b\\'" in capsys.readouterr().err
+
+
+@pytest.mark.parametrize(
+    ("fact", "line"),
+    [
+        (bitcoin.NextBlock(2, 4.66e-10, 0, 50 * 10**8), "height=2 transactions=0 reward='50 BTC'"),
+        (
+            bitcoin.NextBlock(2, 1.0161e14, 9, 313_245_678),
+            "difficulty=101,610,000,000,000 transactions=9 reward='3.13245678 BTC'",
+        ),
+        (bitcoin.BestImproved("a", 1.234e-5, True), "difficulty=0.0000123 record_of=pool"),
+        (bitcoin.BlockFound("00", 1, "a", "b", 10**8), "pays=b reward='1 BTC'"),
+        (
+            bitcoin.BlockFound("00", 1, "a", "b", 10**8, {"b": 75 * 10**6, "c": 25 * 10**6}),
+            "parts='b: 0.75 BTC, c: 0.25 BTC'",
+        ),
+        (bitcoin.DifficultyChanged("a", 1e-6), "worker=a difficulty=0.000001"),
+        (BlockAccepted("00", 1), "block=00 height=1 best=yes"),
+    ],
+)
+def test_a_log_for_people_has_no_notation_of_python(capsys, fact: object, line: str) -> None:
+    fact_logger(json=False, verbose=True)(fact)
+    assert capsys.readouterr().err.endswith(f" {line}\n")
+
+
+def test_a_log_for_programs_keeps_the_fields_that_people_get_in_words(capsys) -> None:
+    fact_logger(json=True)(bitcoin.BlockFound("00", 1, "a", "b", 10**8))
+    assert '"reward": 100000000, "parts": {}' in capsys.readouterr().out
 
 
 def test_a_log_in_a_terminal_has_the_same_words_in_colours(monkeypatch: pytest.MonkeyPatch) -> None:

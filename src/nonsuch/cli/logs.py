@@ -2,7 +2,7 @@
 
 The name of the event is that of the fact's class, and the values have the names of its fields, so
 both can be found in the code. Frequent facts, such as a searched shard, are only logged with
---verbose. Log lines for people have local times, those for programs have UTC.
+--verbose. Log lines for people have local times and no empty values; those for programs have UTC.
 """
 
 from __future__ import annotations
@@ -10,6 +10,7 @@ from __future__ import annotations
 import time
 from collections.abc import Callable, Collection
 from datetime import UTC, datetime
+from decimal import Decimal
 from json import JSONEncoder
 
 from nonsuch.cli.terminal import errors, printable
@@ -62,8 +63,12 @@ def _for_programs(fact: object) -> None:
 def _for_people(fact: object) -> None:
     """Write a fact as a line. In a terminal it has colours, and is above the line that changes."""
     parts = [(time.strftime("%H:%M:%S "), "dim"), (event_name(type(fact)), "bold")]
-    for name, value in values_of(fact, MILLISECONDS).items():
-        parts += [(f" {name}", "cyan"), ("=", ""), (_shown(value), "magenta")]
+    values = values_of(fact, MILLISECONDS)
+    if isinstance(fact, Fact):
+        values |= fact.for_people()
+    for name, value in values.items():
+        if text := _worded(value):
+            parts += [(f" {name}", "cyan"), ("=", ""), (_quoted(text), "magenta")]
     if errors.is_terminal:
         from rich.text import Text  # Nodes without a terminal start sooner without it.
 
@@ -72,10 +77,26 @@ def _for_people(fact: object) -> None:
         errors.print("".join(text for text, _style in parts))
 
 
-def _shown(value: object) -> str:
+def _worded(value: object, *, is_inner: bool = False) -> str:
+    """A value without the notation of Python; empty if there is nothing to say."""
+    match value:
+        case None:
+            return ""
+        case bool():
+            return "yes" if value else "no"
+        case float():
+            return f"{Decimal(repr(value)):f}"
+        case dict():
+            items = [f"{key}: {_worded(each, is_inner=True)}" for key, each in value.items()]
+        case list() | tuple():
+            items = [_worded(each, is_inner=True) for each in value]
+        case _:
+            return str(value)
+    return f"({', '.join(items)})" if is_inner else ", ".join(items)
+
+
+def _quoted(value: str) -> str:
     """A value of a log line. Control characters, which a peer's text can have, are replaced."""
-    if not isinstance(value, str):
-        return repr(value)
     text = printable(value)
     if _QUOTED.isdisjoint(text):
         return text

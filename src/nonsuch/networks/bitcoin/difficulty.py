@@ -77,6 +77,13 @@ def plain_digits(number: float) -> str:
     return f"{Decimal(repr(number)):f}"
 
 
+def shown_difficulty(difficulty: float) -> str:
+    """A difficulty for people, never with an exponent: 0.0000123, 12.3 or 1,234."""
+    if difficulty >= 100:
+        return f"{difficulty:,.0f}"
+    return plain_digits(float(f"{difficulty:.3g}"))
+
+
 def read_difficulty(value: float | str) -> float | None:
     """A difficulty that a peer or a person gave, or None if it is impossible.
 

@@ -262,6 +262,11 @@ def about_coins(chain: str) -> str:
     return "" if chain == "main" else f"the chain {chain} is for tests, and its coins have no value"
 
 
+def shown_reward(satoshis: int) -> str:
+    """An amount without zeros at its end: `3.125 BTC`."""
+    return f"{bitcoins(satoshis).rstrip('0').rstrip('.')} BTC"
+
+
 def bitcoins(satoshis: int) -> str:
     """An amount with eight decimal places, as nodes write it."""
     return f"{satoshis // SATOSHIS}.{satoshis % SATOSHIS:08}"

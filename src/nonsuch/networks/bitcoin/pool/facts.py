@@ -5,6 +5,11 @@ from __future__ import annotations
 import msgspec
 
 from nonsuch import reporting
+from nonsuch.networks.bitcoin.difficulty import shown_difficulty
+from nonsuch.networks.bitcoin.template import shown_reward
+
+_REGTEST_BELOW = 1e-9
+"""Only blocks of regtest have a lower difficulty: every second hash meets it."""
 
 
 class Restored(reporting.Fact, frozen=True):
@@ -35,6 +40,12 @@ class NextBlock(reporting.Fact, frozen=True):
     difficulty: float
     transactions: int
     reward: int
+
+    def for_people(self) -> dict[str, object]:
+        """See `Fact`."""
+        is_regtest = self.difficulty < _REGTEST_BELOW
+        needed = None if is_regtest else shown_difficulty(self.difficulty)
+        return {"difficulty": needed, "reward": shown_reward(self.reward)}
 
 
 class NodeLost(reporting.Fact, frozen=True):
@@ -116,6 +127,14 @@ class BestImproved(reporting.Fact, frozen=True):
     difficulty: float
     of_all: bool = False
 
+    def for_people(self) -> dict[str, object]:
+        """See `Fact`."""
+        return {
+            "difficulty": shown_difficulty(self.difficulty),
+            "of_all": None,
+            "record_of": "pool" if self.of_all else "worker",
+        }
+
 
 class WorkerSilent(reporting.Fact, frozen=True):
     """A worker that sent shares has sent none for this time, whether it is connected or not."""
@@ -148,6 +167,11 @@ class BlockFound(_Block, frozen=True):
     pays: str
     reward: int
     parts: dict[str, int] = msgspec.field(default_factory=dict)
+
+    def for_people(self) -> dict[str, object]:
+        """See `Fact`."""
+        parts = {address: shown_reward(part) for address, part in self.parts.items()}
+        return {"reward": shown_reward(self.reward), "parts": parts}
 
 
 class BlockWon(_Block, frozen=True):
