@@ -484,6 +484,7 @@ def bitcoin() -> Tables:
                 "best": 8.1e9,
                 "found": 4,
                 "won": 1,
+                "url": "stratum+tcp://192.168.1.20:3333",
             }
         },
     }

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from itertools import pairwise
 
 import pytest
@@ -82,7 +83,6 @@ def test_a_class_of_thirty_is_one_ranking_at_the_top(stage: Stage, visit: Visit)
     expect(places.nth(5)).to_have_text("6student-294")
     shown = "[...document.querySelectorAll('.panel:not([hidden])')]"
     tops = f"{shown}.map(each => each.getBoundingClientRect().top)"
-    expect(page.get_by_text("To add a miner")).to_be_hidden()
     assert ranking.evaluate(f"own => own.getBoundingClientRect().top === Math.min(...{tops})")
     expect(ranking.get_by_role("status")).to_have_text("student-30 is number 1 of 30.")
     ranking.get_by_role("button", name="student-18").click()
@@ -103,8 +103,34 @@ def test_the_page_says_what_students_type(stage: Stage, visit: Visit) -> None:
     command = "nonsuch bitcoin miner 192.168.1.20 --user NAME"
     stage.tell(STARTED, lesson(0) | {"about": about("bitcoin", reporter="pool", join=command)})
     page = visit()
-    expect(page.get_by_text("To add a miner")).to_have_text(f"To add a miner: {command}")
+    join = page.get_by_role("region", name="Connect a miner")
+    expect(join.get_by_text("On a computer")).to_have_text(f"On a computer: {command}")
     expect(page.get_by_role("region", name="Ranking")).to_be_hidden()
+
+
+def test_the_page_begins_with_the_settings_of_a_miner_and_the_blocks(
+    stage: Stage, visit: Visit
+) -> None:
+    tables = bitcoin()
+    stage.tell(STARTED + 33, tables)
+    page = visit(still=True)
+    join = page.locator("#hero").get_by_role("region", name="Connect a miner")
+    settings = ["stratum+tcp://192.168.1.20:3333", "your Bitcoin address", "x"]
+    expect(join.get_by_role("definition")).to_have_text(settings)
+    blocks = page.locator("#hero .block")
+    expect(blocks.filter(has_text="870,000")).to_contain_text("alice")
+    expect(blocks.filter(has_text="870,001")).to_contain_text(["others", "alice"])
+    expect(blocks.last).to_contain_text("870,004next")
+    page.locator(".block.stale", has_text="870,002").click()
+    expect(page.locator("#hero .detail")).to_contain_text("was refused: bad-txns")
+
+    totals = {**tables["bitcoin_totals"]["totals"], "chain": "regtest", "difficulty": 4.66e-10}
+    slow = {**tables["workers"]["alice"], "difficulty": 5.8e-7, "best": 9.1e-7}
+    changed: Tables = {"bitcoin_totals": {"totals": totals}, "workers": {"alice": slow}}
+    stage.tell(STARTED + 34, changed | {"about": about("bitcoin", virtual=True)})
+    expect(page.get_by_role("group", name="Workers")).to_contain_text("0.00000058")
+    expect(join).to_be_hidden()
+    expect(page.locator("body")).not_to_contain_text(re.compile(r"\de[-+]\d"))
 
 
 COVERED = """circles => {

@@ -35,9 +35,11 @@ function digitsFor(value) {
   return size >= 99.95 ? 0 : size >= 9.995 ? 1 : 2;
 }
 
-/** A difficulty: 0.00123 -> "0.00123", 146e12 -> "146 T". @param {number} value */
-export const difficulty = (value) =>
-  value < 1 ? String(Number(value.toPrecision(3))) : short(value);
+const SMALL = new Intl.NumberFormat("en", { maximumSignificantDigits: 3 });
+
+/** A difficulty, never with an exponent: 1.23e-7 -> "0.000000123", 146e12 -> "146 T".
+ * @param {number} value */
+export const difficulty = (value) => (value < 1 ? SMALL.format(value) : short(value));
 
 /** Hashes a second. @param {number | null | undefined} value */
 export function rate(value) {

@@ -17,10 +17,11 @@ from msgspec import Struct
 
 from nonsuch.cli import options
 from nonsuch.cli.facts import Stopped
-from nonsuch.cli.joining import Way, joined
+from nonsuch.cli.joining import Way, is_for_people, joined
 from nonsuch.cli.logs import Logger, fact_logger
 from nonsuch.cli.options import flag, option
 from nonsuch.cli.serving import connections_possible, new_rng, open_journal, origin_seconds
+from nonsuch.cli.terminal import errors
 from nonsuch.cli.watching import Page, Watching, dashboard_token
 from nonsuch.live.children import Child, Children
 from nonsuch.live.driver import Node
@@ -39,7 +40,7 @@ from nonsuch.networks.bitcoin.pool.settings import CONNECTIONS_MAX, PoolSettings
 from nonsuch.node import Backoff
 from nonsuch.protocols import services
 from nonsuch.system.loops import run_in_loop
-from nonsuch.text.addresses import Place
+from nonsuch.text.addresses import Place, is_loopback
 
 OWN_MINER = "built-in"
 """The user name of the miner that --miner starts."""
@@ -123,7 +124,7 @@ def bitcoin(
             None if headless else dashboard,
             Page("bitcoin", "pool", "pool", TITLE, host, token, json=json),
             own,
-            look=lambda now: [core.statistics(now), core.week(now)],
+            look=lambda now: [core.statistics(now), core.week(now), *versions.urls],
             is_optional=True,
         )
         return run_pool(
@@ -131,6 +132,7 @@ def bitcoin(
             core,
             own,
             versions.run,
+            _tell_settings,
             lambda _node: chain.keep(),
             *([own.run] if miner else []),
             listener=versions.listener(host, port),
@@ -139,6 +141,16 @@ def bitcoin(
         )
     finally:
         run_in_loop(chain.close())
+
+
+async def _tell_settings(node: Node) -> None:
+    """Print what a miner on this machine needs. If others can connect, `joined` tells them."""
+    place = Place(*node.addresses[0])
+    if is_for_people() and is_loopback(place.host):
+        errors.print(
+            f"nonsuch: give a miner the address stratum+tcp://{place}, any user name and any"
+            " password"
+        )
 
 
 class _OwnMiner:
@@ -172,6 +184,8 @@ class _OwnMiner:
                 self._has_ended, began = False, clock()
                 await children.start(child)
                 await self._until(lambda: self._miners > 1 or self._has_ended)
+                if not self._has_ended and is_for_people():
+                    errors.print(f"nonsuch: the {OWN_MINER} miner pauses while another one is here")
                 await children.stop(child.name)
                 if clock() - began > AGAIN_SECONDS_MAX:
                     backoff.reset()

@@ -27,12 +27,13 @@ from nonsuch.live.driver import Node
 from nonsuch.live.files import state_folder, write_private_once
 from nonsuch.live.sockets.interfaces import own_addresses
 from nonsuch.live.tcp import Listener
+from nonsuch.networks.bitcoin.pool.statistics import PoolUrl
 from nonsuch.networks.bitcoin.stratum import PoolWire
 from nonsuch.networks.bitcoin.stratum2 import keys
 from nonsuch.networks.bitcoin.stratum2.channels import UNREAD_BYTES_MAX
 from nonsuch.node import Wire
 from nonsuch.system.privacy import private_folder
-from nonsuch.text.addresses import ANY_ADDRESS, THIS_MACHINE, is_loopback
+from nonsuch.text.addresses import ANY_ADDRESS, THIS_MACHINE, Place, is_loopback
 
 FILE_NAME = "stratum2.key"
 
@@ -73,7 +74,7 @@ class Versions:
     """The versions of Stratum on a pool's port. Raises `LocalError` if its key cannot be used.
 
     Stratum V2 needs its extra, and a port without `tls`. `key` is then the public key as people
-    type it, and otherwise empty.
+    type it, and otherwise empty. `urls` has the address for Stratum v1 once the pool listens.
     """
 
     def __init__(
@@ -86,6 +87,7 @@ class Versions:
         self._log = log
         self._tls = tls
         self._public = b""
+        self.urls: tuple[PoolUrl, ...] = ()
         self._wire: Callable[[], Wire] = PoolWire
         self._prepare: Callable[[int], bool] | None = None
         if tls is not None:
@@ -114,18 +116,21 @@ class Versions:
         return Listener(host, port, self._wire, self._tls, UNREAD_BYTES_MAX)
 
     async def run(self, node: Node) -> None:
-        """Beside the pool: tell its address for Stratum V2, and make keys for handshakes."""
+        """Beside the pool: tell its addresses, and make keys for handshakes."""
+        host, port = node.addresses[0]
+        if host in ANY_ADDRESS:
+            host = next((each.address for each in own_addresses(host)), THIS_MACHINE)
+        scheme = "stratum+tcp" if self._tls is None else "stratum+tcps"
+        self.urls = (PoolUrl(f"{scheme}://{Place(host, port)}"),)
         if self._prepare is None:
             return
-        self._tell(*node.addresses[0])
+        self._tell(host, port)
         while True:
             wants_more = self._prepare(KEYS_AT_ONCE)
             await asyncio.sleep(PREPARE_SECONDS if wants_more else REST_SECONDS)
 
     def _tell(self, host: str, port: int) -> None:
         """Log the address, and print the settings of a device."""
-        if host in ANY_ADDRESS:
-            host = next((each.address for each in own_addresses(host)), THIS_MACHINE)
         self._log(Stratum2Served(str(keys.PoolAddress(host, port, self._public)), self.key))
         if is_for_people() and not is_loopback(host):
             errors.print(

@@ -28,6 +28,7 @@ from nonsuch.cli.serving import (
 from nonsuch.cli.terminal import live_line
 from nonsuch.errors import LocalError, check_text
 from nonsuch.live.tcp import Address
+from nonsuch.networks.bitcoin.difficulty import shown_difficulty
 from nonsuch.networks.bitcoin.miner.link import Login
 from nonsuch.networks.bitcoin.miner.miner import Miner
 from nonsuch.networks.bitcoin.miner.tally import MinerStatistics
@@ -172,11 +173,7 @@ def _line(now: MinerStatistics, place: Place) -> str:
     parts = [format_rate(now.rate), f"{format_count(now.accepted)} accepted"]
     if refused := now.stale + sum(now.refused.values()):
         parts.append(f"{format_count(refused)} refused")
-    parts.append(f"difficulty {_difficulty(now.difficulty)}")
+    parts.append(f"difficulty {shown_difficulty(now.difficulty)}")
     if now.best:
-        parts.append(f"best {_difficulty(now.best)}")
+        parts.append(f"best {shown_difficulty(now.best)}")
     return " · ".join(parts)
-
-
-def _difficulty(number: float) -> str:
-    return format_count(round(number)) if number >= 100 else f"{number:.3g}"

@@ -17,9 +17,10 @@ import re
 import msgspec
 
 from nonsuch.networks.bitcoin.cli.access import NodeAwaited
+from nonsuch.networks.bitcoin.difficulty import shown_difficulty
 from nonsuch.networks.bitcoin.pool import facts
 from nonsuch.networks.bitcoin.template import about_coins, bitcoins
-from nonsuch.networks.bitcoin.web.picture import shown_difficulty, shown_worker
+from nonsuch.networks.bitcoin.web.picture import shown_worker
 from nonsuch.text.words import format_count
 
 HELD_SECONDS = 60.0

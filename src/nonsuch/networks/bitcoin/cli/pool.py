@@ -135,7 +135,7 @@ def pool(
         dashboard,
         Page("bitcoin", "pool", "pool", title, host, token, json=json),
         notifying.log,
-        look=lambda now: [core.statistics(now), core.week(now)],
+        look=lambda now: [core.statistics(now), core.week(now), *versions.urls],
     )
     return run_pool(
         source,

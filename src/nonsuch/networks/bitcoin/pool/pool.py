@@ -32,7 +32,7 @@ from nonsuch.core import Server
 from nonsuch.errors import LocalError
 from nonsuch.networks.bitcoin import messages
 from nonsuch.networks.bitcoin.block import HashShare
-from nonsuch.networks.bitcoin.difficulty import share_difficulty
+from nonsuch.networks.bitcoin.difficulty import share_difficulty, shown_difficulty
 from nonsuch.networks.bitcoin.messages import Code
 from nonsuch.networks.bitcoin.node import BlockJudged, ChainTold, NewTemplate, NodeTold
 from nonsuch.networks.bitcoin.pool import facts
@@ -297,7 +297,9 @@ class Pool(Server[Session]):
             reached = share_difficulty(find.rank)
             kind = EasyBlock if is_block and isinstance(channel, NumberedChannel) else ShareRefusal
             raise kind(
-                Code.LOW_DIFFICULTY, f"difficulty {reached:.3g} is below {terms.difficulty:.3g}"
+                Code.LOW_DIFFICULTY,
+                f"difficulty {shown_difficulty(reached)} is below"
+                f" {shown_difficulty(terms.difficulty)}",
             )
         if is_block:
             self._blocks.offer(find)

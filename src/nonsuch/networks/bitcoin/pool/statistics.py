@@ -127,6 +127,12 @@ class PoolWeek(msgspec.Struct, frozen=True):
     workers: dict[str, tuple[float, ...]]
 
 
+class PoolUrl(msgspec.Struct, frozen=True):
+    """What people type into a device that is to mine for the pool."""
+
+    url: str
+
+
 _WORKER = ("address", "worker")
 
 

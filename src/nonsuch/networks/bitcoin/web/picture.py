@@ -11,18 +11,20 @@ from __future__ import annotations
 import re
 from collections import Counter
 
+from nonsuch.networks.bitcoin.difficulty import shown_difficulty
 from nonsuch.networks.bitcoin.pool import facts
 from nonsuch.networks.bitcoin.pool.report import SHARED_SHOWN_MAX
 from nonsuch.networks.bitcoin.pool.statistics import (
     BlockStatistics,
     MinerStatistics,
     PoolStatistics,
+    PoolUrl,
     PoolWeek,
     Sharing,
     WorkerStatistics,
 )
 from nonsuch.networks.bitcoin.pool.workers import WEEKS_MAX
-from nonsuch.networks.bitcoin.template import SATOSHIS
+from nonsuch.networks.bitcoin.template import shown_reward
 from nonsuch.networks.bitcoin.web import rows
 from nonsuch.text.words import format_count, format_rate, plural
 from nonsuch.web.observations import Observation
@@ -179,7 +181,7 @@ class BitcoinPart(Part):
 
     def _block_won(self, now: Observation, fact: facts.BlockWon) -> None:
         row = self._judged(fact, "won")
-        worth = "" if row.reward is None else f", worth {row.reward / SATOSHIS:.4g} BTC"
+        worth = "" if row.reward is None else f", worth {shown_reward(row.reward)}"
         text = f"{row.worker} won block {fact.height:,}{worth}."
         self._board.tell_frequent(now, row.worker, text, "blocks were won")
 
@@ -261,6 +263,9 @@ class BitcoinPart(Part):
         self._show_nodes(now, miners)
         if fact.sharing is not None:
             self._show_sharing(fact.sharing)
+
+    def _url(self, now: Observation, fact: PoolUrl) -> None:
+        self.totals.change().url = fact.url
 
     def _show_sharing(self, sharing: Sharing) -> None:
         """Show how miners share the next block."""
@@ -389,8 +394,3 @@ def shown_worker(worker: str) -> str:
 def _about(rate: float) -> float:
     """An estimated rate: two digits are enough."""
     return float(f"{rate:.2g}")
-
-
-def shown_difficulty(difficulty: float) -> str:
-    """A difficulty in a sentence: 0.0012 or 1,234."""
-    return f"{difficulty:,.0f}" if difficulty >= 1 else f"{difficulty:.2g}"

@@ -71,7 +71,8 @@ class BitcoinTotals(msgspec.Struct):
 
     `trouble` is what has been wrong with the Bitcoin node since `trouble_since`. It is empty if the
     node answers. `best` is the difficulty of the best share. If miners share a block, they are paid
-    for the last `share_window` hashes, of which the part `share_filled` is done.
+    for the last `share_window` hashes, of which the part `share_filled` is done. Miners connect to
+    `url`, which is empty unless the pool's own process serves the page.
     """
 
     chain: str = ""
@@ -89,3 +90,4 @@ class BitcoinTotals(msgspec.Struct):
     won: int = 0
     share_window: float = 0.0
     share_filled: float = 0.0
+    url: str = ""

@@ -4,7 +4,6 @@
 import { html, panel, put, say, svg, sync, table, tableLine } from "nonsuch/dom.js";
 import {
   amount,
-  badge,
   byName,
   count,
   difficulty,
@@ -20,13 +19,14 @@ import { linear, ticks } from "nonsuch/scale.js";
 import { bars, figures, plot } from "nonsuch/draw/plot.js";
 import { rates } from "nonsuch/draw/rates.js";
 import { shares } from "nonsuch/draw/shares.js";
-import { node } from "nonsuch/draw/words.js";
+import { fitting, node } from "nonsuch/draw/words.js";
+import { latest } from "./latest.js";
 import { ranking } from "./ranking.js";
 import { sharing } from "./sharing.js";
 import { week } from "./week.js";
 import { bitcoins, shortAddress, unlisted } from "./words.js";
 
-const MARGIN = { top: 10, right: 12, bottom: 26, left: 58 };
+const MARGIN = { top: 10, right: 12, bottom: 26, left: 72 };
 const HEIGHT = 200;
 const BARS_MOST = 12;
 const BARS_LEAST = 6; // with fewer workers, the bars do not become wider
@@ -65,16 +65,8 @@ const OUTCOMES = {
 export function bitcoin(page, root) {
   const { store } = page;
   const trouble = html("p", { class: "notice", hidden: true });
-  const command = html("code");
-  const join = html("p", { class: "join", hidden: true }, "To add a miner: ", command);
-  const summary = figures([
-    "Hash rate",
-    "Next block",
-    "Difficulty",
-    "Reward",
-    "Shares",
-    "Blocks won",
-  ]);
+  const picture = latest(page);
+  const summary = figures(["Blocks won", "Shares", "Best share", "A block needs"]);
   const ranks = ranking(page);
   const speeds = rates(page);
   const best = bestShares(page);
@@ -90,13 +82,9 @@ export function bitcoin(page, root) {
     panel("Best shares", best.root),
   );
   const panels = [ranks, speeds, friends, best, workers, days, blocks, finders];
-  root.append(trouble, join, ranks.root, summary.root, friends.root, pair, workers.root, days.root);
+  root.append(trouble, ranks.root, summary.root, friends.root, pair, workers.root, days.root);
   root.append(blocks.root, finders.root);
-  return paced(page.ask, READABLE_SECONDS, (changes) => {
-    if (changes.any("about")) {
-      join.hidden = !store.about.join;
-      say(command, store.about.join ?? "");
-    }
+  const slow = paced(page.ask, READABLE_SECONDS, (changes) => {
     if (changes.any("bitcoin_totals", "pool_totals")) {
       const { won, trouble: why, trouble_since: since } = store.totals("bitcoin");
       trouble.hidden = !why;
@@ -107,21 +95,22 @@ export function bitcoin(page, root) {
     }
     for (const each of panels) each.draw(changes);
   });
+  return (changes, elapsed) => {
+    slow(changes);
+    return picture(changes, elapsed);
+  };
 }
 
 /** @param {import("nonsuch/store.js").Store} store @param {import("nonsuch/draw/plot.js").Figures} tiles */
 function summarise(store, tiles) {
-  const { miners = 0, rate: fast = 0 } = store.totals("pool");
   const all = store.totals("bitcoin");
-  const chain = all.chain === "main" ? "mainnet" : all.chain;
-  tiles.set("Hash rate", fast ? rate(fast) : "–", `estimated, ${plural(miners, "miner")}`);
   const { shares: accepted = 0, stale = 0, refused = 0 } = all;
   tiles.set("Shares", amount(accepted), `${amount(stale)} stale, ${amount(refused)} refused`);
   tiles.set("Blocks won", count(all.won ?? 0), `${count(all.found ?? 0)} found`);
-  if (!all.height) return tiles.set("Next block", "–", "no answer yet");
-  tiles.set("Next block", count(all.height), chain ? `on ${chain}` : "");
-  tiles.set("Difficulty", difficulty(all.difficulty), "of the next block");
-  tiles.set("Reward", bitcoins(all.reward, 3), plural(all.transactions, "transaction"));
+  tiles.set("Best share", all.best ? difficulty(all.best) : "–", "its difficulty");
+  if (!all.height || !all.chain) tiles.set("A block needs", "–", "no answer yet");
+  else if (all.chain === "regtest") tiles.set("A block needs", "any share", "on a chain for tests");
+  else tiles.set("A block needs", difficulty(all.difficulty), "this difficulty");
 }
 
 /** The time of day, and before today also the date.
@@ -161,7 +150,7 @@ function bestShares(page) {
     const due = changes.any("workers", "nodes", "bitcoin_totals", "pool_totals");
     if (!due && !chart.resized()) return;
     const { chain, difficulty: needed } = store.totals("bitcoin");
-    const block = chain === "regtest" ? 0 : needed || 0; // there, every share is far above it
+    const block = !chain || chain === "regtest" ? 0 : needed || 0; // there, every share is far above it
     const best = [...store.table("workers")]
       .filter(([, worker]) => worker.best > 0)
       .sort(([, left], [, right]) => right.best - left.best)
@@ -192,7 +181,7 @@ function bestShares(page) {
     chart.bottom(
       best.map((_, index) => index),
       (index) => x(index + 0.5),
-      (index) => fitting(best[index][0], room),
+      (index) => fitting(best[index][0], Math.floor(room / CHARACTER_PIXELS)),
     );
     say(caption, whole(outlook(store)));
     const words = best.map(([name, worker]) => `${name} ${difficulty(worker.best)}`).join(", ");
@@ -206,22 +195,12 @@ function bestShares(page) {
 function outlook(store) {
   const { chain, height, difficulty: block } = store.totals("bitcoin");
   const fast = store.totals("pool").rate;
-  if (!height) return "The Bitcoin node has not described a block yet.";
+  if (!height || !chain) return "The Bitcoin node has not described a block yet.";
   if (chain === "regtest") return "On regtest, any share can become a block.";
   const line = `The dashed line is a block: difficulty ${difficulty(block)}.`;
   return fast > 0
     ? `${line} At this speed, one takes ${lasting((block * HASHES) / fast)} on average.`
     : line;
-}
-
-/** The last part of a worker's name, as far as there is room.
- * @param {string} name @param {number} room */
-function fitting(name, room) {
-  const last = name.split(".").at(-1) || name;
-  const characters = Math.floor(room / CHARACTER_PIXELS);
-  if (last.length <= characters) return last;
-  const isShort = characters < 5 || /\d$/.test(last); // "miner-1" is 1, since "mine…" is any miner
-  return isShort ? badge(last) : `${last.slice(0, characters - 1)}…`;
 }
 
 /** What the next block pays a worker: a part to its address if miners share it, otherwise the address.

@@ -12,7 +12,7 @@ export default {
   shows: [
     "The pool gets the next block from a Bitcoin node, and all miners search for its nonce.",
     "A share is a hash that is low, but seldom low enough for a block. It proves a miner’s work.",
-    "The table of blocks says who found each one, and whom it paid.",
+    "The row of blocks shows the finder of each one, and the next block at its end.",
   ],
   tries: [
     [maySteer, "Click “Reorganise the chain”: the finders of the last blocks lose their rewards."],
