@@ -78,7 +78,7 @@ def test_axe_finds_nothing_serious_and_nothing_is_cut_off_however_narrow_the_pag
 def test_nor_of_a_menu_an_error_and_a_lost_connection(stage: Stage, visit: Visit) -> None:
     stage.tell(STARTED + 33, pool())
     page = visit(width=400, still=True, anew=True)
-    page.get_by_role("button", name="Restore all links").click()
+    page.get_by_role("button", name="Record").click()
     expect(page.locator("#answer")).to_be_visible()
     page.get_by_role("button", name="Actions for miner-2").click()
     expect(page.get_by_role("menu")).to_be_visible()

@@ -7,8 +7,9 @@ from http import HTTPStatus
 import pytest
 from playwright.sync_api import Page, expect
 
+from nonsuch.web.rows import Weight
 from tests.browser.conftest import Visit
-from tests.browser.pictures import STARTED, about, chain, coordinator, node, pool, race, told
+from tests.browser.pictures import STARTED, about, chain, node, pool, race, told
 from tests.browser.stage import Row, Stage
 
 
@@ -46,6 +47,7 @@ def test_a_lost_connection_is_said_and_comes_back(stage: Stage, visit: Visit) ->
     stage.hang_up()
     notice = page.get_by_text("The connection is lost.")
     expect(notice).to_be_visible()
+    assert "Live" not in page.locator("#connection").inner_text()
     stage.tell(STARTED + 60, {"told": told((60, "", "While nobody looked.", "info"))})
     stage.come_back()
     expect(notice).to_be_hidden()
@@ -341,26 +343,87 @@ def test_many_nodes_can_be_searched(stage: Stage, visit: Visit) -> None:
     expect(page.locator(".nodes li")).to_have_count(11)
 
 
-COUNT_SPOKEN = """() => {
-    window.began = performance.now();
-    window.spoken = 0;
-    new MutationObserver(changes => window.spoken += changes.length)
-        .observe(document.querySelector('[role=log]'), { childList: true, subtree: true });
+# The sentence at the top.
+
+ROUTINE, NOTABLE, MAJOR, ASKED = map(int, Weight)
+
+CHOSEN = """async events => {
+    const choice = new (await import('/panels/news.js')).Choice();
+    const shown = [];
+    for (let tenth = 0; tenth <= 200; tenth++) {
+        for (const [at, text, weight, kind] of events)
+            if (Math.round(at * 10) === tenth) choice.offer({ key: text, weight, kind }, at);
+        choice.advance(tenth / 10);
+        if (choice.shown.key !== shown.at(-1)?.[1]) shown.push([tenth / 10, choice.shown.key]);
+    }
+    return shown;
 }"""
+"""When which sentence comes to the top within 20 s."""
 
 
-def test_only_a_few_events_a_second_are_spoken(stage: Stage, visit: Visit) -> None:
-    stage.tell(STARTED, coordinator())
-    page = visit(anew=True)
-    page.evaluate(COUNT_SPOKEN)
-    for number in range(40):
-        at = STARTED + 100 + number
-        row = {"at": at, "node": "", "text": f"Event {number}.", "kind": "info", "until": at}
-        stage.tell(at, {"told": {str(100 + number): row}})
-    expect(page.get_by_role("log")).to_contain_text("Event 39.")
-    expect(page.locator(".told li").first).to_contain_text("Event 39.")
-    spoken, seconds = page.evaluate("[spoken, (performance.now() - began) / 1000]")
-    assert spoken <= 1 + seconds / 2.99, "one at once, and then one in 3 s"
+def test_an_important_sentence_stays_and_none_flickers(stage: Stage, visit: Visit) -> None:
+    stage.tell(STARTED, pool())
+    page = visit()
+
+    def chosen(*events: tuple[object, ...]) -> dict[float, str]:
+        return dict(page.evaluate(CHOSEN, [list(each) for each in events]))
+
+    lies, caught = (0, "lies", ASKED, "fault"), (0, "caught", MAJOR)
+    assert chosen(lies, caught, (0, "hung up", ROUTINE)) == {0: "lies", 3: "caught"}
+    blocks = [(tenth / 10, f"block {tenth}", ROUTINE) for tenth in range(200)]
+    assert list(chosen(*blocks)) == [0, 3, 6, 9, 12, 15, 18]
+    assert list(chosen(caught, *blocks)) == [0, 10, 13, 16, 19]
+    assert chosen(caught, (1, "answer", NOTABLE), *blocks)[7] == "answer"
+    assert chosen(caught, (1, "killed", ASKED, "fault")) == {0: "caught", 1: "killed"}
+    assert chosen((0, "mended", ASKED, "info"), (1, "reorganised", NOTABLE))[3] == "reorganised"
+    goes_on = [(second, "caught", MAJOR) for second in range(20)]
+    assert chosen(*goes_on, (2, "answer", NOTABLE))[7] == "answer"
+
+
+def _caught() -> dict[str, Row]:
+    sentences = told(
+        (1, "b", "b joined the pool.", "info"),
+        (20, "b", "b was caught cheating: it left out 17 shares.", "fault"),
+        (20.5, "b", "b lost the pool: it hung up.", "bad"),
+    )
+    return sentences | {"2": {**sentences["2"], "weight": MAJOR}}
+
+
+@pytest.mark.parametrize("width", [390, 1280])
+def test_what_has_just_happened_stays_in_view_and_is_announced_once(
+    stage: Stage, visit: Visit, width: int
+) -> None:
+    stage.tell(STARTED + 19, pool() | {"told": told((1, "b", "b joined the pool.", "info"))})
+    page = visit(width=width)
+    page.get_by_role("button", name="Actions for miner-2").click()
+    page.get_by_role("menuitem", name="Make it lie").click()
+    assert stage.next_asked() == ("/api/nodes/miner-2/lie", {})
+    stage.tell(STARTED + 21, {"told": {key: _caught()[key] for key in "23"}})
+    expect(page.get_by_role("log")).to_have_text("b was caught cheating: it left out 17 shares.")
+    expect(page.locator("#answer")).to_be_hidden()
+    page.evaluate("scrollTo(0, document.body.scrollHeight)")
+    box = page.locator("#news").bounding_box()
+    page.evaluate("scrollTo(0, 0)")
+    assert box is not None
+    assert box["y"] == 0
+    assert box["height"] < 80
+
+
+def test_the_sentence_follows_a_replay_and_shows_its_age(stage: Stage, visit: Visit) -> None:
+    replayed = {"replay": True, "begin": STARTED, "end": STARTED + 900, "paused": True}
+    tables = pool() | {"about": about("pool", **replayed), "told": _caught()}
+    stage.tell(STARTED + 22, tables)
+    page = visit()
+    sentence, age = page.get_by_role("log"), page.locator("#news .age")
+    expect(sentence).to_contain_text("b was caught cheating")
+    expect(age).to_be_hidden()
+    stage.seek(STARTED + 200, tables)
+    expect(age).to_have_text("3 min ago")
+    expect(sentence).to_contain_text("b was caught cheating")
+    stage.seek(STARTED + 2, tables | {"told": {"1": _caught()["1"]}})
+    expect(sentence).to_have_text("b joined the pool.")
+    stage.seek(STARTED, tables | {"told": {}})
+    expect(sentence).to_have_text("Nothing has happened yet.")
 
 
 # A replay.

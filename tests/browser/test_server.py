@@ -135,7 +135,7 @@ def test_a_pool_is_watched_and_a_miner_killed(chromium: Browser) -> None:
         expect(page.get_by_text("miner-2 has 1 shard")).to_be_visible()
         page.get_by_role("button", name="Actions for miner-2").click()
         page.get_by_role("menuitem", name="Kill").click()
-        expect(page.get_by_role("status").get_by_text("miner-2 was killed.")).to_be_visible()
+        expect(page.get_by_role("log")).to_contain_text("miner-2 was killed")
         expect(page.locator(".nodes li", has_text="miner-2")).to_contain_text("dead")
         for observation in _story()[-6:]:
             call(lambda told=observation: pool.feed.observe(told))  # type: ignore[misc]

@@ -121,6 +121,34 @@ async def test_a_lying_miner_is_caught_and_stays_away_for_a_while(tmp_path: Path
     assert not pool.node("miner-2").lies
 
 
+@pytest.mark.parametrize(
+    ("network", "liar", "note"),
+    [
+        ("pool", "miner-2", "It is out of the pool for cheating."),
+        ("gossip", "node-2", "The other nodes refuse its blocks."),
+        ("peer", "peer-2", "The other peers refuse its blocks."),
+        ("coordinator", "agent-2", "The coordinator refuses its answers."),
+        ("bitcoin", "miner-2", "The pool refuses its shares."),
+    ],
+)
+async def test_a_caught_liar_outweighs_its_side_effects_and_rows_say_what_holds_now(
+    tmp_path: Path, network: str, liar: str, note: str
+) -> None:
+    seen = await watched(network, 3, tmp_path)
+    nodes = seen.fleet.feed.picture.board.nodes.rows.values()
+    seen.pass_time(5)
+    await seen.fleet.lie(liar)
+    caught = seen.pass_until(f"{liar} was caught")
+    seen.pass_time(5)
+    asked, found = (told for told in seen.told if told.weight > rows.Weight.NOTABLE)
+    assert asked.text.startswith(f"{liar} lies from now on")
+    assert found is caught
+    assert {row.name: row.note for row in nodes if row.note} == {liar: note}
+    await seen.fleet.restart(liar)
+    seen.pass_time(5)
+    assert not any(row.note for row in nodes)
+
+
 async def test_a_frozen_pool_goes_on_when_it_thaws(tmp_path: Path) -> None:
     pool = await watched("pool", 2, tmp_path)
     pool.pass_time(5)

@@ -172,6 +172,14 @@ async def test_there_is_room_for_so_many(feed: Feed) -> None:
     feed.join()
 
 
+async def test_a_browser_that_comes_to_a_quiet_network_gets_the_present_time(feed: Feed) -> None:
+    now = 100.0
+    feed = Feed(feed.picture, clock=lambda: now)
+    feed.whole()
+    now = 700.0
+    assert msgspec.json.decode(feed.whole())["at"] == 700
+
+
 async def test_the_whole_picture_is_encoded_once_for_browsers_that_come_together(
     feed: Feed,
 ) -> None:

@@ -87,7 +87,8 @@ def test_a_node_lives_and_dies() -> None:
     expected = ["starting", "up", "frozen", "up", "cut", "up", "dead", "starting", "dead"]
     assert states == expected
     assert (story.nodes["a"].address, story.nodes["a"].rate) == ("127.0.0.1:5000", 1e6)
-    assert story.nodes["a"].note == story.told[-1] == "a ended by itself: exit code 2"
+    assert story.told[-1] == "a ended by itself: exit code 2"
+    assert story.nodes["a"].note == "It does not run: exit code 2"
 
 
 def test_whatever_a_node_tells_says_that_it_runs() -> None:
@@ -252,7 +253,7 @@ def test_a_miner_is_killed_and_its_leases_go_back() -> None:
     story.tells("pool", pool.LeaseLost("miner-2", "left", JOB, 500, 999))
     story.tells("pool", pool.MinerLeft("miner-2", "connection lost", 2, 1))
     sentence = "miner-2 was killed: its 2 leases went back into the queue."
-    assert story.told[-1] == story.nodes["miner-2"].note == sentence
+    assert story.told[-1] == sentence
     assert {state for _, _, state, _ in shards(story)} == {"returned"}
     # A stranger's miner that leaves is told of by the pool alone.
     story.tells("pool", pool.MinerJoined("elsewhere", "10.0.0.1:1", "LiteMiner", 2))
@@ -278,7 +279,8 @@ def test_a_cheat_is_caught_and_its_work_done_again() -> None:
     ]
     assert story.told[-2:] == [
         "miner-1 scanned nonces 0–499 again: miner-2 had left out 17 shares.",
-        "miner-2 was caught cheating: left out 17 shares; 500 nonces of its are searched again.",
+        "miner-2 was caught cheating: left out 17 shares;"
+        " 500 nonces that it reported are searched again.",
     ]
 
 
@@ -341,11 +343,14 @@ def test_a_liar_that_comes_back_is_counted_and_fills_no_page() -> None:
     for _ in range(5):
         deceived.is_lied_to()
         story.tells("miner-2", pool.ConnectionLost("the pool hung up"), after=0.1)
-    joined, caught, lost = story.told[before:]
+    joined, caught = story.told[before:]
     assert joined == "miner-2 joined the pool 5 times."
     assert caught.startswith("miner-2 was caught cheating 5 times; the last: ")
-    assert lost == "miner-2 lost the pool 5 times: the pool hung up."
-    assert story.nodes["miner-2"].note == "miner-2 lost the pool: the pool hung up."
+    assert story.nodes["miner-2"].note == "It is out of the pool for cheating."
+    story.tells("pool", pool.MinerJoined("miner-2", "10.0.0.1:1", "nonsuch", 1))
+    assert story.nodes["miner-2"].note == ""
+    story.tells("miner-2", pool.ConnectionLost("the pool hung up"))
+    assert story.told[-1] == "miner-2 lost the pool: the pool hung up."
 
 
 def test_the_number_of_nodes_is_told_if_one_joins_and_not_if_several_do() -> None:
@@ -592,7 +597,7 @@ def test_wins_are_one_sentence_until_something_else_is_told() -> None:
         "Node2 was killed.",
         "397 races were won; the last: Node1 won the race for 'pay'.",
     ]
-    assert story.nodes["Node1"].note == "Node1 won the race for 'pay'."
+    assert [*story.table("told", rows.Told).values()][-1].last == "Node1 won the race for 'pay'."
 
 
 def test_the_node_that_reports_joining_nodes_is_the_keeper() -> None:

@@ -229,9 +229,7 @@ def test_a_liar_among_two_hundred_is_one_sentence() -> None:
         "199 nodes were sent nonsense by node-0:"
         " the hash 02c0c0c0c0… is above the target 00000000ffffff…",
     ]
-    # Each node's own note is about that node.
-    note = picture.board.nodes.rows["node-5"].note
-    assert note.startswith("node-5 was sent nonsense by node-0: the hash")
+    assert not any(row.note for row in picture.board.nodes.rows.values())
 
 
 def test_a_dead_coordinator_behind_a_relay_is_one_sentence() -> None:

@@ -330,6 +330,7 @@ class Controlled(Fleet, ABC):
             if self._cut:
                 self._do_isolate(self._cut)
             self._describe(full=self._coming.is_full())
+            self.tell(fleet.Asked(f"{member.name} was added."))
         return f"{member.name} was started."
 
     async def lose(self, share: float) -> str:

@@ -40,6 +40,9 @@ CLIENTS_MAX = 500
 CLIENT_MESSAGES_MAX = 100
 """Five seconds of patches. For a client that is further behind, a reset is cheaper."""
 
+WHOLE_SECONDS = 2.0
+"""How old the time in a reset may be."""
+
 HEARTBEAT = b": beat\n\n"
 
 
@@ -165,6 +168,7 @@ class Feed:
         self._clients_max = clients_max
         self._number = 0
         self._whole: bytes | None = None
+        self._whole_at = 0.0
         self._timer: asyncio.TimerHandle | None = None
         self._flushed_at = 0.0
         self._heart: asyncio.TimerHandle | None = None
@@ -264,9 +268,14 @@ class Feed:
                 self.leave(client)
 
     def whole(self) -> bytes:
-        """The whole picture as JSON. It is encoded again only after a change."""
-        if self._whole is None:
-            message = _Message(self._number, self.at, reset=True, set=self.picture.whole())
+        """The whole picture as JSON. It is encoded again after a change, or if its time is old.
+
+        A page computes the age of each sentence from this time.
+        """
+        at = self.at
+        if self._whole is None or at > self._whole_at + WHOLE_SECONDS:
+            self._whole_at = at
+            message = _Message(self._number, at, reset=True, set=self.picture.whole())
             self._whole = msgspec.json.encode(message)
         return self._whole
 

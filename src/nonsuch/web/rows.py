@@ -6,6 +6,7 @@ are sent as text (`nonsuch.web.tables.Whole`).
 
 from __future__ import annotations
 
+from enum import IntEnum
 from typing import Literal
 
 import msgspec
@@ -70,7 +71,7 @@ class Node(msgspec.Struct):
     `measured` is false if its `rate` is only a guess. A miner searches `slots` shards at once, on
     its own threads if `workers` is 0. Only an `own` node, which the dashboard's program has
     started, can be stopped or cut off. A node that is not `linked` runs, but has lost its pool,
-    coordinator or keeper.
+    coordinator or keeper. The `note` says what holds for the node now, and is usually empty.
     """
 
     name: str
@@ -96,14 +97,32 @@ class Node(msgspec.Struct):
     note: str = ""
 
 
+class Weight(IntEnum):
+    """How much a sentence matters. The top of the page shows one sentence, and chooses by this."""
+
+    ROUTINE = 0
+    """A block was found, a miner joined, or a side effect of another event."""
+    NOTABLE = 1
+    """A job has its answer, a chain was reorganised, or a node reports a fault."""
+    MAJOR = 2
+    """A liar was caught, a node has ended by itself, or a task begins."""
+    ASKED = 3
+    """A person has asked for this action, and waits for the answer."""
+
+
 class Told(msgspec.Struct):
-    """One sentence for people. If it was repeated, `at` is the first time and `until` the last."""
+    """One sentence for people. If it was repeated, `at` is the first time and `until` the last.
+
+    If `text` counts how often something has happened, `last` is the sentence about the last time.
+    """
 
     at: float
     node: str
     text: str
     kind: Kind
     until: float
+    weight: Weight = Weight.ROUTINE
+    last: str = ""
 
 
 # Links, and what travels on them.

@@ -6,7 +6,8 @@ time after they have left. Facts of different processes come in any order: a nod
 come before the fleet reports its start, and the last one after its end.
 
 People are told in sentences (`nonsuch.web.pictures.sentences`) about faults and their consequences,
-nodes that join or leave, and answers and wins.
+nodes that join or leave, and answers and wins. A node's row has no such sentence: it shows only
+what holds now.
 """
 
 from __future__ import annotations
@@ -29,8 +30,8 @@ from nonsuch.text.words import format_duration, plural
 from nonsuch.web import fleet, reports
 from nonsuch.web.observations import Observation, event_name
 from nonsuch.web.pictures.links import TRAVELS_MAX, Links
-from nonsuch.web.pictures.sentences import Again, Sentences, Words, general
-from nonsuch.web.rows import GONE, About, Kind, Node, NodeState, Rate, Told, TravelKind
+from nonsuch.web.pictures.sentences import TOLD_CHARACTERS_MAX, Again, Sentences, Words, general
+from nonsuch.web.rows import GONE, About, Kind, Node, NodeState, Rate, Told, TravelKind, Weight
 from nonsuch.web.tables import Single, Table
 
 NODES_MAX = 1_000
@@ -348,11 +349,11 @@ class Board:
 
     # Sentences.
 
-    def tell(self, at: float, node: str, text: str, kind: Kind = "info") -> str:
+    def tell(
+        self, at: float, node: str, text: str, kind: Kind = "info", weight: Weight | None = None
+    ) -> str:
         """Add a sentence. Returns its key."""
-        key = self.sentences.tell(at, node, text, kind)
-        self._note(node, self.told.rows[key].text)
-        return key
+        return self.sentences.tell(at, node, text, kind, weight)
 
     def tell_of(
         self,
@@ -363,6 +364,7 @@ class Board:
         of: str | None = None,
         cause: str | None = None,
         again: Again | None = None,
+        weight: Weight | None = None,
     ) -> None:
         """Add a sentence about the node `of`, or the one that reported it. Repeats are merged.
 
@@ -372,8 +374,8 @@ class Board:
         row = self.nodes.get(name)
         role = self._role if row is None else row.role
         words = Words(after, cause, again)
-        self.sentences.tell_of(now.at, now.fact, name, self._nouns.get(role, role), words, kind)
-        self._note(name, words.text(name))
+        noun = self._nouns.get(role, role)
+        self.sentences.tell_of(now.at, now.fact, name, noun, words, kind, weight=weight)
 
     def tell_sentence(self, now: Observation, told: msgspec.Struct) -> None:
         """Add the sentence that a fact declares."""
@@ -392,20 +394,27 @@ class Board:
     def tell_frequent(self, now: Observation, of: str, text: str, what: str) -> None:
         """Add a sentence about a success. Successive ones are merged and counted."""
         self.sentences.tell_frequent(now.at, of, text, what, "good")
-        self._note(of, text)
 
-    def _note(self, node: str, text: str) -> None:
-        row = self.nodes.get(node)
+    def tell_caught(self, now: Observation, name: str, refusal: str) -> None:
+        """Others refuse what a node sends. If the fleet has made it lie, say so once.
+
+        An honest node may also send something invalid, for example after a long freeze.
+        """
+        row = self.nodes.get(name)
+        if row is not None and row.lies and row.state in ("starting", "up") and not row.note:
+            self.set_note(name, f"{refusal[0].upper()}{refusal[1:]}.")
+            self.tell(now.at, name, f"{name} was caught lying: {refusal}.", "fault", Weight.MAJOR)
+
+    def set_note(self, name: str, text: str) -> None:
+        """Say what holds for a node from now on. The start and the end of its process remove it."""
+        row = self.nodes.get(name)
         if row is not None:
-            row.note = text
+            row.note = text[:TOLD_CHARACTERS_MAX]
             self.touch(row)
 
     def add_kill_consequence(self, name: str, consequence: str) -> bool:
         """Add a consequence to the sentence about a killed node. Returns False if that is gone."""
-        text = self.sentences.came(self._killed.pop(name, ""), consequence)
-        if text:
-            self._note(name, text)
-        return bool(text)
+        return bool(self.sentences.came(self._killed.pop(name, ""), consequence))
 
     # Facts of the fleet.
 
@@ -416,21 +425,25 @@ class Board:
         if fact.name in self.nodes.rows:
             self.links.link(fact.name, fact.calls)
         self._killed.pop(fact.name, None)
-        row.own, row.lies = True, fact.lies
+        row.own, row.lies, row.note = True, fact.lies, ""
         self.set_address(row, fact.address)
         if fact.rate is not None:
             row.rate, row.measured = fact.rate, self.about.row.virtual
         self._set(row, "starting", now.at)
         if fact.again:
             self.sentences.end()
-        self.tell_of(now, f" was started{' again' * fact.again}.", of=fact.name)
+        # The start of a liar is a side effect: the next sentence says that it lies.
+        weight = Weight.ASKED if fact.again and not fact.lies else Weight.ROUTINE
+        self.tell_of(now, f" was started{' again' * fact.again}.", of=fact.name, weight=weight)
 
     def _ready(self, now: Observation, fact: fleet.ProcessReady) -> None:
         self.heard(fact.name, now.at)
 
     def _ended(self, now: Observation, fact: fleet.ProcessEnded) -> None:
         self._dies(fact.name, now.at)
-        self.tell_of(now, f" ended by itself: {fact.why}", "fault", of=fact.name)
+        self.set_note(fact.name, f"It does not run: {fact.why}")
+        after = f" ended by itself: {fact.why}"
+        self.tell_of(now, after, "fault", of=fact.name, weight=Weight.MAJOR)
 
     def _stopped(self, now: Observation, fact: fleet.ProcessStopped) -> None:
         self._dies(fact.name, now.at)
@@ -438,6 +451,7 @@ class Board:
 
     def _dies(self, name: str, at: float) -> None:
         row = self.node(name)
+        row.note = ""
         self._set(row, "dead", at)
         if row.role in self._hubs:  # All that follows from their end gets its own sentences.
             self.sentences.end()
@@ -445,33 +459,34 @@ class Board:
     def _was_killed(self, now: Observation, fact: fleet.ProcessKilled) -> None:
         self._dies(fact.name, now.at)
         self.sentences.end()
-        key = self.tell(now.at, fact.name, f"{fact.name} was killed.", "fault")
+        key = self.tell(now.at, fact.name, f"{fact.name} was killed.", "fault", Weight.ASKED)
         if fact.name in self.nodes.rows:
             self._killed[fact.name] = key
 
+    def _tell_asked(self, now: Observation, name: str, after: str, kind: Kind = "info") -> None:
+        """Tell of an action on a node. All that follows from it gets its own sentences."""
+        self.sentences.end()
+        self.tell_of(now, after, kind, of=name, weight=Weight.ASKED)
+
     def _frozen(self, now: Observation, fact: fleet.ProcessFrozen) -> None:
         self._set(self.node(fact.name), "frozen", now.at)
-        self.sentences.end()
-        self.tell_of(now, " was frozen.", "fault", of=fact.name)
+        self._tell_asked(now, fact.name, " was frozen.", "fault")
 
     def _thawed(self, now: Observation, fact: fleet.ProcessThawed) -> None:
         row = self.node(fact.name)
         self._set(row, "cut" if row.cut else "up", now.at)
-        self.sentences.end()
-        self.tell_of(now, " was thawed.", of=fact.name)
+        self._tell_asked(now, fact.name, " was thawed.")
 
     def _cut(self, now: Observation, fact: fleet.NodeCut) -> None:
         row = self.node(fact.name)
         if not row.cut:  # The fleet repeats this fact after a restart.
-            self.sentences.end()
-            self.tell_of(now, " was cut off from all others.", "fault", of=fact.name)
+            self._tell_asked(now, fact.name, " was cut off from all others.", "fault")
         row.cut = True
         self._set(row, "cut" if row.state in ("starting", "up") else row.state, now.at)
 
     def _mended(self, now: Observation, fact: fleet.NodeMended) -> None:
         self._mend(self.node(fact.name), now.at)
-        self.sentences.end()
-        self.tell_of(now, " can reach the others again.", of=fact.name)
+        self._tell_asked(now, fact.name, " can reach the others again.")
 
     def _mend(self, row: Node, at: float) -> None:
         row.cut = False
@@ -480,7 +495,7 @@ class Board:
     def _lies(self, now: Observation, fact: fleet.LiesTold) -> None:
         self.node(fact.name).lies = True
         how = f": {fact.how}" if fact.how else ""
-        self.tell(now.at, fact.name, f"{fact.name} lies from now on{how}.", "fault")
+        self.tell(now.at, fact.name, f"{fact.name} lies from now on{how}.", "fault", Weight.ASKED)
 
     def _set_loss(self, share: float) -> None:
         self._loss_share = share
@@ -490,9 +505,9 @@ class Board:
         self._set_loss(fact.share)
         if fact.share > 0:
             text = f"{fact.share:.0%} of all messages are lost from now on."
-            self.tell(now.at, "", text, "fault")
+            self.tell(now.at, "", text, "fault", Weight.ASKED)
         else:
-            self.tell(now.at, "", "No more messages are lost.")
+            self.tell(now.at, "", "No more messages are lost.", weight=Weight.ASKED)
 
     def _healed(self, now: Observation, fact: fleet.Healed) -> None:
         for row in list(self.nodes.rows.values()):
@@ -500,7 +515,7 @@ class Board:
                 self._mend(row, now.at)
         self._set_loss(0.0)
         text = "All nodes can reach each other again, and no more messages are lost."
-        self.tell(now.at, "", text)
+        self.tell(now.at, "", text, weight=Weight.ASKED)
 
     def _passed(self, now: Observation, fact: fleet.MessagesPassed) -> None:
         self.links.count(fact.messages, fact.seconds)
@@ -508,7 +523,7 @@ class Board:
             self.travel(now, sender, target, "message")
 
     def _asked(self, now: Observation, fact: fleet.Asked) -> None:
-        self.tell(now.at, "", fact.text)
+        self.tell(now.at, "", fact.text, weight=Weight.ASKED)
 
     def check_invariants(self) -> None:
         """Assert every invariant."""

@@ -21,7 +21,7 @@ from nonsuch.chain.facts import BlockAccepted, BlockMined, Reorganised, Restored
 from nonsuch.text.words import plural
 from nonsuch.web.observations import Observation
 from nonsuch.web.pictures.board import Board, Part
-from nonsuch.web.rows import GONE, Block, BlockTotals, NodeState, Reorg, TravelKind
+from nonsuch.web.rows import GONE, Block, BlockTotals, NodeState, Reorg, TravelKind, Weight
 from nonsuch.web.tables import Single, Table
 
 BLOCKS_MAX = 2_000
@@ -74,6 +74,9 @@ class ChainPart(Part):
                 node.kept += 1
                 self._has_best_changed = True
         self._move(now, fact.block, fact.height)
+        if now.node not in self._secretive:  # Otherwise it is told that the block is secret.
+            text = f"{now.node} found block {fact.height:,}."
+            self._board.tell_frequent(now, now.node, text, "blocks were found")
 
     def _accepted(self, now: Observation, fact: BlockAccepted) -> None:
         self._block(now, fact.block, fact.height, fact.parent, fact.data)
@@ -99,7 +102,7 @@ class ChainPart(Part):
         self.reorgs.append(reorg)
         blocks = f"{plural(fact.left, 'block')} given up, {fact.joined:,} taken in their place"
         after = f" went over to another branch at height {fact.fork_height:,}: {blocks}."
-        self._board.tell_of(now, after, "bad")
+        self._board.tell_of(now, after, "bad", weight=Weight.NOTABLE)
 
     # Blocks.
 

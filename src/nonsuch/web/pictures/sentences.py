@@ -25,7 +25,7 @@ import msgspec
 
 from nonsuch.basics.recent import Recent
 from nonsuch.text.words import plural
-from nonsuch.web.rows import Kind, Told
+from nonsuch.web.rows import Kind, Told, Weight
 from nonsuch.web.tables import Table
 
 TOLD_MAX = 300
@@ -179,20 +179,35 @@ class Sentences:
         self._repeated = Recent[tuple[str, ...], _Repeated](CAUSES_MAX)
         self._in_a_row: _Frequent | None = None
 
-    def tell(self, at: float, node: str, text: str, kind: Kind = "info") -> str:
-        """Add a sentence that is never merged. Returns its key."""
+    def tell(
+        self, at: float, node: str, text: str, kind: Kind = "info", weight: Weight | None = None
+    ) -> str:
+        """Add a sentence that is never merged. Returns its key.
+
+        Without a `weight`, successes and faults are notable, and all other sentences are routine.
+        """
         text = shortened(text)[:TOLD_CHARACTERS_MAX]
         self.lines.append(text)
-        return self._begin(at, node, text, kind)
+        return self._begin(at, node, text, kind, weight)
 
-    def _begin(self, at: float, node: str, text: str, kind: Kind) -> str:
+    def _begin(self, at: float, node: str, text: str, kind: Kind, weight: Weight | None) -> str:
+        if weight is None:
+            weight = Weight.NOTABLE if kind in ("good", "fault") else Weight.ROUTINE
         self.count += 1
         key = str(self.count)
-        self.table.put(key, Told(at, node, text, kind, at))
+        self.table.put(key, Told(at, node, text, kind, at, weight))
         return key
 
     def tell_of(
-        self, at: float, fact: str, name: str, noun: str, words: Words, kind: Kind = "info"
+        self,
+        at: float,
+        fact: str,
+        name: str,
+        noun: str,
+        words: Words,
+        kind: Kind = "info",
+        *,
+        weight: Weight | None = None,
     ) -> None:
         """Add a sentence about `name`, or add `name` to the sentence with the same cause.
 
@@ -204,7 +219,7 @@ class Sentences:
         row = None if goes_on is None else self.table.get(goes_on.key)
         is_counted = goes_on is None or words.again is None or goes_on.counts_on(name)
         if goes_on is None or row is None or not (is_counted and goes_on.takes(at)):
-            goes_on = _Repeated(self._begin(at, name, "", kind), at, at)
+            goes_on = _Repeated(self._begin(at, name, "", kind, weight), at, at)
             row = self.table.rows[goes_on.key]
         count = len(goes_on.members)
         goes_on.add(name, at)
@@ -212,6 +227,7 @@ class Sentences:
         row.node = name
         members = len(goes_on.members)
         row.text = words.text(goes_on.who(noun), members, goes_on.times)
+        row.last = words.text(name) if words.again and goes_on.times > members else ""
         row.until = goes_on.until
         self.table.renew(goes_on.key)
         if words.again is not None:
@@ -230,12 +246,13 @@ class Sentences:
         last = self._in_a_row
         row = None if last is None else self.table.get(last.key)
         if last is None or row is None or last.what != what or last.key != str(self.count):
-            key = self._begin(at, node, text[:TOLD_CHARACTERS_MAX], kind)
+            key = self._begin(at, node, text[:TOLD_CHARACTERS_MAX], kind, Weight.ROUTINE)
             last, row = _Frequent(key, what, 0), self.table.rows[key]
         self._in_a_row = last = last._replace(times=last.times + 1)
         if last.times > 1:
             row.node, row.until = node, max(row.until, at)
             row.text = f"{last.times:,} {what}; the last: {text}"[:TOLD_CHARACTERS_MAX]
+            row.last = text[:TOLD_CHARACTERS_MAX]
             self.table.renew(last.key)
         self._say(text[:TOLD_CHARACTERS_MAX], row.text, last.times)
 

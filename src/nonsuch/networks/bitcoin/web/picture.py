@@ -31,7 +31,7 @@ from nonsuch.web.observations import Observation
 from nonsuch.web.pictures.board import RATE_SECONDS_MAX, Board, Part, Rates
 from nonsuch.web.pictures.sentences import Again, general
 from nonsuch.web.reports import SEEN_MAX, NodeSeen, NodesSeen
-from nonsuch.web.rows import NodeState, PoolTotals
+from nonsuch.web.rows import NodeState, PoolTotals, Weight
 from nonsuch.web.tables import TOTALS, Single, Table
 
 WORKERS_MAX = 1_000
@@ -152,6 +152,7 @@ class BitcoinPart(Part):
         self.workers.put(name, row)
         after = f" sent a share that does not count: {fact.reason}."
         self._board.tell_of(now, after, "bad", of=name, cause=general(fact.reason))
+        self._board.tell_caught(now, name, "the pool refuses its shares")
 
     def _worker_silent(self, now: Observation, fact: facts.WorkerSilent) -> None:
         name = self._named(fact.worker)
@@ -188,7 +189,7 @@ class BitcoinPart(Part):
     def _block_lost(self, now: Observation, fact: facts.BlockLost) -> None:
         row = self._judged(fact, "lost", fact.why)
         text = f"Block {fact.height:,} of {row.worker} is valid, but it lost: {row.why}."
-        self._board.tell(now.at, row.worker, text, "bad")
+        self._board.tell(now.at, row.worker, text, "bad", Weight.NOTABLE)
 
     def _block_refused(self, now: Observation, fact: facts.BlockRefused) -> None:
         row = self._judged(fact, "refused", fact.why)
@@ -313,7 +314,7 @@ class BitcoinPart(Part):
                 stale=sum(each.stale for each in some),
                 refused=sum(each.refused for each in some),
                 best=max(0.0 if ever is None else ever.best, *(each.best for each in some)),
-                why=before.why,
+                why=before.why if any(each.refused for each in some) else "",
                 seen=before.seen if ever is None else ever.seen_at or None,
                 won=self._blocks_of(name)[1],
                 reward=None if ever is None else ever.next_reward,

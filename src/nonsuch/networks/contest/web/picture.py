@@ -21,7 +21,7 @@ from nonsuch.text.words import plural
 from nonsuch.web.observations import Observation
 from nonsuch.web.pictures.board import Board, Part
 from nonsuch.web.reports import BLOCKS_MAX, BlockSeen, ChainSeen
-from nonsuch.web.rows import GONE, Block, NodeState
+from nonsuch.web.rows import GONE, Block, NodeState, Weight
 from nonsuch.web.tables import TOTALS, Single, Table
 
 PEOPLE_MAX = 2_000
@@ -128,16 +128,17 @@ class ContestPart(Part):
     # What happened.
 
     def _began(self, now: Observation, fact: facts.TaskBegan) -> None:
-        self._board.tell(now.at, "", f"Round {fact.round}, task {fact.number} begins: {fact.task}.")
+        text = f"Round {fact.round}, task {fact.number} begins: {fact.task}."
+        self._board.tell(now.at, "", text, weight=Weight.MAJOR)
         self._set(round=fact.round, number=fact.number, task=fact.task)
         self._set(paused=False, finished=False)
 
     def _paused(self, now: Observation, fact: facts.TaskPaused) -> None:
-        self._board.tell(now.at, "", "The lecturer has paused the contest.")
+        self._board.tell(now.at, "", "The lecturer has paused the contest.", weight=Weight.MAJOR)
         self._set(paused=True)
 
     def _finished(self, now: Observation, fact: facts.ContestFinished) -> None:
-        self._board.tell(now.at, "", FINISHED)
+        self._board.tell(now.at, "", FINISHED, weight=Weight.MAJOR)
         self._set(paused=True, finished=True)
 
     def _reached(self, now: Observation, fact: ContestReached) -> None:
@@ -150,7 +151,7 @@ class ContestPart(Part):
 
     def _replaced(self, now: Observation, fact: facts.ChainReplaced) -> None:
         text = f"{fact.name} had a longer branch: {plural(fact.blocks, 'block')} left the chain."
-        self._board.tell(now.at, "", text, "bad")
+        self._board.tell(now.at, "", text, "bad", Weight.NOTABLE)
         self.attacks.append(Attack(now.at, fact.word, fact.name, fact.blocks))
 
 

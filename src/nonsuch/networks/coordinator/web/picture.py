@@ -138,6 +138,7 @@ class CoordinatorPart(Part):
         self._board.travel(now, name, "", "answer")
         after = f" sent an invalid answer: {fact.reason} ({fact.rule})."
         self._board.tell_of(now, after, "bad", of=name, cause=fact.rule)
+        self._board.tell_caught(now, name, "the coordinator refuses its answers")
 
     # Facts of agents.
 

@@ -23,3 +23,4 @@ class GossipPart(ChainPart):
         sender = self._board.named(fact.peer) or fact.peer
         after = f" was sent nonsense by {sender}: {fact.reason}."
         self._board.tell_of(now, after, "bad", cause=f"{sender}: {general(fact.reason)}")
+        self._board.tell_caught(now, sender, "the other nodes refuse its blocks")

@@ -53,9 +53,13 @@ class PeerPart(ChainPart):
             return
         whose = self._board.named(fact.address) or "a neighbour"
         after = f" ended the connection of {whose}: {fact.reason}."
-        self._board.tell_of(now, after, "bad", cause=f"{whose}: {general(fact.reason)}")
+        self._refused(now, whose, after, fact.reason)
 
     def _chain_refused(self, now: Observation, fact: facts.ChainRefused) -> None:
         whose = self._board.named(fact.peer) or fact.peer
         after = f" refused the chain of {whose}: {fact.reason}."
-        self._board.tell_of(now, after, "bad", cause=f"{whose}: {general(fact.reason)}")
+        self._refused(now, whose, after, fact.reason)
+
+    def _refused(self, now: Observation, whose: str, after: str, reason: str) -> None:
+        self._board.tell_of(now, after, "bad", cause=f"{whose}: {general(reason)}")
+        self._board.tell_caught(now, whose, "the other peers refuse its blocks")

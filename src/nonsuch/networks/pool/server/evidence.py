@@ -102,7 +102,8 @@ def scan_of(
     if hit is not None and limit.admits(hit.rank):
         shares = result.nonces
     if limit.value == TARGET_MAX and len(shares) < end - start:
-        raise FalseEvidence(f"{len(shares)} shares for {end - start} nonces; every nonce is one")
+        found = f"{len(shares)} shares for {end - start} nonces"
+        raise FalseEvidence(f"{found}, although this target makes every nonce a share")
     expected = quota.expected if end == stop else expected_shares(end - start, limit)
     doubtful = len(shares) < shares_least(expected)
     if hit is None:

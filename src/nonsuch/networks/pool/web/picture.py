@@ -25,7 +25,7 @@ from nonsuch.text.words import format_duration, format_part, format_rate, plural
 from nonsuch.web.observations import Observation
 from nonsuch.web.pictures.board import Board, Part, Rates
 from nonsuch.web.pictures.sentences import Again, general
-from nonsuch.web.rows import GONE, Kind, Node, NodeState, PoolTotals
+from nonsuch.web.rows import GONE, Kind, Node, NodeState, PoolTotals, Weight
 from nonsuch.web.tables import TOTALS, Table, whole
 from nonsuch.work.presets import PRESETS
 
@@ -70,6 +70,9 @@ _IDLE: frozenset[NodeState] = GONE | {"frozen", "silent"}
 SUMMARY_CHARACTERS = 40
 """Characters of a job's message in a summary."""
 
+CHEATED = "It is out of the pool for cheating."
+"""The note of a miner that was caught, until it joins again."""
+
 _Begun = facts.JobAccepted | facts.JobContinued | facts.RelayLeased
 
 
@@ -85,6 +88,7 @@ class PoolPart(Part):
         self._gone = Recent[str, WatchedJob](JOBS_GONE_MAX)
         self._speeds: dict[str, deque[Searched]] = {}
         self._caught = ""
+        self._cheater = ""
         self.jobs = Table("jobs", rows.Job, JOBS_MAX)
         # Each job keeps within its limit, but may exceed it for a moment during a change.
         self.shards = Table("shards", rows.Shard, 2 * JOBS_PAINTED_MAX * SPANS_MAX)
@@ -120,6 +124,7 @@ class PoolPart(Part):
         row.slots, row.workers = 1, 0  # Until it reports other numbers.
         board.set_linked(fact.miner, now.at, linked=True)
         board.set_state(fact.miner, "up", now.at)
+        board.set_note(fact.miner, "")
         after = f" joined the pool, which has {plural(fact.miners, 'miner')} now."
         board.tell_of(now, after, of=fact.miner, again=Again(" joined the pool"))
 
@@ -144,7 +149,10 @@ class PoolPart(Part):
             why = f" ({fact.why}){', and leases went back into the queue' if back else ''}."
             again = Again(" left the pool", why)
             kind: Kind = "fault" if back else "info"
-            board.tell_of(now, f" left the pool{why}", kind, of=fact.miner, again=again)
+            # If the miner is one of the fleet, the cause has its own sentence.
+            weight = Weight.ROUTINE if board.is_own(fact.miner) else None
+            after = f" left the pool{why}"
+            board.tell_of(now, after, kind, of=fact.miner, again=again, weight=weight)
 
     def _cut_off(self, miner: str, at: float) -> None:
         """A miner has lost the pool, so its speed is of no use to any job."""
@@ -247,15 +255,24 @@ class PoolPart(Part):
         job.show_done()
 
     def _cheated(self, now: Observation, fact: facts.Cheated) -> None:
-        redone = f"; {plural(fact.redone, 'nonce')} of its are searched again"
+        redone = f"; {plural(fact.redone, 'nonce')} that it reported are searched again"
         how = f": {fact.reason}{redone if fact.redone else ''}."
         caught = " was caught cheating"
         self._board.node(fact.miner, "miner")
+        self._board.set_note(fact.miner, CHEATED)
         again = Again(caught, f"; the last{how}")
+        # A liar comes back and is caught again and again, which must not hide all other events.
+        weight = Weight.NOTABLE if fact.miner == self._cheater else Weight.MAJOR
         self._board.tell_of(
-            now, f"{caught}{how}", "fault", of=fact.miner, cause=fact.miner, again=again
+            now,
+            f"{caught}{how}",
+            "fault",
+            of=fact.miner,
+            cause=fact.miner,
+            again=again,
+            weight=weight,
         )
-        self._caught = fact.reason
+        self._caught, self._cheater = fact.reason, fact.miner
 
     def _is_told(self, reason: str) -> bool:
         """Whether the reason is that a miner was caught, which was reported already."""
@@ -279,7 +296,9 @@ class PoolPart(Part):
     def _miner_back(self, now: Observation, fact: facts.MinerBack) -> None:
         self._board.set_state(fact.miner, "up", now.at, "miner")
         after = f" is back, after {fact.seconds:.0f} s."
-        self._board.tell_of(now, after, of=fact.miner, again=Again(" came back"))
+        self._board.tell_of(
+            now, after, of=fact.miner, again=Again(" came back"), weight=Weight.NOTABLE
+        )
 
     def _described(self, now: Observation, fact: PoolStatistics) -> None:
         row = PoolTotals(fact.miners, fact.rate)
@@ -336,13 +355,19 @@ class PoolPart(Part):
         is_relay = self._is_relay(now.node)
         if not is_relay:
             self._cut_off(now.node, now.at)
+        row = self._board.nodes.get(now.node)
+        if row is not None and row.note == CHEATED:
+            return  # The pool has hung up for this reason, which was told.
         lost = " lost the pool above it" if is_relay else " lost the pool"
         again = Again(lost, f": {fact.why}.")
         self._board.tell_of(now, f"{lost}: {fact.why}.", "bad", again=again)
 
     def _pool_refused(self, now: Observation, fact: facts.PoolRefused) -> None:
-        if not self._is_told(fact.reason):
-            self._board.tell_of(now, f" was refused by the pool: {fact.reason}.", "bad")
+        if self._is_told(fact.reason):
+            return
+        self._board.tell_of(now, f" was refused by the pool: {fact.reason}.", "bad")
+        if fact.final:
+            self._board.set_note(now.node, f"The pool refuses it: {fact.reason}.")
 
     def _is_relay(self, name: str) -> bool:
         """Whether this node has its own dashboard, and reports leases of the pool above it."""
@@ -405,6 +430,8 @@ class PoolPart(Part):
     def state_changed(self, name: str, state: NodeState, at: float) -> None:
         """A node that does not run has speed 0. Without the pool, no miner works for a job."""
         row = self._board.nodes.get(name)
+        if name == self._cheater and state == "starting":
+            self._cheater = ""
         if row is not None and row.role == "pool" and state == "dead":
             self._lose_pool(at)
         if state in _IDLE and (name in self._speeds or not self._board.is_own(name)):
@@ -447,7 +474,7 @@ class PoolPart(Part):
 
     def _submit_refused(self, now: Observation, fact: facts.SubmitRefused) -> None:
         text = f"The pool refused a job: {fact.reason}."
-        self._board.tell(now.at, now.node, text, "bad")
+        self._board.tell(now.at, now.node, text, "bad", Weight.NOTABLE)
 
     # Jobs.
 

@@ -21,6 +21,7 @@ from nonsuch.text.words import plural
 from nonsuch.web.observations import Observation
 from nonsuch.web.pictures.board import Board, Part
 from nonsuch.web.pictures.sentences import Again
+from nonsuch.web.rows import Weight
 from nonsuch.web.tables import Single, Table, whole
 
 RACES_MAX = 100
@@ -83,7 +84,8 @@ class RacePart(Part):
 
     def _keeper_lost(self, now: Observation, fact: facts.KeeperLost) -> None:
         self._board.set_linked(now.node, now.at, linked=False)
-        self._board.tell_of(now, f" lost the ledger's keeper: {fact.why}.", "fault")
+        after = f" lost the ledger's keeper: {fact.why}."
+        self._board.tell_of(now, after, "fault", weight=Weight.ROUTINE)
 
     # Facts of the keeper.
 

@@ -11,8 +11,8 @@ const withArticle = (noun) => `${/^[aeiou]/i.test(noun) ? "an" : "a"} ${noun}`;
 export function controls({ store, act }, root) {
   const button = (/** @type {string} */ text, /** @type {() => void} */ click) =>
     html("button", { type: "button", click }, text);
-  const add = button("", () => act("/api/nodes", { role: store.about.role }));
-  const heal = button("Restore all links", () => act("/api/heal"));
+  const add = button("", () => act("/api/nodes", { role: store.about.role }, true));
+  const heal = button("Restore all links", () => act("/api/heal", {}, true));
   const record = button("Record", () => act("/api/recording", { on: !store.about.recording }));
   const download = html(
     "a",

@@ -61,7 +61,7 @@ export function menu({ store, act }) {
   function item(name, verb, words) {
     const click = () => {
       close();
-      act(`/api/nodes/${encodeURIComponent(name)}/${verb}`);
+      act(`/api/nodes/${encodeURIComponent(name)}/${verb}`, {}, true); // the sentence at the top answers
     };
     return html(
       "button",

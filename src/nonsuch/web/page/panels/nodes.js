@@ -88,7 +88,6 @@ export function nodes(page, root) {
     put(button, { hidden: !maySteer(store.about) || !row.own });
     const { submitted = "transactions" } = page.view;
     say(note, whole(row.note || (isClient(row) ? `It submits ${submitted}.` : "")));
-    put(note, { title: row.note ?? null });
   }
 
   /** @param {import("../store.js").Changes} changes */

@@ -14,6 +14,17 @@ export const MARKS = { info: "·", good: "✓", bad: "!", fault: "×" };
 /** @param {import("../store.js").Row} row @returns {string} */
 export const kindOf = (row) => (row.kind in MARKS ? row.kind : "info");
 
+/** Sentences with their keys, the oldest first. A repeated event has the time of its latest report.
+ * @param {import("../store.js").Store} store @param {Iterable<string>} [keys]
+ * @returns {import("../store.js").Row[]} */
+export function inOrder(store, keys = store.table("told").keys()) {
+  const told = store.table("told");
+  return [...keys]
+    .filter((key) => told.has(key))
+    .map((key) => /** @type {import("../store.js").Row} */ ({ key, weight: 0, ...told.get(key) }))
+    .sort((left, right) => left.until - right.until || left.key - right.key);
+}
+
 /** @type {import("../views.js").Part} */
 export function sentences({ store, ask }, root) {
   const list = html("ol", { class: "told" });
@@ -25,16 +36,13 @@ export function sentences({ store, ask }, root) {
   root.replaceChildren(html("h2", { id: "told-title" }, "What happened"), box);
   return paced(ask, READABLE_SECONDS, (changes) => {
     if (!changes.any("told", "about")) return;
-    // Repeated events move to the top, so sort by the time of the latest report.
-    const newest = [...store.table("told")]
-      .sort(([, left], [, right]) => right.until - left.until || right.at - left.at)
-      .slice(0, SHOWN_MAX);
+    const newest = inOrder(store).slice(-SHOWN_MAX).reverse();
     sync(
       list,
       newest,
-      ([key]) => key,
-      ([, row]) => line(row),
-      (item, [, row]) => {
+      (row) => row.key,
+      line,
+      (item, row) => {
         say(item.children[1], moment(row.until, store.about));
         say(item.children[2], whole(row.text));
       },

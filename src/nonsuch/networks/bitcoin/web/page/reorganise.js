@@ -5,7 +5,7 @@ import { html } from "nonsuch/dom.js";
 
 /** @type {import("nonsuch/views.js").Part} */
 export function reorganiseButton({ store, act }, root) {
-  const click = () => act("/api/reorganise");
+  const click = () => act("/api/reorganise", {}, true);
   const button = html("button", { type: "button", click }, "Reorganise the chain");
   root.append(button);
   return (changes) => {

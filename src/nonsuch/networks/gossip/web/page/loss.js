@@ -9,7 +9,7 @@ export function lossSlider({ store, act }, root) {
   const slider = html("input", { type: "range", min: 0, max: 90, step: 1, value: 0 });
   slider.addEventListener("input", () => say(output, `${slider.value} %`));
   // Only when the slider is released, since every node is told of each change.
-  slider.addEventListener("change", () => act("/api/loss", { share: Number(slider.value) / 100 }));
+  slider.addEventListener("change", () => act("/api/loss", { share: Number(slider.value) / 100 }, true));
   root.append(html("label", { class: "slider" }, "Messages lost ", slider, output));
   let told = 0;
   return () => {
