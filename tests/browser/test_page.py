@@ -154,7 +154,7 @@ def test_what_strangers_wrote_is_text(stage: Stage, visit: Visit) -> None:
     page = visit()
     expect(page.locator(".message")).to_have_text(f"“{evil}”")
     expect(page.locator(".nodes")).to_contain_text(evil)
-    assert page.locator("#view img, .nodes img").count() == 0
+    assert page.locator("#hero img, #view img, .nodes img").count() == 0
 
 
 # Light and dark.

@@ -9,25 +9,53 @@ from tests.browser.pictures import STARTED, node, pool, proof, told
 from tests.browser.stage import Stage
 
 
-def _expect_state(page: Page, name: str, text: str) -> None:
-    expect(page.locator(f".state-of-{name} b")).to_have_text(text)
+def _expect_range(page: Page, words: str) -> None:
+    expect(page.get_by_role("img", name=words)).to_be_visible()
 
 
-def test_the_range_of_a_job_is_a_bar_of_what_became_of_each_part(
+AREAS = """parts => parts.map(part => [...document.querySelector(part).getAttribute('d')
+    .matchAll(/h([\\d.]+)v([\\d.]+)/g)].reduce((sum, box) => sum + box[1] * box[2], 0))"""
+
+
+def test_the_picture_shows_what_became_of_each_part_of_the_range(
     stage: Stage, visit: Visit
 ) -> None:
     stage.tell(STARTED + 33, pool())
     page = visit()
-    expect(page.get_by_text("“Alice pays Bob 5; Bob pays Carol 3”")).to_be_visible()
-    expect(page.get_by_role("img", name="The range 0 to 999,999,999")).to_be_visible()
-    _expect_state(page, "leased", "64.0 M (6.4 %)")
-    _expect_state(page, "failed", "8.00 M (0.8 %)")
-    _expect_state(page, "free", "464 M (46.4 %)")
-    # The bar says the same: of its whole width, so much is leased.
-    parts = ["path.shards.leased", ".plot rect.shards.free"]
-    width = "parts => parts.map(part => document.querySelector(part).getBBox().width)"
-    drawn, whole = page.evaluate(width, parts)
-    assert abs(drawn / whole - 0.064) < 0.002
+    hero = page.locator("#hero")
+    expect(hero.get_by_text("“Alice pays Bob 5; Bob pays Carol 3”")).to_be_visible()
+    _expect_range(page, "The range 0 to 999,999,999")
+    for words in ("being searched 6.4 %", "failed an audit 0.8 %", "free 46.4 %"):
+        _expect_range(page, words)
+    expect(hero.locator(".numbers text").first).to_be_visible()
+    # The drawing says the same, but for the gaps between shards.
+    drawn, whole = page.evaluate(AREAS, [".shards.leased", ".shards.free"])
+    assert 0.059 < drawn / whole < 0.064
+    expect(hero.locator(".zeros")).to_have_text("0000000")
+    # Nonce 445,120,077 is in the second of four lines, at 78 % of its width.
+    sheet, star = hero.locator(".range").bounding_box(), hero.locator(".pin.best").bounding_box()
+    assert sheet
+    assert star
+    x, y = star["x"] + star["width"] / 2, star["y"] + star["height"] / 2
+    assert abs((x - sheet["x"]) / sheet["width"] - 0.78) < 0.01
+    page.mouse.move(x, y)
+    miner = pool()["shards"]["a:440000000"]["node"]
+    expect(hero).to_contain_text(f"440,000,000 to 447,999,999: searched, {miner}")
+    expect(hero).to_contain_text(f"nonce 445,120,077, in a shard of {miner}")
+
+
+def test_a_liars_shards_stay_marked_when_others_have_searched_them(
+    stage: Stage, visit: Visit
+) -> None:
+    tables = pool()
+    stage.tell(STARTED + 33, tables)
+    page = visit()
+    expect(page.locator(".pin.lied")).to_have_count(0)
+    taken = {"node": "miner-1", "lost_by": "miner-3", "lied": True}
+    keys = ("a:0", "a:80000000")
+    stage.tell(STARTED + 34, {"shards": {key: {**tables["shards"][key], **taken} for key in keys}})
+    expect(page.locator(".pin.lied")).to_have_count(2)
+    expect(page.locator(".losses")).to_have_text("✕ miner-3 lied: shards searched again")
 
 
 def test_a_killed_miners_shards_go_back(stage: Stage, visit: Visit) -> None:
@@ -36,20 +64,19 @@ def test_a_killed_miners_shards_go_back(stage: Stage, visit: Visit) -> None:
     page = visit()
     lost = {key: row for key, row in tables["shards"].items() if row["node"] == "miner-1"}
     lost = {key: row for key, row in lost.items() if row["state"] == "leased"}
-    holds = page.get_by_text(f"miner-1 has {len(lost)} shards")
-    expect(holds).to_be_visible()
+    back = {"state": "returned", "lost_by": "miner-1"}
     sentence = f"miner-1 was killed: its {len(lost)} leases went back into the queue."
     stage.tell(
         STARTED + 34,
         {
             "nodes": {"miner-1": {**tables["nodes"]["miner-1"], "state": "dead", "rate": None}},
-            "shards": {key: {**row, "state": "returned"} for key, row in lost.items()},
+            "shards": {key: {**row, **back} for key, row in lost.items()},
             "told": {"5": told((34, "", sentence, "fault"))["1"]},
         },
     )
-    expect(holds).to_have_count(0)
-    returned = f"{8 + 8 * len(lost):.1f} M ({0.8 + 0.8 * len(lost):.1f} %)"
-    _expect_state(page, "returned", returned)
+    expect(page.locator(".losses")).to_have_text("↺ shards of miner-1 went back")
+    expect(page.locator(".pin.gone")).to_have_count(len(lost))
+    _expect_range(page, f"back in the queue {0.8 + 0.8 * len(lost):.1f} %")
     expect(page.locator(".told li").first).to_contain_text(sentence)
     expect(page.get_by_role("log")).to_contain_text(sentence)
     expect(page.locator(".nodes li", has_text="miner-1")).to_contain_text("dead")
@@ -59,7 +86,7 @@ def test_a_job_ends_with_its_answer_verified(stage: Stage, visit: Visit) -> None
     tables = pool()
     stage.tell(STARTED + 33, tables)
     page = visit()
-    expect(page.locator(".result")).to_contain_text("Best so far")
+    expect(page.locator(".result")).to_contain_text("Lowest hash so far")
     done = {
         "state": "done",
         "done": 1_000_000_000,
@@ -74,8 +101,8 @@ def test_a_job_ends_with_its_answer_verified(stage: Stage, visit: Visit) -> None
     expect(result).to_contain_text("nonce 830,111,222")
     expect(result).to_contain_text(proof("the answer", 30))
     expect(result).to_contain_text("✓ verified")
-    expect(page.locator(".figures")).to_contain_text("it took 41.5 s")
-    expect(page.locator(".state-of-free")).to_have_count(0)  # all of it was searched
+    expect(page.locator(".progress")).to_have_text("100 %searched in 41.5 s")
+    expect(page.get_by_role("img", name=", free")).to_have_count(0)  # all of it was searched
 
 
 def test_a_number_that_a_double_would_round_is_shown_whole(stage: Stage, visit: Visit) -> None:
@@ -85,7 +112,7 @@ def test_a_number_that_a_double_would_round_is_shown_whole(stage: Stage, visit: 
     stage.tell(STARTED, {**tables, "jobs": {"a": {**tables["jobs"]["a"], **answer}}, "shards": {}})
     page = visit()
     expect(page.locator(".result")).to_contain_text("nonce 9,223,372,036,854,775,809")
-    expect(page.locator(".plot").first).to_contain_text("18,446,744,073,709,551,615")
+    expect(page.locator("#hero h2")).to_contain_text("18,446,744,073,709,551,615")
 
 
 def test_a_job_is_submitted(stage: Stage, visit: Visit) -> None:
@@ -150,9 +177,7 @@ def test_a_crowd_is_counted_and_a_part_of_it_is_listed(stage: Stage, visit: Visi
     totals = {"totals": {"miners": 20_000, "rate": 4e9}}
     stage.tell(STARTED, {**tables, "nodes": miners, "jobs": {}, "pool_totals": totals})
     page = visit()
-    expect(page.locator(".figures")).to_contain_text("20,000")
-    expect(page.locator(".figures")).to_contain_text("300 of them are listed")
-    expect(page.locator(".figures")).to_contain_text("4.00 GH/s")
+    expect(page.locator(".crew")).to_have_text("20,000miners, 4.00 GH/s")
     expect(page.get_by_text("300 of 20,000 are listed")).to_be_visible()
 
 
@@ -161,7 +186,7 @@ def test_silent_miners_are_told_from_those_that_left(stage: Stage, visit: Visit)
     silent = {**tables["nodes"]["miner-1"], "state": "silent"}
     stage.tell(STARTED, {**tables, "nodes": {**tables["nodes"], "miner-1": silent}})
     page = visit()
-    expect(page.locator(".figures")).to_contain_text("1 silent, 1 not running")
+    expect(page.locator(".crew b")).to_have_text("2")
     expect(page.locator(".nodes li", has_text="miner-1")).to_contain_text("silent")
     waits = page.get_by_text("The job waits, because no miner is connected.")
     expect(waits).to_have_count(0)
@@ -197,5 +222,4 @@ def test_after_all_miners_have_left_no_part_of_the_page_shows_a_speed(
     jobs = {key: {**row, "rate": 0.0, "seconds_left": None} for key, row in tables["jobs"].items()}
     stage.tell(STARTED + 33.1, {"nodes": left, "jobs": jobs})
     expect(speeds).to_contain_text("miner-2 0 H/s")
-    expect(page.locator(".figures")).to_contain_text(f"{len(miners)} left")
-    expect(page.locator(".figures")).not_to_contain_text("H/s")
+    expect(page.locator(".crew")).to_have_text("0miners")

@@ -132,7 +132,7 @@ def test_a_pool_is_watched_and_a_miner_killed(chromium: Browser) -> None:
 
     with _served(live) as (address, call), _visit(chromium, address) as page:
         expect(page.get_by_text(f"“{MESSAGE}”")).to_be_visible()
-        expect(page.get_by_text("miner-2 has 1 shard")).to_be_visible()
+        expect(page.locator(".numbers .leased", has_text="miner-2")).to_be_visible()
         page.get_by_role("button", name="Actions for miner-2").click()
         page.get_by_role("menuitem", name="Kill").click()
         expect(page.get_by_role("log")).to_contain_text("miner-2 was killed")
@@ -201,11 +201,11 @@ def test_a_recording_is_played_again(chromium: Browser, tmp_path: Path) -> None:
         slider = page.get_by_role("slider", name="Time of the recording")
         slider.fill("33")
         expect(page.get_by_text(f"“{MESSAGE}”")).to_be_visible()
-        expect(page.locator(".state-of-done b")).to_have_text("500 (50.0 %)")
+        expect(page.get_by_role("img", name="job: searched 50.0 %")).to_be_visible()
         slider.fill("56")
         expect(page.locator(".result")).to_contain_text("nonce 417")
         slider.fill("12")
-        expect(page.locator(".state-of-done b")).to_have_text("100 (10.0 %)")
+        expect(page.get_by_role("img", name="job: searched 10.0 %")).to_be_visible()
         page.get_by_label("Speed").select_option("×100")
         page.get_by_role("button", name="Play").click()
         expect(page.locator(".result")).to_contain_text("nonce 417")

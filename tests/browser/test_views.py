@@ -105,7 +105,7 @@ def test_only_the_shown_view_loads_at_once_and_gets_what_came_meanwhile(
     finally:
         main.set()
         view.set()
-    expect(page.locator(".figures")).to_contain_text("Miners")
+    expect(page.locator(".crew")).to_contain_text("miners")
     expect(page.locator(".message")).to_contain_text(str(pool()["jobs"]["a"]["message"]))
     expect(page.locator(".told li")).to_have_count(4)
     assert set(re.findall(r"/networks/(\w+)/", " ".join(requests))) == {"pool"}

@@ -166,7 +166,8 @@ class PoolPart(Part):
             self._rest_without_miners()
 
     def _lease_lost(self, now: Observation, fact: facts.LeaseLost) -> None:
-        self._paint(fact.job, fact.start, fact.stop, "returned", fact.miner, now.at)
+        lied = fact.cause == "cheated"
+        self._paint(fact.job, fact.start, fact.stop, "returned", fact.miner, now.at, lied=lied)
         if fact.cause == "declined":
             after = " cannot search a job, which waits for other miners."
             self._board.tell_of(now, after, "info", of=fact.miner)
@@ -239,7 +240,7 @@ class PoolPart(Part):
         self.audits.append(rows.Audit(now.at, fact.miner, fact.auditor, True, text))
 
     def _audit_failed(self, now: Observation, fact: facts.AuditFailed) -> None:
-        self._paint(fact.job, fact.start, fact.stop, "failed", fact.miner, now.at)
+        self._paint(fact.job, fact.start, fact.stop, "failed", fact.miner, now.at, lied=True)
         missed = plural(fact.missed, "share")
         text = (
             f"{fact.auditor} scanned {_shard(fact.start, fact.stop)} again:"
@@ -251,7 +252,7 @@ class PoolPart(Part):
     def _shard_voided(self, now: Observation, fact: facts.ShardVoided) -> None:
         job = self._job(fact.job)
         job.remove(fact.start, fact.stop)
-        self._paint(fact.job, fact.start, fact.stop, "redone", fact.miner, now.at)
+        self._paint(fact.job, fact.start, fact.stop, "redone", fact.miner, now.at, lied=True)
         job.show_done()
 
     def _cheated(self, now: Observation, fact: facts.Cheated) -> None:
@@ -512,12 +513,20 @@ class PoolPart(Part):
         job.spans.forget()
 
     def _paint(
-        self, name: str, start: int, stop: int, state: rows.ShardState, node: str, at: float
+        self,
+        name: str,
+        start: int,
+        stop: int,
+        state: rows.ShardState,
+        node: str,
+        at: float,
+        *,
+        lied: bool = False,
     ) -> None:
         job = self._job(name)
         is_late = job.over and state in ("leased", "returned")
         if job.painted and not is_late:
-            job.spans.paint(start, stop, state, node, at, _OVER[state])
+            job.spans.paint(start, stop, state, node, at, _OVER[state], lied=lied)
 
     def check_invariants(self) -> None:
         """Assert every invariant."""

@@ -35,7 +35,11 @@ class Job(msgspec.Struct):
 
 
 class Shard(msgspec.Struct):
-    """The state of the nonces in [start, stop)."""
+    """The state of the nonces in [start, stop).
+
+    `lost_by` is the last miner from which the pool has taken them back, and `lied` says whether the
+    reason was a lie. Both stay when another miner searches the nonces.
+    """
 
     job: str
     start: Whole
@@ -43,6 +47,8 @@ class Shard(msgspec.Struct):
     state: ShardState
     node: str
     at: float
+    lost_by: str = ""
+    lied: bool = False
 
 
 class Best(msgspec.Struct):

@@ -14,6 +14,8 @@ import math
 from bisect import bisect_left, bisect_right, insort
 from collections.abc import Callable, Collection
 
+from msgspec.structs import replace
+
 from nonsuch.networks.pool.web.rows import Shard, ShardState
 from nonsuch.web.tables import Table, whole
 
@@ -22,6 +24,10 @@ SPANS_MAX = 4_000
 
 SPANS_LEFT = 3_000
 """Most rows after merging, so that it is not needed again at the next row."""
+
+
+_LOST: frozenset[ShardState] = frozenset({"returned", "redone", "failed"})
+"""States of nonces that the pool has taken back from their miner."""
 
 
 class Spans:
@@ -40,6 +46,8 @@ class Spans:
         node: str,
         at: float,
         over: Collection[ShardState],
+        *,
+        lied: bool = False,
     ) -> None:
         """Set the state of [start, stop) where it is unknown or one of the given states.
 
@@ -47,23 +55,28 @@ class Spans:
         """
         if start >= stop:
             return
+        lost_by = node if state in _LOST else ""
+        new = Shard(self._job, whole(start), whole(stop), state, node, at, lost_by, lied)
         same = self._table.get(self._key(start))
         if same is not None and int(same.stop) == stop:
             if same.state in over and same.at <= at:
-                same.state, same.node, same.at = state, node, at
-                self._table.touch(self._key(start))
+                self._table.put(self._key(start), _with_loss(new, same))
             return
         begin = start
         for row in self._touching(start, stop):
             low, high = int(row.start), int(row.stop)
             if row.state not in over or row.at > at:
-                self._add(begin, low, state, node, at)
+                self._add(begin, low, new)
                 begin = high
-            else:
-                self._remove(low)
-                self._add(low, start, row.state, row.node, row.at)
-                self._add(stop, high, row.state, row.node, row.at)
-        self._add(begin, stop, state, node, at)
+                continue
+            self._remove(low)
+            self._add(low, start, row)
+            self._add(stop, high, row)
+            if row.lost_by and not lost_by:
+                self._add(begin, low, new)
+                self._add(max(low, start), min(high, stop), _with_loss(new, row))
+                begin = high
+        self._add(begin, stop, new)
         if len(self._starts) > SPANS_MAX:
             self._shrink()
 
@@ -86,12 +99,11 @@ class Spans:
         rows = [self._row(each) for each in self._starts[first:last]]
         return [row for row in rows if int(row.stop) > start]
 
-    def _add(self, start: int, stop: int, state: ShardState, node: str, at: float) -> None:
-        """Add a row, unless it would be empty."""
+    def _add(self, start: int, stop: int, like: Shard) -> None:
+        """Add a row like this one for another range, unless it would be empty."""
         if start < stop:
             insort(self._starts, start)
-            row = Shard(self._job, whole(start), whole(stop), state, node, at)
-            self._table.put(self._key(start), row)
+            self._table.put(self._key(start), replace(like, start=whole(start), stop=whole(stop)))
 
     def _remove(self, start: int) -> None:
         del self._starts[bisect_left(self._starts, start)]
@@ -106,7 +118,7 @@ class Spans:
     # Merging.
 
     def _shrink(self) -> None:
-        self._merge(lambda row: (row.state, row.node))
+        self._merge(lambda row: (row.state, row.node, row.lost_by))
         if len(self._starts) > SPANS_LEFT:
             self._merge(lambda row: row.state)
         for start in self._starts[: max(0, len(self._starts) - SPANS_LEFT)]:
@@ -120,6 +132,8 @@ class Spans:
             if last.stop == row.start and look(last) == look(row):
                 last.stop, last.at = row.stop, max(last.at, row.at)
                 last.node = last.node if last.node == row.node else ""
+                last.lost_by = last.lost_by if last.lost_by == row.lost_by else ""
+                last.lied = last.lied and bool(last.lost_by)
                 self._table.touch(self._key(int(last.start)))
                 self._table.drop(self._key(int(row.start)))
             else:
@@ -135,3 +149,10 @@ class Spans:
             assert before <= int(row.start) < int(row.stop), "rows overlap"
             before = int(row.stop)
         return len(self._starts)
+
+
+def _with_loss(new: Shard, old: Shard) -> Shard:
+    """The new row, which still says from which miner its nonces were taken."""
+    if new.lost_by or not old.lost_by:
+        return new
+    return replace(new, lost_by=old.lost_by, lied=old.lied)

@@ -1,19 +1,16 @@
 // @ts-check
-/** A pool: the selected job with its range, best hash and miners; audits; all jobs. */
+/** A pool: the large picture of the selected job; below it the form, all jobs, charts and audits. */
 
 import { mayAct } from "nonsuch/actions.js";
 import { html, panel, put, say, sync, table } from "nonsuch/dom.js";
-import { amount, count, percent, plural, rate, seconds, speedOf, wholeOf } from "nonsuch/format.js";
+import { count, percent, plural, speedOf, wholeOf } from "nonsuch/format.js";
 import { paced } from "nonsuch/frames.js";
-import { crowdOf } from "nonsuch/members.js";
 import { moment } from "nonsuch/moment.js";
-import { program } from "nonsuch/program.js";
-import { figures } from "nonsuch/draw/plot.js";
 import { rates } from "nonsuch/draw/rates.js";
 import { hash } from "nonsuch/draw/words.js";
 import { best } from "./best.js";
+import { doneOf, jobPicture, workingMiners } from "./job.js";
 import { rangeFor } from "./range.js";
-import { shards } from "./shards.js";
 
 const DRAWN_SECONDS = 0.1; // drawing thousands of shards takes long
 const MESSAGE_CHARACTERS = 80; // of a job that is not on top
@@ -22,30 +19,26 @@ const UPTO = 100_000_000; // while the pool's speed is not known
 /** @type {import("nonsuch/views.js").Part} */
 export function pool(page, root) {
   const { store } = page;
-  const summary = figures(["Hash rate", "Done", "Left", "Miners"]);
-  const message = html("span");
-  const stuck = html("p", { class: "quiet stuck" });
-  const answer = html("div", { class: "result" });
+  const picture = jobPicture(page);
   const before = html("div", { class: "before" });
-  const range = shards(page);
   const falling = best(page);
   const speeds = rates(page);
   const audits = auditList(page);
   let chosen = "";
   const others = jobTable(page, (job) => {
     chosen = job;
+    page.hero.scrollIntoView({ block: "nearest" });
     page.ask();
   });
-  const text = html("p", { class: "message" }, message);
-  const job = panel("Job", text, stuck, answer, range.root, before);
   const pair = html(
     "div",
     { class: "pair" },
-    panel("Best hash so far", falling.root),
+    panel("Lowest hash over time", falling.root),
     panel("Hash rate by miner", speeds.root),
   );
   const ask = form(page, () => (chosen = ""));
-  root.append(ask.root, summary.root, job, pair, audits.root, others.root);
+  page.hero.append(picture.root);
+  root.append(ask.root, before, others.root, pair, audits.root);
   let shown = "";
 
   return paced(page.ask, DRAWN_SECONDS, (changes) => {
@@ -53,39 +46,17 @@ export function pool(page, root) {
     const id = current?.job ?? "";
     if (id !== shown) changes = { ...changes, reset: true, any: () => true };
     shown = id;
-    if (changes.any("jobs", "nodes", "pool_totals", "about")) {
-      ask.draw();
-      summarise(page, summary, current);
-      say(stuck, current?.state === "running" && !minersOf(store).up.length ? noMiner(store) : "");
-    }
+    if (changes.any("nodes", "pool_totals", "about")) ask.draw();
     if (changes.any("jobs")) {
-      say(message, current ? `“${current.message}”` : noJob(store.about));
-      showAnswer(answer, current);
       showBefore(before, latestAnswer(store, id));
       others.draw(id);
     }
-    range.draw(changes, current);
+    picture.draw(changes, current);
     falling.draw(changes, current);
     speeds.draw(changes);
     audits.draw(changes);
     pair.hidden = !current;
   });
-}
-
-/** What to do first. @param {import("nonsuch/store.js").Row} about */
-const noJob = (about) =>
-  mayAct(about)
-    ? "No job yet. Submit one: the form is above."
-    : `No job yet. The command \`${program} submit\` gives the pool one.`;
-
-/** Why a job does not go on. @param {import("nonsuch/store.js").Store} store */
-const noMiner = ({ about }) =>
-  `The job waits, because no miner is connected.${about.reporter ? ` The command \`${program} miner\` starts one.` : ""}`;
-
-/** All miners, and those that can search. @param {import("nonsuch/store.js").Store} store */
-function minersOf(store) {
-  const all = [...store.table("nodes").values()].filter((node) => node.role === "miner");
-  return { all, up: all.filter((node) => node.state === "up" && node.linked !== false) };
 }
 
 /** The selected job, or else the newest that runs, or else that of the latest answer.
@@ -103,97 +74,22 @@ const latestAnswer = (store, but) =>
     .filter((row) => row.hash && row.job !== but)
     .sort((left, right) => right.finished - left.finished)[0];
 
-/**
- * @param {import("nonsuch/views.js").Page} page @param {import("nonsuch/draw/plot.js").Figures} tiles
- * @param {import("nonsuch/store.js").Row | undefined} job
- */
-function summarise(page, tiles, job) {
-  const { store } = page;
-  const { all: miners, up } = minersOf(store);
-  const all = store.totals("pool");
-  const measuredJob = job?.state === "running" && job.rate > 0;
-  const { sum, measured } = speedOf(up);
-  const fast = measuredJob ? job.rate : all.rate || sum;
-  const busy = [...store.table("jobs").values()].some((row) => row.state === "running");
-  const crew = busy ? "all miners" : "all miners, idle now";
-  const whose = measuredJob ? "this job" : measured || all.rate ? crew : "estimated";
-  tiles.set("Hash rate", fast ? rate(fast) : "–", whose);
-  tiles.set(
-    "Done",
-    job ? percent(doneOf(job)) : "–",
-    job ? `${amount(Number(job.done))} of ${amount(Number(job.total))} nonces` : "",
-  );
-  const took = job?.finished && job.submitted ? job.finished - job.submitted : null;
-  tiles.set(
-    "Left",
-    !job?.finished ? seconds(job?.seconds_left) : "done",
-    took == null ? "" : `it took ${seconds(took)}`,
-  );
-  const crowd = crowdOf(page);
-  tiles.set(
-    "Miners",
-    count(crowd?.connected ?? up.length),
-    crowd
-      ? `${count(crowd.listed)} of them are listed`
-      : othersOf(miners) || (up.length ? "all connected" : "none yet"),
-  );
-}
-
-/** The miners that do not search: "1 silent, 2 not running". @param {import("nonsuch/store.js").Row[]} miners */
-function othersOf(miners) {
-  const silent = miners.filter((node) => node.state === "silent").length;
-  const alone = miners.filter(
-    (node) => node.state === "cut" || (node.state === "up" && node.linked === false),
-  ).length;
-  const left = miners.filter((node) => node.state === "left").length;
-  const off = miners.filter((node) => !["up", "cut", "silent", "left"].includes(node.state)).length;
-  return [
-    silent && `${silent} silent`,
-    alone && `${alone} not connected`,
-    off && `${off} not running`,
-    left && `${left} left`,
-  ]
-    .filter(Boolean)
-    .join(", ");
-}
-
-/** Rounded down, so that only the whole is 100 %. @param {import("nonsuch/store.js").Row} job */
-const doneOf = (job) =>
-  Number(job.total) ? Math.floor((1000 * Number(job.done)) / Number(job.total)) / 1000 : 1;
-
-/** @param {HTMLElement} box @param {import("nonsuch/store.js").Row | undefined} job */
-function showAnswer(box, job) {
-  box.hidden = !job || (!job.hash && !job.best_hash);
-  if (box.hidden || !job) return;
-  const done = Boolean(job.hash);
-  put(box, { class: done ? "result done" : "result" });
-  const nonce = done ? job.nonce : job.best_nonce;
-  box.replaceChildren(
-    html("span", { class: "label" }, done ? "Answer" : "Best so far"),
-    ...proofOf(job, nonce, done ? job.hash : job.best_hash),
-    job.state === "ended" ? html("span", { class: "quiet" }, "ended before it was done") : "",
-  );
-}
-
 /** The latest answer of another job, so that the job on top does not cover it.
  * @param {HTMLElement} box @param {import("nonsuch/store.js").Row | undefined} job */
 function showBefore(box, job) {
   box.hidden = !job;
   if (!job) return;
-  const whose = `“${job.message.slice(0, MESSAGE_CHARACTERS)}”`;
-  const label = html("span", { class: "label" }, "Previous answer");
-  box.replaceChildren(label, html("span", {}, whose), ...proofOf(job, job.nonce, job.hash));
+  box.replaceChildren(
+    html("b", {}, "Previous answer"),
+    html("span", {}, `“${job.message.slice(0, MESSAGE_CHARACTERS)}”`),
+    html("b", {}, `nonce ${count(job.nonce)}`),
+    hash(job.hash),
+    job.verified ? html("span", { class: "verified" }, "✓ verified") : "",
+  );
 }
 
-/** @param {import("nonsuch/store.js").Row} job @param {number | string} nonce @param {string} digits */
-const proofOf = (job, nonce, digits) => [
-  html("span", { class: "nonce" }, `nonce ${count(nonce)}`),
-  hash(digits),
-  job.verified ? html("span", { class: "verified" }, "✓ verified") : "",
-];
-
 /** The pool's speed in hashes a second. @param {import("nonsuch/store.js").Store} store */
-const speedNow = (store) => store.totals("pool").rate || speedOf(minersOf(store).up).sum;
+const speedNow = (store) => store.totals("pool").rate || speedOf(workingMiners(store)).sum;
 
 /**
  * Without a text, each field counts as what it shows. The range it shows takes about a minute.
@@ -281,7 +177,7 @@ function jobTable({ store }, choose) {
         (job) => job.job,
         make,
         (row, job) => {
-          const done = percent(doneOf(job));
+          const done = percent(doneOf(job), 0);
           const texts = [
             job.message,
             count(job.last),

@@ -9,7 +9,7 @@ export default {
   headline: "Pool: one range, many miners",
   shows: [
     "A pool divides a long search into parts, and gives each miner one part after the other.",
-    "The bars of the job show which parts are done, and which miner has which part.",
+    "The picture shows these parts, the shards, in the colours of their miners. ★ marks the lowest hash.",
     "Miners can lie, so the pool lets others search some parts again: an audit.",
   ],
   tries: [

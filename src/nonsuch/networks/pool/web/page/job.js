@@ -1,0 +1,110 @@
+// @ts-check
+/** The large picture of a pool: one job, with its lowest hash, its progress and its shards. */
+
+import { mayAct } from "nonsuch/actions.js";
+import { html, put, say } from "nonsuch/dom.js";
+import { count, percent, rate, seconds, speed } from "nonsuch/format.js";
+import { crowdOf } from "nonsuch/members.js";
+import { program } from "nonsuch/program.js";
+import { largeHash, sayCut } from "nonsuch/draw/glance.js";
+import { shards } from "./shards.js";
+
+/** @typedef {import("nonsuch/store.js").Row} Row @typedef {import("nonsuch/store.js").Store} Store */
+
+/** @param {import("nonsuch/views.js").Page} page */
+export function jobPicture(page) {
+  const { store } = page;
+  const [message, idea] = [html("span", { class: "message" }), html("span", { class: "idea" })];
+  const digits = largeHash();
+  const [result, progress, crew] = [figure("result", digits.root), figure("progress"), figure("crew")];
+  const range = shards(page);
+  const advice = html("p", { class: "advice" });
+  range.root.append(advice);
+  const root = html(
+    "section",
+    { class: "glance job", "aria-label": "Job" },
+    html("h2", {}, message, idea),
+    html("div", { class: "readings" }, result.root, progress.root, crew.root),
+    range.root,
+    range.foot,
+  );
+
+  /** @param {import("nonsuch/store.js").Changes} changes @param {Row | undefined} job */
+  function draw(changes, job) {
+    range.draw(changes, job);
+    if (!changes.any("jobs", "nodes", "pool_totals", "about")) return;
+    sayCut(message, job ? `“${job.message}”` : "");
+    say(idea, job ? ideaOf(job) : "A pool cuts a range of nonces into shards, and its miners search them.");
+    say(advice, adviceOf(store, job));
+    digits.show(job?.hash ?? job?.best_hash ?? "–");
+    put(result.root, { class: job?.hash ? "result done" : "result" });
+    sayCut(result.words, resultOf(store, job));
+    say(progress.value, job ? percent(doneOf(job), 0) : "–");
+    sayCut(progress.words, progressOf(job));
+    const [miners, how] = crewOf(page);
+    say(crew.value, miners);
+    sayCut(crew.words, how);
+  }
+
+  return { root, draw };
+}
+
+/** A large value, and words below it. @param {string} name @param {HTMLElement} [value] */
+function figure(name, value = html("b")) {
+  const words = html("p");
+  return { root: html("div", { class: name }, value, words), value, words };
+}
+
+/** @param {Row} job */
+const ideaOf = ({ first, last }) =>
+  `Nonces ${count(first)} to ${count(last)}, cut into shards. Each shard has its miner's colour.`;
+
+/** What to do first, or why the job does not go on. @param {Store} store @param {Row | undefined} job */
+function adviceOf(store, job) {
+  if (!job && mayAct(store.about)) return "No job yet. Submit one: the form is below.";
+  if (!job) return `No job yet. The command \`${program} submit\` gives the pool one.`;
+  if (job.state !== "running" || workingMiners(store).length) return "";
+  const how = store.about.reporter ? ` The command \`${program} miner\` starts one.` : "";
+  return `The job waits, because no miner is connected.${how}`;
+}
+
+/** The words for the hash that is shown. @param {Store} store @param {Row | undefined} job */
+function resultOf(store, job) {
+  const nonce = job?.nonce ?? job?.best_nonce;
+  if (!job || nonce == null) return "★ Lowest hash so far";
+  const isThere = (/** @type {Row} */ row) =>
+    Number(row.start) <= Number(nonce) && Number(nonce) < Number(row.stop);
+  const shard = [...store.owned("shards", job.job).values()].find(isThere);
+  const isFinder = shard?.node && !shard.lost_by;
+  const found = `nonce ${count(nonce)}${isFinder ? `, in a shard of ${shard.node}` : ""}`;
+  if (job.hash) return `★ Answer: ${found}${job.verified ? " ✓ verified" : ""}`;
+  const best = store.owned("best", job.job).values().next().value?.rank ? "Closest" : "Lowest";
+  if (job.state === "done") return `No nonce meets the target. ★ ${best} hash: ${found}`;
+  return `★ ${best} hash so far: ${found}`;
+}
+
+/** Rounded down, so that only the whole is 100 %. @param {Row} job */
+export const doneOf = (job) =>
+  Number(job.total) ? Math.floor((100 * Number(job.done)) / Number(job.total)) / 100 : 1;
+
+/** @param {Row | undefined} job */
+function progressOf(job) {
+  if (job?.state === "ended") return "ended before it was done";
+  if (job?.finished && job.submitted != null) return `searched in ${seconds(job.finished - job.submitted)}`;
+  return job?.seconds_left ? `searched, ${seconds(job.seconds_left)} left` : "searched";
+}
+
+/** The miners that can search. @param {Store} store */
+export const workingMiners = (store) =>
+  [...store.table("nodes").values()].filter(
+    (node) => node.role === "miner" && node.state === "up" && node.linked !== false,
+  );
+
+/** The number of these miners, and words with their speed. @param {import("nonsuch/views.js").Page} page */
+function crewOf(page) {
+  const miners = workingMiners(page.store);
+  const number = crowdOf(page)?.connected ?? miners.length;
+  const all = page.store.totals("pool").rate;
+  const fast = all && number ? rate(all) : speed(...miners);
+  return [count(number), `${number === 1 ? "miner" : "miners"}${fast && `, ${fast}`}`];
+}
