@@ -9,19 +9,30 @@ from tests.browser.pictures import STARTED, race
 from tests.browser.stage import Stage
 
 
-def test_three_lanes_on_one_axis_and_one_winner(stage: Stage, visit: Visit) -> None:
-    stage.tell(STARTED + 21, race())
+def test_the_lanes_show_the_newest_race_and_the_ledger_its_last_winner(
+    stage: Stage, visit: Visit
+) -> None:
+    tables = race()
+    stage.tell(STARTED + 21, tables)
+    page = visit(still=True)
+    expect(page.locator("#hero h2")).to_contain_text("Alice pays Bob 6")
+    expect(page.locator(".lane .outcome")).to_have_text(["searches"] * 3)
+    expect(page.locator(".winner")).to_contain_text("★ node-1won “Alice pays Bob 5”0000")
+    row = tables["races"]["pay 2#1"]
+    assert isinstance(row["lanes"], dict)
+    lanes = row["lanes"] | {"node-2": row["lanes"]["node-2"] | {"halted": STARTED + 21}}
+    dead = {"node-2": {**tables["nodes"]["node-2"], "state": "dead"}}
+    stage.tell(STARTED + 24, {"nodes": dead, "races": {"pay 2#1": {**row, "lanes": lanes}}})
+    expect(page.locator(".lane .outcome")).to_have_text(["searches", "✕ dead", "searches"])
+    widths = page.locator(".searched").evaluate_all("all => all.map(one => one.offsetWidth)")
+    assert abs(widths[1] / widths[0] - 1 / 4) < 0.01, "it has searched for one of four seconds"
+
+
+def test_a_keeper_alone_shows_the_winner_of_its_last_entry(stage: Stage, visit: Visit) -> None:
+    stage.tell(STARTED + 21, {**race(), "races": {}})
     page = visit()
-    latest = page.locator("article", has_text="Alice pays Bob 6")
-    expect(latest).to_contain_text("Under way")
-    won = page.locator("article", has_text="Alice pays Bob 5")
-    expect(won).to_contain_text("★ node-1 won")
-    expect(won.locator(".lane")).to_have_count(3)
-    expect(won.locator(".lane.stopped")).to_have_count(2)
-    ends = won.locator(".lane .searched").evaluate_all(
-        "all => all.map(one => one.getBBox().x + one.getBBox().width)"
-    )
-    assert ends[0] < ends[1]
+    expect(page.locator(".lane.won")).to_contain_text("node-1")
+    expect(page.locator(".winner")).to_contain_text("nonce 96,226, after 13.8 ms")
 
 
 def test_of_a_crowd_the_winner_and_some_others_have_lanes(stage: Stage, visit: Visit) -> None:
@@ -30,18 +41,19 @@ def test_of_a_crowd_the_winner_and_some_others_have_lanes(stage: Stage, visit: V
     assert isinstance(row["lanes"], dict)
     lane = next(iter(row["lanes"].values()))
     lanes = {f"node-{n}": {**lane, "state": "won" if n == 48 else "stopped"} for n in range(1, 51)}
-    stage.tell(STARTED + 21, {**tables, "races": {"crowd": {**row, "lanes": lanes}}})
-    crowd = visit().locator("article")
-    expect(crowd.locator(".lane")).to_have_count(10)
+    races = {"crowd": {**row, "lanes": lanes, "winner": "node-48"}}
+    stage.tell(STARTED + 21, {**tables, "races": races})
+    crowd = visit().locator("#hero")
+    expect(crowd.locator(".lane")).to_have_count(8)
     expect(crowd.locator(".lane.won")).to_contain_text("node-48")
-    expect(crowd).to_contain_text("40 more nodes")
+    expect(crowd).to_contain_text("42 more nodes")
 
 
 def test_times_have_microseconds(stage: Stage, visit: Visit) -> None:
     stage.tell(STARTED + 21, race())
     page = visit()
-    won = page.locator("article", has_text="Alice pays Bob 4")
-    won.get_by_text("Times to the microsecond").click()
+    won = page.locator("details", has_text="Alice pays Bob 4")
+    won.get_by_text("node-2 won").click()
     expect(won.locator("tbody tr").first).to_contain_text("14:13:20.000310")
 
 
@@ -58,8 +70,8 @@ def test_a_loser_stops_when_the_winner_is_known(stage: Stage, visit: Visit) -> N
         for name, lane in lanes.items()
     }
     stage.tell(STARTED + 21, {"races": {"pay 2#1": {**race_, "lanes": after, "winner": "node-3"}}})
-    latest = page.locator("article", has_text="Alice pays Bob 6")
-    expect(latest).to_contain_text("★ node-3 won")
+    latest = page.locator("#hero")
+    expect(latest.locator(".winner")).to_contain_text("★ node-3won “Alice pays Bob 6”")
     expect(latest.locator(".lane.stopped")).to_have_count(2)
 
 
@@ -82,11 +94,12 @@ def test_a_transaction_is_sent(stage: Stage, visit: Visit) -> None:
     assert stage.next_asked() == ("/api/transactions", {"text": "Carol pays Dan 1"})
 
 
-def test_tiles_count_races_whose_rows_have_gone(stage: Stage, visit: Visit) -> None:
+def test_races_are_counted_though_their_rows_have_gone(stage: Stage, visit: Visit) -> None:
     tables = race()
     nodes = {name: {**row, "kept": 500} for name, row in tables["nodes"].items()}
     totals = {"totals": {"races": 1501, "entries": 1500}}
     stage.tell(STARTED + 21, {**tables, "nodes": nodes, "race_totals": totals})
     page = visit()
-    for text in ("1,501", "1 under way", "node-1 500, node-2 500, node-3 500", "1,500 entries"):
+    expect(page.locator(".wins")).to_have_text(["500 wins"] * 3)
+    for text in ("1,501 races so far, 1 under way.", "The ledger's entry 1,500"):
         expect(page.get_by_text(text, exact=True)).to_be_visible()

@@ -262,6 +262,25 @@ def test_a_miner_is_killed_and_its_leases_go_back() -> None:
     assert story.nodes["elsewhere"].state == "left"
 
 
+def test_nonces_that_were_taken_back_keep_the_name_of_the_miner_that_lost_them() -> None:
+    story = pool_story()
+    story.tells("pool", pool.JobAccepted(JOB, 0, 999, 2, MESSAGE, "liteminer"))
+    story.tells("pool", pool.LeaseLost("miner-2", "left", JOB, 100, 300))
+    story.tells("pool", pool.LeaseLost("miner-3", "cheated", JOB, 500, 600))
+    for start, stop in ((0, 200), (200, 400), (500, 600)):
+        story.tells("miner-1", pool.ShardTaken(JOB, start, stop))
+        story.tells("miner-1", pool.Worked(JOB, start, stop, 0.1))
+    table = story.table("shards", pool_rows.Shard).values()
+    assert {(row.state, row.node) for row in table} == {("done", "miner-1")}
+    assert sorted((row.start, row.stop, row.lost_by, row.lied) for row in table) == [
+        (0, 100, "", False),
+        (100, 200, "miner-2", False),
+        (200, 300, "miner-2", False),
+        (300, 400, "", False),
+        (500, 600, "miner-3", True),
+    ]
+
+
 def test_a_cheat_is_caught_and_its_work_done_again() -> None:
     story = pool_story()
     story.tells("pool", pool.JobAccepted(JOB, 0, 999, 2, MESSAGE, "liteminer"))
@@ -564,6 +583,17 @@ def test_a_race_has_a_lane_for_each_node_and_one_winner() -> None:
     assert story.told[-1] == "Node1 won the race for 'pay' with nonce 4,711."
 
 
+def test_the_lane_of_a_frozen_node_halts_until_it_is_thawed() -> None:
+    story = Story("race")
+    story.begins("Node1", role="race")
+    story.tells("Node1", race.PowStarted("pay", 1, story.now))
+    lane = story.table("races", race_rows.Race)["pay#1"].lanes["Node1"]
+    story.tells("", fleet.ProcessFrozen("Node1"))
+    assert lane.halted == story.now
+    story.tells("", fleet.ProcessThawed("Node1"))
+    assert lane.halted is None
+
+
 def wins(story: Story, node: str, text: str, number: int) -> None:
     story.tells(node, race.PowStarted(text, number, story.now))
     story.tells(node, race.RaceWon(text, number))
@@ -638,9 +668,11 @@ def test_a_race_of_a_crowd_has_some_lanes_and_its_winner() -> None:
     story = Story("race")
     for number in range(LANES_MAX + 2):
         story.tells(f"Node{number}", race.TransactionReceived("pay", "127.0.0.1:1", 1))
+    story.tells(f"Node{LANES_MAX + 1}", race.PowCompleted("pay", 1, 7, "00ab", 2.0, 200.0))
     story.tells(f"Node{LANES_MAX + 1}", race.RaceWon("pay", 1))
     (row,) = story.table("races", race_rows.Race).values()
     assert (len(row.lanes), row.winner) == (LANES_MAX, f"Node{LANES_MAX + 1}")
+    assert row.lanes[f"Node{LANES_MAX + 1}"].started == 198.0
 
 
 def test_long_texts_are_cut_and_still_told_apart() -> None:

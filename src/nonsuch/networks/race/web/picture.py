@@ -21,7 +21,7 @@ from nonsuch.text.words import plural
 from nonsuch.web.observations import Observation
 from nonsuch.web.pictures.board import Board, Part
 from nonsuch.web.pictures.sentences import Again
-from nonsuch.web.rows import Weight
+from nonsuch.web.rows import NodeState, Weight
 from nonsuch.web.tables import Single, Table, whole
 
 RACES_MAX = 100
@@ -69,6 +69,14 @@ class RacePart(Part):
             return "No race yet: a transaction starts one."
         last = f"{won[-1]} won the last" if won else "none is won yet"
         return f"{plural(self.totals.row.races, 'race')}; {last}."
+
+    def state_changed(self, name: str, state: NodeState, at: float) -> None:
+        """A node that is dead or frozen does not advance in its lanes."""
+        for key, race in self.races.rows.items():
+            lane = race.lanes.get(name)
+            if lane is not None and lane.state == "searching":
+                lane.halted = (lane.halted or at) if state in ("dead", "frozen") else None
+                self.races.touch(key)
 
     # Facts of nodes about themselves.
 
@@ -138,9 +146,15 @@ class RacePart(Part):
             lane.state = "searching"
 
     def _pow_completed(self, now: Observation, fact: facts.PowCompleted) -> None:
+        race = self._race(now, fact.text, fact.number)
+        if now.node not in race.lanes and len(race.lanes) >= LANES_MAX:
+            # This node may win, so it takes the lane of one that has found nothing.
+            others = (name for name, lane in race.lanes.items() if lane.completed is None)
+            race.lanes.pop(next(others, ""), None)
         lane = self._lane(now, fact.text, fact.number)
         lane.completed, lane.seconds = fact.at, fact.seconds
-        race = self._race(now, fact.text, fact.number)
+        if lane.started is None:
+            lane.started = fact.at - fact.seconds
         if race.nonce is None or race.winner == now.node:
             race.nonce, race.hash = whole(fact.nonce), fact.hash
 

@@ -12,13 +12,14 @@ LaneState = Literal["waiting", "searching", "won", "lost", "stopped"]
 
 
 class Lane(msgspec.Struct):
-    """One node in one race."""
+    """One node in one race. `halted` is the time since which it is dead or frozen in its search."""
 
     received: float | None = None
     started: float | None = None
     completed: float | None = None
     state: LaneState = "waiting"
     seconds: float | None = None
+    halted: float | None = None
 
 
 class Race(msgspec.Struct):

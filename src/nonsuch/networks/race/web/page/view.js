@@ -10,7 +10,7 @@ export default {
   shows: [
     "All nodes get the same text, and each searches for its nonce. The first one wins.",
     "The winner writes the race into the ledger, which all nodes share.",
-    "The others stop as soon as they see that entry.",
+    "The others stop as soon as they see that entry: their bars turn pale.",
   ],
   tries: [
     [mayAct, "Send a transaction: a new race begins."],

@@ -1,0 +1,158 @@
+// @ts-check
+/** The large picture of a race: a lane for each node, and the winner that the ledger names. */
+
+import { mayAct } from "nonsuch/actions.js";
+import { html, put, say, sync } from "nonsuch/dom.js";
+import { count, median, plural, seconds } from "nonsuch/format.js";
+import { motion } from "nonsuch/frames.js";
+import { largeHash, lineUp, membersOf, sayCut, troubleOf } from "nonsuch/draw/glance.js";
+import { round } from "nonsuch/draw/words.js";
+
+const LANES_MAX = 8;
+const USUAL_RACES = 10; // the latest races, from which a lane gets its length
+const ROOM = 1.1; // of a lane, for the longest search
+
+/** @typedef {import("nonsuch/store.js").Row} Row @typedef {import("nonsuch/store.js").Store} Store */
+
+/** @param {import("nonsuch/views.js").Page} page */
+export function racePicture(page) {
+  const { store, colours } = page;
+  const heading = html("h2");
+  const lanes = html("ul", { class: "lanes", "aria-label": "Lanes" });
+  const rest = html("p", { class: "rest" });
+  const winner = winnerCard(page);
+  const root = html("div", { class: "glance track-and-winner" }, heading, lanes, rest, winner.root);
+  /** @type {Row | undefined} */
+  let race;
+  let usual = 0;
+
+  /** @param {Row[]} races the newest first */
+  function show(races) {
+    const known = races.length ? races : [...store.table("ledger").values()].reverse().map(raceOf);
+    race = known[0];
+    const won = known.filter((one) => one.winner).slice(0, USUAL_RACES);
+    const times = won.map((one) => Math.max(0, ...endsOf(one, one.at)));
+    usual = median(times) ?? (store.about.traffic_seconds ?? 0) / 2;
+    const idea = race && `All nodes search for a nonce, and the first one wins: “${race.text}”`;
+    sayCut(heading, idea ?? noRace(store.about));
+    const took = [...Object.keys(race?.lanes ?? {}), ...(race?.winner ? [race.winner] : [])];
+    const all = [...new Set([...took, ...membersOf(page)])];
+    // Of a crowd, only some nodes have times.
+    const { names } = lineUp(took.length > LANES_MAX ? took : all, LANES_MAX, race?.winner);
+    const others = all.length - names.length;
+    sync(lanes, names, String, newLane, (item, name) => {
+      const [lane, node] = [race?.lanes[name], store.table("nodes").get(name)];
+      const state = name === race?.winner ? "won" : (lane?.state ?? "");
+      const hasEnded = state && state !== "waiting" && state !== "searching";
+      const trouble = hasEnded ? "" : troubleOf(node);
+      put(item, { class: `lane ${trouble ? "halted" : state.replace("lost", "late")} ${colours.of(name)}` });
+      say(item.children[2], state === "won" ? "★ won" : trouble || (lane ? wordsOf(lane) : ""));
+      say(item.children[3], plural(winsOf(store, races, name), "win"));
+    });
+    const more = others ? ` The picture has no room for ${plural(others, "more node")}.` : "";
+    say(rest, `A bar shows how long its node has searched.${more}`);
+    winner.show(won[0]);
+    move();
+  }
+
+  /** Set the lengths of the bars. True while they grow. */
+  function move() {
+    const now = motion() ? store.now() : store.at;
+    const length = Math.max(1e-4, 2 * usual, ROOM * Math.max(0, ...(race ? endsOf(race, now) : [])));
+    let grows = false;
+    for (const item of /** @type {HTMLCollectionOf<HTMLElement>} */ (lanes.children)) {
+      const lane = race?.lanes[item.children[0].textContent ?? ""];
+      const [from, to] = race && lane?.started != null ? [lane.started - race.at, endOf(race, lane, now)] : [0, 0];
+      item.style.setProperty("--from", (Math.max(0, from) / length).toFixed(4));
+      item.style.setProperty("--to", (to / length).toFixed(4));
+      grows ||= !race?.winner && item.classList.contains("searching");
+    }
+    return grows && motion() && !store.about.paused;
+  }
+
+  return { root, show, move };
+}
+
+/** @param {string} name */
+const newLane = (name) =>
+  html(
+    "li",
+    {},
+    html("b", { title: name }, name),
+    html("span", { class: "track" }, html("i", { class: "searched" })),
+    html("span", { class: "outcome" }),
+    html("span", { class: "wins" }),
+  );
+
+/** The winner of the latest race that is decided. @param {import("nonsuch/views.js").Page} page */
+function winnerCard({ store, colours }) {
+  const [title, name, text, proof] = [html("h3"), html("b"), html("p"), html("p")];
+  const digits = largeHash();
+  const root = html("div", { class: "winner" }, title, name, text, digits.root, proof);
+  return {
+    root,
+    /** @param {Row | undefined} race */
+    show(race) {
+      const { entries = 0 } = store.totals("race");
+      // A single node counts only the entries that it has written.
+      const isPart = store.table("nodes").get(store.about.reporter)?.role === "race";
+      say(title, entries && !isPart ? `The ledger's entry ${count(entries)}` : "The ledger's last entry");
+      put(name, { class: race ? colours.of(race.winner) : null });
+      sayCut(name, race ? `★ ${race.winner}` : "–");
+      sayCut(text, race ? `won “${race.text}”` : "No winner yet.");
+      digits.show(race?.hash ?? "");
+      const took = spent(race?.lanes[race.winner]);
+      const parts = [race?.nonce != null && `nonce ${count(race.nonce)}`, took && `after ${seconds(took)}`];
+      sayCut(proof, parts.filter(Boolean).join(", "));
+    },
+  };
+}
+
+/** What to do first, or to wait for. @param {Row} about */
+function noRace(about) {
+  if (about.traffic_seconds)
+    return `No race yet. A transaction starts one, and one is sent every ${round(about.traffic_seconds)}.`;
+  return mayAct(about) ? "No race yet. Send a transaction: the form is below." : "No race yet.";
+}
+
+/** What a keeper knows of a race: its entry in the ledger. @param {Row} entry @returns {Row} */
+const raceOf = ({ transaction_data: text, node: winner, nonce, hash, time_taken }) => ({
+  text,
+  winner,
+  nonce,
+  hash,
+  at: 0,
+  lanes: { [winner]: { state: "won", started: 0, seconds: time_taken } },
+});
+
+/** A single node knows the wins of the others only from its own races.
+ * @param {Store} store @param {Row[]} races @param {string} name */
+const winsOf = (store, races, name) =>
+  Math.max(store.table("nodes").get(name)?.kept ?? 0, races.filter((race) => race.winner === name).length);
+
+/** How long a node has searched; null while it searches. @param {Row | undefined} lane */
+export const spent = (lane) =>
+  lane?.seconds ?? (lane?.completed != null && lane.started != null ? lane.completed - lane.started : null);
+
+/** The end of a node's search, in seconds since the race began.
+ * @param {Row} race @param {Row} lane @param {number} now */
+function endOf(race, lane, now) {
+  const took = spent(lane);
+  if (took != null) return lane.started + took - race.at;
+  // A node that is cut off searches on. Its bar ends with the winner's, or the others would shrink.
+  const winner = race.lanes[race.winner];
+  return Math.min(lane.halted ?? Infinity, winner?.completed ?? now) - race.at;
+}
+
+/** @param {Row} race @param {number} now */
+const endsOf = (race, now) =>
+  Object.values(race.lanes)
+    .filter((lane) => lane.started != null)
+    .map((lane) => endOf(race, lane, now));
+
+/** @type {Record<string, string>} */
+const STATES = { waiting: "waits", searching: "searches", lost: "too late" };
+
+/** A node that has found a nonce waits for the ledger to decide. @param {Row} lane */
+export const wordsOf = (lane) =>
+  lane.state === "searching" && lane.completed != null ? "found, waits" : (STATES[lane.state] ?? lane.state);
