@@ -1,5 +1,5 @@
 // @ts-check
-/** A coordinator: its rounds (a header is sent, answers come), and its agents. */
+/** A coordinator: the large picture; below it the rounds (a header is sent, answers come) and agents. */
 
 import { html, panel, put, say, svg, sync, table, tableLine } from "nonsuch/dom.js";
 import { byName, count, median, percent, plural, seconds, shortId, speed } from "nonsuch/format.js";
@@ -8,7 +8,8 @@ import { moment } from "nonsuch/moment.js";
 import { program } from "nonsuch/program.js";
 import { linear, ticks } from "nonsuch/scale.js";
 import { bars, figures, plot } from "nonsuch/draw/plot.js";
-import { noBlock, node } from "nonsuch/draw/words.js";
+import { node } from "nonsuch/draw/words.js";
+import { roundPicture } from "./round.js";
 
 const MARGIN = { top: 10, right: 12, bottom: 24, left: 58 };
 const HEIGHT = 170;
@@ -28,26 +29,27 @@ const ROUND = [
   "#Nonce",
   "Hash",
 ];
-const AGENT = ["Agent", "Address", "#Answers", "#Accepted", "#Stale", "#Refused", "#Rate"];
+const AGENT = ["Agent", "Address", "#Answers", "#Accepted", "#Stale", "#Refused"];
 
 /** @typedef {import("nonsuch/store.js").Row} Row */
 
 /** @type {import("nonsuch/views.js").Part} */
 export function coordinator(page, root) {
   const { store } = page;
-  const summary = figures(["Round", "Time per round", "Answers", "Stale", "Agents"]);
+  const picture = roundPicture(page);
+  const summary = figures(["Time per round", "Answers", "Stale", "Hash rate"]);
   const times = roundTimes(page);
   const rounds = roundTable(page);
   const agents = agentTable(page);
-  const first = html("p", { class: "quiet" });
-  const chart = panel("Time to an answer", first, times.root);
+  const chart = panel("Time to an answer", times.root);
+  page.hero.append(picture.root);
   root.append(summary.root, chart, rounds.root, agents.root);
   return paced(page.ask, READABLE_SECONDS, (changes) => {
-    if (changes.any("rounds", "agents", "nodes")) summarise(store, summary);
-    const { solved } = store.totals("round");
-    first.hidden = Boolean(solved);
-    times.root.hidden = !solved;
-    if (!solved) say(first, noBlock(store.about));
+    if (changes.any("rounds", "round_totals", "agents", "nodes")) {
+      picture.show(sorted(store));
+      summarise(store, summary);
+    }
+    chart.hidden = !store.totals("round").solved;
     times.draw(changes);
     rounds.draw(changes);
     agents.draw(changes);
@@ -65,14 +67,13 @@ const took = (round) => (round.solved == null ? null : round.solved - round.at);
 function summarise(store, tiles) {
   const rounds = sorted(store);
   const solved = rounds.map(took).filter((one) => one != null);
-  const { solved: all = 0, answers = 0, stale = 0, refused = 0, agents = 0 } = store.totals("round");
-  tiles.set("Round", String(rounds.at(-1)?.height ?? "–"), `${count(all)} solved here`);
+  const { solved: all = 0, answers = 0, stale = 0, refused = 0 } = store.totals("round");
   tiles.set(
     "Time per round",
     seconds(median(solved)),
     solved.length < all ? `median of the last ${solved.length}` : solved.length ? "median" : "",
   );
-  tiles.set("Answers", count(answers), `${count(refused)} refused`);
+  tiles.set("Answers", count(answers), `${count(all)} accepted, ${count(refused)} refused`);
   tiles.set(
     "Stale",
     answers ? percent(stale / answers) : "–",
@@ -80,7 +81,7 @@ function summarise(store, tiles) {
   );
   const names = [...store.table("agents").keys()];
   const known = names.map((name) => store.table("nodes").get(name)).filter((row) => row != null);
-  tiles.set("Agents", count(agents), speed(...known));
+  tiles.set("Hash rate", speed(...known) || "–", "all agents");
 }
 
 /** A bar a round, in its winner's colour. @param {import("nonsuch/views.js").Page} page */
@@ -205,7 +206,6 @@ function agentTable({ store, colours }) {
             count(agent.accepted),
             count(agent.stale),
             count(agent.errors),
-            speed(store.table("nodes").get(name) ?? {}) || "–",
           ];
           texts.forEach((text, index) => say(line.children[index + 1], text));
           put(line.children[5], { class: agent.errors ? "number wrong" : "number" });
