@@ -112,6 +112,7 @@ def test_the_page_begins_with_the_settings_of_a_miner_and_the_blocks(
     stage: Stage, visit: Visit
 ) -> None:
     tables = bitcoin()
+    tables["found_blocks"] = dict(list(tables["found_blocks"].items())[:2])
     stage.tell(STARTED + 33, tables)
     page = visit(still=True)
     join = page.locator("#hero").get_by_role("region", name="Connect a miner")
@@ -121,8 +122,8 @@ def test_the_page_begins_with_the_settings_of_a_miner_and_the_blocks(
     expect(blocks.filter(has_text="870,000")).to_contain_text("alice")
     expect(blocks.filter(has_text="870,001")).to_contain_text(["others", "alice"])
     expect(blocks.last).to_contain_text("870,004next")
-    page.locator(".block.stale", has_text="870,002").click()
-    expect(page.locator("#hero .detail")).to_contain_text("was refused: bad-txns")
+    page.locator(".block.stale", has_text="870,001").click()
+    expect(page.locator("#hero .detail")).to_contain_text("has lost: another block came first")
 
     totals = {**tables["bitcoin_totals"]["totals"], "chain": "regtest", "difficulty": 4.66e-10}
     slow = {**tables["workers"]["alice"], "difficulty": 5.8e-7, "best": 9.1e-7}

@@ -75,6 +75,8 @@ def test_the_dashboard_shows_a_worker_and_its_block(network: Network) -> None:
         now = browser.until(lambda now: now["workers"].get("alice.laptop", {}).get("shares"))
         assert now["workers"]["alice.laptop"]["shares"] == 1
         assert now["bitcoin_totals"]["totals"]["chain"] == "regtest"
+        now = browser.until(lambda now: now["bitcoin_totals"]["totals"]["url"])
+        assert now["bitcoin_totals"]["totals"]["url"] == f"stratum+tcp://127.0.0.1:{network.port}"
     pool.signal(signal.SIGINT)
     assert pool.wait() == 0
 

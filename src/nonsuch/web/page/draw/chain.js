@@ -61,10 +61,7 @@ export function chain(page, root, { hasTransactions = false, remark = "" } = {})
   root.append(ask, summary.root, pair, undone.root, listed.root);
   const slow = paced(page.ask, READABLE_SECONDS, (changes) => {
     if (changes.any("about")) ask.hidden = !mayAct(store.about) || !hasTransactions;
-    if (changes.any("blocks", "nodes")) {
-      say(forest.title, whole(`Block tree${agreement(store)}`));
-      summarise(store, summary);
-    }
+    if (changes.any("blocks", "nodes")) summarise(store, summary);
     listed.root.hidden = !store.table("blocks").size;
     pair.hidden = alone || listed.root.hidden;
     if (!alone) {
@@ -76,6 +73,7 @@ export function chain(page, root, { hasTransactions = false, remark = "" } = {})
   });
   return (changes, elapsed) => {
     slow(changes);
+    if (changes.any("nodes")) say(forest.title, whole(`Block tree${agreement(store)}`));
     return forest.draw(changes, elapsed);
   };
 }

@@ -61,8 +61,10 @@ function linesOf({ height, miner, label = miner ?? "" }, note, room, size, em) {
   const small = (/** @type {string} */ words, /** @type {number} */ part) =>
     words ? Math.max(LETTERS * em, font(words, room * part)) : 0;
   const third = size < HOLDS.note ? "" : note;
+  const isLong = font(count(height), room) < LETTERS * em && height > 9_999;
+  const number = isLong ? `…${String(height).slice(-3)}` : count(height);
   return [
-    [count(height), font(count(height), room * 0.42)],
+    [number, font(number, room * 0.42)],
     [finder, small(finder, 0.2)],
     [third, small(third, 0.13)],
   ];

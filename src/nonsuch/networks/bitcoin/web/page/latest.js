@@ -68,7 +68,7 @@ function blocksOf(store) {
     const first = own.find((block) => block.best || (isOpen && block.state === "sent"));
     const other = isOpen
       ? { id: `${NEXT} ${height}`, label: "next", state: NEXT, reward }
-      : { id: `other ${height}`, label: "others", best: true };
+      : { id: `other ${height}`, best: true };
     if (first || height <= next) all.push(first ?? { ...other, parent, height, at: 0 });
     parent = all.at(-1)?.id ?? "";
     all.push(...own.filter((block) => block !== first));
@@ -82,7 +82,7 @@ const isReplaced = (block) => block.why.includes("longer branch");
 /** @param {Row} block */
 function noteOn({ state, reward }) {
   if (state === "won" || state === NEXT) return reward ? bitcoins(reward, 3) : "";
-  return state ?? "";
+  return state ?? "by others";
 }
 
 /** @param {Row} block */
