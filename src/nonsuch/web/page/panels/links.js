@@ -13,7 +13,7 @@ import { motion } from "../frames.js";
 import { isClient, isHub, isServer } from "../members.js";
 import { clamp } from "../scale.js";
 
-const HEIGHT = 236;
+const HEIGHT = 236; // in units of the drawing, which grows with the page's type
 const SINGLE_MAX = 30; // nodes with a circle of their own
 const GROUPS = 10;
 const NAMED_MAX = 10; // nodes with a name beside them
@@ -38,7 +38,7 @@ const STATES = { dead: "✕", frozen: "❄", silent: "?" };
 export function links(page, root) {
   const { store, colours } = page;
   const [lines, places, marks] = [svg("g"), svg("g"), svg("g")];
-  const drawing = svg("svg", { class: "links", role: "img", height: HEIGHT }, lines, marks, places);
+  const drawing = svg("svg", { class: "links", role: "img" }, lines, marks, places);
   const box = html("div", {}, drawing);
   const legend = html("ul", { class: "legend", "aria-hidden": "true" });
   const caption = html("p", { class: "quiet caption" });
@@ -56,7 +56,7 @@ export function links(page, root) {
 
   new ResizeObserver(([entry]) => {
     if (!entry.contentRect.width) return;
-    width = Math.floor(entry.contentRect.width);
+    width = Math.floor((entry.contentRect.width * HEIGHT) / entry.contentRect.height);
     fresh = true;
     page.ask();
   }).observe(box);

@@ -11,7 +11,7 @@
 import { html, put, say } from "../dom.js";
 import { whole } from "../format.js";
 import { READABLE_SECONDS } from "../frames.js";
-import { inOrder, kindOf, MARKS } from "./sentences.js";
+import { inOrder } from "./sentences.js";
 
 /** @typedef {import("../store.js").Row} Row a sentence, with its `key` */
 
@@ -21,6 +21,9 @@ const [ROUTINE, NOTABLE, MAJOR, ASKED] = [0, 1, 2, 3];
 const STAYS_SECONDS = [3, 7, 10];
 const GROWS_SECONDS = 1; // for this time, an important sentence still gets more nodes or a consequence
 const NEW_SECONDS = 12; // after this time, a sentence loses its colour and shows its age
+
+/** @type {Record<string, string>} a cross would look like a button that closes the sentence */
+const MARKS = { good: "✓", bad: "!", fault: "!" };
 
 /** The weight of a sentence once it is shown. A repair makes way for its results sooner than a fault.
  * @param {Row} row @returns {number} */
@@ -93,7 +96,7 @@ export function news({ store }, root) {
     choice.advance(clock());
     const { shown } = choice;
     root.hidden = !shown && !store.table("nodes").size;
-    if (!shown) return write({ text: "Nothing has happened yet." }, "old", "");
+    if (!shown) return write({ text: "Nothing has happened yet.", kind: "info" }, "old", "");
     const seconds = store.about.paused ? readOf(shown) : clock() - choice.since;
     if (seconds >= NEW_SECONDS) write(shown, "old", ago(ageOf(shown)));
     else write(shown, shown.weight === ROUTINE ? "routine" : "", "");
@@ -104,10 +107,10 @@ export function news({ store }, root) {
   function write(row, look, when) {
     const sentence = whole(row.last || row.text);
     const [, before = sentence, after = ""] = /^((?:[^']|'[^']*')+?:)( .+)$/s.exec(sentence) ?? [];
-    put(root, { class: `news kind-${kindOf(row)} ${look}` });
+    put(root, { class: `news kind-${row.kind} ${look}` });
     put(text, { title: sentence });
     text.style.setProperty("--characters", String(before.length + Math.min(after.length / 3, 30)));
-    say(mark, MARKS[kindOf(row)]);
+    say(mark, MARKS[row.kind] ?? "i");
     say(main, before);
     say(rest, after);
     say(age, when);

@@ -9,10 +9,7 @@ import { whole } from "../format.js";
 const SHOWN_MAX = 120;
 
 /** @type {Record<string, string>} */
-export const MARKS = { info: "·", good: "✓", bad: "!", fault: "×" };
-
-/** @param {import("../store.js").Row} row @returns {string} */
-export const kindOf = (row) => (row.kind in MARKS ? row.kind : "info");
+const MARKS = { info: "·", good: "✓", bad: "!", fault: "×" };
 
 /** Sentences with their keys, the oldest first. A repeated event has the time of its latest report.
  * @param {import("../store.js").Store} store @param {Iterable<string>} [keys]
@@ -52,7 +49,7 @@ export function sentences({ store, ask }, root) {
 
 /** @param {import("../store.js").Row} row */
 function line(row) {
-  const kind = kindOf(row);
+  const kind = row.kind in MARKS ? row.kind : "info";
   return html(
     "li",
     { class: `kind-${kind}` },
