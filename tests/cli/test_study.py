@@ -18,11 +18,11 @@ import pytest
 
 from nonsuch.study import verify
 from nonsuch.study.cli.arguments import planned, split
-from nonsuch.study.cli.serving import command_of
 from nonsuch.study.cli.study import _kept
 from nonsuch.study.experiments import EXPERIMENTS
 from nonsuch.study.finding import built_in
-from nonsuch.study.workers import Task, TimedRun
+from nonsuch.study.jobs import Task, TimedRun
+from nonsuch.study.web.watching import command_of
 from tests import controls
 
 COIN = str(Path(__file__).parents[1] / "study" / "coin.py")

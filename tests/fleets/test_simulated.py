@@ -207,8 +207,9 @@ async def test_gossip_bears_loss_liars_and_newcomers(tmp_path: Path) -> None:
     await gossip.fleet.lose(0.5)
     assert gossip.fleet.world.network.conditions.loss == 0.5
     await gossip.fleet.lie("node-5")
-    assert await gossip.fleet.add("gossip") == "node-6 was started."
-    with pytest.raises(Unsupported, match="all 6 miners that know each other were started"):
+    for number in range(6, 10):
+        assert await gossip.fleet.add("gossip") == f"node-{number} was started."
+    with pytest.raises(Unsupported, match="all 9 miners that know each other were started"):
         await gossip.fleet.add("gossip")
     with pytest.raises(LocalError, match="cannot have another miner"):
         await gossip.fleet.add("miner")

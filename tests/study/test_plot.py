@@ -9,12 +9,12 @@ import pytest
 import nonsuch.study
 from nonsuch import LocalError
 from nonsuch.study import Measure, Point, Theory
+from nonsuch.study.jobs import Job
 from nonsuch.study.plots.file import svg_text
 from nonsuch.study.plots.graph import across_of
 from nonsuch.study.plots.scales import labels, scale_for
 from nonsuch.study.running import play
 from nonsuch.study.values import Given, points_of
-from nonsuch.study.workers import Job
 from tests.study.coin import Coin
 
 SVG = "{http://www.w3.org/2000/svg}"

@@ -17,11 +17,12 @@ from nonsuch import LocalError, __version__
 from nonsuch.study import Experiment, Measure, Parameter, Point, Ratio, Run
 from nonsuch.study.code import code_hash
 from nonsuch.study.finding import find
+from nonsuch.study.jobs import Job, Task, TimedRun
 from nonsuch.study.keeping import Kept, kept_path
 from nonsuch.study.running import play
 from nonsuch.study.table import csv_text, rows_of
 from nonsuch.study.values import points_of
-from nonsuch.study.workers import Job, Task, TimedRun, Workers
+from nonsuch.study.workers import Workers
 from tests.study.coin import Coin
 
 COIN = f"{Path(__file__).with_name('coin.py')}:Coin"

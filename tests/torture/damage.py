@@ -30,8 +30,8 @@ from nonsuch.networks.race.ledgers import open_ledger
 from nonsuch.node import Persist
 from nonsuch.search import cache
 from nonsuch.study import Ratio, Run
+from nonsuch.study.jobs import Job, Task, TimedRun
 from nonsuch.study.keeping import Kept
-from nonsuch.study.workers import Job, Task, TimedRun
 from nonsuch.web.observations import Observation
 from nonsuch.web.recording import Recorder, read_recording
 from nonsuch.work import presets

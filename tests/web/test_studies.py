@@ -9,10 +9,10 @@ import pytest
 
 from nonsuch import LocalError
 from nonsuch.study.experiments.selfish import SelfishMining
+from nonsuch.study.jobs import Job
 from nonsuch.study.values import Given, points_of
 from nonsuch.study.web.fleet import StudyFleet
 from nonsuch.study.web.plot import StudyPlot
-from nonsuch.study.workers import Job
 from tests.study.coin import Coin
 
 
@@ -31,7 +31,7 @@ def _picture(fleet):
 
 def test_a_point_has_a_mark_as_soon_as_it_has_two_runs():
     jobs = _jobs(Coin(), chance=[0.2, 0.5], side=["heads", "tails"])
-    plot = StudyPlot(jobs, 1, lambda entry: (f"{entry.best.value:.1f}", "theory"))
+    plot = StudyPlot(jobs, 1)
     assert plot.names[:2] == ["chance 0.2, side heads", "chance 0.2, side tails"]
     runs = [[jobs[0].experiment.run(job.point, seed) for seed in range(4)] for job in jobs]
     assert plot.panels([runs[0][:1], [], [], []]) == {}

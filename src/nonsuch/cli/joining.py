@@ -17,7 +17,7 @@ from typing import NamedTuple, TypeVar
 import typer
 
 from nonsuch.cli.access import TOKEN_VARIABLE, parse_address, read_token
-from nonsuch.cli.options import is_typed, option_of
+from nonsuch.cli.options import is_typed
 from nonsuch.cli.parameters import WITHOUT_VALUE, running
 from nonsuch.cli.terminal import errors, printable
 from nonsuch.live.children import has_parent
@@ -25,7 +25,7 @@ from nonsuch.live.sockets.interfaces import Own, in_container, own_addresses, ow
 from nonsuch.protocols.tokens import key_of
 from nonsuch.system import quoting
 from nonsuch.text.addresses import ANY_ADDRESS, Place, is_loopback
-from nonsuch.text.program import as_typed, program, program_elsewhere, python_elsewhere
+from nonsuch.text.program import as_typed, option_of, program, program_elsewhere, python_elsewhere
 
 WITH_TOKEN = "--host 0.0.0.0 --token-file FILE lets"
 WITHOUT_TOKEN = "--host 0.0.0.0 --insecure lets"

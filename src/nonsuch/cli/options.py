@@ -15,18 +15,13 @@ import typer
 
 from nonsuch import LocalError
 from nonsuch.text.addresses import PORT_MAX, checked_host
-from nonsuch.text.program import program
+from nonsuch.text.program import option_of, program
 from nonsuch.work.presets import PRESETS
 
 if TYPE_CHECKING:
     from nonsuch.settings import Setting, Settings
 
 S = TypeVar("S", bound="Settings")
-
-
-def option_of(name: str) -> str:
-    """The option of a parameter: `--token-file` for `token_file`."""
-    return f"--{name.replace('_', '-')}"
 
 
 def is_typed(context: typer.Context, name: str) -> bool:

@@ -26,8 +26,9 @@ from typer.main import get_command
 
 from nonsuch import LocalError
 from nonsuch.cli.inputs import check_threads
-from nonsuch.cli.options import option_of, refuse_stray
+from nonsuch.cli.options import refuse_stray
 from nonsuch.system.quoting import typed_path
+from nonsuch.text.program import option_of
 from nonsuch.text.quantities import check_bounds, parse_decimal, parse_number
 
 running: ContextVar[typer.Context] = ContextVar("running")

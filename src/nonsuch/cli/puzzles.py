@@ -17,8 +17,8 @@ from nonsuch.cli.inputs import (
     parse_nonce,
     read_message,
 )
-from nonsuch.cli.options import option_of
 from nonsuch.cli.terminal import errors, output, print_json, printable, printable_json
+from nonsuch.text.program import option_of
 from nonsuch.work.presets import Preset, preset_named
 
 if TYPE_CHECKING:

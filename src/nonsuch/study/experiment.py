@@ -6,10 +6,8 @@ seed, on all processors, until the results are as precise as the reader wants.
 
 from __future__ import annotations
 
-import traceback
 from abc import ABC, abstractmethod
 from collections.abc import Mapping, Sequence
-from pathlib import Path
 from typing import Literal, NamedTuple
 
 from nonsuch.errors import LocalError
@@ -172,12 +170,3 @@ class Experiment(ABC):
     def remark_on(self, point: Point) -> str:
         """What runs do in another way than the point says. It becomes a note of the table."""
         return ""
-
-
-def failure(error: Exception) -> str:
-    """An exception of the reader's code as text, with its place."""
-    if isinstance(error, LocalError):
-        return str(error)
-    last = traceback.extract_tb(error.__traceback__)[-1]
-    place = f"{Path(last.filename).name}, line {last.lineno}"
-    return f"{type(error).__name__}: {error} ({place})"

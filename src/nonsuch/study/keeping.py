@@ -18,7 +18,7 @@ import msgspec
 
 from nonsuch.errors import os_errors_told
 from nonsuch.study.experiment import Run, Value
-from nonsuch.study.workers import Done, Job, Task, TimedRun
+from nonsuch.study.jobs import Done, Job, Task, TimedRun
 from nonsuch.system.files import MOMENT_SECONDS, patiently, remove
 
 NAME_CHARACTERS_MAX = 40

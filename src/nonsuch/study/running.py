@@ -8,22 +8,28 @@ which of them is the fastest. Runs beyond the number at which a point is done ar
 from __future__ import annotations
 
 import math
-from collections.abc import Callable, Sequence
-from typing import NamedTuple
+from collections.abc import Callable, Iterator, Sequence
+from typing import TYPE_CHECKING, NamedTuple
 
 from nonsuch.errors import LocalError
-from nonsuch.search.machine import default_threads
 from nonsuch.study.code import code_hash
 from nonsuch.study.experiment import Experiment, Run
 from nonsuch.study.finding import find
-from nonsuch.study.keeping import Kept
+from nonsuch.study.jobs import Here, Job, Task, TimedRun
 from nonsuch.study.table import Cell, Result, best_estimate, check_columns, rows_of
 from nonsuch.study.values import Given, points_of
-from nonsuch.study.workers import Job, Task, TimedRun, is_importing, open_players
+from nonsuch.text.words import format_duration, plural
+
+if TYPE_CHECKING:
+    from nonsuch.study.keeping import Kept
+    from nonsuch.study.workers import Workers
 
 FIRST_RUNS = 10
 RUNS_MAX = FIRST_RUNS * 2**14
 """A point that is still not precise enough after these runs stays as it is: they take two days."""
+
+ONE_LOOK = math.inf
+"""With this precision, each point gets the first ten runs."""
 
 EMPTY_RUNS_MAX = 80
 """A point is done without a value if this number of runs had nothing to measure."""
@@ -55,6 +61,14 @@ class Progress(NamedTuple):
     seconds_left: float
     known: Callable[[], list[list[Run]]]
 
+    @property
+    def told(self) -> str:
+        """In words. The most important parts come first: a narrow terminal cuts the end."""
+        left, points = format_duration(self.seconds_left), plural(self.points, "point")
+        if self.widest is None:
+            return f"first runs of {points} · at least {left} left"
+        return f"{self.done} of {points} · widest ± {self.widest:.2g} · about {left} left"
+
 
 def run(
     experiment: Experiment | type[Experiment] | str,
@@ -73,6 +87,8 @@ def run(
     >>> import nonsuch.study
     >>> rows = nonsuch.study.run("selfish", attacker=[0.25, 0.4], gamma=0.5)  # doctest: +SKIP
     """
+    from nonsuch.study.workers import is_importing  # See `play`.
+
     if is_importing():
         raise SystemExit  # See `is_importing`.
     if isinstance(experiment, str):
@@ -99,34 +115,42 @@ def play(
 
     Without `precision`, each experiment has its own.
     """
-    if precision is not None and not precision > 0:
-        raise LocalError(f"the precision must be above 0, such as 0.002, not {precision:g}")
-    if not 0 <= seed <= SEED_MAX:
-        raise LocalError(f"the seed must lie between 0 and {SEED_MAX:,}, not {seed}")
-    study = _Study(jobs, precision, seed)
-    if record is not None:
-        for task, played in record.results:
-            study.add(task, played)
+    # A browser's tab imports this file too, and has no processes.
+    from nonsuch.search.machine import default_threads
+    from nonsuch.study.workers import open_players
+
+    study = Study(jobs, precision, seed)
     with open_players(jobs, min(processes or default_threads(), FIRST_RUNS * len(jobs))) as players:
-        for task, played in players.play(study.next_task):
-            study.add(task, played)
-            if record is not None:
-                record.add(task, played)
-            observe(study.progress(players.places))
+        for progress in study.play(players, record):
+            observe(progress)
     return study.results()
 
 
-class _Study:
-    """All points, and which run is next."""
+class Study:
+    """All points, and which run is next. Raises `LocalError` for an invalid precision or seed."""
 
     def __init__(self, jobs: Sequence[Job], precision: float | None, seed: int) -> None:
+        if precision is not None and not precision > 0:
+            raise LocalError(f"the precision must be above 0, such as 0.002, not {precision:g}")
+        if not 0 <= seed <= SEED_MAX:
+            raise LocalError(f"the seed must lie between 0 and {SEED_MAX:,}, not {seed}")
         self._seed = seed
         self._code = code_hash(jobs[0].experiment)  # Now: the reader may edit files meanwhile.
         self._states = [
             _State(job, precision or job.experiment.precision_at(job.point)) for job in jobs
         ]
 
-    def next_task(self) -> Task | None:
+    def play(self, players: Here | Workers, record: Kept | None = None) -> Iterator[Progress]:
+        """Play until all points are precise enough, and yield after each run."""
+        for task, played in () if record is None else record.results:
+            self._add(task, played)
+        for task, played in players.play(self._next_task):
+            self._add(task, played)
+            if record is not None:
+                record.add(task, played)
+            yield self._progress(players.places)
+
+    def _next_task(self) -> Task | None:
         """The next run of the point that has the fewest; None if all points are precise enough.
 
         If all runs that are needed next are being played, this is one that may be needed later.
@@ -137,11 +161,11 @@ class _Study:
         number = min(unfinished, key=lambda number: (self._states[number].order(), number))
         return Task(number, seed_of(self._seed, self._states[number].begin()))
 
-    def add(self, task: Task, played: TimedRun) -> None:
+    def _add(self, task: Task, played: TimedRun) -> None:
         """Take a result in."""
         self._states[task.job].add(task.seed % SEED_STRIDE, played)
 
-    def progress(self, places: int) -> Progress:
+    def _progress(self, places: int) -> Progress:
         """How far all points are."""
         unfinished = [state for state in self._states if not state.is_done]
         widths = [each.half_width for each in unfinished if each.half_width is not None]

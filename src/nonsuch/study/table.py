@@ -4,13 +4,15 @@ from __future__ import annotations
 
 import csv
 import io
+import math
 from collections.abc import Iterator, Mapping, Sequence
 from typing import NamedTuple, TypeAlias
 
 from nonsuch.errors import LocalError
 from nonsuch.study.code import program_text
-from nonsuch.study.experiment import Experiment, Measure, Point, Run, Theory, Value, failure
+from nonsuch.study.experiment import Experiment, Measure, Point, Run, Theory, Value
 from nonsuch.study.statistics import Estimate, corrected, distance, estimate
+from nonsuch.text.scripts import failure
 from nonsuch.version import __version__
 
 ESTIMATES = ("value", "low", "high", "corrected", "corrected_low", "corrected_high")
@@ -21,6 +23,11 @@ COLUMNS = ("measure", *ESTIMATES, "theory", "z", "note", "runs", "blocks", *ORIG
 DIGITS = 6
 """Significant digits of a number. Intervals are wider, and the last digits of a float can depend on
 the machine."""
+
+ROUNDING = 1e-12
+"""A narrower interval has no width: its ends differ by the rounding of floats."""
+
+_BOUNDS: Mapping[str, str] = {"is": "", "at most": "≤ ", "at least": "≥ ", "about": "≈ "}
 
 Cell: TypeAlias = Value | None
 
@@ -159,3 +166,36 @@ def csv_text(rows: Sequence[Mapping[str, Cell]]) -> str:
     writer.writeheader()
     writer.writerows(rows)
     return text.getvalue()
+
+
+def cells_of(entry: Entry, decimals: int = 0) -> tuple[str, str]:
+    """The best value of an entry, and that of theory, which has at least these decimal places."""
+    return estimate_text(entry.best), theory_text(entry, decimals)
+
+
+def estimate_text(found: Estimate | None) -> str:
+    """A value and its interval, with two digits of uncertainty: `0.3361 ± 0.0019`."""
+    if found is None:
+        return ""
+    if math.isinf(found.freedom):  # The interval is not symmetrical.
+        return f"{found.value:.2g} ({found.low:.2g} to {found.high:.2g})"
+    decimals = _decimals(found.half_width)
+    return f"{found.value:z,.{decimals}f} ± {found.half_width:,.{decimals}f}"
+
+
+def _decimals(half_width: float) -> int:
+    return 4 if half_width < ROUNDING else min(12, max(0, 1 - math.floor(math.log10(half_width))))
+
+
+def theory_text(entry: Entry, decimals: int = 0) -> str:
+    """What theory says of an entry, as precisely as it was measured; empty if theory is silent."""
+    theory, best = entry.theory, entry.best
+    if theory is None or not theory.holds:
+        return ""
+    return f"{_BOUNDS[theory.bound]}{_theory_value(theory, best, decimals)}"
+
+
+def _theory_value(theory: Theory, best: Estimate | None, decimals: int) -> str:
+    if best is not None and not math.isinf(best.freedom):
+        return f"{theory.value:,.{max(decimals, _decimals(best.half_width))}f}"
+    return f"{theory.value:,.{decimals}f}" if decimals else f"{theory.value:.3g}"

@@ -13,20 +13,16 @@ from typing import NamedTuple
 from nonsuch.study import engine, judge
 from nonsuch.study.experiment import Experiment, Measure, Parameter, Point, Ratio, Run, Theory
 from nonsuch.study.finding import find
+from nonsuch.study.jobs import Job
 from nonsuch.study.network import Network
 from nonsuch.study.plan import finds, stream
-from nonsuch.study.running import Progress, play
+from nonsuch.study.running import ONE_LOOK, Progress, play
 from nonsuch.study.strategies import DoubleSpend, Selfish, Strategy, Stubborn
 from nonsuch.study.table import Entry, entries_of
 from nonsuch.study.values import Given, points_of
-from nonsuch.study.workers import Job
 
 OFF = 4.0
 """A right simulator is this far from theory in one of 16,000 rows."""
-
-ONE_LOOK = float("inf")
-"""With this precision, each point gets the first ten runs."""
-
 
 BLOCKS = 600
 """Blocks of a history that both engines play."""

@@ -8,26 +8,24 @@ from __future__ import annotations
 
 import contextlib
 import logging
-import math
 import multiprocessing
 import pickle
 import signal
 import sys
 import threading
-import time
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from multiprocessing.process import BaseProcess
 from pathlib import Path
-from typing import TYPE_CHECKING, NamedTuple, TypeAlias, cast
+from typing import TYPE_CHECKING, TypeAlias, cast
 
 from nonsuch.errors import LocalError
 from nonsuch.search.interpreters import end_safe_path
 from nonsuch.search.workers import prepare_spawning, spawning
-from nonsuch.study.experiment import Experiment, Point, Ratio, Run, failure
-from nonsuch.study.finding import load_file, loaded_file
+from nonsuch.study.jobs import Done, Here, Job, NextTask, Task, TimedRun, checked, play_task
 from nonsuch.system.signals import blocked
 from nonsuch.system.waiting import ready
 from nonsuch.system.workers import ignore_keys
+from nonsuch.text.scripts import load_file, loaded_file
 
 if TYPE_CHECKING:
     from nonsuch.system.waiting import Pipe
@@ -43,45 +41,7 @@ _working = threading.Event()
 _log = logging.getLogger(__name__)
 
 
-class Job(NamedTuple):
-    """An experiment and one of its points."""
-
-    experiment: Experiment
-    point: Point
-
-
-class Task(NamedTuple):
-    """A run to play: the number of its job, and its seed."""
-
-    job: int
-    seed: int
-
-
-class TimedRun(NamedTuple):
-    """A run, and the seconds that it took."""
-
-    run: Run
-    seconds: float
-
-
-Done: TypeAlias = tuple[Task, TimedRun]
-NextTask: TypeAlias = Callable[[], Task | None]
-_Sent: TypeAlias = TimedRun | str
 _Payload: TypeAlias = tuple[Path | None, bytes]
-
-
-class Here:
-    """Plays runs in this process."""
-
-    places = 1
-
-    def __init__(self, jobs: Sequence[Job]) -> None:
-        self._jobs = jobs
-
-    def play(self, next_task: NextTask) -> Iterator[Done]:
-        """Play tasks, one after the other, until none is left."""
-        while task := next_task():
-            yield task, _checked(_played(self._jobs, task))
 
 
 class Workers:
@@ -162,7 +122,7 @@ class Workers:
                 ) from None
             self._idle.append(pipe)
             assert isinstance(sent, str | TimedRun)
-            yield task, _checked(sent)
+            yield task, checked(sent)
 
 
 @contextlib.contextmanager
@@ -226,41 +186,4 @@ def _serve(pipe: Pipe, file: Path | None, pickled: bytes) -> None:
     _working.set()
     pipe.send(_READY)
     while isinstance(task := pipe.recv(), Task):
-        pipe.send(_played(jobs, task))
-
-
-def _played(jobs: Sequence[Job], task: Task) -> _Sent:
-    """Play a run. Any exception of the experiment becomes a text that says where it happened."""
-    job, begun = jobs[task.job], time.perf_counter()
-    try:
-        run = job.experiment.run(job.point, task.seed)
-        return TimedRun(_normalized(run, job.experiment), time.perf_counter() - begun)
-    except Exception as error:  # noqa: BLE001
-        return f"seed {task.seed}{job.point.told}: {failure(error)}"
-
-
-def _normalized(run: Run, experiment: Experiment) -> Run:
-    """The run with the measures of the experiment, in their order."""
-    if not isinstance(run, Run):
-        raise LocalError(f"{experiment.name}.run must return a Run, not {run!r:.60}")
-    names = [measure.name for measure in experiment.measures]
-    if missing := [name for name in names if name not in run.measures]:
-        raise LocalError(f"the run has no measure {missing[0]!r}")
-    measures = {name: run.measures[name] for name in names}
-    for name, ratio in measures.items():
-        if not _is_ratio(ratio):
-            raise LocalError(
-                f"the measure {name!r} must be a Ratio of two finite numbers, such as"
-                f" Ratio(3, 10), not {ratio!r:.60}"
-            )
-    return run._replace(measures=measures)
-
-
-def _is_ratio(measured: object) -> bool:
-    return isinstance(measured, Ratio) and all(map(math.isfinite, measured))
-
-
-def _checked(sent: _Sent) -> TimedRun:
-    if isinstance(sent, str):
-        raise LocalError(sent)
-    return sent
+        pipe.send(play_task(jobs, task))

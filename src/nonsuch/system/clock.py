@@ -12,9 +12,12 @@ import time
 if sys.platform == "win32":
     monotonic = time.perf_counter
     thread_ns = time.perf_counter_ns
+elif sys.platform == "emscripten":  # A browser, which tells no processor time.
+    monotonic = time.monotonic
+    thread_ns = time.perf_counter_ns
 else:
     monotonic = time.monotonic
     """Seconds since some moment; the time of cores and of the loops of `loops.py`."""
 
     thread_ns = time.thread_time_ns
-    """For timing short work. Except on Windows, it leaves out the time of other threads."""
+    """For timing short work. On Linux and macOS, it leaves out the time of other threads."""

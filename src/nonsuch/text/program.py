@@ -60,6 +60,11 @@ def as_typed(text: str) -> str:
     return re.sub(written, lambda found: name if found[2] in command_names else found[0], text)
 
 
+def option_of(name: str) -> str:
+    """The option of a parameter: `--token-file` for `token_file`."""
+    return f"--{name.replace('_', '-')}"
+
+
 def _words() -> list[str]:
     first, *others = quoting.split_posix(os.environ.get(PROGRAM_VARIABLE, "")) or _started_as()
     if os.environ.get(_UV_VARIABLE) and first != "uv":

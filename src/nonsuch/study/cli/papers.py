@@ -9,14 +9,13 @@ from nonsuch.study.cli.output import Report
 from nonsuch.study.cli.tables import (
     HELP_WIDTH,
     Table,
-    cells_of,
     distance_text,
     notes_of,
     parameters_of,
     titled,
 )
 from nonsuch.study.paper import Comparison, Number, Paper, Part, compared, paper_rows
-from nonsuch.study.table import Result
+from nonsuch.study.table import Result, cells_of
 from nonsuch.study.values import value_text
 from nonsuch.text.words import format_count
 

@@ -28,6 +28,7 @@ from nonsuch.study.cli.tables import checks_table, description_of, history_table
 from nonsuch.study.code import code_hash, program_text
 from nonsuch.study.finding import built_in
 from nonsuch.study.history import play_history
+from nonsuch.study.jobs import Job
 from nonsuch.study.keeping import Kept, kept_path
 from nonsuch.study.paper import Paper, find_paper
 from nonsuch.study.papers import PAPERS
@@ -36,9 +37,8 @@ from nonsuch.study.table import Result, row_of
 from nonsuch.study.values import Given
 from nonsuch.study.verify import OFF, is_wrong
 from nonsuch.study.verify import verify as verify_all
-from nonsuch.study.workers import Job
 from nonsuch.text.program import program
-from nonsuch.text.words import format_duration, plural
+from nonsuch.text.words import plural
 from nonsuch.web.guard import Access
 
 HISTORY_MAX = (SEED_MAX + 1) * SEED_STRIDE - 1
@@ -219,7 +219,7 @@ def _play(
             def observe(now: Progress) -> None:
                 show(now)
                 if page is not None:
-                    page.tell(_described(now), now)
+                    page.watched.tell(now)
 
             results = play(
                 plan.jobs,
@@ -230,7 +230,7 @@ def _play(
                 observe=observe,
             )
         if page is not None:
-            page.finish(results)
+            page.watched.finish(results)
         finish(results)
         if kept is not None:
             kept.remove()
@@ -266,12 +266,4 @@ def _kept(plan: Plan) -> Iterator[Kept | None]:
 def _progress() -> Iterator[Callable[[Progress], None]]:
     """A function that shows how far a study is."""
     with progress_display("starting", None) as show:
-        yield lambda now: show(now.runs, now.runs + now.runs_left, lambda: _described(now))
-
-
-def _described(now: Progress) -> str:
-    """How far a study is. The most important parts come first: a narrow terminal cuts the end."""
-    left, points = format_duration(now.seconds_left), plural(now.points, "point")
-    if now.widest is None:
-        return f"first runs of {points} · at least {left} left"
-    return f"{now.done} of {points} · widest ± {now.widest:.2g} · about {left} left"
+        yield lambda now: show(now.runs, now.runs + now.runs_left, lambda: now.told)

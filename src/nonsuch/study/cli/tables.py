@@ -2,19 +2,17 @@
 
 from __future__ import annotations
 
-import math
 import textwrap
 from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 
-from nonsuch.cli.options import option_of
-from nonsuch.study.experiment import Experiment, Measure, Parameter, Point, Theory, Value
+from nonsuch.study.experiment import Experiment, Measure, Parameter, Point, Value
 from nonsuch.study.history import History
-from nonsuch.study.statistics import Estimate
-from nonsuch.study.table import Entry, Result, entries_of, note_of
+from nonsuch.study.table import Entry, Result, entries_of, estimate_text, note_of, theory_text
 from nonsuch.study.values import chosen, value_text, varied
 from nonsuch.study.verify import is_wrong
 from nonsuch.text.encodings import escape_controls
+from nonsuch.text.program import option_of
 from nonsuch.text.words import format_count
 
 HELP_WIDTH = 78
@@ -22,11 +20,6 @@ OPTION_WIDTH = 22
 
 UNWRITTEN = ("", "share", "blocks")
 """Units that tables leave out, since the names of parameters and measures tell them."""
-
-ROUNDING = 1e-12
-"""A narrower interval has no width: its ends differ by the rounding of floats."""
-
-_BOUNDS: Mapping[str, str] = {"is": "", "at most": "≤ ", "at least": "≥ ", "about": "≈ "}
 
 ID_DIGITS = 6
 """Digits of a block's ID, as on the dashboard."""
@@ -58,9 +51,9 @@ def results_table(results: Sequence[Result]) -> Table:
     lines = [[*titles, "runs"]]
     for entry in entries:
         cells = [value_text(entry.result.point[each.name]) for each in columns]
-        cells += [titled(entry.measure), _estimate(entry.value)]
-        cells += [_estimate(entry.corrected)] if has_luck else []
-        cells += [_theory(entry), distance_text(entry), format_count(len(entry.result.runs))]
+        cells += [titled(entry.measure), estimate_text(entry.value)]
+        cells += [estimate_text(entry.corrected)] if has_luck else []
+        cells += [theory_text(entry), distance_text(entry), format_count(len(entry.result.runs))]
         lines.append(cells)
     head = [f"{experiment.name}: {experiment.question}", *same]
     return Table(head, lines, notes_of(entries))
@@ -90,9 +83,9 @@ def checks_table(entries: Sequence[Entry]) -> str:
     lines = [["experiment", "point", "measure", "measured", "theory", "z", ""]]
     for entry in entries:
         result, measure = entry.result, titled(entry.measure)
-        cells = [result.experiment.name, _point(result), measure, _estimate(entry.best)]
+        cells = [result.experiment.name, _point(result), measure, estimate_text(entry.best)]
         mark = "wrong" if is_wrong(entry) else ""
-        lines.append([*cells, _theory(entry), distance_text(entry), mark])
+        lines.append([*cells, theory_text(entry), distance_text(entry), mark])
     return _aligned(lines)
 
 
@@ -161,38 +154,6 @@ def _told(point: Point, parameter: Parameter) -> str:
 def titled(column: Parameter | Measure) -> str:
     """A name with its unit, as `delay, s`."""
     return column.name if column.unit in UNWRITTEN else f"{column.name}, {column.unit}"
-
-
-def cells_of(entry: Entry, decimals: int = 0) -> tuple[str, str]:
-    """The best value of an entry, and that of theory, which has at least these decimal places."""
-    return _estimate(entry.best), _theory(entry, decimals)
-
-
-def _estimate(found: Estimate | None) -> str:
-    """A value and its interval, with two digits of uncertainty: `0.3361 ± 0.0019`."""
-    if found is None:
-        return ""
-    if math.isinf(found.freedom):  # The interval is not symmetrical.
-        return f"{found.value:.2g} ({found.low:.2g} to {found.high:.2g})"
-    decimals = _decimals(found.half_width)
-    return f"{found.value:z,.{decimals}f} ± {found.half_width:,.{decimals}f}"
-
-
-def _decimals(half_width: float) -> int:
-    return 4 if half_width < ROUNDING else min(12, max(0, 1 - math.floor(math.log10(half_width))))
-
-
-def _theory(entry: Entry, decimals: int = 0) -> str:
-    theory, best = entry.theory, entry.best
-    if theory is None or not theory.holds:
-        return ""
-    return f"{_BOUNDS[theory.bound]}{_theory_value(theory, best, decimals)}"
-
-
-def _theory_value(theory: Theory, best: Estimate | None, decimals: int) -> str:
-    if best is not None and not math.isinf(best.freedom):
-        return f"{theory.value:,.{max(decimals, _decimals(best.half_width))}f}"
-    return f"{theory.value:,.{decimals}f}" if decimals else f"{theory.value:.3g}"
 
 
 def distance_text(entry: Entry) -> str:

@@ -14,13 +14,14 @@ from collections.abc import Callable, Iterator, Sequence
 import msgspec
 
 from nonsuch.errors import LocalError
-from nonsuch.study.experiment import Experiment, Point, Run, failure
+from nonsuch.study.experiment import Experiment, Point, Run
 from nonsuch.study.history import History, play_history, why_no_history
+from nonsuch.study.jobs import Job
 from nonsuch.study.plots.graph import title_of
 from nonsuch.study.running import seed_of
 from nonsuch.study.web import rows
 from nonsuch.study.web.picture import BlockSent, BlockWithheld, HistoryBegun, StudyDrawn
-from nonsuch.study.workers import Job
+from nonsuch.text.scripts import failure
 from nonsuch.web.feed import Feed
 from nonsuch.web.fleet import Fleet
 from nonsuch.web.observations import Observation, observed_fact
@@ -102,6 +103,11 @@ class StudyFleet(Fleet):
                 await self._show(recording, history.interval)
         seed = seed_of(self._seed, run)
         return f"{len(history.blocks)} blocks of seed {seed} at {self._names[point]} are shown."
+
+    async def rest(self) -> None:
+        """Wait while a chosen run is prepared. A study that shares this thread would delay it."""
+        async with self._playing:
+            pass
 
     async def _prepared(self, point: int, run: int) -> tuple[History, Recording]:
         """Play a run in a thread, and record it. Raises `LocalError` if the dashboard stops."""

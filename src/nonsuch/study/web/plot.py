@@ -6,14 +6,14 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 
 from nonsuch.study.experiment import Measure, Run
+from nonsuch.study.jobs import Job
 from nonsuch.study.plots import graph
-from nonsuch.study.table import Entry, Result, best_estimate, theories_of
+from nonsuch.study.table import Entry, Result, best_estimate, cells_of, theories_of
 from nonsuch.study.values import chosen, varied
 from nonsuch.study.web import rows
-from nonsuch.study.workers import Job
 
 DIGITS = 4
 """Decimal places of a place on an axis: a tenth of a pixel."""
@@ -23,17 +23,14 @@ THEORY_SECONDS = 0.003
 
 
 class StudyPlot:
-    """Draws all results that are there. `words` gives a value and its theory as text.
+    """Draws all results that are there.
 
     Raises `LocalError` if the plot would have too many lines.
     """
 
-    def __init__(
-        self, jobs: Sequence[Job], seed: int, words: Callable[[Entry], tuple[str, str]]
-    ) -> None:
+    def __init__(self, jobs: Sequence[Job], seed: int) -> None:
         self._jobs = jobs
         self._seed = seed
-        self._words = words
         self._experiment = jobs[0].experiment
         points = [job.point for job in jobs]
         self._across = graph.across_of(self._experiment, points)
@@ -95,7 +92,7 @@ class StudyPlot:
         point, best, scale = entry.result.point, entry.best, frame.y_scale
         assert best is not None
         number = self._numbers[tuple(point.values())]
-        value, theory = self._words(entry)
+        value, theory = cells_of(entry)
         is_off = best.value <= 0 and scale.is_log
         return rows.Mark(
             number,
