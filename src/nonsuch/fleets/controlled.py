@@ -30,11 +30,11 @@ from nonsuch.web.feed import Feed
 from nonsuch.web.fleet import Fleet, UnknownNode, Unsupported
 from nonsuch.web.observations import Observation, observed_fact
 from nonsuch.web.picture import Picture
-from nonsuch.web.recording import Recorder
 from nonsuch.web.rows import About
 
 if TYPE_CHECKING:
     from nonsuch.web.mining import Mining
+    from nonsuch.web.recording import Recorder
 
 NAMES_SHOWN = 12
 
@@ -406,6 +406,8 @@ class Controlled(Fleet, ABC):
 
     def record_to(self, path: Path) -> None:
         """Record to this file from now on. Raises `LocalError` if that is impossible."""
+        from nonsuch.web.recording import Recorder  # A browser's tab starts sooner without it.
+
         if self._recorder is not None:
             raise LocalError(f"a recording to {self._recorder.path} is running already")
         about = self._about

@@ -22,6 +22,7 @@ from typing import ClassVar
 from nonsuch.errors import LocalError
 from nonsuch.fleets.controlled import Controlled, Meanwhile, refusals_ignored
 from nonsuch.fleets.message_counts import Passed
+from nonsuch.fleets.own import OwnNode
 from nonsuch.fleets.payments import Payment, payment
 from nonsuch.node import Connected, Core, Disconnected, Event, Received
 from nonsuch.scenarios.plans import Member, Members
@@ -35,6 +36,7 @@ from nonsuch.work.target import Target
 __all__ = ["SimulatedFleet"]
 
 NODES_MAX = 1_000
+USUAL_SPEED = 10.0
 SPEED_MIN = 0.01
 SPEED_MAX = 10_000.0
 
@@ -81,6 +83,12 @@ BUSY_NODES = 20
 
 CLIENT = "client"
 """The name that people see for all clients."""
+
+OWN_MEMBER = 2
+"""The member that runs a person's own node. The first one may have to make the first block."""
+
+SPARE_MIN = 4
+"""Members that can be added to a small network of datagrams."""
 
 LOSS_MAX = 0.999
 """Largest loss: the simulator's network needs a probability below 1."""
@@ -172,7 +180,7 @@ class SimulatedFleet(Controlled):
         self.nodes = nodes
         conditions = WAN if plan.mesh else LAN
         self.world = _World(seed, conditions, self.hear, self.less_often(ADVANCED_SECONDS))
-        coming = Members(plan, nodes, self.world.rng, spare=max(1, nodes // 10))
+        coming = Members(plan, nodes, self.world.rng, spare=max(SPARE_MIN, nodes // 10))
         super().__init__(
             about,
             lambda: self.world.seconds,
@@ -186,6 +194,7 @@ class SimulatedFleet(Controlled):
         self.hashes = min(nodes * RATE_MAX, HASHES / speed)
         self.target = Target.from_work(max(2, int(self.hashes * plan.block.virtual)))
         self._scale = 1.0
+        self._own: OwnNode | None = None
         self._clients: dict[str, Callable[[], Core]] = {}
         self._describe(title=self._title(nodes))
         self._known: set[str] = set()
@@ -246,8 +255,14 @@ class SimulatedFleet(Controlled):
 
     # Starting and running.
 
+    def use_own(self, path: Path) -> None:
+        """Before `start`: let a member run the class `Node` of this file. See `fleets/own.py`."""
+        self._own = OwnNode(path, self.plan.name(min(OWN_MEMBER, self.nodes)))
+        self._describe(title=self._title(self.nodes))
+
     def _title(self, nodes: int) -> str:
-        return f"{super()._title(nodes)}, seed {self._seed}"
+        own = "" if self._own is None else f"; {self._own.name} runs {self._own.file}"
+        return f"{super()._title(nodes)}, seed {self._seed}{own}"
 
     async def _start(self, meanwhile: Meanwhile) -> None:
         await meanwhile()
@@ -323,11 +338,15 @@ class SimulatedFleet(Controlled):
         """Add a member's machine to the world, which starts it."""
         self.world.add(
             member.name,
-            partial(self.core, member),
+            partial(self._made, member),
             hash_rate=member.rate or 0.0,
             local=self.local(member),
             **self.plan.links(member.calls),
         )
+
+    def _made(self, member: Member) -> Core:
+        core, own = self.core(member), self._own
+        return own.around(core) if own is not None and member.name == own.name else core
 
     async def _do_kill(self, name: str) -> None:
         self.world.crash(name)

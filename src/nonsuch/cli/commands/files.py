@@ -34,6 +34,7 @@ SAMPLES = {
     "own_node.py": Sample("A server and a client of your own", True),
     "own_scenario.py": Sample("A simulation of your own", True),
     "patient.py": Sample("An attack of your own, for a study"),
+    "quiet.py": Sample("A node of your own, for a simulated network"),
     "miner.py": Sample("A first miner for a contest, in Python"),
     "miner.mjs": Sample("A first miner for a contest, in JavaScript"),
     "Miner.java": Sample("A first miner for a contest, in Java"),

@@ -33,7 +33,7 @@ from nonsuch.cli.options import flag, option
 from nonsuch.fleets.controlled import Controlled
 from nonsuch.fleets.localhost import LocalHost
 from nonsuch.fleets.processes import NODES_MAX, ProcessFleet
-from nonsuch.fleets.simulated import SimulatedFleet
+from nonsuch.fleets.simulated import USUAL_SPEED, SimulatedFleet
 from nonsuch.live.run import run_until_signal
 from nonsuch.scenarios.plans import Plan
 from nonsuch.search.gpus import chosen_adapters
@@ -101,8 +101,11 @@ def up(
     sim: Annotated[bool, flag("Simulation in virtual time instead of processes", "--sim")] = False,
     speed: Annotated[
         float, option("N", "Speed of virtual time, as a multiple of real time")
-    ] = 10.0,
+    ] = USUAL_SPEED,
     seed: Annotated[int | None, option("N", "Seed of the simulation", usual="random")] = None,
+    own_node: Annotated[
+        Path | None, option("FILE", "Python file whose class Node changes a simulated member")
+    ] = None,
     port: DashboardPort = None,
     host: Host = "127.0.0.1",
     alias: Aliases = None,
@@ -133,7 +136,7 @@ def up(
 
     def simulation() -> Controlled:
         assert issubclass(kind, SimulatedFleet)
-        return kind(
+        fleet = kind(
             SIMULATED_NODES if nodes is None else nodes,
             seed=secrets.randbits(SEED_BITS) if seed is None else seed,
             speed=speed,
@@ -142,6 +145,9 @@ def up(
             traffic=traffic,
             hear=hear,
         )
+        if own_node is not None:
+            fleet.use_own(own_node)
+        return fleet
 
     def processes() -> Controlled:
         assert issubclass(kind, ProcessFleet)
@@ -197,7 +203,7 @@ def _useless(kind: type[Controlled], *, headless: bool) -> dict[str, str]:
     useless = dict(HEADLESS_USELESS if headless else {})
     if not issubclass(kind, ProcessFleet):
         return useless | SIMULATED
-    useless |= dict.fromkeys(("speed", "seed"), REAL)
+    useless |= dict.fromkeys(("speed", "seed", "own_node"), REAL)
     useless["device"] = "only the miners of a pool can share a GPU"
     return {name: why for name, why in useless.items() if name not in kind.uses}
 
