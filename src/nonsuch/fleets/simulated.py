@@ -12,6 +12,7 @@ realistic pace. Hash rates differ between machines, as in real networks.
 from __future__ import annotations
 
 import asyncio
+import math
 from abc import abstractmethod
 from collections.abc import Callable, Iterable
 from dataclasses import replace
@@ -268,7 +269,7 @@ class SimulatedFleet(Controlled):
         await meanwhile()
         self.prepare()
         rates = [self._draw_rate() for _ in range(self.nodes)]
-        self._scale = self.hashes / sum(rates)
+        self._scale = self.hashes / math.fsum(rates)  # `sum` rounds in another way since 3.12.
         members = [self._coming.next()._replace(rate=rate * self._scale) for rate in rates]
         for member in (*self.plan.first, *members):
             await self.begin(member)

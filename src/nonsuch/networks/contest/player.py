@@ -134,7 +134,8 @@ class ContestPlayer(Caller):
             case Work():
                 self._halt()
                 if self._work is None or self._work.first != message.first:
-                    self._nonce = self._rng.choice(NONCES)
+                    # Not `choice`: with 32 bits, as in a browser, the range has no `len`.
+                    self._nonce = self._rng.randrange(NONCES.start, NONCES.stop)
                 self._work = message
                 self._search()
             case Accepted(number=number, note=note):

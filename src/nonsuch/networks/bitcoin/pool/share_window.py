@@ -26,6 +26,7 @@ same, and each address keeps on average what it has done.
 
 from __future__ import annotations
 
+import math
 import random
 from collections import defaultdict
 
@@ -80,7 +81,7 @@ class ShareWindow:
         return self.work / self.length
 
     def _total(self) -> float:
-        return sum(each.total for each in self._slices.values())
+        return math.fsum(each.total for each in self._slices.values())  # The same in every Python.
 
     def restore(self, record: WindowWork) -> None:
         """Add work whose record is on disk."""
