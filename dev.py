@@ -23,10 +23,10 @@
                                    and actionlint if it is installed; --fix corrects what they can
     python3 dev.py bench ARGS...   measure the search kernel on this machine
     python3 dev.py bench pool      measure the pool; likewise bitcoin, chain, check, coordinator,
-                                   engines, flood, gossip, gpu, journal, peer, scale, start,
+                                   engines, flood, gossip, gpu, journal, peer, play, scale, start,
                                    stratum2, study, tabs and web
     python3 dev.py files [FOLDER]  list the source files, and what each is for
-    python3 dev.py docs            build the documentation in docs/_build; warnings are errors
+    python3 dev.py docs            build the website in docs/_build; warnings are errors
     python3 dev.py wheel [FOLDER]  build a wheel in this folder (otherwise in dist)
     python3 dev.py version [X.Y.Z] print the version; or set it, and date the changelog
     python3 dev.py package [--tag vX.Y.Z]
@@ -107,6 +107,7 @@ BENCHMARKS = (
     "gpu",
     "journal",
     "peer",
+    "play",
     "pool",
     "scale",
     "start",
@@ -867,15 +868,21 @@ def files(arguments: list[str]) -> int:
 
 
 def docs(arguments: list[str]) -> int:
-    """Build the documentation; arguments go to Sphinx."""
+    """Build the website, with Nonsuch for a browser's tab in it; arguments go to Sphinx."""
     ensure(DEVELOPER)
     built = ROOT / "docs" / "_build"
     command = [str(DEVELOPER.program("sphinx-build")), "--fail-on-warning", "--keep-going"]
     command += ["--quiet", "--jobs", "auto", "--doctree-dir", str(built / "doctrees"), *arguments]
     code = subprocess.call([*command, str(ROOT / "docs"), str(built / "html")], cwd=str(ROOT))
-    if code == 0:
-        say(f"open {built / 'html' / 'index.html'}")
-    return 0 if code == 0 else 1
+    if code:
+        return 1
+    say(f"open {built / 'html' / 'index.html'}")
+    if subprocess.call([str(DEVELOPER.python), "docs/play.py", "docs/_build/html/play"], cwd=ROOT):
+        say("the website is built, but without play/")
+        return 1
+    server = f"{'py' if WINDOWS else 'python3'} -m http.server -b 127.0.0.1 -d docs/_build/html"
+    say(f"its folder play/ needs a server, such as: {server}")
+    return 0
 
 
 def wheel(arguments: list[str]) -> int:

@@ -234,7 +234,7 @@ def test_the_map_shows_exactly_the_folders_that_exist() -> None:
     drawn = [block.text for block in blocks(ARCHITECTURE, "text")]
     (mapped,) = (folders(text) for text in drawn if text.startswith("src/nonsuch/\n"))
     there = {path.parent.relative_to(ROOT).as_posix() for path in PACKAGE.rglob("*.py")}
-    parts = re.compile(r".*/(networks/\w+|study)/(check|cli|scenarios|web)")  # A table has these.
+    parts = re.compile(r".*/(networks/\w+|study)/(check|cli|fleets|scenarios|web)")  # In a table.
     assert sorted(mapped) == sorted(f"{folder}/" for folder in there if not parts.fullmatch(folder))
 
 

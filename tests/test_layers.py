@@ -18,6 +18,8 @@ from pathlib import Path
 
 import pytest
 
+from nonsuch.play.contents import is_shipped
+
 PACKAGE = Path(__file__).parents[1] / "src" / "nonsuch"
 
 FACADE = "the public names"
@@ -66,6 +68,7 @@ BELOW = set(MAY_IMPORT)
 MAY_IMPORT |= {"web": BELOW, "fleets": BELOW | {"web"}}
 MAY_IMPORT |= {"cli": BELOW | {"web", "fleets"}, "faces": BELOW | {"cli"}, "__main__": {"cli"}}
 MAY_IMPORT |= {"samples": BELOW | {"cli"}}
+MAY_IMPORT |= {"play": {"fleets", "web", "study", "scenarios", "registry", "text", "errors"}}
 
 PARTS = {
     **{each: each for each in ("cli", "fleets", "web", "scenarios")},
@@ -150,10 +153,11 @@ def forbidden_ours(module: str, home: str, name: str) -> str:
     if module == "nonsuch.work.ranges":
         return "work/ranges.py imports nothing of ours"
     ours, theirs = owner_of(module), owner_of(name)
+    knows = home in (FACADE, "faces", "samples") or (home, theirs) == ("play", "study")
     if ours not in ("", "study") and theirs not in ("", "study", ours):
         if (module, theirs) not in SIDEWAYS:
             return "networks never import each other; what they share moves down"
-    elif theirs and not ours and home not in (FACADE, "faces", "samples"):
+    elif theirs and not ours and not knows:
         return "shared code finds a network through the registry"
     if area != home and area not in MAY_IMPORT[home]:
         return f"{home} may not import {area}"
@@ -257,6 +261,29 @@ def test_importing_the_public_names_does_not_import_asyncio() -> None:
     assert subprocess.run([sys.executable, "-c", story], check=False).returncode == 0
 
 
+NOT_IN_A_TAB = {"multiprocessing", "sqlite3", "mmap", "resource"}
+"""Parts of the standard library that need processes or a disk."""
+
+
+def test_a_tab_imports_only_what_it_has() -> None:
+    """All networks and studies of `play/`, with all that they import, as far as they are run."""
+    story = """
+import sys
+before = set(sys.modules)
+from nonsuch.play.contents import menu
+menu()
+print(*sys.modules.keys() - before)
+"""
+    done = subprocess.run([sys.executable, "-c", story], capture_output=True, text=True, check=True)
+    loaded = set(done.stdout.split())
+    assert {"nonsuch.networks.bitcoin.fleets.simulated", "nonsuch.study.web.fleet"} <= loaded
+    assert [name for name in loaded if is_ours(name) and not is_shipped(name)] == []
+    foreign = {name.partition(".")[0] for name in loaded if not is_ours(name)}
+    assert not foreign & NOT_IN_A_TAB
+    # msgspec takes `typing_extensions` only if it is there.
+    assert foreign - sys.stdlib_module_names - {"typing_extensions"} == {"msgspec"}
+
+
 # The checker is code too: it must find what it is there to find, however the import is spelt.
 
 
@@ -286,6 +313,8 @@ def test_importing_the_public_names_does_not_import_asyncio() -> None:
         ("nonsuch.networks.race.client", "import asyncio", "a core leaves"),
         ("nonsuch.study.engine", "from .cli import tables", "study may not import cli"),
         ("nonsuch.cli.options", "import nonsuch.networks.pool.wire", "through the registry"),
+        ("nonsuch.play.tab", "import nonsuch.live.tcp", "play may not import live"),
+        ("nonsuch.play.tab", "import nonsuch.networks.pool.pool", "through the registry"),
         ("nonsuch.fleets.liar", "import nonsuch.networks.pool.fleets", "through the registry"),
         ("nonsuch.scenarios.base", "from nonsuch.networks import pool", "through the registry"),
         ("nonsuch.web.api", "import nonsuch.study.web.rows", "through the registry"),

@@ -74,7 +74,9 @@ def built() -> Path:
 
 @pytest.fixture(scope="module")
 def site(built: Path) -> dict[Path, Page]:
-    return {path: Page(path) for path in built.rglob("*.html")}
+    """Its pages, except those in `play/`, whose scripts decide what their links mean."""
+    paths = (path for path in built.rglob("*.html") if built / "play" not in path.parents)
+    return {path: Page(path) for path in paths}
 
 
 def built_name(page: Path) -> Path:
@@ -99,6 +101,11 @@ def dead_links(site: dict[Path, Page]) -> list[str]:
 def test_every_link_arrives(site):
     assert sum(len(page.links) for page in site.values()) > 1000
     assert dead_links(site) == []
+
+
+def test_the_first_page_leads_to_the_version_for_a_tab(built, site):
+    assert "play/index.html" in site[built / "index.html"].links
+    assert list((built / "play" / "python").glob("*.bin"))
 
 
 def test_a_dead_link_is_found(tmp_path):

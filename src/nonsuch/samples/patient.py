@@ -1,13 +1,16 @@
-"""A selfish miner that never shows a block early: nonsuch study patient.py"""
+"""A selfish miner that never shows a block early.
+
+nonsuch study patient.py
+"""
 
 from nonsuch.study import Strategy
 
 
 class Patient(Strategy):
-    """Hides its blocks until the others are at most one block behind. Then it shows them all."""
+    """Hides its blocks until the others are one block behind."""
 
     def found(self, block: int) -> None:
-        """The attacker has found a block: go on from it, and send nothing."""
+        """The attacker has found a block: keep it secret."""
         self.tip = block
 
     def heard(self, block: int) -> None:
@@ -15,5 +18,5 @@ class Patient(Strategy):
         lead = self.view.height(self.tip) - self.view.height(block)
         if lead < 0:
             self.tip = block
-        elif lead <= 1:
+        elif lead <= 1:  # The others are close: show all.
             self.view.send([self.tip])

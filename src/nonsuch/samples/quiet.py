@@ -1,6 +1,6 @@
 """A node that is silent in every other minute.
 
-nonsuch up --sim --network gossip --nodes 4 --own-node quiet.py
+nonsuch up --sim --network gossip --own-node quiet.py
 """
 
 from nonsuch.node import Core, Effect, Event, Send

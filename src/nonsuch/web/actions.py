@@ -197,7 +197,7 @@ ACTIONS = {
 
 _NODE = re.compile(NODE_PATH.format(name="(?P<name>[^/]+)", action="(?P<action>[^/]+)"))
 
-_STATUSES: dict[type[Exception], HTTPStatus] = {
+_STATUSES: dict[type[BaseException], HTTPStatus] = {
     NotAdmitted: HTTPStatus.FORBIDDEN,
     UnknownNode: HTTPStatus.NOT_FOUND,
     Unsupported: HTTPStatus.CONFLICT,
@@ -206,7 +206,7 @@ _STATUSES: dict[type[Exception], HTTPStatus] = {
 }
 
 
-def status_of(error: Exception) -> HTTPStatus:
+def status_of(error: BaseException) -> HTTPStatus:
     """The status of the answer that tells a `LocalError`."""
     return _STATUSES.get(type(error), HTTPStatus.BAD_REQUEST)
 

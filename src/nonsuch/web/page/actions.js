@@ -6,6 +6,7 @@
 
 import { html } from "./dom.js";
 import { isolated } from "./format.js";
+import { server } from "./server.js";
 
 const SHOWN_SECONDS = 6;
 
@@ -49,7 +50,7 @@ export const maySteer = (about) => mayAct(about) && !about.reporter;
 export function post(path, body, signal) {
   // Pages of other hosts cannot set this header without permission.
   const headers = { "Content-Type": "application/json", "X-Nonsuch": "1" };
-  return fetch(path, { method: "POST", headers, body: JSON.stringify(body), signal });
+  return server.fetch(path, { method: "POST", headers, body: JSON.stringify(body), signal });
 }
 
 /** @param {string} path @param {object} body */

@@ -9,6 +9,8 @@
  * @typedef {"connecting" | "open" | "waiting" | "refused"} Connection
  */
 
+import { server } from "./server.js";
+
 const WAIT_SECONDS = [0.5, 1, 2, 4, 8];
 
 /** All tabs share the cookie of the token. So a page asks for the public picture, if the dashboard has
@@ -23,7 +25,7 @@ const STREAM = `/api/stream${new URLSearchParams(location.search).has("control")
 export function listen(take, tell) {
   let failures = 0;
   let timer = 0;
-  /** @type {EventSource | null} */
+  /** @type {import("./server.js").Source | null} */
   let source = null;
 
   function close() {
@@ -36,7 +38,7 @@ export function listen(take, tell) {
     close();
     if (document.hidden) return;
     tell("connecting", 0);
-    source = new EventSource(STREAM);
+    source = server.stream(STREAM);
     source.onmessage = (event) => {
       if (!take(JSON.parse(event.data))) return open();
       if (failures || source?.readyState === EventSource.OPEN) tell("open", 0);
@@ -64,7 +66,7 @@ export function listen(take, tell) {
 /** An EventSource does not report why it failed, so ask for the picture to see the status. */
 async function refused() {
   try {
-    const answer = await fetch("/api/picture", { method: "HEAD" });
+    const answer = await server.fetch("/api/picture", { method: "HEAD" });
     return answer.status === 401 || answer.status === 403;
   } catch {
     return false;

@@ -11,7 +11,6 @@ function choose(choice) {
   const root = document.documentElement;
   if (choice === "system") root.removeAttribute("data-theme");
   else root.dataset.theme = choice;
-  stored(() => localStorage.setItem(KEY, choice));
 }
 
 const TEXTS = { system: "Theme: auto", light: "Theme: light", dark: "Theme: dark" };
@@ -26,6 +25,13 @@ export function theme(button, texts = TEXTS) {
   };
   button.addEventListener("click", () => {
     choice = CHOICES[(CHOICES.indexOf(choice) + 1) % CHOICES.length];
+    stored(() => localStorage.setItem(KEY, choice));
+    show();
+  });
+  // Other pages of the same site follow, also those in frames.
+  addEventListener("storage", ({ key, newValue }) => {
+    if (key !== KEY || !newValue || !CHOICES.includes(newValue)) return;
+    choice = newValue;
     show();
   });
   show();

@@ -6,6 +6,7 @@
 
 import { html, put, say } from "../dom.js";
 import { invitation } from "../invitation.js";
+import { tab } from "../server.js";
 import { theme } from "../theme.js";
 import { chainPage } from "./chain.js";
 import { hashPage } from "./hash.js";
@@ -40,6 +41,8 @@ function addressed() {
   const [name, query] = location.hash.slice(1).split("?");
   return { name: NAMES.includes(name) ? name : NAMES[0], query };
 }
+
+const watch = () => tab?.open("network=gossip");
 
 /** @param {Texts} texts */
 function start(texts) {
@@ -82,6 +85,7 @@ function start(texts) {
       saved = performance.now();
       const link = new URLSearchParams(page.write(opened.state));
       history.replaceState(null, "", `#${name}?${link}`);
+      tab?.remember(location.hash);
     }
 
     links.forEach((link, place) =>
@@ -90,7 +94,9 @@ function start(texts) {
     const next = NAMES[NAMES.indexOf(name) + 1];
     const onward = next
       ? [html("a", { class: "button onward", href: `#${next}` }, `${texts[next].name} →`)]
-      : [];
+      : tab
+        ? [html("button", { class: "onward", click: watch }, `${texts.common.networks} →`)]
+        : [];
     element("view").replaceChildren(problem, view.root, ...onward);
     document.title = `${texts[name].title} · Nonsuch`;
     draw();
@@ -116,4 +122,11 @@ function start(texts) {
   open();
 }
 
-start(await (await fetch("learn/texts")).json());
+/** A server chooses the language by the request. A folder of static files cannot. */
+function textsAddress() {
+  if (!tab) return "learn/texts";
+  const wanted = navigator.languages.flatMap((each) => [each.toLowerCase(), each.split("-")[0]]);
+  return `learn/texts/${wanted.find((each) => tab?.languages.includes(each)) ?? "en"}.json`;
+}
+
+start(await (await fetch(textsAddress())).json());

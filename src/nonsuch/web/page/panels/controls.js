@@ -14,6 +14,7 @@ export function controls({ store, act }, root) {
   const add = button("", () => act("/api/nodes", { role: store.about.role }, true));
   const heal = button("Restore all links", () => act("/api/heal", {}, true));
   const record = button("Record", () => act("/api/recording", { on: !store.about.recording }));
+  record.id = "record";
   const download = html(
     "a",
     { href: "/api/recording", download: true, class: "button" },

@@ -4,6 +4,7 @@
 import { mayAct } from "nonsuch/actions.js";
 import { html, put, say, sync } from "nonsuch/dom.js";
 import { isolated } from "nonsuch/format.js";
+import { server } from "nonsuch/server.js";
 import { TASKS, ranked } from "./people.js";
 
 const FINISH = "Finish the contest, and show the final standings? No more answers count then.";
@@ -66,7 +67,7 @@ export function directing({ store, act, ask }) {
 
   async function learn() {
     try {
-      const { change } = await (await fetch("/api/access")).json();
+      const { change } = await (await server.fetch("/api/access")).json();
       isAllowed = change;
       ask();
     } catch {

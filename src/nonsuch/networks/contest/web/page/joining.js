@@ -2,6 +2,7 @@
 /** How to take part, on the projector. */
 
 import { html, line, say } from "nonsuch/dom.js";
+import { server, tab } from "nonsuch/server.js";
 import { sentence } from "./people.js";
 
 const WHO = " and your code; without codes, your name.";
@@ -18,12 +19,12 @@ export function joinBox({ store }) {
   const students = html("p", { class: "address" });
   const rules = html("a", { href: "students" }, "Rules and starter programs");
   const box = html("section", { class: "joining" }, command, hello, code, address, remark);
-  const root = html("div", {}, box, html("div", { class: "for-students" }, rules, students));
+  const root = html("div", { hidden: Boolean(tab) }, box, html("div", { class: "for-students" }, rules, students));
   let typed = "";
 
   async function learn() {
     try {
-      const link = await (await fetch("/api/link")).json();
+      const link = await (await server.fetch("/api/link")).json();
       address.replaceChildren(line(link.address));
       students.replaceChildren(line(`${link.address}/students`));
       code.hidden = link.is_local; // no phone can open it

@@ -1,0 +1,222 @@
+// @ts-check
+/**
+ * The page around the lesson and the dashboard, which stand in frames as they are shipped. It keeps
+ * Python while they change, and its address says what is shown:
+ *
+ *     #chain?…                          a page of the lesson
+ *     ?network=gossip&nodes=8&seed=1    a simulated network
+ *     ?study=selfish&attacker=0.3,0.4   a study
+ *     …&edit                            the same with the editor, which waits for a click on Run
+ */
+
+import { html, put, say } from "nonsuch/dom.js";
+import { theme } from "nonsuch/theme.js";
+import { editor } from "./editor.js";
+import { Python } from "./python.js";
+
+/** @template {HTMLElement} [E=HTMLElement] @param {string} id */
+const element = (id) => /** @type {E} */ (document.getElementById(id));
+
+const [problem, waiting, loading, fields] = ["problem", "waiting", "loading", "fields"].map(element);
+const choice = /** @type {HTMLSelectElement} */ (element("kind"));
+const stop = /** @type {HTMLButtonElement} */ (element("stop"));
+problem.hidden = true;
+theme(html("button")); // the frames have the button
+
+/** `docs/play.py` writes this file. It names the files of Python, so an old copy would be wrong. */
+const contents = await (await fetch("contents.json", { cache: "no-cache" })).json();
+const megabytes = Object.values(contents.files).reduce((sum, { bytes }) => sum + bytes / 1e6, 0);
+const LOADING = `Python is loading into this browser (${megabytes.toFixed(0)} MB) …`;
+const python = new Python(contents.files, hear);
+const code = editor(element("editor"), start, stop);
+
+/** @type {HTMLIFrameElement | undefined} it stays, so that it keeps its state */
+let lesson;
+/** @type {HTMLIFrameElement | undefined} */
+let dashboard;
+let lessonHash = "";
+let hasLesson = false;
+/** @type {object | null} the latest start; until it is done, news are about an earlier one */
+let starting = null;
+/** @type {string | undefined} the query that is shown */
+let shown;
+
+/** @type {import("nonsuch/server.js").Tab} */
+const tab = {
+  server: python.server,
+  languages: contents.languages,
+  open: (query) => go(new URLSearchParams(query)),
+  remember(hash) {
+    if (!hasLesson) python.load(); // only now, so that the lesson does not wait for the download
+    hasLesson = true;
+    lessonHash = hash;
+    if (!addressed().kind) history.replaceState(null, "", hash);
+  },
+};
+
+function addressed() {
+  const query = new URLSearchParams(location.search);
+  const kind = ["study", "network"].find((each) => query.has(each));
+  return { query, kind, edits: Boolean(kind) && query.has("edit") };
+}
+
+/** Commas and colons need no escape, and people read the address. @param {URLSearchParams} query */
+const addressOf = (query) =>
+  query.size
+    ? `?${query}`.replace(/%2C|%3A/g, decodeURIComponent).replace(/\bedit=(?=&|$)/, "edit")
+    : location.pathname + lessonHash;
+
+/** @param {URLSearchParams} query */
+function go(query) {
+  history.pushState(null, "", addressOf(query));
+  show();
+}
+
+/** @param {string} src @param {string} title */
+function frame(src, title) {
+  const made = Object.assign(html("iframe", { src, title, allow: "clipboard-write" }), { tab });
+  element("frames").append(made);
+  return made;
+}
+
+/** Show what the address says. */
+function show() {
+  const { query, kind, edits } = addressed();
+  shown = location.search;
+  for (const link of element("places").querySelectorAll("a")) {
+    const to = new URL(link.href).searchParams;
+    const isHere = kind ? to.has(kind) && to.has("edit") === edits : !to.size;
+    put(link, { "aria-current": isHere ? "page" : null });
+  }
+  element("choosing").hidden = !kind;
+  element("editor").hidden = !edits;
+  element("start").hidden = edits;
+  choice.hidden = edits && kind === "study";
+  if (lesson) lesson.hidden = Boolean(kind);
+  if (!kind) return showLesson();
+  const name = query.get(kind) ?? "";
+  const options = Object.entries(contents.menu[kind]);
+  choice.replaceChildren(...options.map(([each, title]) => html("option", { title }, each)));
+  choice.value = name;
+  put(choice, { "aria-label": kind === "study" ? "Study" : "Network" });
+  document.title = `${name} · Nonsuch`;
+  if (edits) code.open(contents.editors[kind]);
+  else element("choosing").append(stop);
+  offer(Object.fromEntries([...query].map(([key, value]) => [key, [value, ""]])));
+  if (!edits) return start();
+  rest("Click Run, and see what your code does. Then change it.");
+  python.load();
+}
+
+function showLesson() {
+  rest("");
+  document.title = "Proof of work in ten minutes · Nonsuch";
+  lessonHash = location.hash;
+  lesson ??= frame(`page/learn.html${lessonHash}`, "The lesson");
+  const inner = lesson.contentWindow?.location;
+  if (inner?.hash && lessonHash && inner.hash !== lessonHash) inner.replace(new URL(lessonHash, inner.href));
+}
+
+/** Show this text in place of a dashboard. @param {string} text */
+function clear(text) {
+  dashboard?.remove();
+  dashboard = undefined;
+  say(waiting, text);
+  waiting.hidden = !text;
+  fail("");
+}
+
+/** @param {string} text */
+function rest(text) {
+  clear(text);
+  [starting, stop.disabled] = [{}, true];
+  python.stop("close");
+}
+
+async function start() {
+  const { query, kind = "", edits } = addressed();
+  const name = query.get(kind) ?? "";
+  clear(python.isReady ? "Starting …" : LOADING);
+  const own = (starting = {});
+  stop.disabled = false;
+  const answer = await python.start(String(known(query)), ...(edits ? code.take() : []));
+  if (starting !== own) return;
+  starting = null;
+  clear(answer ? "" : "Stopped before it began.");
+  if (!answer) return;
+  if (answer.status !== 200) return hear({ ended: answer });
+  offer(answer.settings ?? {});
+  history.replaceState(null, "", addressOf(chosen(kind, name)));
+  shown = location.search;
+  dashboard = frame("page/index.html", `The ${kind}`);
+}
+
+/** Without what sites add to links that lead out of them. @param {URLSearchParams} query */
+const known = (query) =>
+  new URLSearchParams([...query].filter(([key]) => !/^(utm_.*|.*clid)$/.test(key)));
+
+/** Fill the form. @param {Record<string, [string, string]>} settings values and their help */
+function offer(settings) {
+  const others = Object.entries(settings).filter(([name]) => !["study", "network", "edit"].includes(name));
+  const field = (/** @type {[string, string[]]} */ [name, [value, help]]) =>
+    html("label", {}, name, html("input", { name, value }), html("small", {}, help));
+  fields.replaceChildren(...others.map(field));
+}
+
+/** The query with the values of the form. @param {string} kind @param {string} name */
+function chosen(kind, name, inputs = [...fields.querySelectorAll("input")]) {
+  const values = inputs.filter(({ value }) => value).map(({ name, value }) => [name, value]);
+  return new URLSearchParams([[kind, name], ...values, ...(addressed().edits ? [["edit", ""]] : [])]);
+}
+
+/** @param {string} text */
+function fail(text) {
+  const { edits } = addressed();
+  const sentence = text.replace(/^(cannot|there|the|a|choose|nothing)\b/, (word) => word[0].toUpperCase() + word.slice(1));
+  say(problem, sentence);
+  problem.hidden = edits || !text;
+  if (edits) code.fail(sentence);
+}
+
+/** @param {import("./python.js").News} news */
+function hear(news) {
+  const { loaded, ready, ended, lost } = news;
+  if (loaded !== undefined) {
+    const [words, bar] = loading.children;
+    say(words, loaded < 1 ? "Loading Python" : "Starting Python");
+    put(bar, { value: loaded < 1 ? loaded : null });
+    loading.hidden = false;
+  }
+  if (ready) loading.hidden = true;
+  code.hear(news);
+  if (ended && !starting) {
+    if (lost) clear("");
+    stop.disabled = true;
+    fail(ended.status === 200 ? "" : ended.text);
+  }
+}
+
+element("places").addEventListener("click", (event) => {
+  const link = /** @type {Element} */ (event.target).closest("a");
+  if (!link || event.ctrlKey || event.metaKey || event.shiftKey) return;
+  event.preventDefault();
+  go(new URL(link.href).searchParams);
+});
+choice.addEventListener("change", () => {
+  const { kind = "" } = addressed();
+  go(chosen(kind, choice.value, kind === "study" ? [] : undefined));
+});
+element("settings").addEventListener("submit", (event) => {
+  event.preventDefault();
+  element("settings").hidePopover();
+  const { query, kind = "", edits } = addressed();
+  go(chosen(kind, query.get(kind) ?? ""));
+  if (edits) start();
+});
+element("start").addEventListener("click", start);
+stop.addEventListener("click", () => {
+  stop.disabled = true;
+  python.stop("stop");
+});
+addEventListener("popstate", () => (location.search !== shown || !addressed().kind) && show());
+show();

@@ -1,0 +1,61 @@
+"""What an address of the page asks for, and what is started for it."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable, Mapping
+from pathlib import Path
+from typing import NamedTuple
+
+from nonsuch import registry
+from nonsuch.errors import LocalError
+from nonsuch.text.quantities import parse_decimal, parse_number
+from nonsuch.web.feed import Feed
+from nonsuch.web.fleet import Fleet
+
+USUAL_NODES = 5
+"""Few enough that each has a colour of its own, and a row on the screen."""
+
+
+class Setting(NamedTuple):
+    """A part of the address, as the page's form shows it."""
+
+    value: str
+    help: str
+
+
+class Show(NamedTuple):
+    """A network or a study. `run` plays it, and its `settings` repeat it."""
+
+    fleet: Fleet
+    feed: Feed
+    run: Callable[[], Awaitable[None]]
+    close: Callable[[], Awaitable[None]]
+    settings: Mapping[str, Setting]
+
+
+async def network_show(name: str, given: Mapping[str, str], own: Path | None) -> Show:
+    """Start a network as `up --sim --control` does. `own` is the file of a person's own node."""
+    from nonsuch.fleets.simulated import USUAL_SPEED, SimulatedFleet  # A study does not need it.
+
+    usual = {
+        "nodes": Setting(str(USUAL_NODES), "Number of miners, peers or agents"),
+        "seed": Setting("1", "The same seed gives the same events"),
+        "speed": Setting(f"{USUAL_SPEED:g}", "Speed of virtual time, as a multiple of real time"),
+    }
+    if unknown := given.keys() - usual.keys():
+        raise LocalError(f"a network has no {min(unknown)[:80]!r}: choose from {', '.join(usual)}")
+    settings = {key: each._replace(value=given.get(key, each.value)) for key, each in usual.items()}
+    network = registry.find(name)
+    if not network.simulated:
+        raise LocalError(f"{name[:80]!r} has no simulation: choose a network from the menu")
+    fleet = network.load_class(network.simulated, SimulatedFleet)(  # type: ignore[type-abstract]
+        parse_number(settings["nodes"].value, "nodes"),
+        seed=parse_number(settings["seed"].value, "seed"),
+        speed=parse_decimal(settings["speed"].value, "speed"),
+        recordings=Path(),
+        control=True,
+    )
+    if own is not None:
+        fleet.use_own(own)
+    await fleet.start()
+    return Show(fleet, fleet.feed, fleet.run, fleet.close, settings)

@@ -1,0 +1,169 @@
+"""What stands in for the dashboard's server in a browser's web worker (`page/worker.js`).
+
+A tab shows one network or study at a time. The page calls the methods of `Tab`; those that are
+awaited answer with the JSON of an `Answer`.
+
+The worker sends SIGINT to code that does not return after a click on Stop. So an endless loop ends
+with the number of its line, and Python need not be loaded again.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import signal
+import sys
+import traceback
+from collections.abc import Awaitable, Callable, Mapping
+from http import HTTPStatus
+from pathlib import Path
+from types import FrameType
+from urllib.parse import parse_qsl, unquote
+
+import msgspec
+
+from nonsuch.errors import LocalError
+from nonsuch.play.shows import Setting, Show, network_show
+from nonsuch.text.scripts import MODULE, failure, line_of, loaded_file
+from nonsuch.web import actions
+from nonsuch.web.feed import Client
+
+QUERY_CHARACTERS_MAX = 4_096
+
+
+class Answer(msgspec.Struct, frozen=True):
+    """What was done, or what was wrong. A start also gives the `settings` that repeat it."""
+
+    status: int
+    text: str
+    settings: Mapping[str, Setting] = {}
+
+
+class Tab:
+    """`send` gets each message of the stream, and `ended` the `Answer` if a show ends or fails.
+
+    A person's code is written into the current folder.
+    """
+
+    is_ready = True
+    """For the feed: the page always takes a message."""
+
+    def __init__(self, send: Callable[[str], object], ended: Callable[[str], object]) -> None:
+        self._send, self._ended = send, ended
+        self._show: Show | None = None
+        self._running: asyncio.Future[None] | None = None
+        self._client: Client | None = None
+
+    async def start(self, query: str, file: str = "", code: str = "") -> str:
+        """Show what an address's query asks for. `file` is the name for the editor's `code`."""
+        return await _answered(self._start(query, file, code))
+
+    async def _start(self, query: str, file: str, code: str) -> Answer:
+        await self.close()
+        if len(query) > QUERY_CHARACTERS_MAX:
+            raise LocalError(f"the address has more than {QUERY_CHARACTERS_MAX:,} characters")
+        given = {key: value.strip() for key, value in parse_qsl(query) if value.strip()}
+        own = Path(file) if file else None
+        sys.modules.pop(MODULE, None)
+        if own is not None:
+            own.write_text(code, encoding="utf-8", errors="replace")
+        if "study" in given:
+            from nonsuch.play.studies import study_show  # A network starts sooner without it.
+
+            show = study_show(given.pop("study"), given, own)
+        else:
+            show = await network_show(given.pop("network", ""), given, own)
+        self._show, self._running = show, asyncio.ensure_future(self._run(show))
+        self._running.add_done_callback(lambda _: _stand_still(show))
+        return Answer(HTTPStatus.OK, "", show.settings)
+
+    async def _run(self, show: Show) -> None:
+        async def played() -> Answer:
+            await show.run()
+            return Answer(HTTPStatus.OK, "")
+
+        self._ended(await _answered(played()))
+
+    async def stop(self) -> str:
+        """Let no more time pass. The picture stays."""
+        if self._running is not None:
+            self._running.cancel()
+            await asyncio.wait([self._running])
+        return _encoded(Answer(HTTPStatus.OK, ""))
+
+    async def close(self) -> str:
+        """End what is shown."""
+        answer = await self.stop()
+        show, self._show = self._show, None
+        if show is not None:
+            show.feed.close()
+            await show.close()
+        return answer
+
+    def join(self) -> None:
+        """The page opens its stream, or opens it again: it gets the whole picture."""
+        self.leave()
+        if self._show is not None:
+            self._client = self._show.feed.join()
+            self._client.write_to(self)
+            self.write(self._client.take())
+
+    def leave(self) -> None:
+        """The page closes its stream."""
+        client, self._client = self._client, None
+        if self._show is not None and client is not None:
+            self._show.feed.leave(client)
+
+    def write(self, message: bytes) -> None:
+        """For the feed: pass a server-sent event on, unless it is a heartbeat."""
+        field, _, data = message.partition(b": ")
+        if field == b"data":
+            self._send(data.decode())
+
+    async def post(self, path: str, body: str) -> str:
+        """Carry out the request of a button."""
+        return await _answered(self._post(unquote(path), body.encode(errors="replace")))
+
+    async def _post(self, path: str, body: bytes) -> Answer:
+        if self._show is None:
+            raise LocalError("nothing is running: click Start")
+        control = self._show.feed.picture.about.control
+        text = await actions.perform(self._show.fleet, path, body, control=control)
+        return Answer(HTTPStatus.OK, text)
+
+
+def _stand_still(show: Show) -> None:
+    """Stop the clock of a network's page, and take its buttons away. A study has neither."""
+    if (about := show.feed.picture.about).control:
+        show.feed.describe(msgspec.structs.replace(about, paused=True, control=False))
+
+
+def take_interrupts() -> None:
+    """Let SIGINT end only the work of a `Tab`. In the event loop itself, it would lose a task."""
+
+    def interrupt(_number: int, frame: FrameType | None) -> None:
+        if any(each.f_code is _interruptible.__code__ for each, _ in traceback.walk_stack(frame)):
+            raise KeyboardInterrupt
+
+    signal.signal(signal.SIGINT, interrupt)
+
+
+async def _interruptible(work: Awaitable[Answer]) -> Answer:
+    return await work
+
+
+async def _answered(work: Awaitable[Answer]) -> str:
+    """Nothing may escape: there is no terminal that would show it."""
+    try:
+        answer = await _interruptible(work)
+    except KeyboardInterrupt as error:
+        file, line = loaded_file(), line_of(error)
+        place = f" in your code ({file.name}, line {line})" if file and line else ""
+        answer = Answer(HTTPStatus.REQUEST_TIMEOUT, f"Stopped{place}.")
+    except (Exception, SystemExit) as error:  # noqa: BLE001 (it runs the person's code)
+        answer = Answer(actions.status_of(error), failure(error))
+    return _encoded(answer)
+
+
+def _encoded(answer: Answer) -> str:
+    text = answer.text.encode(errors="replace").decode()
+    return msgspec.json.encode(msgspec.structs.replace(answer, text=text)).decode()
