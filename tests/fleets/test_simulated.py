@@ -554,3 +554,12 @@ async def test_a_contest_is_directed_and_keeps_its_points_when_it_is_killed(tmp_
     await fleet.direct("next", "")
     lesson.pass_time(100)
     assert any(row.tasks[2] for row in lesson.table("people").values())
+
+
+async def test_a_restarted_miner_keeps_its_name(tmp_path: Path) -> None:
+    pool = await watched("pool", 2, tmp_path, traffic=False)
+    for _ in range(200):  # Without a pause, one new connection in twenty overtakes the old one.
+        pool.pass_time(0.5)
+        await pool.fleet.restart("miner-1")
+    pool.pass_time(3)
+    assert not [name for name in pool.fleet.feed.picture.whole()["nodes"] if "(" in name]

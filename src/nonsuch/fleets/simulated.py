@@ -37,7 +37,6 @@ from nonsuch.work.target import Target
 __all__ = ["SimulatedFleet"]
 
 NODES_MAX = 1_000
-USUAL_SPEED = 10.0
 SPEED_MIN = 0.01
 SPEED_MAX = 10_000.0
 
@@ -84,6 +83,10 @@ BUSY_NODES = 20
 
 CLIENT = "client"
 """The name that people see for all clients."""
+
+RESTART_SECONDS = 0.1
+"""Virtual time that a node needs to start again. Meanwhile a hub sees its old connection end; it
+would otherwise take the new one for a second node with the same name."""
 
 OWN_MEMBER = 2
 """The member that runs a person's own node. The first one may have to make the first block."""
@@ -328,6 +331,8 @@ class SimulatedFleet(Controlled):
 
     async def _do_begin(self, name: str, *, lies: bool) -> None:
         if name in self._known:
+            self.world.crash(name)
+            self.advance(self.world.seconds + RESTART_SECONDS)
             self.world.restart(name)
         else:
             self._known.add(name)

@@ -33,7 +33,7 @@ from nonsuch.cli.options import flag, option
 from nonsuch.fleets.controlled import Controlled
 from nonsuch.fleets.localhost import LocalHost
 from nonsuch.fleets.processes import NODES_MAX, ProcessFleet
-from nonsuch.fleets.simulated import USUAL_SPEED, SimulatedFleet
+from nonsuch.fleets.simulated import SimulatedFleet
 from nonsuch.live.run import run_until_signal
 from nonsuch.scenarios.plans import Plan
 from nonsuch.search.gpus import chosen_adapters
@@ -101,7 +101,7 @@ def up(
     sim: Annotated[bool, flag("Simulation in virtual time instead of processes", "--sim")] = False,
     speed: Annotated[
         float, option("N", "Speed of virtual time, as a multiple of real time")
-    ] = USUAL_SPEED,
+    ] = 10.0,
     seed: Annotated[int | None, option("N", "Seed of the simulation", usual="random")] = None,
     own_node: Annotated[
         Path | None, option("FILE", "Python file whose class Node changes a simulated member")

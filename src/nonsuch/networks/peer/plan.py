@@ -14,5 +14,5 @@ PLAN = Plan(
     mesh=True,
     block=Interval(real=1.5, virtual=5.0),
     traffic=Interval(real=1.0, virtual=2.0),
-    lie="it offers blocks with invalid proofs",
+    lie="it forges the transactions of its blocks",
 )

@@ -184,9 +184,8 @@ class PoolPart(Part):
         job.preset = fact.preset
         self._describe(job, fact, now.at)
         named = f"{fact.message[:40]!r}" if fact.message else fact.job
-        whose = f", for {plural(fact.miners, 'miner')}" if fact.miners else ""
         sender = f", from {fact.client}" if fact.client else ""
-        text = f"New job {named}: nonces {fact.first:,} to {fact.last:,}{whose}{sender}."
+        text = f"New job {named}: nonces {fact.first:,} to {fact.last:,}{sender}."
         self._board.tell(now.at, now.node, text)
 
     def _describe(self, job: WatchedJob, fact: _Begun, at: float) -> None:
