@@ -10,7 +10,7 @@ import { READABLE_SECONDS, paced } from "nonsuch/frames.js";
 import { directing } from "./directing.js";
 import { joinBox } from "./joining.js";
 import { nameOf, ownRow, peopleTable, remember, remembered, sentenceOf } from "./people.js";
-import { attackNews, strip } from "./strip.js";
+import { attackNews, largeChain, strip } from "./strip.js";
 
 /** @typedef {import("nonsuch/store.js").Row} Row */
 
@@ -40,8 +40,10 @@ export function contest(page, root) {
   const joining = joinBox(page);
   const head = html("div", { class: "task-line" }, task, about, buttons.root);
   const beside = html("div", { class: "beside" }, joining.root, refusals.root);
-  const kind = store.about.reporter ? "contest projected" : "contest";
-  root.append(html("div", { class: kind }, news.root, head, self.root, chain.root, table.root, beside));
+  // A projector needs the room for the people. A fleet has few, and its chain is the large picture.
+  const large = store.about.reporter ? null : largeChain(page);
+  const parts = [news.root, head, self.root, ...(large ? [] : [chain.root]), table.root, beside];
+  root.append(html("div", { class: large ? "contest" : "contest projected" }, ...parts));
 
   /** @param {string} word */
   function choose(word) {
@@ -61,7 +63,11 @@ export function contest(page, root) {
     if (isSilent || !news.root.hidden) timer = window.setTimeout(page.ask, SECOND_MS); // time goes on
   }
 
-  return paced(page.ask, READABLE_SECONDS, draw);
+  const slow = paced(page.ask, READABLE_SECONDS, draw);
+  return (changes, elapsed) => {
+    slow(changes);
+    return large?.draw(changes, elapsed);
+  };
 }
 
 /** The heading, and the sentences beside it. @param {Row} totals @returns {[string, string]} */

@@ -2,6 +2,7 @@
 /** The last blocks with their finders' names, the branches that have lost, and the news of an attack. */
 
 import { html, put, say, sync } from "nonsuch/dom.js";
+import { known, tree } from "nonsuch/draw/tree.js";
 import { plural } from "nonsuch/format.js";
 import { nameOf } from "./people.js";
 
@@ -45,6 +46,21 @@ export function strip({ store, colours }) {
   }
 
   return { root, draw };
+}
+
+/** The same blocks as the page's large picture. @param {import("nonsuch/views.js").Page} page */
+export function largeChain(page) {
+  const { store } = page;
+  const tables = ["blocks", "lost_blocks"];
+  const chain = tree(page, {
+    ...known(store),
+    tables,
+    blocks: () => new Map(tables.flatMap((name) => [...store.table(name)])),
+    words: ({ height, miner }) => `Block ${height}, found by ${nameOf(store, miner)}.`,
+  });
+  say(chain.title, "Each block on the chain gives points to the player that has found it");
+  page.hero.append(chain.root);
+  return chain;
 }
 
 /** Says for some seconds who has replaced blocks. It lies over the page's first line, so nothing moves.
