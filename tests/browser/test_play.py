@@ -186,7 +186,7 @@ def test_the_lesson_comes_before_python_and_leads_to_a_network(student):
     student.dashboard.get_by_text("A simulated gossip network: 5 miners, seed 1").wait_for()
     names = [url.rpartition("/play/")[2] for url in student.requests]
     assert names.index("page/learn/texts/en.json") < names.index("worker.js")
-    assert student.play.url.endswith("?network=gossip&nodes=5&seed=1&speed=10")
+    assert student.play.url.endswith("?network=gossip&nodes=5&seed=1&speed=6")
     assert student.pythons == 1
     student.play.evaluate("history.back()")
     expect(lesson.locator("#pages [aria-current]")).to_contain_text("Peers")

@@ -15,6 +15,9 @@ from nonsuch.web.fleet import Fleet
 USUAL_NODES = 5
 """Few enough that each has a colour of its own, and a row on the screen."""
 
+STEP_SECONDS, SPEED_MAX = 3.0, 6.0
+"""At the usual speed, a block or a race takes about this real time or more: people can follow."""
+
 
 class Setting(NamedTuple):
     """A part of the address, as the page's form shows it."""
@@ -35,20 +38,22 @@ class Show(NamedTuple):
 
 async def network_show(name: str, given: Mapping[str, str], own: Path | None) -> Show:
     """Start a network as `up --sim --control` does. `own` is the file of a person's own node."""
-    from nonsuch.fleets.simulated import USUAL_SPEED, SimulatedFleet  # A study does not need it.
+    from nonsuch.fleets.simulated import SimulatedFleet  # A study does not need it.
 
+    network = registry.find(name)
+    if not network.simulated:
+        raise LocalError(f"{name[:80]!r} has no simulation: choose a network from the menu")
+    kind = network.load_class(network.simulated, SimulatedFleet)  # type: ignore[type-abstract]
+    speed = min(SPEED_MAX, (kind.plan.block.virtual or kind.plan.traffic.virtual) / STEP_SECONDS)
     usual = {
         "nodes": Setting(str(USUAL_NODES), "Number of miners, peers or agents"),
         "seed": Setting("1", "The same seed gives the same events"),
-        "speed": Setting(f"{USUAL_SPEED:g}", "Speed of virtual time, as a multiple of real time"),
+        "speed": Setting(str(round(speed)), "Speed of virtual time, as a multiple of real time"),
     }
     if unknown := given.keys() - usual.keys():
         raise LocalError(f"a network has no {min(unknown)[:80]!r}: choose from {', '.join(usual)}")
     settings = {key: each._replace(value=given.get(key, each.value)) for key, each in usual.items()}
-    network = registry.find(name)
-    if not network.simulated:
-        raise LocalError(f"{name[:80]!r} has no simulation: choose a network from the menu")
-    fleet = network.load_class(network.simulated, SimulatedFleet)(  # type: ignore[type-abstract]
+    fleet = kind(
         parse_number(settings["nodes"].value, "nodes"),
         seed=parse_number(settings["seed"].value, "seed"),
         speed=parse_decimal(settings["speed"].value, "speed"),

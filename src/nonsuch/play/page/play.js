@@ -163,8 +163,10 @@ function offer(settings) {
   fields.replaceChildren(...others.map(field));
 }
 
-/** The query with the values of the form. @param {string} kind @param {string} name */
-function chosen(kind, name, inputs = [...fields.querySelectorAll("input")]) {
+/** The query with the values of the form.
+ * @param {string} kind @param {string} name @param {(input: HTMLInputElement) => boolean} [isKept] */
+function chosen(kind, name, isKept = () => true) {
+  const inputs = [...fields.querySelectorAll("input")].filter(isKept);
   const values = inputs.filter(({ value }) => value).map(({ name, value }) => [name, value]);
   return new URLSearchParams([[kind, name], ...values, ...(addressed().edits ? [["edit", ""]] : [])]);
 }
@@ -173,8 +175,8 @@ function chosen(kind, name, inputs = [...fields.querySelectorAll("input")]) {
 function fail(text) {
   const { edits } = addressed();
   const sentence = text.replace(/^(cannot|there|the|a|choose|nothing)\b/, (word) => word[0].toUpperCase() + word.slice(1));
-  say(problem, sentence);
-  problem.hidden = edits || !text;
+  say(problem, edits ? "" : sentence);
+  problem.hidden = !problem.textContent;
   if (edits) code.fail(sentence);
 }
 
@@ -204,7 +206,7 @@ element("places").addEventListener("click", (event) => {
 });
 choice.addEventListener("change", () => {
   const { kind = "" } = addressed();
-  go(chosen(kind, choice.value, kind === "study" ? [] : undefined));
+  go(chosen(kind, choice.value, ({ name }) => ["nodes", "seed"].includes(name) && kind !== "study"));
 });
 element("settings").addEventListener("submit", (event) => {
   event.preventDefault();
