@@ -55,7 +55,9 @@ async def test_the_second_member_does_what_the_class_says(tmp_path):
 @pytest.mark.parametrize(
     ("right", "wrong", "told"),
     [
-        ("class Node", "class Knot", "node.py needs a class Node with the methods handle and"),
+        ("class Node", "class Knot", "node.py needs a class Node"),
+        ("__init__", "_init_", "the class Node of node.py needs a method __init__"),
+        ("def handle(self, ", "def handle(", r"takes 2 positional .* \(node.py, line 15\)"),
         ("= honest\n", "= honset\n", r"NameError: .*'honset'.* \(node.py, line 13\)"),
         ("// 60", "// 0", r"ZeroDivisionError: .* \(node.py, line 18\)"),
         ("(event, now)", "(event)", r"TypeError: .*'now' \(node.py, line 17\)"),

@@ -23,8 +23,11 @@ class OwnNode:
     def __init__(self, path: Path, name: str) -> None:
         self.name, self.file = name, path.name
         kind = getattr(load_script(path), "Node", None)
-        if kind is None or not all(hasattr(kind, each) for each in ("handle", "deadline")):
-            raise LocalError(f"{self.file} needs a class Node with the methods handle and deadline")
+        if not isinstance(kind, type):
+            raise LocalError(f"{self.file} needs a class Node")
+        for method in ("__init__", "handle", "deadline"):
+            if getattr(kind, method, None) is getattr(object, method, None):
+                raise LocalError(f"the class Node of {self.file} needs a method {method}")
         self._make: Callable[[Core], Core] = kind
 
     def around(self, honest: Core) -> Core:

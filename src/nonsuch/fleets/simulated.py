@@ -168,7 +168,7 @@ class SimulatedFleet(Controlled):
         plan = self.plan
         if not SPEED_MIN <= speed <= SPEED_MAX:
             raise LocalError(
-                f"--speed must be between {SPEED_MIN:g} and {SPEED_MAX:g}, not {speed:g}"
+                f"the speed must be between {SPEED_MIN:g} and {SPEED_MAX:g}, not {speed:g}"
             )
         if not 1 <= nodes <= NODES_MAX:
             raise LocalError(f"a simulation can have 1 to {NODES_MAX:,} nodes, not {nodes}")

@@ -140,6 +140,9 @@ class Experiment(ABC):
     precision: float = 0.002
     """Half the width of the 95 % interval at which a point is done, in the unit of the measure."""
 
+    equal_if_honest: tuple[str, str] | None = None
+    """A measure and a parameter that are equal without an attack. The page draws this line too."""
+
     def __init_subclass__(cls) -> None:
         super().__init_subclass__()
         if "name" not in vars(cls):

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import difflib
 import inspect
+import logging
 from collections.abc import Mapping
 from importlib import import_module
 from pathlib import Path
@@ -13,6 +15,8 @@ from nonsuch.study.experiments import EXPERIMENTS
 from nonsuch.study.strategies import Strategy
 from nonsuch.study.values import check_name
 from nonsuch.text.scripts import MODULE, load_script, place_of
+
+_log = logging.getLogger(__name__)
 
 
 def built_in() -> Mapping[str, Experiment]:
@@ -58,11 +62,20 @@ def _is_usable(found: type) -> bool:
     return issubclass(found, Experiment | Strategy) and not inspect.isabstract(found)
 
 
+def _warn_of_typos(strategy: type[Strategy]) -> None:
+    """A method with a wrong name is never called, and the honest one takes its place."""
+    for name in ("found", "heard"):
+        close = difflib.get_close_matches(name, vars(strategy), 1, cutoff=0.75)
+        if close and getattr(strategy, name) is getattr(Strategy, name):
+            _log.warning("%s has no method %s: is %s meant?", strategy.__name__, name, close[0])
+
+
 def _experiment(found: type) -> Experiment:
     if not issubclass(found, Experiment):
         from nonsuch.study.experiments.selfish import SelfishMining
 
         assert issubclass(found, Strategy)
+        _warn_of_typos(found)
         return SelfishMining(strategy=found)
     try:
         return found()

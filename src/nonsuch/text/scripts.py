@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import importlib.util
+import inspect
+import re
 import sys
 import traceback
 from importlib.machinery import SourceFileLoader
@@ -58,7 +60,16 @@ def line_of(error: BaseException) -> int | None:
     file = str(loaded_file())
     frames = traceback.walk_tb(error.__traceback__)
     lines = [line for frame, line in frames if frame.f_code.co_filename == file]
-    return lines[-1] if lines else None
+    return lines[-1] if lines else _line_of_method(error)
+
+
+def _line_of_method(error: BaseException) -> int | None:
+    """The line of a method with the wrong parameters. It has not run, but the message names it."""
+    named = re.match(r"(\w+)\.(\w+)\(\) ", str(error)) if isinstance(error, TypeError) else None
+    method = named and getattr(getattr(sys.modules.get(MODULE), named[1], None), named[2], None)
+    if inspect.isfunction(method) and method.__module__ == MODULE:
+        return method.__code__.co_firstlineno
+    return None
 
 
 def place_of(error: BaseException) -> str:

@@ -57,6 +57,7 @@ class SelfishMining(Played):
         Measure("revenue", "Attacker's part of the chain"),
         Measure("stale", "Part of all blocks that is stale"),
     )
+    equal_if_honest = ("revenue", "attacker")
 
     def __init__(self, strategy: Callable[[], Strategy] | None = None) -> None:
         self.strategy = strategy

@@ -79,7 +79,16 @@ class StudyPlot:
             series=tuple(rows.Series(each.name, graph.MARKERS[each.number]) for each in series),
             lines=tuple(lines),
             marks=tuple(self._mark(frame, number, entry) for number, entry in known),
+            honest=tuple(self._honest(measure, frame)),
         )
+
+    def _honest(self, measure: Measure, frame: graph.Frame) -> Iterator[tuple[float, float]]:
+        """What honest mining would give at each point, as far as the plot has room for it."""
+        name = self._across.name
+        if self._experiment.equal_if_honest == (measure.name, name):
+            for value in sorted({job.point.number(name) for job in self._jobs}):
+                if 0 < (height := frame.y_scale.place(value)) < 1:
+                    yield _place(frame.part(value)), _place(height)
 
     def _theory(self, series: graph.Series) -> graph.Line:
         """What theory says along the axis, or at the points only if it takes long to compute."""

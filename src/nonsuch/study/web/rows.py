@@ -45,7 +45,7 @@ class Mark(msgspec.Struct):
 
 
 class Panel(msgspec.Struct):
-    """The plot of one measure."""
+    """The plot of one measure. `honest` has the places of a line for honest mining, or none."""
 
     title: str
     across: str
@@ -54,6 +54,7 @@ class Panel(msgspec.Struct):
     series: tuple[Series, ...] = ()
     lines: tuple[Line, ...] = ()
     marks: tuple[Mark, ...] = ()
+    honest: tuple[tuple[float, float], ...] = ()
 
 
 class Study(msgspec.Struct):

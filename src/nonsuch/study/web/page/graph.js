@@ -21,14 +21,16 @@ const ALONE = 9; // half the width of a line of theory that has one place only
 export function graph(page, open) {
   const chart = plot(page, { height: HEIGHT, margin: MARGIN });
   const [lines, marks] = [svg("g"), svg("g")];
-  chart.inner.append(lines, marks);
+  const honest = svg("path", { class: "honest" });
+  chart.inner.append(honest, lines, marks);
   const buttons = html("div", { role: "group", keydown: move });
   const title = html("h2");
   const across = html("p", { class: "quiet caption" });
   const names = html("ul", { class: "legend" });
+  const key = html("p", { class: "detail" });
   const detail = html("p", { class: "detail" });
   const frame = html("div", { class: "graph" }, chart.root, buttons);
-  const root = html("section", { class: "panel" }, title, frame, across, names, detail);
+  const root = html("section", { class: "panel" }, title, frame, across, names, key, detail);
 
   /** @type {Mark[]} */
   let all = [];
@@ -145,10 +147,25 @@ export function graph(page, open) {
       ([key]) => String(key),
       makeName,
     );
-    if (!detail.textContent) say(detail, "Lines are theory. Bars are 95 % intervals.");
+    const places = (row.honest ?? []).map((/** @type {number[]} */ [h, v]) => [x(h), y(v)]);
+    put(honest, { d: places.length ? theoryPath(places) : null });
+    say(key, keyTo(row));
   }
 
   return { root, draw };
+}
+
+/** What the lines mean. @param {import("nonsuch/store.js").Row} row */
+function keyTo({ lines, honest = [] }) {
+  const dashed = lines.map((/** @type {Mark} */ one) => Boolean(one.dashed));
+  return [
+    "Points are measured, and bars are 95 % intervals.",
+    dashed.includes(false) && "Solid lines are theory.",
+    dashed.includes(true) && "Dashed lines are limits or estimates of theory.",
+    honest.length && "The dotted line is honest mining: above it, the attack pays.",
+  ]
+    .filter(Boolean)
+    .join(" ");
 }
 
 /** @param {[number, import("nonsuch/store.js").Row]} series */

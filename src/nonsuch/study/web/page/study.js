@@ -15,24 +15,27 @@ export function study(page, root) {
   const graphs = html("div", { class: "pair graphs" });
   const note = html("p", { class: "quiet" });
   const blocks = history(page, play);
-  root.append(state, graphs, note, blocks.root);
+  const playing = html("p", { class: "playing", role: "status" });
+  root.append(state, note, graphs, blocks.root, playing);
   // The nodes of a study only matter beside their blocks.
   const aside = document.querySelector("aside");
   if (aside) aside.hidden = true;
   /** @type {Map<string, ReturnType<typeof graph>>} */
   const drawn = new Map();
+  let isAwaited = false; // the blocks of a point that was clicked on this page
 
   /** @param {number} point @param {number} run */
   async function play(point, run) {
-    say(note, "The miners play this run …");
+    say(playing, "The miners play this run …");
     const good = await act("/api/play", { point, run }, true);
-    explain();
+    say(playing, "");
     return good;
   }
 
   /** @param {number} point */
   async function open(point) {
-    if (await play(point, 0)) blocks.show();
+    isAwaited = true;
+    if (!(await play(point, 0))) isAwaited = false;
   }
 
   function explain() {
@@ -63,6 +66,12 @@ export function study(page, root) {
       const row = store.table("panels").get(name);
       if (row) one.draw(row, changes.any("panels", "history"), chosen);
     }
-    return blocks.draw(changes, elapsed);
+    const moves = blocks.draw(changes, elapsed);
+    // Only now: the answer may come before the blocks, and an empty history is too short to scroll to.
+    if (isAwaited && changes.reset && chosen !== undefined) {
+      isAwaited = false;
+      blocks.show();
+    }
+    return moves;
   };
 }
