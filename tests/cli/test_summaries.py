@@ -19,7 +19,7 @@ FIRST = {
     "bitcoin": "The Bitcoin node has not described a block yet.",
 }
 LATER = {
-    "pool": r"Job 'a job of minute 0': \d+% done at [\d.]+ k?H/s, .* left; 3 miners are connected.",
+    "pool": r"Job '\w+ pays \w+ \d+': \d+% done at [\d.]+ k?H/s, .* left; 3 miners are connected.",
     "gossip": r"Height \d+: 3 of 3 nodes agree; \d+ of \d+ blocks? stale.",
     "race": r"\d+ races; Node\d won the last.",
     "coordinator": r"\d+ blocks solved; 3 agents connected, \d+ stale answers.",

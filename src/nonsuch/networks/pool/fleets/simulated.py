@@ -7,6 +7,7 @@ from functools import cached_property, partial
 from typing import TYPE_CHECKING
 
 from nonsuch.errors import LocalError
+from nonsuch.fleets.payments import payment
 from nonsuch.fleets.simulated import CLIENT, SimulatedFleet
 from nonsuch.networks.pool.client import Client, job_for
 from nonsuch.networks.pool.fleets import AUDIT_FRACTION, PoolFleet, sleeping
@@ -47,7 +48,7 @@ class Simulated(PoolFleet, SimulatedFleet):
     def give_work(self, seconds: float) -> float:
         """Submit a job that takes at most `seconds`."""
         upto = int(self.hashes * seconds * self.world.rng.uniform(0.5, 1.0))
-        self._submit(job_for(f"a job of minute {self.world.seconds / 60:.0f}", upto, self._job_rng))
+        self._submit(job_for(payment(self._job_rng).text, upto, self._job_rng))
         return seconds * JOB_PAUSE
 
     @cached_property

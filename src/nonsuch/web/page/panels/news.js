@@ -109,7 +109,9 @@ export function news({ store }, root) {
     const [, before = sentence, after = ""] = /^((?:[^']|'[^']*')+?:)( .+)$/s.exec(sentence) ?? [];
     put(root, { class: `news kind-${row.kind} ${look}` });
     put(text, { title: sentence });
-    text.style.setProperty("--characters", String(before.length + Math.min(after.length / 3, 30)));
+    // The detail gets at least a quarter of the width.
+    const detail = after ? Math.max(before.length / 2.7, Math.min(after.length / 3, 30)) : 0;
+    text.style.setProperty("--characters", String(before.length + detail));
     say(mark, MARKS[row.kind] ?? "i");
     say(main, before);
     say(rest, after);

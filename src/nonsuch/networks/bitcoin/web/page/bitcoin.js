@@ -109,7 +109,7 @@ function summarise(store, tiles) {
   tiles.set("Blocks won", count(all.won ?? 0), `${count(all.found ?? 0)} found`);
   tiles.set("Best share", all.best ? difficulty(all.best) : "–", "its difficulty");
   if (!all.height || !all.chain) tiles.set("A block needs", "–", "no answer yet");
-  else if (all.chain === "regtest") tiles.set("A block needs", "any share", "on a chain for tests");
+  else if (all.chain === "regtest") tiles.set("A block needs", "little work", "on a chain for tests");
   else tiles.set("A block needs", difficulty(all.difficulty), "this difficulty");
 }
 
@@ -196,7 +196,7 @@ function outlook(store) {
   const { chain, height, difficulty: block } = store.totals("bitcoin");
   const fast = store.totals("pool").rate;
   if (!height || !chain) return "The Bitcoin node has not described a block yet.";
-  if (chain === "regtest") return "On regtest, any share can become a block.";
+  if (chain === "regtest") return "On regtest, every share is good enough for a block, so the pool sets the pace.";
   const line = `The dashed line is a block: difficulty ${difficulty(block)}.`;
   return fast > 0
     ? `${line} At this speed, one takes ${lasting((block * HASHES) / fast)} on average.`
