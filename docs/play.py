@@ -22,9 +22,11 @@ import tempfile
 import zipfile
 from collections.abc import Iterator, Mapping
 from pathlib import Path
+from typing import get_args
 
 import nonsuch
 from nonsuch import registry
+from nonsuch.node import Effect, Event
 from nonsuch.play.contents import is_shipped, menu
 from nonsuch.search.generators.javascript import block_source
 
@@ -42,11 +44,19 @@ COMPILED = (LIBRARY, "packages")
 PACKAGE = Path(nonsuch.__file__).parent
 DOWNLOADS = Path(sys.prefix) / f"pyodide-{PYODIDE}-msgspec-{MSGSPEC}"
 
-EDITORS = {
-    "study": ("Your attack", "patient.py", "attack.py", "nonsuch study attack.py"),
-    "network": ("Your node", "quiet.py", "node.py", "nonsuch up --sim --own-node node.py"),
+STRATEGY_NAMES = {
+    "found(block)": "Called when the attacker has found a block on top of its tip.",
+    "heard(block)": "Called when a block of another miner arrives.",
+    "self.tip": "The block that the attacker mines on. Blocks are numbers; the first is 0.",
+    "self.view.send(blocks)": "Publish a list of blocks, with the hidden blocks before them.",
+    "self.view.height(block)": "The number of blocks before this one.",
+    "self.view.parent(block)": "The block before this one.",
+    "self.view.finder(block)": "The miner that found it; the attacker is self.view.me.",
+    "self.view.common(a, b)": "The last block that the chains of two blocks both have.",
+    "self.view.share": "The attacker's part of all hash power.",
+    "self.view.rng": "Random numbers that follow from the seed.",
 }
-"""The title of each editor, its sample, the name of its file, and the command that takes it."""
+"""A student who has only the link cannot look into the manual."""
 
 NOTICE = f"""The files in this folder are compiled and packed copies of:
 
@@ -190,9 +200,30 @@ def _write_pages(folder: Path) -> None:
         file.write_bytes(file.read_bytes().replace(b"</head>", framed))
 
 
-def _editor(title: str, sample: str, file: str, command: str) -> Mapping[str, str]:
+def _editors() -> Mapping[str, object]:
+    """The title of each editor, its file, the command that takes it, its sample, and its help."""
+    classes = (*get_args(Event), *get_args(Effect))
+    node_names = {
+        f"{each.__name__}({', '.join(each.__match_args__)})": each.__doc__.partition("\n")[0]
+        for each in classes
+    }
+    own_node = "nonsuch up --sim --network NETWORK --own-node node.py"
+    return {
+        "study": _editor("attack", "patient.py", "nonsuch study attack.py", STRATEGY_NAMES),
+        "network": _editor("node", "quiet.py", own_node, node_names),
+    }
+
+
+def _editor(what: str, sample: str, command: str, names: Mapping[str, str]) -> Mapping[str, object]:
+    file = f"{what}.py"
     code = (PACKAGE / "samples" / sample).read_text(encoding="utf-8").replace(sample, file)
-    return {"title": title, "file": file, "command": command, "sample": code}
+    return {
+        "title": f"Your {what}",
+        "file": file,
+        "command": command,
+        "sample": code,
+        "names": names,
+    }
 
 
 def build(folder: Path) -> None:
@@ -208,7 +239,7 @@ def build(folder: Path) -> None:
     contents = {
         "files": _write_python(folder, fetched),
         "menu": menu(),
-        "editors": {kind: _editor(*each) for kind, each in EDITORS.items()},
+        "editors": _editors(),
         "languages": sorted(each.stem for each in (folder / "page/learn/texts").iterdir()),
     }
     (folder / "contents.json").write_text(json.dumps(contents), encoding="utf-8")

@@ -242,6 +242,10 @@ def test_an_address_repeats_the_blocks_of_its_seed(student):
     student.button("Stop").click()
     student.rows("about", "rows[0].paused")
     expect(student.dashboard.locator("#controls")).to_be_hidden()
+    before = len(student.rows("blocks", "true"))
+    student.button("Continue").click()
+    student.rows("blocks", f"rows.length > {before}")
+    expect(student.dashboard.locator("#controls")).to_be_visible()
 
 
 def test_an_invalid_setting_is_told_and_can_be_corrected(student):
@@ -268,6 +272,7 @@ def test_a_study_grows_and_shows_the_blocks_of_a_point(student):
     student.dashboard.get_by_text("The study has stopped").wait_for()
     student.dashboard.locator(".graphs [tabindex='0']").first.press("Enter")
     student.dashboard.get_by_text("nonsuch study stale").wait_for()
+    expect(student.dashboard.locator(".history .tree")).to_be_in_viewport()
     assert student.rows("blocks", "rows.length")
 
 
@@ -278,6 +283,7 @@ def test_an_attack_is_played_and_saved_as_a_file_for_the_command(student, tmp_pa
     student.button("Stop").click()
     expect(student.dashboard.locator("h1")).to_contain_text("Waiting")
     assert panel["marks"][0]["name"] == "attacker 0.1"
+    expect(student.dashboard.locator(".graphs")).to_contain_text("dotted line is honest mining")
     assert "Waiting" not in student.play.url
     with student.page.expect_download() as download:
         student.button("Save").click()
@@ -340,6 +346,18 @@ def test_python_is_loaded_again_if_it_has_crashed(student):
     student.play.locator("#printed", has_text="here again").wait_for()
     assert student.pythons == 2
     student.complaints.clear()
+
+
+def test_a_second_tab_does_not_overwrite_the_code_of_the_first(student):
+    student.go("Your node")
+    other = student.page.context.new_page()
+    other.goto(student.page.url)
+    second = other.frame_locator("iframe")
+    second.locator("#places [aria-current]").wait_for()
+    second.get_by_role("link", name="Your node").click()
+    student.box.fill("print('work')")
+    expect(second.get_by_label("Your Python")).to_have_value("print('work')")
+    other.close()
 
 
 def test_a_link_brings_no_code_and_runs_no_stored_code(student):

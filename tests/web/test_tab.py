@@ -129,3 +129,19 @@ async def test_whatever_the_code_raises_is_told_with_its_line(page, wrong, told)
     await page.start("study=selfish", "attack.py", COIN.replace("return Run", f"{wrong}; Run"))
     assert json.loads(await page.ends.get())["text"].endswith(told)
     assert page.picture()["study"]["study"]["state"] == "The study has stopped before its end."
+
+
+async def test_an_attack_is_warned_of_a_typo_and_drawn_beside_honest_mining(page, caplog):
+    code = (
+        "from nonsuch.study import Strategy\nclass Mine(Strategy):\n  def herd(self, block): pass"
+    )
+    await page.start("study=selfish&attacker=0.1,0.2&gamma=0", "attack.py", code)
+    assert caplog.messages == ["Mine has no method heard: is herd meant?"]
+    await page.start("study=selfish&attacker=0.3,0.45")
+    for _ in range(2):  # The study says that it begins, and then plays one run.
+        await asyncio.sleep(0)
+    panels = page.picture()["panels"]
+    (mark,), (low, *_) = panels["revenue"]["marks"], panels["revenue"]["honest"]
+    assert low[0] == mark["x"]
+    assert low[1] / mark["y"] == pytest.approx(0.3 / 0.327, rel=0.1)
+    assert not panels["stale"]["honest"]

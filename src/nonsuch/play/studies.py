@@ -19,6 +19,9 @@ from nonsuch.text.quantities import parse_number, parse_quantity
 REST_SECONDS = 0.06
 """Pause after each run, in which the page gets the plot and can ask for something."""
 
+MINERS = 20
+"""A click on a point plays each message between all miners: with 100, a tab needs half a minute."""
+
 _OWN = {
     "precision": Setting("", f"Half the width of the intervals; without it, {FIRST_RUNS} runs"),
     "seed": Setting("1", "The same seed gives the same results"),
@@ -66,6 +69,8 @@ def _few_points(experiment: Experiment) -> dict[str, Setting]:
     settings = {}
     for each in experiment.parameters:
         first, middle, last = each.usual[0], each.usual[len(each.usual) // 2], each.usual[-1]
+        if each.name == "miners" and isinstance(middle, int):
+            middle = min(middle, MINERS)
         values = dict.fromkeys((first, middle, last) if each is most else (middle,))
         texts = (value if isinstance(value, str) else f"{value:.15g}" for value in values)
         settings[each.name] = Setting(",".join(texts), each.help)

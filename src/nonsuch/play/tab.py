@@ -72,9 +72,20 @@ class Tab:
             show = study_show(given.pop("study"), given, own)
         else:
             show = await network_show(given.pop("network", ""), given, own)
-        self._show, self._running = show, asyncio.ensure_future(self._run(show))
-        self._running.add_done_callback(lambda _: _stand_still(show))
+        self._show = show
+        self._go(show)
         return Answer(HTTPStatus.OK, "", show.settings)
+
+    def _go(self, show: Show) -> None:
+        self._running = asyncio.ensure_future(self._run(show))
+        self._running.add_done_callback(lambda _: _stand_still(show))
+
+    def resume(self) -> None:
+        """Let a network go on after `stop`, unless it has failed."""
+        show, running = self._show, self._running
+        if show and running and running.cancelled() and show.fleet.about().control:
+            show.feed.describe(show.fleet.about())
+            self._go(show)
 
     async def _run(self, show: Show) -> None:
         async def played() -> Answer:
@@ -141,8 +152,11 @@ def take_interrupts() -> None:
     """Let SIGINT end only the work of a `Tab`. In the event loop itself, it would lose a task."""
 
     def interrupt(_number: int, frame: FrameType | None) -> None:
-        if any(each.f_code is _interruptible.__code__ for each, _ in traceback.walk_stack(frame)):
+        callers = {each.f_code.co_name for each, _ in traceback.walk_stack(frame)}
+        if _interruptible.__name__ in callers:
             raise KeyboardInterrupt
+        if "run_in_executor" in callers:  # A thread's work, which a tab does in a task of its own.
+            raise LocalError("Stopped.")
 
     signal.signal(signal.SIGINT, interrupt)
 

@@ -11,7 +11,8 @@ const INDENT = "    ";
 const PRINTED_CHARACTERS_MAX = 20_000;
 const BUSY_SECONDS = 5;
 
-/** @typedef {{title: string, file: string, command: string, sample: string}} Kind */
+/** @typedef {{title: string, file: string, command: string, sample: string,
+ *   names: Record<string, string>}} Kind */
 
 /** @param {HTMLElement} root @param {() => void} run @param {HTMLElement} stop its button */
 export function editor(root, run, stop) {
@@ -35,13 +36,25 @@ export function editor(root, run, stop) {
     html("button", { type: "button", click }, text);
   const go = html("button", { type: "button", class: "main", click: run }, "Run");
   const buttons = html("div", { class: "buttons" }, title, go, button("Save", save), button("Sample", reset));
-  root.append(buttons, problem, html("div", { class: "code" }, numbers, box), printed, saved);
+  const names = html("dl", { tabindex: 0 });
+  const help = html("details", {}, html("summary", {}, "What your code can use"), names);
+  root.append(buttons, problem, html("div", { class: "code" }, numbers, box), printed, help, saved);
   /** @type {Map<string, string>} by file, also if the browser stores nothing */
   const typed = new Map();
   /** @type {Kind} */
   let kind;
   let leavesByTab = false;
   let isBusy = false;
+
+  // Otherwise a key in an older tab would overwrite the work of a newer one.
+  addEventListener("storage", ({ key, newValue }) => {
+    const file = key?.match(/^nonsuch-(.+\.py)$/)?.[1];
+    if (!file || newValue === null) return;
+    typed.set(file, newValue);
+    if (file !== kind?.file) return;
+    box.value = newValue;
+    number(0);
+  });
 
   function changed() {
     typed.set(kind.file, box.value);
@@ -94,6 +107,7 @@ export function editor(root, run, stop) {
   /** Show an error, and mark the line that it names. @param {string} text */
   function fail(text) {
     say(problem, text);
+    if (text) problem.scrollIntoView({ block: "nearest" });
     const line = Number(text.split(kind.file).at(-1)?.match(/^(?: \(|, )line (\d+)/)?.[1] ?? 0);
     number(line);
     const mark = numbers.querySelector("mark");
@@ -102,17 +116,19 @@ export function editor(root, run, stop) {
 
   return {
     fail,
-    /** @param {Kind} wanted */
-    open(wanted) {
+    /** @param {Kind} wanted @param {string} network */
+    open(wanted, network) {
       if (kind?.file !== wanted.file) say(printed, "");
       kind = wanted;
       const { file, command, sample } = kind;
       say(title, `${kind.title}: ${file}`);
       box.value = typed.get(file) ?? stored(() => localStorage.getItem(`nonsuch-${file}`)) ?? sample;
       saved.replaceChildren(
-        "Ctrl-Enter runs it; Esc and Tab leave the box. Your code stays in this browser. Saved, it also runs with ",
-        html("code", {}, command),
+        "Ctrl-Enter runs it; to leave the box, press Esc and then Tab. Your code stays in this browser. Saved, it also runs with ",
+        html("code", {}, command.replace("NETWORK", network)),
       );
+      const entry = (/** @type {string[]} */ [name, text]) => [html("dt", {}, html("code", {}, name)), html("dd", {}, text)];
+      names.replaceChildren(...Object.entries(kind.names).flatMap(entry));
       go.after(stop);
       fail("");
     },

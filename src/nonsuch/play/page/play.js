@@ -100,7 +100,7 @@ function show() {
   choice.value = name;
   put(choice, { "aria-label": kind === "study" ? "Study" : "Network" });
   document.title = `${name} · Nonsuch`;
-  if (edits) code.open(contents.editors[kind]);
+  if (edits) code.open(contents.editors[kind], name);
   else element("choosing").append(stop);
   offer(Object.fromEntries([...query].map(([key, value]) => [key, [value, ""]])));
   if (!edits) return start();
@@ -126,10 +126,17 @@ function clear(text) {
   fail("");
 }
 
+/** @param {"Stop" | "Continue" | ""} what the button does now */
+function offerStop(what) {
+  say(stop, what || "Stop");
+  stop.disabled = !what;
+}
+
 /** @param {string} text */
 function rest(text) {
   clear(text);
-  [starting, stop.disabled] = [{}, true];
+  starting = {};
+  offerStop("");
   python.stop("close");
 }
 
@@ -138,7 +145,7 @@ async function start() {
   const name = query.get(kind) ?? "";
   clear(python.isReady ? "Starting …" : LOADING);
   const own = (starting = {});
-  stop.disabled = false;
+  offerStop("Stop");
   const answer = await python.start(String(known(query)), ...(edits ? code.take() : []));
   if (starting !== own) return;
   starting = null;
@@ -149,6 +156,7 @@ async function start() {
   history.replaceState(null, "", addressOf(chosen(kind, name)));
   shown = location.search;
   dashboard = frame("page/index.html", `The ${kind}`);
+  if (edits) dashboard.scrollIntoView({ block: "nearest" }); // on a phone it is below the code
 }
 
 /** Without what sites add to links that lead out of them. @param {URLSearchParams} query */
@@ -174,7 +182,9 @@ function chosen(kind, name, isKept = () => true) {
 /** @param {string} text */
 function fail(text) {
   const { edits } = addressed();
-  const sentence = text.replace(/^(cannot|there|the|a|choose|nothing)\b/, (word) => word[0].toUpperCase() + word.slice(1));
+  const sentence = text
+    .replace(/^(seed \d+[^:]*): (.*?)\.?$/s, "$2. This was the run with $1.")
+    .replace(/^(cannot|there|the|a|choose)\b/, (word) => word[0].toUpperCase() + word.slice(1));
   say(problem, edits ? "" : sentence);
   problem.hidden = !problem.textContent;
   if (edits) code.fail(sentence);
@@ -193,7 +203,7 @@ function hear(news) {
   code.hear(news);
   if (ended && !starting) {
     if (lost) clear("");
-    stop.disabled = true;
+    offerStop("");
     fail(ended.status === 200 ? "" : ended.text);
   }
 }
@@ -217,8 +227,11 @@ element("settings").addEventListener("submit", (event) => {
 });
 element("start").addEventListener("click", start);
 stop.addEventListener("click", () => {
-  stop.disabled = true;
-  python.stop("stop");
+  const resumes = stop.textContent === "Continue";
+  const canResume = dashboard && addressed().kind === "network";
+  offerStop(resumes ? "Stop" : canResume ? "Continue" : "");
+  if (resumes) python.resume();
+  else python.stop("stop");
 });
 addEventListener("popstate", () => (location.search !== shown || !addressed().kind) && show());
 show();

@@ -75,6 +75,11 @@ export class Python {
     return this.#interrupt(call, () => null);
   }
 
+  /** Let a network go on after a stop. */
+  resume() {
+    this.#turn = this.#turn.then(() => this.#worker?.postMessage({ call: "resume" }));
+  }
+
   /** What a dashboard in a frame uses. @type {import("nonsuch/server.js").Server} */
   server = {
     stream: () => {
