@@ -138,7 +138,9 @@ async def test_an_attack_is_warned_of_a_typo_and_drawn_beside_honest_mining(page
     await page.start("study=selfish&attacker=0.1,0.2&gamma=0", "attack.py", code)
     assert caplog.messages == ["Mine has no method heard: is herd meant?"]
     await page.start("study=selfish&attacker=0.3,0.45")
-    for _ in range(2):  # The study says that it begins, and then plays one run.
+    for _ in range(100):
+        if page.picture()["panels"]:
+            break
         await asyncio.sleep(0)
     panels = page.picture()["panels"]
     (mark,), (low, *_) = panels["revenue"]["marks"], panels["revenue"]["honest"]

@@ -66,13 +66,13 @@ async function load(files) {
     indexURL: new URL(".", location.href).href,
     createPyodideModule: (await imported(blobs["pyodide.asm.mjs"])).default,
     lockFileContents: await blobs["pyodide-lock.json"].text(),
-    env: { PYTHONPATH: PACKAGES },
+    env: { PYTHONPATH: PACKAGES, PYTHONUNBUFFERED: "1" },
     fsInit: async (/** @type {unknown} */ system) => unpack(system, await blobs.packages.arrayBuffer()),
     stdin: () => null,
-    stdout: print,
-    stderr: print,
   });
   globalThis.fetch = network;
+  pyodide.setStdout({ write: print });
+  pyodide.setStderr({ write: print });
   const send = (/** @type {string} */ event) => postMessage({ event });
   const ended = (/** @type {string} */ answer) => postMessage({ ended: JSON.parse(answer) });
   const module = pyodide.pyimport("nonsuch.play.tab");
@@ -80,11 +80,13 @@ async function load(files) {
   return { pyodide, tab: module.Tab(send, ended) };
 }
 
+const decoder = new TextDecoder();
 let printed = "";
 
-/** A loop that prints must not flood the page, so the text is sent now and then. @param {string} line */
-function print(line) {
-  printed = `${printed}${line}\n`.slice(-PRINTED_CHARACTERS_MAX);
+/** A loop that prints must not flood the page, so the text is sent now and then. @param {Uint8Array} bytes */
+function print(bytes) {
+  printed = (printed + decoder.decode(bytes, { stream: true })).slice(-PRINTED_CHARACTERS_MAX);
+  return bytes.length;
 }
 
 /** When this worker has last run anything but Python. */

@@ -13,7 +13,7 @@
  * @property {Server} server
  * @property {string[]} languages in which the lesson has texts
  * @property {(hash: string) => void} remember put the lesson's state into the browser's address
- * @property {(query: string) => void} open show a network or a study
+ * @property {(query: string) => void} open show what the query of an address names
  */
 
 /** @type {Tab | undefined} */
