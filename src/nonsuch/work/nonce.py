@@ -14,7 +14,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass
 from operator import index
-from typing import ClassVar, Literal
+from typing import Literal
 
 from nonsuch.errors import LocalError, shown
 
@@ -152,7 +152,8 @@ class Versions:
     versions: tuple[int, ...]
     middle: bytes
 
-    FIELD: ClassVar = Raw(4, "little")
+    # No `ClassVar`: in WebKit, msgspec encodes it as a field, which changes the hash of a trace.
+    FIELD = Raw(4, "little")
     """How a header writes its version, and its nonce."""
 
     def __post_init__(self) -> None:
