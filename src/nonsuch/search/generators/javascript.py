@@ -29,6 +29,9 @@ STEP_NODES_MAX = 1_200
 """A block has some 1,000. Chromium optimises functions of up to 60 KiB of its byte code, which is
 that of 1,600 nodes."""
 
+BLOCK_STEP_NODES_MAX = 400
+"""For `block_source`. Firefox optimises a function of 600 nodes, but not one of 900."""
+
 _STATE_AFTER_WORD = 24
 """Where `compress` writes the new state: behind the state and the block that it reads."""
 
@@ -46,17 +49,21 @@ def block_source() -> str:
     Words 0 to 7 are the state before the block, 8 to 23 the block, 24 to 31 the state after it.
     """
     graph, outputs = trace_block()
-    values = [(index, graph.nodes[index]) for index in graph.live(*outputs)]
-    results = enumerate(outputs, _STATE_AFTER_WORD)
-    lines = [
-        '"use strict";',
-        f"self.initialState = {[*INITIAL_STATE]};",
-        "self.compress = (words) => {",
-        *(f"const v{index} = {_expression(node, _ONE_BLOCK)};" for index, node in values),
-        *(f"words[{place}] = {_name(output)};" for place, output in results),
-        "};\n",
-    ]
-    return "\n".join(lines)
+    live = graph.live(*outputs)
+    starts = range(0, len(live), BLOCK_STEP_NODES_MAX)
+    body = [f"words[{n}] = {_name(each)};" for n, each in enumerate(outputs, _STATE_AFTER_WORD)]
+    used: set[Operand] = set(outputs)
+    functions = []
+    for start in reversed(starts):  # Each step gets what it and the later ones use as arguments.
+        step = {index: graph.nodes[index] for index in live[start : start + BLOCK_STEP_NODES_MAX]}
+        used.update(operand for node in step.values() for operand in node.operands)
+        earlier = {each.node for each in used if isinstance(each, Reference)} & {*live[:start]}
+        arguments = ", ".join(["words", *(f"v{index}" for index in sorted(earlier))])
+        values = [f"const v{n} = {_expression(node, _ONE_BLOCK)};" for n, node in step.items()]
+        functions += [f"const step{start} = ({arguments}) => {{", *values, *body, "};"]
+        body = [f"step{start}({arguments});"]
+    first = ['"use strict";', f"self.initialState = {[*INITIAL_STATE]};"]
+    return "\n".join([*first, "{", *functions, "self.compress = step0;", "}\n"])
 
 
 class _Script:
