@@ -67,8 +67,8 @@ export function plot(page, { height, margin }) {
         },
       ),
   };
-  new ResizeObserver(([entry]) => {
-    const width = Math.floor(entry.contentRect.width);
+  new ResizeObserver(() => {
+    const width = root.clientWidth; // Firefox 128 gives the observer a width that includes `zoom`
     if (!width || width === self.width) return;
     self.width = width;
     put(drawing, { viewBox: `0 0 ${width} ${height}` });
