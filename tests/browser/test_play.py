@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import gzip
 import io
 import json
 import re
@@ -358,6 +359,24 @@ def test_a_second_tab_does_not_overwrite_the_code_of_the_first(student):
     student.box.fill("print('work')")
     expect(second.get_by_label("Your Python")).to_have_value("print('work')")
     other.close()
+
+
+@pytest.mark.parametrize(
+    ("script", "wasm", "told"),
+    [
+        ("delete Map.groupBy", b"", "This browser is too old"),
+        ("", b"<html>", "is incomplete or damaged"),
+        ("", gzip.compress(b"\0asm of a later version"), "This browser cannot run Python"),
+    ],
+    ids=["old", "damaged", "refused"],
+)
+def test_a_page_that_cannot_start_says_why(chromium, port, script, wasm, told):
+    with chromium.new_context() as context:
+        context.add_init_script(script)
+        context.route("**/pyodide-asm-wasm-*", lambda route: route.fulfill(body=wasm))
+        page = context.new_page()
+        page.goto(f"http://127.0.0.1:{port}/course/week 1/play/?network=pool")
+        expect(page.get_by_role("alert")).to_contain_text(told, timeout=WAIT_MS)
 
 
 def test_a_link_brings_no_code_and_runs_no_stored_code(student):

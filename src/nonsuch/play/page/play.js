@@ -20,11 +20,25 @@ const element = (id) => /** @type {E} */ (document.getElementById(id));
 const [problem, waiting, loading, fields] = ["problem", "waiting", "loading", "fields"].map(element);
 const choice = /** @type {HTMLSelectElement} */ (element("kind"));
 const stop = /** @type {HTMLButtonElement} */ (element("stop"));
+
+/** Nothing else can be shown. @param {string} text @returns {never} */
+function refuse(text) {
+  say(problem, text);
+  problem.hidden = false;
+  document.body.replaceChildren(problem);
+  throw new Error(text);
+}
+
+// The newest features that the pages use. `worker.js` checks what only Python needs.
+if (!("groupBy" in Map && "showPopover" in problem && CSS.supports("color", "light-dark(red, red)")))
+  refuse("This browser is too old for this page: update it, or use another one.");
 problem.hidden = true;
 theme(html("button")); // the frames have the button
 
 /** `docs/play.py` writes this file. It names the files of Python, so an old copy would be wrong. */
-const contents = await (await fetch("contents.json", { cache: "no-cache" })).json();
+const contents = await fetch("contents.json", { cache: "no-cache" })
+  .then((answer) => answer.json())
+  .catch(() => refuse("The file contents.json is missing or damaged. Load the page again."));
 const megabytes = Object.values(contents.files).reduce((sum, { bytes }) => sum + bytes / 1e6, 0);
 const LOADING = `Python is loading into this browser (${megabytes.toFixed(0)} MB) …`;
 const python = new Python(contents.files, hear);
@@ -47,7 +61,10 @@ const tab = {
   languages: contents.languages,
   open: (query) => go(new URLSearchParams(query)),
   remember(hash) {
-    if (!hasLesson) python.load(); // only now, so that the lesson does not wait for the download
+    if (!hasLesson) {
+      python.load(); // only now, so that the lesson does not wait for the download
+      lesson?.contentDocument?.addEventListener("click", turnPage);
+    }
     hasLesson = true;
     lessonHash = hash;
     if (!addressed().kind) history.replaceState(null, "", hash);
@@ -115,6 +132,16 @@ function showLesson() {
   lesson ??= frame(`page/learn.html${lessonHash}`, "The lesson");
   const inner = lesson.contentWindow?.location;
   if (inner?.hash && lessonHash && inner.hash !== lessonHash) inner.replace(new URL(lessonHash, inner.href));
+}
+
+/** The lesson's pages go into this page's history: WebKit goes back wrongly through those of a frame.
+ * @param {MouseEvent} event */
+function turnPage(event) {
+  const hash = /** @type {Element} */ (event.target).closest("a")?.getAttribute("href");
+  if (!hash?.startsWith("#") || event.ctrlKey || event.metaKey || event.shiftKey) return;
+  event.preventDefault();
+  history.pushState(null, "", hash);
+  show();
 }
 
 /** Show this text in place of a dashboard. @param {string} text */

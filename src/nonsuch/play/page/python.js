@@ -49,7 +49,7 @@ export class Python {
     this.#worker.onerror = () => this.#lose("Python did not start. Load the page again.");
     this.#worker.onmessage = ({ data }) => {
       if (data.event) this.#source?.onmessage({ data: data.event });
-      else if (data.failed) this.#lose(`Python has failed (${data.failed}). Try it again.`);
+      else if (data.failed) this.#lose(data.failed);
       else if (data.id) this.#answer(data.id, data.answer);
       else this.#tell(data);
     };
@@ -91,6 +91,7 @@ export class Python {
     },
     fetch: async (path, { body } = {}) => {
       if (path === "/api/access") return Response.json({ change: true });
+      await this.#turn; // a slow request would delay the answer to Stop, and Python would seem stuck
       if (!body || !this.#isReady) throw new Error(`a tab does not answer ${path} now`);
       const { status, text } = await this.#ask({ call: "post", values: [path, body] });
       return Response.json({ text }, { status });

@@ -10,6 +10,7 @@
 
 const PACKAGES = "/lib/python/";
 const PRINTED_CHARACTERS_MAX = 20_000;
+const UNABLE = "This browser cannot run Python: update it, allow WebAssembly, or use another browser.";
 
 /** Python counts as busy if it has not let this worker run for so long. */
 const BUSY_MS = 300;
@@ -32,7 +33,9 @@ async function download(files) {
     const { ok, status, body } = await fetch(name);
     if (!ok || !body) throw new Error(`the server answers ${status} for ${name}`);
     const unpacked = body.pipeThrough(counted()).pipeThrough(new DecompressionStream("gzip"));
-    return [key, await new Response(unpacked).blob()];
+    const blob = await new Response(unpacked).blob().catch(() => null);
+    if (!blob) throw new Error(`${name} is incomplete or damaged`);
+    return [key, blob];
   });
   return Object.fromEntries(await Promise.all(all));
 }
@@ -60,6 +63,13 @@ async function load(files) {
   globalThis.fetch = (url) => {
     const blob = blobs[String(url).replace(/.*\//, "")];
     return Promise.resolve(new Response(blob, { headers: { "content-type": "application/wasm" } }));
+  };
+  // If the browser refuses the code, Pyodide only writes a warning and waits for ever.
+  const instantiate = WebAssembly.instantiateStreaming;
+  WebAssembly.instantiateStreaming = (...all) => {
+    const made = instantiate(...all);
+    made.catch((error) => (error instanceof WebAssembly.CompileError ? refuse() : fail(error)));
+    return made;
   };
   const { loadPyodide } = await imported(blobs["pyodide.mjs"]);
   const pyodide = await loadPyodide({
@@ -145,6 +155,7 @@ let python;
 /** @param {{files?: Record<string, Packed>, id?: number, call: string, values?: string[], permit?: string}} order */
 async function obey({ files, id, call, values = [], permit }) {
   if (files) {
+    if (!globalThis.WebAssembly || !globalThis.DecompressionStream) return refuse();
     python = await load(files);
     return postMessage({ id, answer: { status: 200 } });
   }
@@ -158,7 +169,8 @@ async function obey({ files, id, call, values = [], permit }) {
 }
 
 /** @param {unknown} error */
-const fail = (error) => postMessage({ failed: String(error) });
+const fail = (error) => postMessage({ failed: `Python has failed (${error}). Try it again.` });
+const refuse = () => postMessage({ failed: UNABLE });
 
 onmessage = ({ data }) => obey(data).catch(fail);
 // Pyodide cannot go on after some errors, such as an overflow of the browser's stack.
