@@ -231,7 +231,8 @@ function hear(news) {
   if (ended && !starting) {
     if (lost) clear("");
     offerStop("");
-    fail(ended.status === 200 ? "" : ended.text);
+    const isOnlyStopped = ended.status === 408 && !addressed().edits; // no line of code to name
+    fail(ended.status === 200 || isOnlyStopped ? "" : ended.text);
   }
 }
 

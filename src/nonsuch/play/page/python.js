@@ -8,7 +8,7 @@
  *   begun?: boolean, lost?: boolean}} News
  */
 
-/** A step inside Python itself, such as `10 ** 10 ** 10`, ignores interrupts. */
+/** A step inside Python itself, such as `sum(range(10 ** 12))`, ignores interrupts. */
 const STOP_SECONDS = 10;
 const STUCK = "Your code did not stop, so Python was ended. Look for a very large calculation.";
 
