@@ -74,6 +74,9 @@ async def test_a_stopped_network_keeps_its_picture_and_loses_its_buttons(page):
     about = page.picture()["about"]["about"]
     assert (about["paused"], about["control"]) == (True, False)
     assert (await page.post("/api/heal"))[0] == 403
+    await page.tab.resume()
+    assert not page.picture()["about"]["about"]["paused"]
+    assert (await page.post("/api/heal"))[0] == 200
 
 
 @pytest.mark.parametrize(
@@ -143,7 +146,7 @@ async def test_an_attack_is_warned_of_a_typo_and_drawn_beside_honest_mining(page
             break
         await asyncio.sleep(0)
     panels = page.picture()["panels"]
-    (mark,), (low, *_) = panels["revenue"]["marks"], panels["revenue"]["honest"]
+    (mark, *_), (low, *_) = panels["revenue"]["marks"], panels["revenue"]["honest"]
     assert low[0] == mark["x"]
     assert low[1] / mark["y"] == pytest.approx(0.3 / 0.327, rel=0.1)
     assert not panels["stale"]["honest"]

@@ -80,8 +80,9 @@ class Tab:
         self._running = asyncio.ensure_future(self._run(show))
         self._running.add_done_callback(lambda _: _stand_still(show))
 
-    def resume(self) -> None:
+    async def resume(self) -> None:
         """Let a network go on after `stop`, unless it has failed."""
+        await self.stop()  # A second click may come before the first has taken effect.
         show, running = self._show, self._running
         if show and running and running.cancelled() and show.fleet.about().control:
             show.feed.describe(show.fleet.about())

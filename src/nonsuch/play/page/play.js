@@ -256,9 +256,11 @@ element("settings").addEventListener("submit", (event) => {
 element("start").addEventListener("click", start);
 stop.addEventListener("click", () => {
   const resumes = stop.textContent === "Continue";
-  const canResume = dashboard && addressed().kind === "network";
+  const { kind, edits } = addressed();
+  const canResume = dashboard && kind === "network";
   offerStop(resumes ? "Stop" : canResume ? "Continue" : "");
-  if (resumes) python.resume();
+  if (resumes) python.gently("resume");
+  else if (canResume && !edits) python.gently("stop");
   else python.stop("stop");
 });
 addEventListener("popstate", () => (location.search !== shown || !addressed().kind) && show());

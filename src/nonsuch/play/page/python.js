@@ -75,9 +75,10 @@ export class Python {
     return this.#interrupt(call, () => null);
   }
 
-  /** Let a network go on after a stop. */
-  resume() {
-    this.#turn = this.#turn.then(() => this.#worker?.postMessage({ call: "resume" }));
+  /** Pause a network, or let it go on. An interrupt could leave an event half done, so there is none.
+   * @param {"stop" | "resume"} call */
+  gently(call) {
+    this.#turn = this.#turn.then(() => this.#worker?.postMessage({ call }));
   }
 
   /** What a dashboard in a frame uses. @type {import("nonsuch/server.js").Server} */

@@ -10,6 +10,7 @@
 
 const PACKAGES = "/lib/python/";
 const PRINTED_CHARACTERS_MAX = 20_000;
+const STALLED_SECONDS = 60;
 const UNABLE = "This browser cannot run Python: update it, allow WebAssembly, or use another browser.";
 
 /** Python counts as busy if it has not let this worker run for so long. */
@@ -21,11 +22,15 @@ const ASKS = 500;
 async function download(files) {
   const total = Object.values(files).reduce((sum, { bytes }) => sum + bytes, 0);
   let loaded = 0;
+  const stalled = () => fail(`its download has stood still for ${STALLED_SECONDS} s`);
+  let timer = setTimeout(stalled, STALLED_SECONDS * 1000);
   const counted = () =>
     new TransformStream({
       transform(chunk, onward) {
         loaded += chunk.length;
         postMessage({ loaded: loaded / total });
+        clearTimeout(timer);
+        timer = setTimeout(stalled, STALLED_SECONDS * 1000);
         onward.enqueue(chunk);
       },
     });
@@ -37,7 +42,7 @@ async function download(files) {
     if (!blob) throw new Error(`${name} is incomplete or damaged`);
     return [key, blob];
   });
-  return Object.fromEntries(await Promise.all(all));
+  return Object.fromEntries(await Promise.all(all).finally(() => clearTimeout(timer)));
 }
 
 /** @param {Blob} script */
