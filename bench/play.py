@@ -1,6 +1,6 @@
 """Measure Nonsuch in a browser's tab: what it downloads, and the time to a network's first picture.
 
-    python3 dev.py bench play                 about two minutes
+    python3 dev.py bench play                 about three minutes
     python3 dev.py bench play --folder PLAY   with a folder that `docs/play.py` has built
 
 The peer is `nonsuch up --sim` with the same network, in turn. Each visit has a new Chromium with an
@@ -76,7 +76,8 @@ def new_page(chromium: BrowserType) -> Iterator[Page]:
 
 def processor_seconds() -> float:
     """Of all processes below this one, except Playwright's own."""
-    children = [each for each in psutil.Process().children(recursive=True) if each.name() != "node"]
+    driver = min(psutil.Process().children(), key=lambda each: each.create_time())
+    children = set(psutil.Process().children(recursive=True)) - {driver}
     return sum(sum(each.cpu_times()[:2]) for each in children)
 
 
@@ -132,14 +133,17 @@ def measure(chromium: BrowserType, address: str, rounds: int) -> None:
             [statistics.median(each) for each in zip(*x, strict=True)] for x in (theirs, ours)
         )
         cells = "".join(f"{f'{used:.2f} ({real:.2f})':>16}" for used, real in (up, tab))
-        print(f"{network:20}{cells}{tab[0] / up[0]:8.2f}")
+        # The machine's speed changes within a minute, so each visit is compared with its neighbour.
+        ratios = sorted(one[0] / other[0] for one, other in zip(ours, theirs, strict=True))
+        spread = f"({ratios[0]:.1f} to {ratios[-1]:.1f})"
+        print(f"{network:20}{cells}{statistics.median(ratios):8.2f} {spread}")
 
 
 def main() -> None:
     """Build the folder unless one is named, and measure."""
     parser = argparse.ArgumentParser(description=__doc__.partition("\n")[0])
     parser.add_argument("--folder", type=Path, help="a folder that docs/play.py has built")
-    parser.add_argument("--rounds", type=int, default=5, help="visits for each median")
+    parser.add_argument("--rounds", type=int, default=7, help="visits for each median")
     options = parser.parse_args()
     with tempfile.TemporaryDirectory() as new, sync_playwright() as playwright:
         if options.folder is None:
