@@ -173,17 +173,19 @@ async function start() {
   clear(python.isReady ? "Starting …" : LOADING);
   const own = (starting = {});
   offerStop("Stop");
+  const next = (dashboard = Object.assign(frame("page/index.html", `The ${kind}`), { hidden: true }));
   const answer = await python.start(String(known(query)), ...(edits ? code.take() : []));
   if (starting !== own) return;
   starting = null;
-  clear(answer ? "" : "Stopped before it began.");
-  if (!answer) return;
-  if (answer.status !== 200) return hear({ ended: answer });
+  if (answer?.status !== 200) {
+    clear(answer ? "" : "Stopped before it began.");
+    return hear({ ended: answer ?? undefined });
+  }
   offer(answer.settings ?? {});
   history.replaceState(null, "", addressOf(chosen(kind, name)));
   shown = location.search;
-  dashboard = frame("page/index.html", `The ${kind}`);
-  if (edits) dashboard.scrollIntoView({ block: "nearest" }); // on a phone it is below the code
+  [waiting.hidden, next.hidden] = [true, false];
+  if (edits) next.scrollIntoView({ block: "nearest" }); // on a phone it is below the code
 }
 
 /** Without what sites add to links that lead out of them. @param {URLSearchParams} query */
@@ -257,7 +259,7 @@ element("start").addEventListener("click", start);
 stop.addEventListener("click", () => {
   const resumes = stop.textContent === "Continue";
   const { kind, edits } = addressed();
-  const canResume = dashboard && kind === "network";
+  const canResume = !starting && kind === "network";
   offerStop(resumes ? "Stop" : canResume ? "Continue" : "");
   if (resumes) python.gently("resume");
   else if (canResume && !edits) python.gently("stop");

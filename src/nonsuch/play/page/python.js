@@ -21,6 +21,8 @@ export class Python {
   #source = null;
   /** @type {Promise<unknown>} a start or stop waits for the one before */
   #turn = Promise.resolve();
+  /** @type {Promise<unknown>} the latest start. A dashboard loads meanwhile, and its stream waits */
+  #started = Promise.resolve();
   /** @type {Promise<Answer> | null} */
   #loading = null;
   #isReady = false;
@@ -86,8 +88,12 @@ export class Python {
     stream: () => {
       const close = () => this.#source === source && this.#worker?.postMessage({ call: "leave" });
       const source = { onmessage: null, onerror: null, readyState: EventSource.OPEN, close };
-      this.#source = source;
-      this.#worker?.postMessage({ call: "join" });
+      const start = this.#started;
+      start.then(() => {
+        if (start !== this.#started) return; // its frame is gone
+        this.#source = source;
+        this.#worker?.postMessage({ call: "join" });
+      });
       return source;
     },
     fetch: async (path, { body } = {}) => {
@@ -101,7 +107,6 @@ export class Python {
 
   /** @param {string} call @param {(permit: string) => Promise<Answer | null> | null} then */
   #interrupt(call, then) {
-    if (call === "close") this.#source = null; // its frame is gone
     URL.revokeObjectURL(this.#permit); // see `interrupts` in worker.js
     const permit = (this.#permit = URL.createObjectURL(new Blob(["go on"])));
     const timer = this.#isReady ? setTimeout(() => this.#lose(STUCK), STOP_SECONDS * 1000) : 0;
@@ -111,6 +116,7 @@ export class Python {
       return permit === this.#permit ? then(permit) : null;
     });
     this.#turn = done;
+    if (call === "close") [this.#started, this.#source] = [done, null];
     return done;
   }
 

@@ -18,7 +18,7 @@ const BUSY_MS = 300;
 /** Pyodide asks for an interrupt very often, and the clock is slow: only every so many asks read it. */
 const ASKS = 500;
 
-/** @param {Record<string, Packed>} files @returns {Promise<Record<string, Blob>>} */
+/** @param {Record<string, Packed>} files @returns {Promise<Record<string, ArrayBuffer>>} */
 async function download(files) {
   const total = Object.values(files).reduce((sum, { bytes }) => sum + bytes, 0);
   let loaded = 0;
@@ -38,15 +38,15 @@ async function download(files) {
     const { ok, status, body } = await fetch(name);
     if (!ok || !body) throw new Error(`the server answers ${status} for ${name}`);
     const unpacked = body.pipeThrough(counted()).pipeThrough(new DecompressionStream("gzip"));
-    const blob = await new Response(unpacked).blob().catch(() => null);
-    if (!blob) throw new Error(`${name} is incomplete or damaged`);
-    return [key, blob];
+    const bytes = await new Response(unpacked).arrayBuffer().catch(() => null);
+    if (!bytes) throw new Error(`${name} is incomplete or damaged`);
+    return [key, bytes];
   });
   return Object.fromEntries(await Promise.all(all).finally(() => clearTimeout(timer)));
 }
 
-/** @param {Blob} script */
-const imported = (script) => import(URL.createObjectURL(script.slice(0, undefined, "text/javascript")));
+/** @param {ArrayBuffer} script */
+const imported = (script) => import(URL.createObjectURL(new Blob([script], { type: "text/javascript" })));
 
 /** Write the files of an archive: a line of JSON with their names and sizes, then their bytes.
  * @param {any} system Emscripten's @param {ArrayBuffer} buffer */
@@ -62,12 +62,12 @@ function unpack(system, buffer) {
 
 /** @param {Record<string, Packed>} files */
 async function load(files) {
-  const blobs = await download(files);
+  const fetched = await download(files);
   // Pyodide fetches two of the files by itself, and has no option that takes their bytes.
   const network = fetch;
   globalThis.fetch = (url) => {
-    const blob = blobs[String(url).replace(/.*\//, "")];
-    return Promise.resolve(new Response(blob, { headers: { "content-type": "application/wasm" } }));
+    const bytes = fetched[String(url).replace(/.*\//, "")];
+    return Promise.resolve(new Response(bytes, { headers: { "content-type": "application/wasm" } }));
   };
   // If the browser refuses the code, Pyodide only writes a warning and waits for ever.
   const instantiate = WebAssembly.instantiateStreaming;
@@ -76,13 +76,13 @@ async function load(files) {
     made.catch((error) => (error instanceof WebAssembly.CompileError ? refuse() : fail(error)));
     return made;
   };
-  const { loadPyodide } = await imported(blobs["pyodide.mjs"]);
+  const { loadPyodide } = await imported(fetched["pyodide.mjs"]);
   const pyodide = await loadPyodide({
     indexURL: new URL(".", location.href).href,
-    createPyodideModule: (await imported(blobs["pyodide.asm.mjs"])).default,
-    lockFileContents: await blobs["pyodide-lock.json"].text(),
+    createPyodideModule: (await imported(fetched["pyodide.asm.mjs"])).default,
+    lockFileContents: decoder.decode(fetched["pyodide-lock.json"]),
     env: { PYTHONPATH: PACKAGES, PYTHONUNBUFFERED: "1" },
-    fsInit: async (/** @type {unknown} */ system) => unpack(system, await blobs.packages.arrayBuffer()),
+    fsInit: (/** @type {unknown} */ system) => unpack(system, fetched.packages),
     stdin: () => null,
   });
   globalThis.fetch = network;
