@@ -91,12 +91,12 @@ SCENES = {
         When("rates", 22),
     ),
     "gossip": Scene(
-        ["--network", "gossip"],
+        ["--network", "gossip", "--sim", "--nodes", "5", "--speed", "6", "--seed", "1"],
         [
-            Act(When("blocks", 6), "nodes/node-2/cut", {}),
-            Act(When("blocks", 14), "nodes/node-2/mend", {}),
+            Act(When("blocks", 4), "nodes/node-2/cut", {}),
+            Act(When("blocks", 9), "nodes/node-2/mend", {}),
         ],
-        When("blocks", 18),
+        When("reorgs", 1),
     ),
     "peer": Scene(["--network", "peer"], [], When("blocks", 5)),
     "race": Scene(["--network", "race"], [], When("ledger", 4)),
@@ -160,6 +160,7 @@ async def play(browser: Browser, name: str, scene: Scene) -> None:
         *scene.arguments,
         stdout=asyncio.subprocess.PIPE,
         stderr=asyncio.subprocess.STDOUT,
+        env=os.environ | {PROGRAM_VARIABLE: "nonsuch"},
     )
     assert process.stdout
     try:
@@ -223,9 +224,8 @@ async def main(names: list[str]) -> None:
     """All scenes, or those that are named."""
     PICTURES.mkdir(exist_ok=True)
     async with async_playwright() as playwright:
-        browser = await playwright.chromium.launch(
-            executable_path=shutil.which("chromium"), args=["--no-sandbox"]
-        )
+        program = shutil.which("chromium") or shutil.which("chromium-headless-shell")
+        browser = await playwright.chromium.launch(executable_path=program, args=["--no-sandbox"])
         for name in names or (*SCENES, "check"):
             if name == "check":
                 await play_check(browser)
