@@ -511,7 +511,7 @@ async def test_what_there_is_not_is_said(tmp_path: Path) -> None:
         await pool.fleet.transact("a message")
     with pytest.raises(LocalError, match="1 to 1,000 nodes"):
         simulated_of("pool")(2000, seed=1, speed=1, recordings=tmp_path)
-    with pytest.raises(LocalError, match="--speed"):
+    with pytest.raises(LocalError, match="the speed must be between"):
         simulated_of("pool")(2, seed=1, speed=0, recordings=tmp_path)
 
 

@@ -148,7 +148,7 @@ def test_an_experiment_that_cannot_be_made_is_told(stated, tmp_path):
     source = (tmp_path / "coin.py").read_text(encoding="utf-8")
     last = source.count("\n") + 1
     for more, told in (
-        ("    def __init__(self, sides): pass", r"cannot make Coin without arguments: .*'sides'"),
+        ("    def __init__(self, sides): pass", rf"cannot make Coin .* \(line {last}\): .*'sides'"),
         ("    def __init__(self): 1 / 0", rf"without arguments \(line {last}\): ZeroDivisionError"),
         ("raise SystemExit", rf"coin.py \(line {last}\) ends the program while it is loaded"),
     ):

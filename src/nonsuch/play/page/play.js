@@ -21,6 +21,8 @@ const [problem, waiting, loading, fields] = ["problem", "waiting", "loading", "f
 const choice = /** @type {HTMLSelectElement} */ (element("kind"));
 const stop = /** @type {HTMLButtonElement} */ (element("stop"));
 
+problem.classList.remove("late");
+
 /** Nothing else can be shown. @param {string} text @returns {never} */
 function refuse(text) {
   say(problem, text);
