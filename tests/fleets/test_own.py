@@ -64,6 +64,7 @@ async def test_the_second_member_does_what_the_class_says(tmp_path):
         ("return effects", "return", "Node.handle must return a list of effects, not None"),
         ("return effects", "return ['x']", r"list of effects, not \['x'\]"),
         (".deadline()", ".deadline", "Node.deadline must return a time or None, not <bound"),
+        ("== 0:", "== 0:\0", "null bytes: save the file as UTF-8"),
         ("== 0:", "== 0", r"cannot load node.py \(line 18\): SyntaxError: expected ':'"),
     ],
 )

@@ -42,6 +42,8 @@ def load_file(path: Path) -> ModuleType:
         loader.exec_module(module)
     except Exception as error:
         told = f"cannot load {path.name}{place_of(error)}: {_named(error)}"
+        if "null bytes" in told:  # Windows PowerShell writes UTF-16.
+            told += ": save the file as UTF-8"
         del sys.modules[MODULE]
         raise LocalError(told) from error
     return module
