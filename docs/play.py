@@ -42,6 +42,7 @@ LOCK, LIBRARY, WHEEL = "pyodide-lock.json", "python_stdlib.zip", "msgspec.whl"
 COMPILED = (LIBRARY, "packages")
 
 PACKAGE = Path(nonsuch.__file__).parent
+SHELL = PACKAGE / "play" / "page"
 DOWNLOADS = Path(sys.prefix) / f"pyodide-{PYODIDE}-msgspec-{MSGSPEC}"
 
 STRATEGY_NAMES = {
@@ -189,7 +190,7 @@ def _write_python(folder: Path, fetched: Path) -> dict[str, dict[str, object]]:
 def _write_pages(folder: Path) -> None:
     """The page around the frames, and what the dashboard's server would answer."""
     page = folder / "page"
-    shutil.copytree(PACKAGE / "play" / "page", folder, dirs_exist_ok=True)
+    shutil.copytree(SHELL, folder, dirs_exist_ok=True)
     shutil.copytree(PACKAGE / "web" / "page", page, ignore=shutil.ignore_patterns("*.d.ts"))
     for name, network in {**registry.built_in(), "study": registry.STUDY}.items():
         view = shutil.copytree(network.page, page / "networks" / name)
@@ -228,9 +229,11 @@ def _editor(what: str, sample: str, command: str, names: Mapping[str, str]) -> M
 
 def build(folder: Path) -> None:
     """Write all files into a folder, in place of an earlier build. Raises `BuildError`."""
-    if (folder / "contents.json").exists():
+    written = {"contents.json", "page", "python", *(each.name for each in SHELL.iterdir())}
+    present = {each.name for each in folder.glob("*")}
+    if "contents.json" in present and present <= written:
         shutil.rmtree(folder)
-    elif folder.exists() and any(folder.iterdir()):
+    elif present:
         raise BuildError(f"{folder} has other files: name an empty folder, or a new one")
     fetched = downloads()
     folder.mkdir(parents=True, exist_ok=True)

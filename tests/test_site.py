@@ -108,6 +108,16 @@ def test_the_first_page_leads_to_the_version_for_a_tab(built, site):
     assert list((built / "play" / "python").glob("*.bin"))
 
 
+def test_the_build_for_a_tab_deletes_no_folder_with_other_files(tmp_path):
+    names = {"contents.json", "notes.txt"}
+    for name in names:
+        (tmp_path / name).touch()
+    command = [sys.executable, DOCS / "play.py", tmp_path]
+    process = subprocess.run(command, capture_output=True, encoding="utf-8", check=False)
+    assert (process.returncode, "has other files" in process.stderr) == (1, True)
+    assert {each.name for each in tmp_path.iterdir()} == names
+
+
 def test_a_dead_link_is_found(tmp_path):
     links = ("#here", "a.html#here", "https://example.org/x", "#gone", "b.html", "a.html#gone", ".")
     path = tmp_path / "a.html"
