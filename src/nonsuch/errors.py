@@ -11,10 +11,13 @@ most the connection that it came from. A `LocalError` must not be caught to keep
 
 from __future__ import annotations
 
+import math
+import numbers
+import operator
 import os
 from collections.abc import Iterator
-from contextlib import contextmanager
-from typing import TYPE_CHECKING, ClassVar
+from contextlib import contextmanager, suppress
+from typing import TYPE_CHECKING, ClassVar, SupportsIndex, cast
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -68,6 +71,26 @@ def check_text(text: str, what: str) -> None:
         text.encode()
     except UnicodeEncodeError:
         raise LocalError(f"{what} must be UTF-8 text, but {text[:80]!r} is not") from None
+
+
+def whole_number(value: object, what: str, *, may_round: bool = False) -> int:
+    """A caller's number as a plain `int`: NumPy's integers and `1e3` are whole numbers too.
+
+    A float from 2**53 on may differ from what was typed: `1e23` is 99999999999999991611392. Only
+    amounts and limits `may_round`. Raises `LocalError` for all else. True is 1, as in Python.
+    """
+    if type(value) is int:
+        return value
+    with suppress(TypeError):
+        return operator.index(cast("SupportsIndex", value))
+    size = abs(cast("float", value)) if isinstance(value, numbers.Real) else math.inf
+    if size == math.inf or size % 1:
+        raise LocalError(f"{what} must be a whole number, not {value!r:.60}")
+    if not may_round and size + 1 - size != 1:  # NumPy's narrow floats reach this sooner.
+        raise LocalError(
+            f"{what} must be exact, but a float as large as {value!r} has lost digits: pass an int"
+        )
+    return int(cast("float", value))
 
 
 def shown(value: int) -> str:
