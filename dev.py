@@ -236,6 +236,7 @@ SLOW_TESTS = (
     "fleets",
     "lab",
     "live/test_children.py",
+    "notebooks",
     "processes",
     "scenarios",
     "checking",

@@ -108,3 +108,20 @@ def _no_more_threads() -> Iterator[None]:
     before = threading.stack_size(2**60)
     yield
     threading.stack_size(before)
+
+
+@pytest.fixture(scope="session")
+def _one_kernel(_own_cache: None, tmp_path_factory: pytest.TempPathFactory) -> Iterator:
+    """A kernel's start takes a second, so the tests of a process share one."""
+    pytest.importorskip("ipykernel")
+    from tests.notebooks.kernel import Kernel
+
+    with Kernel(tmp_path_factory.mktemp("kernel")) as started:
+        yield started
+
+
+@pytest.fixture
+def kernel(_one_kernel, tmp_path: Path):
+    """A real IPython kernel (`notebooks/kernel.py`), without variables, working in `tmp_path`."""
+    _one_kernel.run(f"%reset -f\n__import__('os').chdir({str(tmp_path)!r})")
+    return _one_kernel
