@@ -15,7 +15,6 @@ import pytest
 from nonsuch.cli.access import read_token
 from nonsuch.cli.commands import submissions
 from nonsuch.errors import LocalError
-from nonsuch.live.files import write_common, write_private, write_private_once, write_result
 from nonsuch.live.folders import LOCK, kept_folder, remove_abandoned, temporary_folder
 from nonsuch.live.journal import Journal, JournalUsed
 from nonsuch.live.journal import file as journalfile
@@ -31,6 +30,7 @@ from nonsuch.search.cache import CACHE_VARIABLE, read_cache, write_cache
 from nonsuch.system import access_lists, files
 from nonsuch.system.locks import lock_bytes
 from nonsuch.system.privacy import private_folder
+from nonsuch.system.storing import write_common, write_private, write_private_once, write_result
 from tests.cli.test_contest_marks import journal_of
 from tests.live.disks import is_private
 from tests.networks.contest.room import Room

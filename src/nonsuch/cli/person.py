@@ -10,8 +10,8 @@ import secrets
 import socket
 from contextlib import suppress
 
-from nonsuch.live.files import state_folder, write_private
 from nonsuch.system.privacy import create_private, private_folder
+from nonsuch.system.storing import state_folder, write_private
 
 PERSON_BYTES = 16
 PERSON_CHARACTERS_MAX = 2 * PERSON_BYTES

@@ -25,7 +25,6 @@ from nonsuch.cli.logs import Logger
 from nonsuch.cli.terminal import is_shown_live, live_line
 from nonsuch.errors import LocalError
 from nonsuch.live.driver import Node
-from nonsuch.live.files import state_folder
 from nonsuch.live.journal import Journal, JournalUsed, JournalWithoutLocks
 from nonsuch.live.run import open_files_max, run
 from nonsuch.live.tcp import Address, Listener, reason_of
@@ -37,6 +36,7 @@ from nonsuch.search.engines.local import ThreadEngine
 from nonsuch.search.engines.opening import open_engine
 from nonsuch.search.engines.spread import REVIEW_SECONDS
 from nonsuch.system.clock import monotonic
+from nonsuch.system.storing import state_folder
 from nonsuch.text.addresses import Place
 
 if TYPE_CHECKING:

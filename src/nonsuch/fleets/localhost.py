@@ -18,11 +18,11 @@ import msgspec
 from nonsuch.basics.recent import Recent
 from nonsuch.errors import KernelUnavailable, LocalError, os_errors_told
 from nonsuch.fleets.message_counts import Passed
-from nonsuch.live.files import write_common, write_private
 from nonsuch.live.sockets.relays import Relays
 from nonsuch.search.backends import calibration
 from nonsuch.search.machine import default_threads
 from nonsuch.system.sockets import reserved
+from nonsuch.system.storing import write_common, write_private
 from nonsuch.text.addresses import PORT_MAX
 from nonsuch.web.fleet import Unsupported
 from nonsuch.work.target import Target

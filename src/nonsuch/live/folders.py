@@ -19,10 +19,10 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from nonsuch.errors import LocalError, os_errors_told
-from nonsuch.live.files import discard, draft_of
 from nonsuch.system.files import open_file, remove_folder, replace
 from nonsuch.system.locks import try_lock, try_to_hold
 from nonsuch.system.privacy import create_private, create_private_folder, is_ours, private_folder
+from nonsuch.system.storing import discard, draft_of
 
 PREFIX = "nonsuch-"
 LOCK = "owner.lock"

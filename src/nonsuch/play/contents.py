@@ -11,8 +11,8 @@ LEFT_OUT = frozenset(
 )
 """A tab has no module with such a part in its name: these need a terminal, sockets or processes."""
 
-KEPT = frozenset(("nonsuch.search", "nonsuch.live", "nonsuch.live.files"))
-"""Except these, which `import nonsuch` and the replay of a study's run need."""
+KEPT = frozenset(("nonsuch.search",))
+"""Except this one, which `import nonsuch` needs."""
 
 
 def is_shipped(module: str) -> bool:

@@ -27,9 +27,9 @@ from nonsuch.cli.inputs import chosen_target
 from nonsuch.cli.options import argument, option, refuse_useless
 from nonsuch.cli.terminal import output, print_result, printable
 from nonsuch.errors import os_errors_told
-from nonsuch.live.files import write_result
 from nonsuch.live.run import run_until_signal
 from nonsuch.system import programs, quoting
+from nonsuch.system.storing import write_result
 from nonsuch.text.lists.columns import Chosen
 from nonsuch.text.program import program
 from nonsuch.text.quantities import check_bounds, parse_decimal

@@ -13,8 +13,8 @@ from nonsuch import LocalError
 from nonsuch.cli.options import argument, flag, option
 from nonsuch.cli.terminal import output, printable
 from nonsuch.errors import os_errors_told
-from nonsuch.live.files import write_common
 from nonsuch.system import programs, quoting
+from nonsuch.system.storing import write_common
 from nonsuch.text.program import program
 
 

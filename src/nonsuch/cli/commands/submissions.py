@@ -21,10 +21,10 @@ from nonsuch.checking.results import Verdict
 from nonsuch.checking.running import Order
 from nonsuch.cli.terminal import errors, output, print_result, printable
 from nonsuch.errors import os_errors_told
-from nonsuch.live.files import write_common, write_result
 from nonsuch.live.run import run_until_signal
 from nonsuch.search.machine import default_threads
 from nonsuch.system.files import MOMENT_SECONDS, InUse, is_in_use
+from nonsuch.system.storing import write_common, write_result
 from nonsuch.text.lists.columns import Chosen
 from nonsuch.text.lists.reading import read_list
 from nonsuch.text.tables import table_bytes

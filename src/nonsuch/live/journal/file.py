@@ -26,12 +26,12 @@ from typing import BinaryIO
 
 from nonsuch.errors import LocalError
 from nonsuch.live.databases import put_aside, remove_logs
-from nonsuch.live.files import Version, discard, version_at, version_of
 from nonsuch.live.journal.lines import Damaged, Entry, Kept, Reader, Unreadable, first_line, written
 from nonsuch.system.clock import monotonic
 from nonsuch.system.files import read_at, remove, sync, sync_folder
 from nonsuch.system.locks import KEEPS_OTHERS_OUT, locked, replace_locked
 from nonsuch.system.privacy import give, private_folder
+from nonsuch.system.storing import Version, discard, version_at, version_of
 
 ANEW_BYTES_MIN = 2**22
 """A shorter file is not written anew, however many of its records were replaced."""

@@ -18,7 +18,6 @@ from nonsuch.cli.dashboards import Aliases, DashboardPort, Dashboards, Host, Say
 from nonsuch.cli.inputs import check_processes
 from nonsuch.cli.options import argument, flag, option
 from nonsuch.cli.terminal import errors, output, print_result, progress_display
-from nonsuch.live.files import state_folder
 from nonsuch.live.run import run_until_signal
 from nonsuch.study.cli.arguments import Plan, planned, planned_paper, single_point, split
 from nonsuch.study.cli.output import Outputs, study_report
@@ -37,6 +36,7 @@ from nonsuch.study.table import Result, row_of
 from nonsuch.study.values import Given
 from nonsuch.study.verify import OFF, is_wrong
 from nonsuch.study.verify import verify as verify_all
+from nonsuch.system.storing import state_folder
 from nonsuch.text.program import program
 from nonsuch.text.words import plural
 from nonsuch.web.guard import Access

@@ -17,11 +17,11 @@ from msgspec import UNSET, Meta, Raw, Struct, UnsetType
 from starlette.types import Receive, Scope, Send
 
 from nonsuch.errors import LocalError
-from nonsuch.live.files import write_private
 from nonsuch.live.httpserver import HttpServer
 from nonsuch.networks.bitcoin.bitcoind.embedded import EmbeddedNode
 from nonsuch.networks.bitcoin.bitcoind.methods import NO_METHOD, Methods, RpcError
 from nonsuch.system.privacy import private_folder
+from nonsuch.system.storing import write_private
 
 PORT = 18443
 """Bitcoin Core's port for JSON-RPC on regtest."""

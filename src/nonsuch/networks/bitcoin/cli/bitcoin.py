@@ -25,7 +25,6 @@ from nonsuch.cli.terminal import errors
 from nonsuch.cli.watching import Page, Watching, dashboard_token
 from nonsuch.live.children import Child, Children
 from nonsuch.live.driver import Node
-from nonsuch.live.files import state_folder
 from nonsuch.live.run import run_until_signal
 from nonsuch.networks.bitcoin.bitcoind.embedded import EmbeddedNode
 from nonsuch.networks.bitcoin.bitcoind.kept import POOL_JOURNAL
@@ -40,6 +39,7 @@ from nonsuch.networks.bitcoin.pool.settings import CONNECTIONS_MAX, PoolSettings
 from nonsuch.node import Backoff
 from nonsuch.protocols import services
 from nonsuch.system.loops import run_in_loop
+from nonsuch.system.storing import state_folder
 from nonsuch.text.addresses import Place, is_loopback
 
 OWN_MINER = "built-in"

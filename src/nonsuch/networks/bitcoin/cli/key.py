@@ -24,7 +24,6 @@ from nonsuch.cli.options import option
 from nonsuch.cli.terminal import errors
 from nonsuch.errors import LocalError
 from nonsuch.live.driver import Node
-from nonsuch.live.files import state_folder, write_private_once
 from nonsuch.live.sockets.interfaces import own_addresses
 from nonsuch.live.tcp import Listener
 from nonsuch.networks.bitcoin.pool.statistics import PoolUrl
@@ -33,6 +32,7 @@ from nonsuch.networks.bitcoin.stratum2 import keys
 from nonsuch.networks.bitcoin.stratum2.channels import UNREAD_BYTES_MAX
 from nonsuch.node import Wire
 from nonsuch.system.privacy import private_folder
+from nonsuch.system.storing import state_folder, write_private_once
 from nonsuch.text.addresses import ANY_ADDRESS, THIS_MACHINE, Place, is_loopback
 
 FILE_NAME = "stratum2.key"

@@ -11,7 +11,6 @@ from nonsuch.cli import EXIT_NO
 from nonsuch.cli.options import argument
 from nonsuch.cli.terminal import output, printable
 from nonsuch.errors import os_errors_told
-from nonsuch.live.files import discard, write_common
 from nonsuch.live.journal.backups import records_of
 from nonsuch.networks.contest.chainfile import results_of
 from nonsuch.networks.contest.cli import audit
@@ -29,6 +28,7 @@ from nonsuch.networks.contest.marks import unlisted
 from nonsuch.networks.contest.records import Answer, Enrolled, Roster, decode_record
 from nonsuch.system.files import wait_until_free
 from nonsuch.system.locks import claimed, locked
+from nonsuch.system.storing import discard, write_common
 from nonsuch.text.tables import read_table_text
 from nonsuch.text.words import plural
 

@@ -20,13 +20,13 @@ from nonsuch.cli.watching import LOOK_SECONDS, Page, Watching
 from nonsuch.errors import LocalError
 from nonsuch.live.children import has_parent
 from nonsuch.live.driver import Node
-from nonsuch.live.files import write_private
 from nonsuch.live.tcp import Address
 from nonsuch.networks.contest.contest import Contest
 from nonsuch.networks.contest.lines import PlayerWire
 from nonsuch.networks.contest.web.directing import BUTTONS, control_of, reports_of
 from nonsuch.networks.contest.web.projector import public_facts
 from nonsuch.node import LOCAL, Received
+from nonsuch.system.storing import write_private
 from nonsuch.text.addresses import Place, own_host
 from nonsuch.web.fleet import Fleet
 from nonsuch.web.rows import About, Direction

@@ -22,7 +22,6 @@ from pathlib import Path
 from nonsuch import LocalError
 from nonsuch.live.databases import put_aside
 from nonsuch.live.driver import Node
-from nonsuch.live.files import Version, spare_names, spares_of, version_at, write_common
 from nonsuch.networks.contest.chainfile import line_of, results_of
 from nonsuch.networks.contest.cli import audit
 from nonsuch.networks.contest.cli.marks import (
@@ -48,6 +47,7 @@ from nonsuch.system.files import (
     wait_until_free,
 )
 from nonsuch.system.quoting import quote
+from nonsuch.system.storing import Version, spare_names, spares_of, version_at, write_common
 from nonsuch.text.tables import SEPARATORS
 from nonsuch.text.words import plural
 

@@ -12,12 +12,12 @@ from nonsuch.cli.access import parse_address
 from nonsuch.cli.options import argument, option
 from nonsuch.cli.terminal import output, printable
 from nonsuch.errors import os_errors_told
-from nonsuch.live.files import write_private
 from nonsuch.networks.contest.cli.lists.people import Listed, read_people
 from nonsuch.networks.contest.cli.lists.slips import slips_page
 from nonsuch.protocols import services
 from nonsuch.reporting import Fact
 from nonsuch.system import quoting
+from nonsuch.system.storing import write_private
 from nonsuch.text.lists.columns import Chosen
 from nonsuch.text.program import as_typed
 

@@ -17,10 +17,10 @@ from nonsuch import LocalError
 from nonsuch.cli import options
 from nonsuch.cli.options import argument, option
 from nonsuch.cli.terminal import errors, output, printable
-from nonsuch.live.files import write_common
 from nonsuch.networks.race.ledger import LedgerIndex, has_own_hash
 from nonsuch.networks.race.ledgers import open_ledger
 from nonsuch.networks.race.ledgers.entries import Entry
+from nonsuch.system.storing import write_common
 from nonsuch.text.words import plural
 
 TEXT_CHARACTERS_SHOWN = 40

@@ -16,7 +16,6 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from nonsuch.errors import LocalError
-from nonsuch.live.files import Version, discard, version_of
 from nonsuch.networks.race.ledgers.entries import BLANKS, Entries, Entry, parse_entries
 from nonsuch.networks.race.ledgers.ledger_file import LedgerDamaged, LedgerFile, Stamp
 from nonsuch.system.files import (
@@ -29,6 +28,7 @@ from nonsuch.system.files import (
 )
 from nonsuch.system.locks import try_to_hold
 from nonsuch.system.privacy import copy_rights, create
+from nonsuch.system.storing import Version, discard, version_of
 from nonsuch.text.encodings import declared_encoding, decode_text
 
 INDENT = 4

@@ -17,10 +17,10 @@ from pathlib import Path
 from typing import ClassVar, NamedTuple, TypeVar
 
 from nonsuch.errors import LocalError
-from nonsuch.live.files import Version, version_of
 from nonsuch.networks.race.ledgers.entries import Entries, Entry
 from nonsuch.system.clock import monotonic
 from nonsuch.system.locks import NO_LOCKS, has_locks, holder_finder
+from nonsuch.system.storing import Version, version_of
 
 LOCK_SECONDS = 10.0
 """How long to wait for the lock: a process that appends holds it for some milliseconds."""
