@@ -14,10 +14,10 @@ import pytest
 from nonsuch import __version__
 from nonsuch.study.cli import output as studyoutput
 from nonsuch.study.cli.latex import tex_text
-from nonsuch.study.cli.tables import Table
 from nonsuch.study.code import code_hash
 from nonsuch.study.finding import find
 from nonsuch.system import quoting
+from nonsuch.text.rows import Table
 from tests.cli.test_study import COIN
 
 QUICK = "--precision", "0.05", "--processes", "1"

@@ -13,11 +13,12 @@ from nonsuch.cli.terminal import errors, output, print_result
 from nonsuch.errors import os_errors_told
 from nonsuch.study.cli.arguments import Plan
 from nonsuch.study.cli.latex import tex_text
-from nonsuch.study.cli.tables import Table, results_table, table_text
+from nonsuch.study.cli.tables import results_table
 from nonsuch.study.plots.file import svg_text
 from nonsuch.study.plots.graph import across_of, check_lines
 from nonsuch.study.table import Cell, Result, csv_text, rows_of
 from nonsuch.system.storing import write_result
+from nonsuch.text.rows import Table, table_text
 from nonsuch.text.tables import as_text
 
 PATIENCE_SECONDS = 1.0

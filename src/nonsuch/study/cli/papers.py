@@ -8,7 +8,6 @@ from collections.abc import Sequence
 from nonsuch.study.cli.output import Report
 from nonsuch.study.cli.tables import (
     HELP_WIDTH,
-    Table,
     distance_text,
     notes_of,
     parameters_of,
@@ -17,6 +16,7 @@ from nonsuch.study.cli.tables import (
 from nonsuch.study.paper import Comparison, Number, Paper, Part, compared, paper_rows
 from nonsuch.study.table import Result, cells_of
 from nonsuch.study.values import value_text
+from nonsuch.text.rows import Table
 from nonsuch.text.words import format_count
 
 DECIMALS = 5

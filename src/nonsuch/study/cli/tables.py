@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import textwrap
 from collections.abc import Mapping, Sequence
-from typing import NamedTuple
 
 from nonsuch.study.experiment import Experiment, Measure, Parameter, Point, Value
 from nonsuch.study.history import History
@@ -13,6 +12,7 @@ from nonsuch.study.values import chosen, value_text, varied
 from nonsuch.study.verify import is_wrong
 from nonsuch.text.encodings import escape_controls
 from nonsuch.text.program import option_of
+from nonsuch.text.rows import Table, aligned
 from nonsuch.text.words import format_count
 
 HELP_WIDTH = 78
@@ -23,22 +23,6 @@ UNWRITTEN = ("", "share", "blocks")
 
 ID_DIGITS = 6
 """Digits of a block's ID, as on the dashboard."""
-
-
-class Table(NamedTuple):
-    """A table for people: its title and settings, its cells, and notes below them.
-
-    The first line has the titles of the columns.
-    """
-
-    head: Sequence[str]
-    lines: Sequence[Sequence[str]]
-    notes: Sequence[str] = ()
-
-
-def table_text(table: Table) -> str:
-    """A table for a terminal."""
-    return escape_controls("\n".join([*table.head, "", _aligned(table.lines), *table.notes]))
 
 
 def results_table(results: Sequence[Result]) -> Table:
@@ -86,7 +70,7 @@ def checks_table(entries: Sequence[Entry]) -> str:
         cells = [result.experiment.name, _point(result), measure, estimate_text(entry.best)]
         mark = "wrong" if is_wrong(entry) else ""
         lines.append([*cells, theory_text(entry), distance_text(entry), mark])
-    return _aligned(lines)
+    return aligned(lines)
 
 
 def _point(result: Result) -> str:
@@ -102,7 +86,7 @@ def history_table(history: History) -> str:
         place = [f"{each.height:,}", each.block[:ID_DIGITS], each.parent[:ID_DIGITS]]
         fate = ["best" if each.best else "stale", secret if each.was_secret else ""]
         lines.append([f"{each.found:,.1f}", *place, each.finder, *fate])
-    return _aligned(lines)
+    return aligned(lines)
 
 
 def names_table(texts: Mapping[str, str]) -> str:
@@ -159,22 +143,3 @@ def titled(column: Parameter | Measure) -> str:
 def distance_text(entry: Entry) -> str:
     """How many standard deviations an entry is from theory."""
     return "" if entry.z is None else f"{entry.z:z.1f}"
-
-
-def _aligned(lines: Sequence[Sequence[str]]) -> str:
-    """The lines as a table, with each column as wide as it must be."""
-    columns = map(_column, zip(*lines, strict=True))
-    return "\n".join("  ".join(line).rstrip() for line in zip(*columns, strict=True))
-
-
-def _column(cells: Sequence[str]) -> list[str]:
-    """The cells with the same width: words begin at the left, numbers end at the right."""
-    cells = [escape_controls(cell) for cell in cells]
-    width = max(map(len, cells))
-    justify = str.ljust if has_words(cells) else str.rjust
-    return [justify(cell, width) for cell in cells]
-
-
-def has_words(column: Sequence[str]) -> bool:
-    """Whether a column has words below its title, and not only numbers."""
-    return any(cell[:1].isalpha() for cell in column[1:])

@@ -1,12 +1,8 @@
-"""The plot of a study as a file: measured values with their intervals, and the line of theory.
-
-It is plain SVG: light for paper, and dark in a browser that is dark.
-"""
+"""The plot of a study as a file: measured values with their intervals, and the line of theory."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from html import escape
 from typing import NamedTuple
 
 from nonsuch.errors import LocalError
@@ -14,7 +10,8 @@ from nonsuch.study.experiment import Measure, Parameter, Value
 from nonsuch.study.plots import graph
 from nonsuch.study.table import Entry, Result, entries_of
 from nonsuch.study.values import value_text
-from nonsuch.text.encodings import escape_controls
+from nonsuch.text.rows import markup
+from nonsuch.text.svg import AXIS, GRID, LETTER_WIDTH, LIGHT, label, page
 
 WIDTH = 640
 PANEL_HEIGHT = 300
@@ -25,15 +22,8 @@ TITLE_HEIGHT = 20
 LEGEND_HEIGHT = 26
 ORIGIN_HEIGHT = 18
 LEFT = 62
-FONTS = "system-ui, -apple-system, Segoe UI, Roboto, Noto Sans, Helvetica, Arial, sans-serif"
-LETTER_WIDTH = 7.0
-"""Width of an average letter of the 12 px font."""
-
 LABEL_HEIGHT = 15
 LABEL_LETTERS_MAX = 26
-LIGHT = ("#007cd3", "#df7500", "#2f7d63", "#6f1a00", "#894b52", "#0a3e6e", "#5642ae", "#6e7890")
-DARK = ("#4b93f0", "#ffcb31", "#a4fce7", "#e07a2a", "#c38b94", "#4bd0ff", "#9aaeff", "#a3a9b4")
-"""The colours of the dashboard, with a contrast of at least 3 : 1 to the background."""
 
 
 class _Panel(NamedTuple):
@@ -68,8 +58,11 @@ def svg_text(results: Sequence[Result]) -> str:
     if not body:
         raise LocalError("there is nothing to plot: no run had a value")
     height = top + LEGEND_HEIGHT + ORIGIN_HEIGHT
-    origin = _text(WIDTH - 8, height - 8, results[0].origin, "q", "end")
-    return "\n".join([*_head(results, height), *body, *_legend(entries, top), origin, "</svg>"])
+    origin = label(WIDTH - 8, height - 8, results[0].origin, "q", "end")
+    point = ", ".join(f"{name} {value_text(value)}" for name, value in results[0].point.items())
+    description = f"{experiment.name}; {results[0].origin}; first point: {point}"
+    body += [*_legend(entries, top), origin]
+    return page(WIDTH, height, experiment.question or experiment.name, description, body)
 
 
 # The parts of a panel.
@@ -82,7 +75,7 @@ def _drawn(
     letters = max(min(len(each.name), LABEL_LETTERS_MAX) for each in series)
     right = WIDTH - 22 - letters * LETTER_WIDTH
     panel = _Panel(graph.frame_of(across, series, theories), right, top)
-    yield _text(8, top + TOP - 16, graph.title_of(measure), "b")
+    yield label(8, top + TOP - 16, graph.title_of(measure), "b")
     yield from _axes(panel)
     for each in series:
         yield from _lines(theories[each.number], panel, each.number)
@@ -93,17 +86,17 @@ def _drawn(
 def _axes(panel: _Panel) -> Iterator[str]:
     frame, right = panel.frame, panel.right
     bottom = panel.top + PANEL_HEIGHT - BOTTOM
-    for value, label in graph.ticks_up(frame):
+    for value, text in graph.ticks_up(frame):
         y = panel.y(value)
-        yield f'<path class="g" stroke="#e0dfd9" d="M{LEFT},{y:.1f}H{right:.1f}"/>'
-        yield _text(LEFT - 8, y + 4, label, "q", "end")
-    yield f'<path class="a" stroke="#8b8b84" d="M{LEFT},{bottom}H{right:.1f}"/>'
-    for across, label in graph.ticks_across(frame):
+        yield f'<path {GRID} d="M{LEFT},{y:.1f}H{right:.1f}"/>'
+        yield label(LEFT - 8, y + 4, text, "q", "end")
+    yield f'<path {AXIS} d="M{LEFT},{bottom}H{right:.1f}"/>'
+    for across, text in graph.ticks_across(frame):
         place = panel.x(across)
-        yield f'<path class="a" stroke="#8b8b84" d="M{place:.1f},{bottom}v5"/>'
-        yield _text(place, bottom + 19, label, "q", "middle")
+        yield f'<path {AXIS} d="M{place:.1f},{bottom}v5"/>'
+        yield label(place, bottom + 19, text, "q", "middle")
     title = graph.name_across(frame.across)
-    yield _text((LEFT + right) / 2, bottom + 37, title, "t", "middle")
+    yield label((LEFT + right) / 2, bottom + 37, title, "t", "middle")
 
 
 def _lines(theory: graph.Line, panel: _Panel, number: int) -> Iterator[str]:
@@ -158,7 +151,7 @@ def _names(series: Sequence[graph.Series], panel: _Panel) -> Iterator[str]:
         color = LIGHT[each.number]
         yield (
             f'<text class="f{each.number}" fill="{color}" x="{panel.right + 10:.1f}"'
-            f' y="{place + 4:.1f}">{_markup(_shortened(each.name))}</text>'
+            f' y="{place + 4:.1f}">{markup(_shortened(each.name))}</text>'
         )
 
 
@@ -180,63 +173,19 @@ def _apart(places: Sequence[float], top: float, bottom: float) -> list[float]:
     return moved
 
 
-# The page.
-
-
-def _head(results: Sequence[Result], height: float) -> Iterator[str]:
-    experiment, first = results[0].experiment, results[0]
-    yield (
-        f'<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 {WIDTH} {height:.0f}"'
-        f' width="{WIDTH}" height="{height:.0f}" font-size="12"'
-        f' font-family="{FONTS}">'
-    )
-    yield f"<title>{_markup(experiment.question or experiment.name)}</title>"
-    point = ", ".join(f"{name} {value_text(value)}" for name, value in first.point.items())
-    yield f"<desc>{_markup(f'{experiment.name}; {first.origin}; first point: {point}')}</desc>"
-    yield f"<style>{_dark_style()}</style>"
-    yield f'<rect class="p" width="{WIDTH}" height="{height:.0f}" fill="#ffffff"/>'
-    yield _text(8, 20, experiment.question or experiment.name, "h")
-
-
-def _dark_style() -> str:
-    """Colours for a dark browser. Programs that do not know the rule draw the light ones."""
-    rules = [
-        ".p{fill:#14161a}.t,.b,.h{fill:#e8e9ec}.q{fill:#a3a9b4}.g{stroke:#31363f}.a{stroke:#737b88}"
-    ]
-    for number, color in enumerate(DARK):
-        rules.append(f".s{number}{{stroke:{color}}}.f{number}{{fill:{color}}}")
-    return f"@media (prefers-color-scheme:dark){{{''.join(rules)}}}"
-
-
 def _legend(entries: Sequence[Entry], top: float) -> Iterator[str]:
     y = top + 10
-    yield f'<path class="a" stroke="#8b8b84" d="M{LEFT + 8},{y - 6}v12m-3,0h6m-6,-12h6"/>'
+    yield f'<path {AXIS} d="M{LEFT + 8},{y - 6}v12m-3,0h6m-6,-12h6"/>'
     marker = graph.MARKERS[0]
     yield f'<path class="q" fill="#5b5f66" d="{marker}" transform="translate({LEFT + 8},{y})"/>'
     has_luck = any(entry.corrected is not None for entry in entries)
     name = "measured, with its 95 % interval" + (", corrected for luck" if has_luck else "")
-    yield _text(LEFT + 20, y + 4, name, "q")
+    yield label(LEFT + 20, y + 4, name, "q")
     theories = [each.theory for each in entries if each.theory is not None and each.theory.holds]
     if not theories:
         return
     x = LEFT + 44 + len(name) * 6.4
     bounds = {each.bound for each in theories} - {"is"}
     dashes = ' stroke-dasharray="5 4"' if bounds else ""
-    yield f'<path class="a" stroke="#8b8b84" stroke-width="1.5"{dashes} d="M{x:.0f},{y}h22"/>'
-    yield _text(x + 28, y + 4, f"theory{''.join(f' ({each})' for each in sorted(bounds))}", "q")
-
-
-FILLS = {"q": "#5b5f66", "h": "#1d2025", "b": "#1d2025", "t": "#1d2025"}
-WEIGHTS = {"h": ' font-weight="600" font-size="13"', "b": ' font-weight="600"'}
-
-
-def _text(x: float, y: float, text: str, kind: str, anchor: str = "start") -> str:
-    return (
-        f'<text class="{kind}" fill="{FILLS[kind]}" x="{x:.1f}" y="{y:.1f}"'
-        f' text-anchor="{anchor}"{WEIGHTS.get(kind, "")}>{_markup(text)}</text>'
-    )
-
-
-def _markup(text: str) -> str:
-    """A text in XML, where most control characters are invalid even as entities."""
-    return escape(escape_controls(text))
+    yield f'<path {AXIS} stroke-width="1.5"{dashes} d="M{x:.0f},{y}h22"/>'
+    yield label(x + 28, y + 4, f"theory{''.join(f' ({each})' for each in sorted(bounds))}", "q")

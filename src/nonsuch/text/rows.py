@@ -1,0 +1,157 @@
+"""Results as tables for people: in a terminal, in a notebook, and in pandas.
+
+IPython and Jupyter find the methods `_repr_…_` by their names, so neither is imported.
+"""
+
+from __future__ import annotations
+
+import copy
+from collections.abc import Iterator, Sequence
+from html import escape
+from importlib import import_module
+from typing import Generic, NamedTuple, Protocol, Self, SupportsIndex, TypeAlias, TypeVar, overload
+
+from nonsuch.errors import LocalError
+from nonsuch.text.encodings import escape_controls
+from nonsuch.text.words import plural
+
+ROWS_SHOWN_MAX = 60
+"""A notebook shows only both ends of a longer table. pandas has the same limit."""
+
+END_ROWS = 10
+CELL_CHARACTERS_MAX = 200
+GAP = "…"
+
+_NO_MATH = "tex2jax_ignore mathjax_ignore"
+"""Without these classes, MathJax 2 and 3 set the text between two dollar signs as a formula."""
+
+T = TypeVar("T")
+Slice: TypeAlias = "slice[SupportsIndex | None]"
+
+
+class Table(NamedTuple):
+    """A table for people: its title and settings, its cells, and notes below them.
+
+    The first line has the titles of the columns.
+    """
+
+    head: Sequence[str]
+    lines: Sequence[Sequence[str]]
+    notes: Sequence[str] = ()
+
+
+class Printer(Protocol):
+    """What IPython gives to `_repr_pretty_`."""
+
+    def text(self, text: str, /) -> None:
+        """Print a text."""
+
+
+class Rows(list[dict[str, T]], Generic[T]):
+    """A list of dicts that a notebook shows as a table. A slice of it is such a list too."""
+
+    def dataframe(self) -> object:
+        """The rows as a `pandas.DataFrame`. Raises `LocalError` if pandas is not installed."""
+        try:
+            pandas = import_module("pandas")
+        except ImportError:
+            raise LocalError("dataframe() needs the package pandas: pip install pandas") from None
+        return pandas.DataFrame(list(self))
+
+    @overload
+    def __getitem__(self, index: SupportsIndex, /) -> dict[str, T]: ...
+    @overload
+    def __getitem__(self, index: Slice, /) -> Self: ...
+    def __getitem__(self, index: SupportsIndex | Slice, /) -> dict[str, T] | Self:
+        if not isinstance(index, slice):
+            return super().__getitem__(index)
+        part = copy.copy(self)
+        part[:] = super().__getitem__(index)
+        return part
+
+    def _repr_html_(self) -> str | None:
+        table = self._shown()
+        return table and table_html(table)
+
+    def _repr_pretty_(self, printer: Printer, _is_cycle: bool) -> None:
+        table = self._shown()
+        printer.text(repr(self) if table is None else table_text(table).lstrip("\n"))
+
+    def _shown(self) -> Table | None:
+        """The table with a bounded number of rows; None if the list is no table."""
+        if not any(self) or not all(isinstance(row, dict) for row in self):
+            return None
+        if len(self) <= ROWS_SHOWN_MAX:
+            return self._table()
+        ends = self[:END_ROWS]
+        ends += self[-END_ROWS:]
+        head, (titles, *lines), notes = ends._table()
+        lines.insert(END_ROWS, [GAP] * len(titles))
+        count = f"{2 * END_ROWS} of {plural(len(self), 'row')}"
+        return Table(head, [titles, *lines], [f"{count}; a slice shows others: [10:70]", *notes])
+
+    def _table(self) -> Table:
+        """A line for each row, and a column for each key."""
+        keys = list(dict.fromkeys(key for row in self for key in row))
+        lines = [[_cell(row.get(key)) for key in keys] for row in self]
+        return Table((), [[_cell(key) for key in keys], *lines])
+
+
+def _cell(value: object) -> str:
+    if value is None:
+        return ""
+    text = f"{value:.10g}" if isinstance(value, float) else str(value)
+    return text if len(text) <= CELL_CHARACTERS_MAX else text[: CELL_CHARACTERS_MAX - 1] + GAP
+
+
+def has_words(column: Sequence[str]) -> bool:
+    """Whether a column has words below its title, and not only numbers."""
+    return any(cell[:1].isalpha() for cell in column[1:])
+
+
+def table_text(table: Table) -> str:
+    """A table for a terminal."""
+    return escape_controls("\n".join([*table.head, "", aligned(table.lines), *table.notes]))
+
+
+def aligned(lines: Sequence[Sequence[str]]) -> str:
+    """The lines as a table, with each column as wide as it must be."""
+    columns = map(_column, zip(*lines, strict=True))
+    return "\n".join("  ".join(line).rstrip() for line in zip(*columns, strict=True))
+
+
+def _column(cells: Sequence[str]) -> list[str]:
+    """The cells with the same width: words begin at the left, numbers end at the right."""
+    cells = [escape_controls(cell) for cell in cells]
+    width = max(map(len, cells))
+    justify = str.ljust if has_words(cells) else str.rjust
+    return [justify(cell, width) for cell in cells]
+
+
+def table_html(table: Table) -> str:
+    """A table for a notebook. It has no colours of its own, so it fits each theme."""
+    return "\n".join([f'<div class="{_NO_MATH}">', *_elements(table), "</div>"])
+
+
+def _elements(table: Table) -> Iterator[str]:
+    sides = ["left" if has_words(each) else "right" for each in zip(*table.lines, strict=True)]
+
+    def row(tag: str, line: Sequence[str]) -> str:
+        cells = (
+            f'<{tag} style="text-align:{side}">{markup(cell)}</{tag}>'
+            for side, cell in zip(sides, line, strict=True)
+        )
+        return f"<tr>{''.join(cells)}</tr>"
+
+    for number, text in enumerate(table.head):
+        yield f"<div>{markup(text)}</div>" if number else f"<div><b>{markup(text)}</b></div>"
+    yield '<table class="dataframe" style="margin:0.5em 0">'
+    yield f"<thead>{row('th', table.lines[0])}</thead><tbody>"
+    yield from (row("td", line) for line in table.lines[1:])
+    yield "</tbody></table>"
+    yield from (f"<div><small>{markup(text)}</small></div>" for text in table.notes)
+
+
+def markup(text: str) -> str:
+    """A text in HTML or XML. In XML, most control characters are invalid even as entities."""
+    return escape(escape_controls(text))
