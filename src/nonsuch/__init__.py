@@ -38,7 +38,8 @@ if TYPE_CHECKING:
     from nonsuch.live.solving import first_async, search_async, solve_async
     from nonsuch.networks.pool.submitting import submit, submit_async
     from nonsuch.search.halt import Halt
-    from nonsuch.search.searcher import Outcome, Progress, search
+    from nonsuch.search.progress import Progress
+    from nonsuch.search.searcher import Outcome, search
     from nonsuch.search.solve import first, solve
     from nonsuch.search.stamps import stamp
 
@@ -79,7 +80,7 @@ __all__ = [
 _LATER = {
     "Halt": "nonsuch.search.halt",
     "Outcome": "nonsuch.search.searcher",
-    "Progress": "nonsuch.search.searcher",
+    "Progress": "nonsuch.search.progress",
     "first": "nonsuch.search.solve",
     "first_async": "nonsuch.live.solving",
     "search": "nonsuch.search.searcher",

@@ -7,6 +7,7 @@ import json
 import math
 import random
 import re
+from functools import partial
 from typing import TYPE_CHECKING
 
 import pytest
@@ -35,8 +36,11 @@ from nonsuch.networks.pool.facts import (
 )
 from nonsuch.networks.pool.messages import Hello, Watch
 from nonsuch.networks.pool.submitting import request_of
+from nonsuch.search.progress import describe_search
 from nonsuch.search.solve import lowest_question
 from nonsuch.system import quoting
+from nonsuch.text import words
+from nonsuch.text.bars import command_bar
 
 if TYPE_CHECKING:
     from tests.cli.conftest import Run
@@ -201,11 +205,11 @@ def test_escaped_characters_leave_json_valid(monkeypatch: pytest.MonkeyPatch) ->
     ],
 )
 def test_a_duration_has_no_sixty_seconds(seconds: float, text: str) -> None:
-    assert terminal.format_duration(seconds) == text
+    assert words.format_duration(seconds) == text
 
 
 def test_a_slow_rate_is_not_rounded_to_nothing() -> None:
-    shown = [terminal.format_rate(rate) for rate in (20.4, 9.97, 2.46, 0.346, 0.02, 1e-9)]
+    shown = [words.format_rate(rate) for rate in (20.4, 9.97, 2.46, 0.346, 0.02, 1e-9)]
     assert shown == ["20 H/s", "10 H/s", "2.5 H/s", "0.35 H/s", "0.02 H/s", "0 H/s"]
 
 
@@ -216,12 +220,12 @@ def test_a_narrow_terminal_shows_what_matters_first(monkeypatch: pytest.MonkeyPa
     monkeypatch.setattr(terminal.errors, "console", Console(stderr=True, width=80))
     best = nonsuch.presets.plain(b"x").prove(12_345_678_901)
     progress = nonsuch.Progress(6 * 10**9, 10**10, 120.0, best)
-    with terminal.search_progress(None) as show:
+    with command_bar(partial(describe_search, None), "starting") as show:
         show(progress)
     assert "60% · 1 min 20 s left · 50.0 MH/s" in drawn.getvalue()
-    described = _describe_job(Progressed("a", 6, 10, 2.0, 3, 5), None)
+    described = _describe_job(Progressed("a", 6, 10, 2.0, 3, 5), None).text
     assert described == "60% · 2.0 s left · 2 H/s · 3 miners · 6 hashes · best nonce 5"
-    unknown = _describe_job(Progressed("a", 6, 10**9, 2.0, 3, 5), 240)
+    unknown = _describe_job(Progressed("a", 6, 10**9, 2.0, 3, 5), 240).text
     assert unknown.startswith("about 2 min 0 s left on average · 2 H/s")
 
 

@@ -113,11 +113,6 @@ async def test_a_cancelled_call_withdraws_its_job_unless_the_job_has_an_id_of_it
     assert f"to end it: nonsuch cancel {network.address} " in caplog.text
 
 
-async def test_in_an_event_loop_the_error_names_the_awaited_call() -> None:
-    with pytest.raises(LocalError, match=r"await nonsuch\.submit_async"):
-        nonsuch.submit("127.0.0.1", "hello", EASY)
-
-
 @pytest.mark.parametrize(
     ("options", "advice"),
     [

@@ -5,7 +5,8 @@ from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
 from nonsuch.search.halt import Halt
-from nonsuch.search.searcher import KERNEL_WORTH_NONCES, Outcome, Progress, Searcher, search
+from nonsuch.search.progress import Progress
+from nonsuch.search.searcher import KERNEL_WORTH_NONCES, Outcome, Searcher, search
 from nonsuch.work import presets
 from nonsuch.work.goals import Shares
 from nonsuch.work.nonce import Decimal, Raw, SquareDifference

@@ -23,7 +23,7 @@ from nonsuch.cli.terminal import errors, output, print_json, printable, printabl
 from nonsuch.text.program import option_of
 from nonsuch.work.hashes import hash_function
 from nonsuch.work.presets import Preset, preset_named, puzzle_of
-from nonsuch.work.puzzle import DIGEST_BITS, DIGEST_DIGITS
+from nonsuch.work.puzzle import DIGEST_DIGITS
 
 if TYPE_CHECKING:
     from nonsuch.search.solve import Question
@@ -270,12 +270,3 @@ class Task(NamedTuple):
         errors.print("\n".join([*lines, *advice]))
         if text is not None:
             print_json(text)
-
-
-def expected_work(puzzle: Puzzle, target: Target | None) -> int | None:
-    """The average number of hashes until a target is met; None if chance does not decide that.
-
-    A given hash is found only because it was made from a nonce of the range.
-    """
-    bits = min(8 * puzzle.function.size, DIGEST_BITS)
-    return None if target is None or target.zero_bits >= bits else target.work

@@ -15,7 +15,8 @@ from collections.abc import Callable
 from nonsuch.errors import LocalError
 from nonsuch.search.halt import Halt
 from nonsuch.search.machine import refusals_told
-from nonsuch.search.searcher import Outcome, Progress, search
+from nonsuch.search.progress import Progress
+from nonsuch.search.searcher import Outcome, search
 from nonsuch.search.solve import first_question, lowest_question
 from nonsuch.work.goals import Goal
 from nonsuch.work.hashes import OwnFunction
@@ -31,12 +32,12 @@ async def search_async(
     preset: str = "plain",
     hash: str | OwnFunction | None = None,  # noqa: A002  # as in `Puzzle`
     threads: int | None = None,
-    progress: Callable[[Progress], None] | None = None,
+    progress: Callable[[Progress], None] | bool | None = None,
 ) -> Outcome:
     """`nonsuch.search`, awaited. Cancelling the task halts the search.
 
-    `progress` is a plain function, called in the event loop. What it raises ends the search, and is
-    passed on.
+    `progress` is True for a bar, or a plain function, which is called in the event loop. What it
+    raises ends the search, and is passed on.
     """
     check_progress(progress)
     halt, loop = Halt(), asyncio.get_running_loop()
@@ -44,7 +45,7 @@ async def search_async(
 
     def report(now: Progress) -> None:
         try:
-            if progress is not None and not halt:
+            if callable(progress) and not halt:
                 progress(now)
         except Exception as error:  # noqa: BLE001  # raised again in the task
             raised.append(error)
@@ -53,7 +54,7 @@ async def search_async(
     def report_in_loop(now: Progress) -> None:
         loop.call_soon_threadsafe(report, now)
 
-    told = None if progress is None else report_in_loop
+    told = report_in_loop if callable(progress) else progress
     work = functools.partial(
         search, preset=preset, hash=hash, threads=threads, progress=told, halt=halt
     )
@@ -83,7 +84,7 @@ async def solve_async(
     preset: str = "plain",
     hash: str | OwnFunction | None = None,  # noqa: A002  # as in `Puzzle`
     threads: int | None = None,
-    progress: Callable[[Progress], None] | None = None,
+    progress: Callable[[Progress], None] | bool | None = None,
 ) -> Proof:
     """`nonsuch.solve`, awaited: the nonce in [0, upto] whose hash is the lowest."""
     question = lowest_question(subject, upto, preset, hash)
@@ -101,7 +102,7 @@ async def first_async(
     preset: str = "plain",
     hash: str | OwnFunction | None = None,  # noqa: A002  # as in `Puzzle`
     threads: int | None = None,
-    progress: Callable[[Progress], None] | None = None,
+    progress: Callable[[Progress], None] | bool | None = None,
 ) -> Proof | None:
     """`nonsuch.first`, awaited: the first nonce in [start, stop) that the target admits."""
     question = first_question(subject, target, start, stop, preset, hash)

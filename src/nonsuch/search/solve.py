@@ -6,7 +6,8 @@ from collections.abc import Callable
 from typing import NamedTuple, SupportsIndex
 
 from nonsuch.errors import LocalError, shown
-from nonsuch.search.searcher import Progress, search
+from nonsuch.search.progress import Progress
+from nonsuch.search.searcher import search
 from nonsuch.work.goals import First, Goal, Lowest
 from nonsuch.work.hashes import OwnFunction
 from nonsuch.work.presets import puzzle_of
@@ -65,14 +66,14 @@ def solve(
     preset: str = "plain",
     hash: str | OwnFunction | None = None,  # noqa: A002  # as in `Puzzle`
     threads: int | None = None,
-    progress: Callable[[Progress], None] | None = None,
+    progress: Callable[[Progress], None] | bool | None = None,
 ) -> Proof:
     """The nonce in [0, upto], inclusive, whose hash is the lowest; on a tie the smallest nonce.
 
     `subject` is a message, or a `Puzzle` for anything that no preset describes. `hash` replaces
     its function: a name such as "sha1" or "scrypt:n=1024", or a function from bytes to bytes.
-    `threads` defaults to the processors this process may use; `progress` is called some ten times a
-    second.
+    `threads` defaults to the processors this process may use; `progress=True` shows a bar, and a
+    function is called some ten times a second.
 
     Raises `LocalError` where `upto` is negative or does not fit the puzzle's nonce field.
     """
@@ -91,12 +92,14 @@ def first(
     preset: str = "plain",
     hash: str | OwnFunction | None = None,  # noqa: A002  # as in `Puzzle`
     threads: int | None = None,
-    progress: Callable[[Progress], None] | None = None,
+    progress: Callable[[Progress], None] | bool | None = None,
 ) -> Proof | None:
     """The first nonce in [start, stop) whose hash the target admits, or None if no nonce has one.
 
     It is the first however many threads search. `stop` defaults to the end of the nonce field.
-    Raises `LocalError` for a range that does not fit it.
+    The bar of `progress=True` fills with the expected work, `target.work`; a search may need more.
+
+    Raises `LocalError` for a range that does not fit the nonce field.
     """
     question = first_question(subject, target, start, stop, preset, hash)
     return search(*question, threads=threads, progress=progress).proof

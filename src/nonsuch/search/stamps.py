@@ -7,7 +7,7 @@ import secrets
 import time
 from collections.abc import Callable
 
-from nonsuch.search.searcher import Progress
+from nonsuch.search.progress import Progress
 from nonsuch.search.solve import first
 from nonsuch.work import hashcash
 from nonsuch.work.target import Target
@@ -27,7 +27,7 @@ def stamp(
     zero_bits: int | None = None,
     *,
     threads: int | None = None,
-    progress: Callable[[Progress], None] | None = None,
+    progress: Callable[[Progress], None] | bool | None = None,
 ) -> str:
     """A new Hashcash stamp for a resource, such as a mail address, with 20 or `zero_bits` bits.
 

@@ -25,7 +25,7 @@ from nonsuch.study.experiment import (
 )
 from nonsuch.study.network import Network
 from nonsuch.study.plan import Find, finds, stream
-from nonsuch.study.running import run
+from nonsuch.study.running import Progress, run
 from nonsuch.study.strategies import DoubleSpend, Optimal, Selfish, Strategy, Stubborn, View
 
 __all__ = [
@@ -39,6 +39,7 @@ __all__ = [
     "Optimal",
     "Parameter",
     "Point",
+    "Progress",
     "Ratio",
     "Run",
     "Selfish",

@@ -18,6 +18,7 @@ from nonsuch.study.finding import find
 from nonsuch.study.jobs import Here, Job, Task, TimedRun
 from nonsuch.study.table import Cell, Result, best_estimate, check_columns, rows_of
 from nonsuch.study.values import Given, points_of
+from nonsuch.text.bars import State, observer_of
 from nonsuch.text.words import format_duration, plural
 
 if TYPE_CHECKING:
@@ -69,6 +70,14 @@ class Progress(NamedTuple):
             return f"first runs of {points} · at least {left} left"
         return f"{self.done} of {points} · widest ± {self.widest:.2g} · about {left} left"
 
+    def state(self) -> State:
+        """What a bar shows. It can go back, if a point needs more runs than it seemed to."""
+        return State(self.runs / max(1, self.runs + self.runs_left), self.told)
+
+    def summary(self) -> str:
+        """What a bar says at the end."""
+        return f"{self.done} of {plural(self.points, 'point')} · {plural(self.runs, 'run')}"
+
 
 def run(
     experiment: Experiment | type[Experiment] | str,
@@ -76,13 +85,15 @@ def run(
     precision: float | None = None,
     seed: int = 1,
     processes: int | None = None,
+    progress: Callable[[Progress], None] | bool | None = None,
     **values: object,
 ) -> list[dict[str, Cell]]:
     """Play an experiment, and return its table: a dict for each point and measure.
 
     `experiment` is a name from `nonsuch study`, `"FILE.py:CLASS"`, or an `Experiment` of your own.
     `values` has a value for each parameter that you choose, or a list of values. Every combination
-    is a point. By default there is one process for each processor.
+    is a point. By default there is one process for each processor. `progress=True` shows a bar,
+    and a function is called with a `Progress` after each run.
 
     >>> import nonsuch.study
     >>> rows = nonsuch.study.run("selfish", attacker=[0.25, 0.4], gamma=0.5)  # doctest: +SKIP
@@ -95,11 +106,15 @@ def run(
         experiment = find(experiment)
     elif isinstance(experiment, type):
         experiment = experiment()
+    if progress is not None and any(each.name == "progress" for each in experiment.parameters):
+        values["progress"], progress = progress, None  # The experiment's own parameter comes first.
     given = {name: Given(each, name) for name, each in values.items()}
     points = points_of(experiment, given)
     check_columns(experiment, points)
     jobs = [Job(experiment, point) for point in points]
-    return rows_of(play(jobs, precision=precision, seed=seed, processes=processes))
+    with observer_of(progress, Progress.state, Progress.summary) as observe:
+        results = play(jobs, precision=precision, seed=seed, processes=processes, observe=observe)
+    return rows_of(results)
 
 
 def play(
@@ -109,7 +124,7 @@ def play(
     seed: int = 1,
     processes: int | None = None,
     record: Kept | None = None,
-    observe: Callable[[Progress], None] = lambda _progress: None,
+    observe: Callable[[Progress], None] | None = None,
 ) -> list[Result]:
     """Play all jobs until they are precise enough. `observe` is called after each run.
 
@@ -122,7 +137,8 @@ def play(
     study = Study(jobs, precision, seed)
     with open_players(jobs, min(processes or default_threads(), FIRST_RUNS * len(jobs))) as players:
         for progress in study.play(players, record):
-            observe(progress)
+            if observe is not None:
+                observe(progress)
     return study.results()
 
 

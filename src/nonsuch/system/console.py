@@ -109,9 +109,9 @@ def _mode(stream: TextIO) -> int | None:
     return None
 
 
-def is_in_background(stream: TextIO) -> bool:
+def is_in_background(stream: TextIO | None) -> bool:
     """Whether the shell of this terminal runs this process as a job in the background."""
-    if sys.platform != "win32":
+    if sys.platform != "win32" and stream is not None:
         with suppress(OSError, ValueError, AttributeError):
             return os.tcgetpgrp(stream.fileno()) != os.getpgrp()
     return False

@@ -24,7 +24,8 @@ from nonsuch.search.engines.local import ProcessEngine
 from nonsuch.search.engines.opening import open_engine
 from nonsuch.search.engines.spread import search_on
 from nonsuch.search.halt import Halt
-from nonsuch.search.searcher import Outcome, Progress, search
+from nonsuch.search.progress import Progress
+from nonsuch.search.searcher import Outcome, search
 from nonsuch.work import presets
 from nonsuch.work.goals import First, Goal, Lowest, Shares
 from nonsuch.work.target import Target

@@ -5,6 +5,7 @@ from __future__ import annotations
 import signal
 from collections.abc import Iterator
 from contextlib import AbstractContextManager, contextmanager, nullcontext
+from functools import partial
 from types import FunctionType
 from typing import Annotated
 
@@ -14,12 +15,14 @@ import typer
 from nonsuch import Halt, Outcome, registry
 from nonsuch.cli import EXIT_NO, EXIT_SIGNAL, options
 from nonsuch.cli.options import option
-from nonsuch.cli.puzzles import Subject, Task, Wanted, expected_work
-from nonsuch.cli.terminal import errors, print_result, search_progress
+from nonsuch.cli.puzzles import Subject, Task, Wanted
+from nonsuch.cli.terminal import errors, print_result
 from nonsuch.search.engines.engine import Engine, PieceEngine
 from nonsuch.search.engines.opening import GPU, THREADS, check_insecure, chosen_gpus
+from nonsuch.search.progress import describe_search, expected_work
 from nonsuch.search.searcher import Searcher
 from nonsuch.system.signals import ENDING, handle
+from nonsuch.text.bars import command_bar
 from nonsuch.text.words import format_count, format_duration, format_rate
 
 COVERED_SHOWN_MAX = 8
@@ -97,7 +100,7 @@ def solve(
     with (
         _engine(engine, threads, device, insecure=insecure) as opened,
         _halted_by_signals(halt) as received,
-        search_progress(expected_work(puzzle, task.target)) as progress,
+        command_bar(partial(describe_search, expected_work(puzzle, task.target))) as progress,
     ):
         if not isinstance(opened, PieceEngine):
             threads = 0 if engine == GPU else threads

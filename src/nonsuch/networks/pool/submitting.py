@@ -36,9 +36,10 @@ from nonsuch.networks.pool.messages import (
 from nonsuch.networks.pool.wire import PoolWire
 from nonsuch.node import FIRST_CONTACT_SECONDS
 from nonsuch.protocols import services
-from nonsuch.search.searcher import Progress, check_range
+from nonsuch.search.engines.loop import run_beside
+from nonsuch.search.progress import Progress, search_observer
+from nonsuch.search.searcher import check_range, until_of
 from nonsuch.search.solve import Question, first_question, lowest_question, whole_nonce
-from nonsuch.system.loops import run_in_loop
 from nonsuch.text.addresses import Place, read_place
 from nonsuch.work.goals import First
 from nonsuch.work.hashes import OwnFunction
@@ -58,6 +59,8 @@ CHANCE_DIGITS_MAX = 99
 _UNKNOWN_NONCE = ("unknown nonce encoding", "no nonce is written")
 """How pools of earlier releases refuse a puzzle that they do not know."""
 
+_NOT_WITHDRAWN = "the job may go on; to end it: nonsuch cancel %s %s"
+
 _log = logging.getLogger(__name__)
 
 
@@ -73,7 +76,7 @@ def submit(
     token: str = "",
     tls: bool | ssl.SSLContext = False,
     job: str | None = None,
-    progress: Callable[[Progress], None] | None = None,
+    progress: Callable[[Progress], None] | bool | None = None,
 ) -> Proof | None:
     """Have the pool at `pool`, `"HOST:PORT"`, search the nonces from `start` to `upto`, inclusive.
 
@@ -83,7 +86,8 @@ def submit(
     by the one of this name; a pool takes no function of your own.
 
     `token` is the pool's token or key. `tls` is True for a certificate that the system trusts, or a
-    context that trusts another one. `progress` is called about twice a second, and at the end.
+    context that trusts another one. `progress=True` shows a bar; a function is called in the
+    calling thread about twice a second, and at the end.
 
     The call tries for 30 seconds to reach the pool. After that, it waits for the answer without a
     limit, also while the pool restarts. If it is interrupted, it withdraws the job. But a job with
@@ -91,13 +95,9 @@ def submit(
 
     Raises `LocalError` for an invalid job, and if the pool refuses it or cannot be reached.
     """
-    with contextlib.suppress(RuntimeError):
-        asyncio.get_running_loop()
-        raise LocalError(
-            "an event loop runs here, as in a notebook: write `await nonsuch.submit_async(…)`"
-        )
-    return run_in_loop(
-        submit_async(
+    check_progress(progress)
+    return run_beside(
+        lambda report: submit_async(
             pool,
             subject,
             target,
@@ -108,8 +108,9 @@ def submit(
             token=token,
             tls=tls,
             job=job,
-            progress=progress,
-        )
+            progress=report if callable(progress) else progress,
+        ),
+        progress if callable(progress) else None,
     )
 
 
@@ -125,7 +126,7 @@ async def submit_async(
     token: str = "",
     tls: bool | ssl.SSLContext = False,
     job: str | None = None,
-    progress: Callable[[Progress], None] | None = None,
+    progress: Callable[[Progress], None] | bool | None = None,
 ) -> Proof | None:
     """`nonsuch.submit`, awaited. Cancelling the task withdraws a job without an id of your own."""
     check_progress(progress)
@@ -137,18 +138,19 @@ async def submit_async(
     person, token = secrets.token_hex(PERSON_BYTES), _name(token, "a token")
     hello = Hello("client", token=token, name=socket.gethostname(), person=person)
     core = Client(hello, request, random.Random(), contact_seconds=FIRST_CONTACT_SECONDS)
-    watcher = _Watcher(core, place, question, progress)
-    try:
-        await Node(core, dial=address, observe=watcher).run()
-    except BaseException:
-        if job is None and not await _withdraw(hello, request.job, address) and core.heard:
-            _log.warning("the job may go on; to end it: nonsuch cancel %s %s", place, request.job)
-        raise
-    check_answered(core, place)
-    answer = core.answer
-    assert answer is not None, "a client that stays ends with an answer or a failure"
-    proof = None if answer.nonce is None else await _proved(question.puzzle, answer.nonce)
-    watcher.report(answer.hashes, answer.seconds, proof)
+    with search_observer(progress, question.puzzle, until_of(question.goal)) as observe:
+        watcher = _Watcher(core, place, question, observe)
+        try:
+            await Node(core, dial=address, observe=watcher).run()
+        except BaseException:
+            if job is None and not await _withdraw(hello, request.job, address) and core.heard:
+                _log.warning(_NOT_WITHDRAWN, place, request.job)
+            raise
+        check_answered(core, place)
+        answer = core.answer
+        assert answer is not None, "a client that stays ends with an answer or a failure"
+        proof = None if answer.nonce is None else await _proved(question.puzzle, answer.nonce)
+        watcher.report(answer.hashes, answer.seconds, proof)
     if doubt := doubt_of(question, proof):
         _log.warning("the pool at %s: %s", place, doubt)
     return proof

@@ -39,8 +39,9 @@ from nonsuch.search.machine import (
     start_if_allowed,
     tell_of_fewer,
 )
+from nonsuch.search.progress import Progress
 from nonsuch.search.ready import load_kernel
-from nonsuch.search.searcher import Outcome, Progress, search, threads_or_default
+from nonsuch.search.searcher import Outcome, search, threads_or_default
 from nonsuch.search.segments import notify_once
 from nonsuch.search.workers import end_worker, start_worker
 from nonsuch.work.goals import Goal

@@ -1,7 +1,8 @@
 """An event loop beside a program that has none, or that is busy.
 
 Dask gets one because its own would not end if there is no scheduler. The dashboard of a study gets
-one because the study itself waits for its processes.
+one because the study itself waits for its processes. `submit` gets one because its caller may have
+a loop that runs already, as a notebook has.
 """
 
 from __future__ import annotations
@@ -10,18 +11,23 @@ import asyncio
 import contextlib
 import signal
 import threading
+from collections import deque
 from collections.abc import Callable, Coroutine
-from concurrent.futures import Future
+from concurrent.futures import Future, wait
 from functools import partial
 from typing import ParamSpec, TypeVar
 
 from nonsuch.search.machine import refusals_told
 from nonsuch.system.loops import new_loop, run_in_loop
 from nonsuch.system.signals import blocked
-from nonsuch.system.waiting import result_of
+from nonsuch.system.waiting import LOOK_SECONDS, result_of
 
 P = ParamSpec("P")
 T = TypeVar("T")
+R = TypeVar("R")
+
+REPORTS_MAX = 64
+"""Reports that wait for a slow observer; older ones are dropped."""
 
 
 class Loop:
@@ -70,3 +76,23 @@ class Loop:
         with contextlib.suppress(RuntimeError):
             self._loop.call_soon_threadsafe(self._over.set)
         self._thread.join()
+
+
+def run_beside(
+    begin: Callable[[Callable[[R], None]], Coroutine[object, object, T]],
+    observe: Callable[[R], None] | None,
+) -> T:
+    """Run a coroutine in a loop of its own, and wait for it, also if this thread runs a loop.
+
+    `begin` gets a function for its reports, which reach `observe` in this thread. Ctrl-C, or what
+    `observe` raises, cancels the coroutine, and is passed on when the coroutine has ended.
+    """
+    reports: deque[R] = deque(maxlen=REPORTS_MAX)
+    with contextlib.closing(Loop("nonsuch-loop")) as loop:
+        future = loop.start(begin(reports.append))
+        while True:
+            is_done = bool(wait([future], LOOK_SECONDS).done)
+            while reports and observe is not None:
+                observe(reports.popleft())
+            if is_done:
+                return future.result()

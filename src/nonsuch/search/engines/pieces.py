@@ -16,8 +16,9 @@ from dataclasses import dataclass, field
 
 from nonsuch.search.engines.answers import Claim
 from nonsuch.search.engines.engine import Answer, Piece
+from nonsuch.search.progress import Progress
 from nonsuch.search.scanners import at_first
-from nonsuch.search.searcher import Findings, Outcome, Progress
+from nonsuch.search.searcher import Findings, Outcome
 from nonsuch.work.puzzle import Puzzle
 
 PIECE_SECONDS = 2.0

@@ -38,7 +38,8 @@ from nonsuch.search.engines.engine import (
 from nonsuch.search.engines.pieces import WINDOW, Flight, Spread, WorkerSpeed
 from nonsuch.search.halt import Halt
 from nonsuch.search.machine import hash_memory
-from nonsuch.search.searcher import PROGRESS_SECONDS, Findings, Outcome, Progress, check_range
+from nonsuch.search.progress import Progress
+from nonsuch.search.searcher import PROGRESS_SECONDS, Findings, Outcome, check_range
 from nonsuch.system.clock import monotonic
 from nonsuch.work.goals import Goal
 from nonsuch.work.puzzle import Puzzle

@@ -17,7 +17,7 @@ from nonsuch.cli.access import read_token
 from nonsuch.cli.dashboards import Aliases, DashboardPort, Dashboards, Host, Say
 from nonsuch.cli.inputs import check_processes
 from nonsuch.cli.options import argument, flag, option
-from nonsuch.cli.terminal import errors, output, print_result, progress_display
+from nonsuch.cli.terminal import errors, output, print_result
 from nonsuch.live.run import run_until_signal
 from nonsuch.study.cli.arguments import Plan, planned, planned_paper, single_point, split
 from nonsuch.study.cli.output import Outputs, study_report
@@ -37,6 +37,7 @@ from nonsuch.study.values import Given
 from nonsuch.study.verify import OFF, is_wrong
 from nonsuch.study.verify import verify as verify_all
 from nonsuch.system.storing import state_folder
+from nonsuch.text.bars import command_bar
 from nonsuch.text.program import program
 from nonsuch.text.words import plural
 from nonsuch.web.guard import Access
@@ -185,7 +186,7 @@ def _list(*, json: bool) -> None:
 
 
 def _verify(*, quick: bool, seed: int, processes: int | None, json: bool) -> int:
-    with _progress() as observe:
+    with command_bar(Progress.state, "starting") as observe:
         entries = verify_all(quick=quick, seed=seed, processes=processes, observe=observe)
     wrong = sum(map(is_wrong, entries))
     right = f"none is more than {OFF:g} standard deviations from theory"
@@ -214,7 +215,7 @@ def _play(
     So hours of work are not lost if, for example, the disk has no room for the table.
     """
     with _kept(plan) as kept:
-        with _progress() as show:
+        with command_bar(Progress.state, "starting") as show:
 
             def observe(now: Progress) -> None:
                 show(now)
@@ -260,10 +261,3 @@ def _kept(plan: Plan) -> Iterator[Kept | None]:
                 runs = plural(kept.count, "run")
                 errors.print(f"nonsuch: kept {runs}; the same command goes on from there")
             raise
-
-
-@contextlib.contextmanager
-def _progress() -> Iterator[Callable[[Progress], None]]:
-    """A function that shows how far a study is."""
-    with progress_display("starting", None) as show:
-        yield lambda now: show(now.runs, now.runs + now.runs_left, lambda: now.told)

@@ -5,8 +5,10 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 
-from nonsuch.cli.terminal import how_far, printable, progress_display
+from nonsuch.cli.terminal import printable
 from nonsuch.networks.pool.facts import Progressed
+from nonsuch.search.progress import how_far
+from nonsuch.text.bars import Bar, State, command_bar
 from nonsuch.text.words import format_count, format_duration, plural
 
 
@@ -26,29 +28,27 @@ def format_miners(miners: int, silent: int, unable: int = 0) -> str:
 
 @contextmanager
 def job_progress(expected: int | None) -> Iterator[Callable[[Progressed | None, float], None]]:
-    """The same as `search_progress` for the job of a pool.
+    """A callback that shows the bar of a job; `expected` is its `expected_work`.
 
     The callback takes the pool's last report, if there is one, and for how many seconds the pool
     has not answered; 0.0 if it answers.
     """
-    with progress_display("connecting", expected) as show:
+    bar: Bar[State] = command_bar(lambda state: state, "connecting")
+    with bar as show:
 
         def tell(now: Progressed | None, silent_seconds: float) -> None:
-            done, total = (0, 0) if now is None else (now.done, now.total)
-            if silent_seconds:
-                show(done, total, lambda: format_silence(silent_seconds))
-            elif now is not None:
-                show(done, total, lambda: _describe_job(now, expected))
+            state = State(None, "connecting") if now is None else _describe_job(now, expected)
+            show(State(state.part, format_silence(silent_seconds)) if silent_seconds else state)
 
         yield tell
 
 
-def _describe_job(progress: Progressed, expected: int | None) -> str:
-    if why := progress.why_waiting:
-        return f"{printable(why)}; the job waits for one"
+def _describe_job(progress: Progressed, expected: int | None) -> State:
     miners = format_miners(progress.miners, progress.silent, progress.unable)
-    parts = how_far(progress.done, progress.total, progress.rate, expected)
-    parts += [miners, f"{format_count(progress.done)} hashes"]
+    details = [miners, f"{format_count(progress.done)} hashes"]
     if progress.nonce is not None:
-        parts.append(f"best nonce {progress.nonce}")
-    return " · ".join(parts)
+        details.append(f"best nonce {progress.nonce}")
+    state = how_far(progress.done, progress.total, progress.rate, expected, details)
+    if why := progress.why_waiting:
+        return State(state.part, f"{printable(why)}; the job waits for one")
+    return state

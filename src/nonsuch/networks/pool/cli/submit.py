@@ -16,7 +16,7 @@ from nonsuch.cli.access import Access
 from nonsuch.cli.inputs import MessageMissing
 from nonsuch.cli.options import flag
 from nonsuch.cli.person import own_name, own_person
-from nonsuch.cli.puzzles import Subject, Task, Wanted, expected_work
+from nonsuch.cli.puzzles import Subject, Task, Wanted
 from nonsuch.cli.terminal import errors, output, print_result, printable
 from nonsuch.live.driver import Node
 from nonsuch.live.run import run
@@ -29,6 +29,7 @@ from nonsuch.networks.pool.messages import Answer, Hello, Submit, target_of
 from nonsuch.networks.pool.submitting import check_answered, doubt_of, request_of
 from nonsuch.networks.pool.wire import PoolWire
 from nonsuch.node import FIRST_CONTACT_SECONDS
+from nonsuch.search.progress import expected_work
 from nonsuch.search.solve import Question
 from nonsuch.system import quoting
 from nonsuch.text.addresses import Place

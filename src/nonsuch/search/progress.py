@@ -1,0 +1,90 @@
+"""How far a search is: the report for `progress`, and what a bar shows of it.
+
+A search for a first proof has no known end. Its bar fills with the expected work, the average
+number of hashes until the target is met. One search in three needs more than that.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from contextlib import AbstractContextManager
+from dataclasses import dataclass
+
+from nonsuch.text.bars import State, observer_of
+from nonsuch.text.words import format_count, format_duration, format_part, format_rate
+from nonsuch.work.puzzle import DIGEST_BITS, Proof, Puzzle
+from nonsuch.work.target import Target
+
+
+@dataclass(frozen=True, slots=True)
+class Progress:
+    """A search from outside: nonces hashed so far, of how many, seconds so far, the best proof."""
+
+    hashes: int
+    total: int
+    seconds: float
+    best: Proof | None
+
+    @property
+    def rate(self) -> float:
+        """Hashes a second, over the whole search so far."""
+        return self.hashes / self.seconds if self.seconds > 0 else 0.0
+
+
+def search_observer(
+    progress: Callable[[Progress], None] | bool | None, puzzle: Puzzle, target: Target | None
+) -> AbstractContextManager[Callable[[Progress], None] | None]:
+    """`observer_of` for a search that a proof for `target` ends; None if no proof ends it."""
+    return observer_of(
+        progress,
+        lambda now: describe_search(expected_work(puzzle, target), now),
+        lambda now: _summarize(expected_work(puzzle, target), now),
+    )
+
+
+def expected_work(puzzle: Puzzle, target: Target | None) -> int | None:
+    """The average number of hashes until a target is met; None if chance does not decide that.
+
+    A given hash is found only because it was made from a nonce of the range.
+    """
+    bits = min(8 * puzzle.function.size, DIGEST_BITS)
+    return None if target is None or target.zero_bits >= bits else target.work
+
+
+def describe_search(expected: int | None, now: Progress) -> State:
+    """The bar of a search; `expected` is its `expected_work`."""
+    details = [f"{format_count(now.hashes)} hashes"]
+    if now.best is not None:
+        details.append(f"best {now.best.hexdigest[:20]}… at {now.best.nonce}")
+    return how_far(now.hashes, now.total, now.rate, expected, details)
+
+
+def how_far(
+    hashes: int, total: int, rate: float, expected: int | None, details: list[str]
+) -> State:
+    """The bar of a search or a job. `details` come last: a narrow terminal cuts the line's end."""
+    times = [_time_left(hashes, total, rate, expected)] if rate > 0 else []
+    parts = [*times, format_rate(rate)]
+    parts.insert(0 if expected is None else len(parts), _part(hashes, total, expected))
+    whole = total if expected is None else min(total, expected)
+    part = hashes / whole if whole and hashes <= whole else None
+    return State(part, " · ".join(parts + details))
+
+
+def _part(hashes: int, total: int, expected: int | None) -> str:
+    if expected is None:
+        return format_part(hashes, total, 0)
+    return f"{format_part(hashes, expected, 0)} of the expected work"
+
+
+def _time_left(hashes: int, total: int, rate: float, expected: int | None) -> str:
+    if expected is None:
+        return f"{format_duration((total - hashes) / rate)} left"
+    # Every nonce has the same chance: hashes already done do not shorten the expected wait.
+    ahead = min(expected, total - hashes)
+    return f"about {format_duration(ahead / rate)} left on average"
+
+
+def _summarize(expected: int | None, last: Progress) -> str:
+    work = f"{format_count(last.hashes)} hashes in {format_duration(last.seconds)}"
+    return f"{_part(last.hashes, last.total, expected)} · {work} · {format_rate(last.rate)}"
