@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 import math
-import multiprocessing
 import os
 import re
 import subprocess
 import sys
+import threading
 from pathlib import Path
 
 import pytest
@@ -22,7 +22,6 @@ from nonsuch.study.keeping import Kept, kept_path
 from nonsuch.study.running import play
 from nonsuch.study.table import csv_text, rows_of
 from nonsuch.study.values import points_of
-from nonsuch.study.workers import Workers
 from tests.study.coin import Coin
 
 COIN = f"{Path(__file__).with_name('coin.py')}:Coin"
@@ -100,44 +99,71 @@ def test_results_of_other_code_are_not_used(tmp_path):
     assert len(digests) == 2
 
 
-@pytest.mark.parametrize("guard", ["", 'if __name__ == "__main__":'])
-def test_an_experiment_that_cannot_be_sent_runs_in_one_process(tmp_path, guard):
-    program = f"""
-import sys
-sys.path.insert(0, {str(Path(__file__).parents[2])!r})
+SCRIPT = """
+import functools, multiprocessing, os
 import nonsuch.study
 from tests.study.coin import Coin
-class Mine(Coin): pass
-if {bool(guard)} <= (__name__ == "__main__"):
-    print(len(nonsuch.study.run(Mine, chance=0.5, processes=2)))
+
+@functools.cache
+def tosses(halves):
+    return 2 * tosses(halves - 1) if halves else 125
+
+class Mine(Coin):
+    def run(self, point, seed):
+        print(os.getpid())
+        return super().run(nonsuch.study.Point(point, tosses=tosses(2)), seed)
+
+def wins(processes):
+    print(nonsuch.study.run(Mine, chance=0.2, precision=0.006, processes=processes)[0]["value"])
 """
-    script = tmp_path / "script.py"
-    script.write_text(program, encoding="utf-8")
-    place = [str(script)] if guard else ["-c", program]  # Like a notebook, -c has no file.
+
+
+def printed_by(folder, *words):
+    """The number of processes that have played, the last line, and the errors."""
+    variables = os.environ | {"PYTHONPATH": str(Path(__file__).parents[2])}
     done = subprocess.run(
-        [sys.executable, *place], capture_output=True, encoding="utf-8", check=True, env=os.environ
+        [sys.executable, *words], cwd=folder, capture_output=True, text=True, env=variables
     )
-    assert done.stdout == "2\n"
-    assert ("runs in one" in done.stderr) == (not guard)
+    assert done.returncode == 0, done.stderr
+    *pids, last = done.stdout.split()
+    return len(set(pids)), last, done.stderr
 
 
-def test_an_experiment_that_other_processes_cannot_import_runs_in_this_one(caplog):
-    class Local(Coin):
-        """It is in a function."""
+def test_a_class_of_a_script_runs_in_several_processes_without_a_guard(tmp_path):
+    (tmp_path / "script.py").write_text(f"{SCRIPT}wins(2)", encoding="utf-8")
+    assert printed_by(tmp_path, "script.py") == (2, "0.1006", "")
 
-    wins, _time = nonsuch.study.run(Local, chance=0.5, precision=1, processes=2)
+
+def test_a_module_that_runs_a_study_when_it_is_imported_starts_no_workers_of_workers(tmp_path):
+    (tmp_path / "mine.py").write_text(f"{SCRIPT}wins(2)", encoding="utf-8")
+    players, wins, errors = printed_by(tmp_path, "-c", "import mine")
+    assert (players, wins) == (1, "0.1006")
+    assert 'runs in one: put the call of the study under `if __name__ == "__main__":`' in errors
+
+
+@pytest.mark.parametrize(("processes", "players"), [(None, 1), (2, 2)])
+def test_a_worker_of_a_pool_starts_processes_only_if_it_is_asked(tmp_path, processes, players):
+    pool = f"""
+if __name__ == "__main__":
+    with multiprocessing.Pool(1) as pool:
+        pool.apply(wins, [{processes}])
+"""
+    (tmp_path / "script.py").write_text(SCRIPT + pool, encoding="utf-8")
+    assert printed_by(tmp_path, "-u", "script.py") == (players, "0.1006", "")
+
+
+def test_an_experiment_with_a_lock_runs_in_this_process(caplog):
+    class Locked(Coin):
+        lock = threading.Lock()
+
+    wins, _time = nonsuch.study.run(Locked, chance=0.5, precision=1, processes=2)
     assert (wins["runs"], wins["theory"]) == (10, 0.25)
-    assert "cannot be sent to other processes, and runs in one" in caplog.text
+    assert "runs in one: cannot pickle '_thread.lock' object" in caplog.text
 
 
 def test_a_process_that_has_ended_is_told_with_the_reason():
-    with Workers([], 0) as workers:
-        ours, theirs = multiprocessing.Pipe()
-        theirs.close()
-        workers._idle.append(ours)
-        assert workers.why_not() == 'put the call of the study under `if __name__ == "__main__":`'
-        with pytest.raises(LocalError, match="played seed 7 has ended, perhaps for lack of memory"):
-            next(workers.play(lambda: Task(0, 7)))
+    with pytest.raises(LocalError, match=r"played seed \d+ has ended, perhaps for lack of memory"):
+        nonsuch.study.run(Broken(lambda: os._exit(1)), processes=2)
 
 
 class Broken(Experiment):

@@ -7,7 +7,7 @@ seed, on all processors, until the results are as precise as the reader wants.
 from __future__ import annotations
 
 from abc import ABC, abstractmethod
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from typing import Literal, NamedTuple
 
 from nonsuch.errors import LocalError
@@ -154,6 +154,14 @@ class Experiment(ABC):
 
         Python 3.12 adds floats in another way than 3.11: use `math.fsum` instead of `sum`.
         """
+
+    def accept(self, parameter: str, makers: Mapping[str, Callable[[], object]]) -> None:
+        """Keep the classes and objects that `run` got for a parameter whose values are words.
+
+        Points have their names as values. Each call of a maker gives a new object for one run.
+        `run` calls this method of a copy of the experiment.
+        """
+        raise LocalError(f"{parameter} must be a word, not the code {next(iter(makers))}")
 
     def points_for(self, point: Point) -> Sequence[Point]:
         """The points to play for a combination of values: several if a value means "each"."""

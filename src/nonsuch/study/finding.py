@@ -1,19 +1,24 @@
-"""Finding an experiment: one of the built-in ones, or a class in a file of the reader."""
+"""Finding an experiment: one of the built-in ones, or one with classes of the reader."""
 
 from __future__ import annotations
 
+import copy
 import difflib
 import inspect
+import itertools
 import logging
-from collections.abc import Mapping
+import numbers
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass
+from functools import partial
 from importlib import import_module
 from pathlib import Path
 
 from nonsuch.errors import LocalError
-from nonsuch.study.experiment import Experiment
+from nonsuch.study.experiment import Experiment, Parameter
 from nonsuch.study.experiments import EXPERIMENTS
 from nonsuch.study.strategies import Strategy
-from nonsuch.study.values import check_name
+from nonsuch.study.values import VALUES_MAX, Given, check_name
 from nonsuch.text.scripts import MODULE, load_script, place_of
 
 _log = logging.getLogger(__name__)
@@ -82,3 +87,105 @@ def _experiment(found: type) -> Experiment:
     except Exception as error:
         told = f"cannot make {found.__name__} without arguments{place_of(error)}: {error!r}"
         raise LocalError(told) from error
+
+
+# What `run` takes.
+
+
+def experiment_of(chosen: Experiment | type[Experiment | Strategy] | str) -> Experiment:
+    """The experiment that a name or a class stands for."""
+    if isinstance(chosen, str):
+        return find(chosen)
+    return _experiment(chosen) if isinstance(chosen, type) else chosen
+
+
+def with_own(
+    experiment: Experiment, values: Mapping[str, object]
+) -> tuple[Experiment, dict[str, Given]]:
+    """The values with names for the classes and objects among them, and an experiment for them."""
+    given = {name: Given(each, name) for name, each in values.items()}
+    for parameter in experiment.parameters:
+        value = values.get(parameter.name, "")
+        if isinstance(parameter.usual[0], str) and not isinstance(value, str | Mapping):
+            named = _named(parameter, value)
+            given[parameter.name] = Given(named, parameter.name)
+            if makers := {str(each): each for each in named if isinstance(each, _Own)}:
+                experiment = _accepting(experiment, parameter, makers)
+    return experiment, given
+
+
+@dataclass(frozen=True)
+class _Own:
+    """A class, a function or an object of the reader. Each call gives a new object."""
+
+    name: str
+    source: object
+
+    def __str__(self) -> str:
+        return self.name
+
+    def __call__(self) -> object:
+        if callable(self.source) and not _is_player(self.source):
+            return self.source()
+        return copy.deepcopy(self.source)
+
+    def check(self) -> None:
+        """Raise `LocalError` if no object can be made."""
+        try:
+            made = self()
+        except Exception as error:
+            if _is_player(self.source):
+                told = f"cannot copy {self} for each run: {error}; give its class or a function"
+                raise LocalError(f"{told} that makes it") from error
+            raise LocalError(f"cannot make {self} without arguments: {error!r}") from error
+        if isinstance(made, Strategy):
+            _warn_of_typos(type(made))
+
+
+def _is_player(value: object) -> bool:
+    """Whether it is a strategy or a rule, and not the class of one."""
+    return isinstance(value, Strategy) or hasattr(type(value), "next_target")
+
+
+def _named(parameter: Parameter, value: object) -> list[object]:
+    """The values of a parameter, with a name of its own for each piece of code."""
+    named = (
+        list(itertools.islice(value, VALUES_MAX + 1)) if isinstance(value, Iterable) else [value]
+    )
+    taken = {*parameter.choices, *(each for each in named if isinstance(each, str))}
+    for index, each in enumerate(named):
+        if callable(each) or _is_player(each):
+            first = _name_of(each)
+            names = itertools.chain([first], (f"{first} {n}" for n in itertools.count(2)))
+            taken.add(name := next(name for name in names if name not in taken))
+            named[index] = _Own(name, each)
+    return named
+
+
+def _name_of(source: object) -> str:
+    """`Patient` for a class. An object also has its numbers and words: `Patient(lead=3)`."""
+    if isinstance(source, partial):
+        arguments, source = source.keywords, source.func
+    elif hasattr(source, "__name__"):
+        arguments = {}
+    else:
+        usual = inspect.signature(type(source).__init__).parameters
+        found = {name: getattr(source, name, None) for name in usual}
+        arguments = {name: it for name, it in found.items() if _is_told(it, usual[name].default)}
+    told = ", ".join(f"{name}={it}" for name, it in arguments.items() if _is_told(it))
+    return getattr(source, "__name__", type(source).__name__) + f"({told})" * bool(told)
+
+
+def _is_told(argument: object, default: object = None) -> bool:
+    return isinstance(argument, numbers.Real | str) and argument != default
+
+
+def _accepting(experiment: Experiment, parameter: Parameter, makers: dict[str, _Own]) -> Experiment:
+    """A copy of the experiment whose parameter also has these values."""
+    for own in makers.values():
+        own.check()
+    experiment = copy.copy(experiment)
+    experiment.accept(parameter.name, makers)
+    more = parameter._replace(choices=parameter.choices and (*parameter.choices, *makers))
+    experiment.parameters = tuple(more if it is parameter else it for it in experiment.parameters)
+    return experiment

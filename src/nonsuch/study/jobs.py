@@ -9,7 +9,7 @@ from typing import NamedTuple, TypeAlias
 
 from nonsuch.errors import LocalError
 from nonsuch.study.experiment import Experiment, Point, Ratio, Run
-from nonsuch.text.scripts import failure
+from nonsuch.text.scripts import Mistake, mistake_of
 
 
 class Job(NamedTuple):
@@ -35,7 +35,7 @@ class TimedRun(NamedTuple):
 
 Done: TypeAlias = tuple[Task, TimedRun]
 NextTask: TypeAlias = Callable[[], Task | None]
-Sent: TypeAlias = TimedRun | str
+Sent: TypeAlias = TimedRun | Mistake
 
 
 class Here:
@@ -53,13 +53,14 @@ class Here:
 
 
 def play_task(jobs: Sequence[Job], task: Task) -> Sent:
-    """Play a run. Any exception of the experiment becomes a text that says where it happened."""
-    job, begun = jobs[task.job], time.perf_counter()
+    """Play a run. Any exception of the experiment becomes a mistake with its seed and line."""
+    (experiment, point), begun = jobs[task.job], time.perf_counter()
     try:
-        run = job.experiment.run(job.point, task.seed)
-        return TimedRun(_normalized(run, job.experiment), time.perf_counter() - begun)
+        run = experiment.run(point, task.seed)
+        return TimedRun(_normalized(run, experiment), time.perf_counter() - begun)
     except Exception as error:  # noqa: BLE001
-        return f"seed {task.seed}{job.point.told}: {failure(error)}"
+        found = mistake_of(error)
+        return found._replace(text=f"seed {task.seed}{point.told}: {found.text}")
 
 
 def _normalized(run: Run, experiment: Experiment) -> Run:
@@ -84,7 +85,7 @@ def _is_ratio(measured: object) -> bool:
 
 
 def checked(sent: Sent) -> TimedRun:
-    """The run that `play_task` gave. Raises `LocalError` if that was a text."""
-    if isinstance(sent, str):
-        raise LocalError(sent)
+    """The run that `play_task` gave. Raises `LocalError` if that was a mistake."""
+    if isinstance(sent, Mistake):
+        raise LocalError(str(sent))
     return sent

@@ -14,10 +14,10 @@ from typing import TYPE_CHECKING, NamedTuple
 from nonsuch.errors import LocalError
 from nonsuch.study.code import code_hash
 from nonsuch.study.experiment import Experiment, Run
-from nonsuch.study.finding import find
+from nonsuch.study.finding import experiment_of, with_own
 from nonsuch.study.jobs import Here, Job, Task, TimedRun
 from nonsuch.study.table import Cell, Result, best_estimate, check_columns, rows_of
-from nonsuch.study.values import Given, points_of
+from nonsuch.study.values import points_of
 from nonsuch.text.bars import State, observer_of
 from nonsuch.text.words import format_duration, plural
 
@@ -92,23 +92,19 @@ def run(
 
     `experiment` is a name from `nonsuch study`, `"FILE.py:CLASS"`, or an `Experiment` of your own.
     `values` has a value for each parameter that you choose, or a list of values. Every combination
-    is a point. By default there is one process for each processor. `progress=True` shows a bar,
-    and a function is called with a `Progress` after each run.
+    is a point. A `strategy` or a `rule` may also be a class or an object of your own.
+
+    By default there is one process for each processor, or only one in a worker of
+    `multiprocessing`. `progress=True` shows a bar, and a function is called with a `Progress` after
+    each run.
 
     >>> import nonsuch.study
     >>> rows = nonsuch.study.run("selfish", attacker=[0.25, 0.4], gamma=0.5)  # doctest: +SKIP
     """
-    from nonsuch.study.workers import is_importing  # See `play`.
-
-    if is_importing():
-        raise SystemExit  # See `is_importing`.
-    if isinstance(experiment, str):
-        experiment = find(experiment)
-    elif isinstance(experiment, type):
-        experiment = experiment()
+    experiment = experiment_of(experiment)
     if progress is not None and any(each.name == "progress" for each in experiment.parameters):
         values["progress"], progress = progress, None  # The experiment's own parameter comes first.
-    given = {name: Given(each, name) for name, each in values.items()}
+    experiment, given = with_own(experiment, values)
     points = points_of(experiment, given)
     check_columns(experiment, points)
     jobs = [Job(experiment, point) for point in points]
@@ -131,11 +127,11 @@ def play(
     Without `precision`, each experiment has its own.
     """
     # A browser's tab imports this file too, and has no processes.
-    from nonsuch.search.machine import default_threads
-    from nonsuch.study.workers import open_players
+    from nonsuch.study.workers import default_processes, open_players
 
     study = Study(jobs, precision, seed)
-    with open_players(jobs, min(processes or default_threads(), FIRST_RUNS * len(jobs))) as players:
+    processes = min(processes or default_processes(), FIRST_RUNS * len(jobs))
+    with open_players(jobs, processes) as players:
         for progress in study.play(players, record):
             if observe is not None:
                 observe(progress)

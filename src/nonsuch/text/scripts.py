@@ -10,6 +10,7 @@ import traceback
 from importlib.machinery import SourceFileLoader
 from pathlib import Path
 from types import ModuleType
+from typing import NamedTuple
 
 from nonsuch.errors import LocalError
 
@@ -29,7 +30,7 @@ def load_script(path: Path) -> ModuleType:
 
 
 def load_file(path: Path) -> ModuleType:
-    """The same for a study's worker, which the file may end: see `study.workers.is_importing`."""
+    """The same for a study's worker, which the file may end: see `study.workers.open_players`."""
     path = path.absolute()
     loader = SourceFileLoader(MODULE, str(path))  # Python finds none by itself for FILE.PY.
     spec = importlib.util.spec_from_file_location(MODULE, path, loader=loader)
@@ -55,40 +56,70 @@ def loaded_file() -> Path | None:
     return None if module is None or module.__file__ is None else Path(module.__file__)
 
 
+class Mistake(NamedTuple):
+    """An exception of a person's code, and its place. `str` gives both as text."""
+
+    text: str
+    file: str = ""
+    line: int = 0
+
+    def __str__(self) -> str:
+        return f"{self.text} ({_title(self.file)}, line {self.line})" if self.file else self.text
+
+
+def _title(file: str) -> str:
+    """The name of a file, or of a cell as IPython's tracebacks have it: `Cell In[3]`."""
+    shell = getattr(sys.modules.get("IPython"), "get_ipython", lambda: None)()
+    name_of = getattr(getattr(shell, "compile", None), "format_code_name", lambda _file: None)
+    return " ".join(name_of(file) or [Path(file).name])
+
+
 def line_of(error: BaseException) -> int | None:
     """The line of the loaded file that an error is about; None if the file had no part in it."""
     if isinstance(error, SyntaxError):
         return error.lineno
-    file = str(loaded_file())
-    frames = traceback.walk_tb(error.__traceback__)
-    lines = [line for frame, line in frames if frame.f_code.co_filename == file]
-    return lines[-1] if lines else _line_of_method(error)
+    place = _place(error, MODULE)
+    return None if place is None else place[1]
 
 
-def _line_of_method(error: BaseException) -> int | None:
-    """The line of a method with the wrong parameters. It has not run, but the message names it."""
-    named = re.match(r"(\w+)\.(\w+)\(\) ", str(error)) if isinstance(error, TypeError) else None
-    method = named and getattr(getattr(sys.modules.get(MODULE), named[1], None), named[2], None)
-    if inspect.isfunction(method) and method.__module__ == MODULE:
-        return method.__code__.co_firstlineno
+def _place(error: BaseException, *modules: str) -> tuple[str, int] | None:
+    """The file and the line in these modules that an error is about."""
+    frames = list(traceback.walk_tb(error.__traceback__))
+    for frame, line in reversed(frames):
+        if frame.f_globals.get("__name__") in modules:
+            return frame.f_code.co_filename, line
+    # A method with the wrong parameters has not run, but the message names it.
+    named = re.search(r"(\w+)\.(\w+)\(\) ", str(error)) if isinstance(error, TypeError) else None
+    if named and frames:
+        owners = map(type, frames[-1][0].f_locals.values())
+        for owner in (*owners, getattr(sys.modules.get(MODULE), named[1], None)):
+            method = getattr(owner, named[2], None)
+            if inspect.isfunction(method) and method.__module__ in modules:
+                return method.__code__.co_filename, method.__code__.co_firstlineno
     return None
 
 
 def place_of(error: BaseException) -> str:
-    """The same as text: ` (line 12)`."""
+    """The line as text: ` (line 12)`."""
     line = line_of(error)
     return "" if line is None else f" (line {line})"
 
 
-def failure(error: BaseException) -> str:
-    """An exception of a person's code as text, with its line in the loaded file if it has one."""
-    file, line = loaded_file(), line_of(error)
-    if file is not None and line is not None:
-        return f"{_named(error)} ({file.name}, line {line})"
+def mistake_of(error: BaseException) -> Mistake:
+    """An exception with its line in the loaded file, the script or a cell, if it has one."""
+    if isinstance(error, SyntaxError) and error.filename and error.lineno:
+        return Mistake(_named(error), error.filename, error.lineno)
+    if place := _place(error, MODULE, "__main__"):
+        return Mistake(_named(error), *place)
     if isinstance(error, LocalError):
-        return str(error)
+        return Mistake(str(error))
     last = traceback.extract_tb(error.__traceback__)[-1]
-    return f"{_named(error)} ({Path(last.filename).name}, line {last.lineno})"
+    return Mistake(_named(error), last.filename, last.lineno or 0)
+
+
+def failure(error: BaseException) -> str:
+    """The same as text."""
+    return str(mistake_of(error))
 
 
 def _named(error: BaseException) -> str:

@@ -14,8 +14,11 @@ have no hash rate, `gain` is that of one hopper that is too small to move the di
 from __future__ import annotations
 
 import math
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
+from typing import cast
 
+from nonsuch.chain.retarget import Retarget
+from nonsuch.errors import LocalError
 from nonsuch.study.experiment import Experiment, Measure, Parameter, Point, Ratio, Run, Theory
 from nonsuch.study.plan import stream
 from nonsuch.study.retargeting import steadiness
@@ -68,6 +71,14 @@ class Difficulty(Experiment):
         Measure("gain", "Extra pay of a hopper per hash; a steady miner's pay is 1"),
     )
     precision = 0.5
+    _own_rules: Mapping[str, Callable[[], object]] = {}
+
+    def accept(self, parameter: str, makers: Mapping[str, Callable[[], object]]) -> None:
+        """See `Experiment`."""
+        for name, make in makers.items():
+            if not hasattr(make(), "next_target"):
+                raise LocalError(f"{name} is not a rule: it needs next_target(height, ancestor)")
+        self._own_rules = makers
 
     def precision_at(self, point: Point) -> float:
         """See `Experiment`."""
@@ -77,11 +88,12 @@ class Difficulty(Experiment):
     def run(self, point: Point, seed: int) -> Run:
         """See `Experiment`."""
         rule, hoppers, rng = point.word("rule"), _hoppers(point), stream(seed, "mining")
-        chain = RuleChain(rule, hoppers, lambda: -math.log(1.0 - rng.random()))
+        own = cast("Retarget", self._own_rules[rule]()) if rule in self._own_rules else None
+        chain = RuleChain(own or rule, hoppers, lambda: -math.log(1.0 - rng.random()))
         chain.extend(PERIOD)
         steady = chain.extend(STEADY_PERIODS * PERIOD)
         after = chain.extend(AFTER_PERIODS * PERIOD, point.number("step"))
-        mean = None if hoppers.hash_rate else ruletheory.mean_difficulty(rule)
+        mean = None if hoppers.hash_rate or own else ruletheory.mean_difficulty(rule)
         measures = {
             "interval": Ratio(steady.seconds, len(steady.blocks)),
             "ahead": Ratio(len(after.blocks) - after.seconds / SPACING, 1),
@@ -94,6 +106,8 @@ class Difficulty(Experiment):
     def theory(self, point: Point) -> Mapping[str, Theory]:
         """See `Experiment`."""
         rule, hoppers = point.word("rule"), _hoppers(point)
+        if rule in self._own_rules:
+            return {}
         found = ruletheory.expected(rule, point.number("step"), AFTER_PERIODS, hoppers.threshold)
         if hoppers.hash_rate:
             return {name: _with_hoppers(rule, name, each) for name, each in found.items()}

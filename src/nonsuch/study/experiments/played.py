@@ -119,7 +119,7 @@ class Played(Experiment):
     def run(self, point: Point, seed: int) -> Run:
         """See `Experiment`."""
         values = tuple(each for each in point.items() if each[0] not in self.readings)
-        history = _last_history if self.readings else _history
+        history = last_history if self.readings else _history
         return self.measure(point, *history(self, values, seed, self.blocks))
 
     def theory(self, point: Point) -> Mapping[str, Theory]:
@@ -144,7 +144,7 @@ def _history(
     return setup, play(setup, seed, blocks, player, whole=True)
 
 
-_last_history = lru_cache(maxsize=1)(_history)
+last_history = lru_cache(maxsize=1)(_history)
 """A study plays one seed at all its points before the next seed."""
 
 

@@ -7,7 +7,7 @@ attacker's answers overtake the honest block on the way to this part of them. Th
 honest block continues its own, so with `miners` honest miners gamma is smaller by 1 / `miners`;
 the theory column allows for that, and a note names the value.
 
-An attack of your own is a class based on `Strategy`: `SelfishMining(Mine)` plays it instead.
+An attack of your own is a class based on `Strategy`: `run` takes it as a value of `strategy`.
 """
 
 from __future__ import annotations
@@ -15,7 +15,9 @@ from __future__ import annotations
 import math
 from collections.abc import Callable, Mapping
 from functools import partial
+from typing import cast
 
+from nonsuch.errors import LocalError
 from nonsuch.study import theory
 from nonsuch.study.blocks import Blocks
 from nonsuch.study.experiment import Measure, Parameter, Point, Ratio, Run, Theory
@@ -58,12 +60,22 @@ class SelfishMining(Played):
         Measure("stale", "Part of all blocks that is stale"),
     )
     equal_if_honest = ("revenue", "attacker")
+    _own_strategies: Mapping[str, Callable[[], object]] = {}
 
     def __init__(self, strategy: Callable[[], Strategy] | None = None) -> None:
         self.strategy = strategy
         if strategy is not None:
             self.name = getattr(strategy, "__name__", "strategy")
             self.parameters = tuple(each for each in self.parameters if each.name != "strategy")
+
+    def accept(self, parameter: str, makers: Mapping[str, Callable[[], object]]) -> None:
+        """See `Experiment`."""
+        if parameter != STRATEGY.name:
+            super().accept(parameter, makers)
+        for name, make in makers.items():
+            if not isinstance(make(), Strategy):
+                raise LocalError(f"{name} is not a strategy: base its class on study.Strategy")
+        self._own_strategies = makers
 
     def setup(self, point: Point) -> Setup:
         """See `Played`."""
@@ -72,7 +84,7 @@ class SelfishMining(Played):
         attacker = self._attacker(point)
         network = Network.with_gamma(miners, point.number("gamma"), DELAY)
         setup = Setup(weights, network, {0: attacker})
-        if self.strategy is None and isinstance(attacker, Selfish):
+        if self.strategy_at(point) and isinstance(attacker, Selfish):
             return setup._replace(is_open=lambda: attacker.tip != attacker.public or attacker.races)
         # A reader's strategy may never publish. Only the fast engine can afford to wait for it.
         is_fast = point["engine"] == "fast"
@@ -115,12 +127,14 @@ class SelfishMining(Played):
 
     def strategy_at(self, point: Point) -> str:
         """The name of the built-in strategy that plays; empty for one of the reader."""
-        return "" if self.strategy else point.word("strategy")
+        is_own = self.strategy or point["strategy"] in self._own_strategies
+        return "" if is_own else point.word("strategy")
 
     def _attacker(self, point: Point) -> Strategy:
         if self.strategy_at(point) == "optimal":
             return Optimal(_played_gamma(point))
-        return (self.strategy or STRATEGIES[point.word("strategy")])()
+        make = self.strategy or {**STRATEGIES, **self._own_strategies}[point.word("strategy")]
+        return cast("Strategy", make())
 
 
 def _hides(attacker: Strategy) -> bool:

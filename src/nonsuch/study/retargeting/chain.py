@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import NamedTuple
 
+from nonsuch.chain.retarget import Retarget
 from nonsuch.study.retargeting.rules import rule
 from nonsuch.work.target import Target
 
@@ -62,8 +63,8 @@ class RuleChain:
     `lot` draws the time of a block, as a multiple of its expected time.
     """
 
-    def __init__(self, name: str, hoppers: Hoppers, lot: Callable[[], float]) -> None:
-        self._rule = rule(name, LIMIT, START, SPACING)
+    def __init__(self, chosen: str | Retarget, hoppers: Hoppers, lot: Callable[[], float]) -> None:
+        self._rule = rule(chosen, LIMIT, START, SPACING) if isinstance(chosen, str) else chosen
         self._hoppers = hoppers
         self._has_hoppers = False
         self._lot = lot
