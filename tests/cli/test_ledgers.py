@@ -318,7 +318,7 @@ def test_a_ledger_of_another_program_is_shown_without_impossible_times(
     assert shown[0].strip() == "5 races"
     assert shown[-1].split() == ["Node1", "5", *["2.000000"] * 4]
     refused = run("race", "ledger", str(file), "--plot", "times.gif")
-    assert (refused.code, "must end with .png, .svg, .pdf" in refused.errors) == (2, True)
+    assert (refused.code, "must end with .svg, .pdf or .png" in refused.errors) == (2, True)
 
 
 def test_changed_entries_are_named(run: Run, tmp_path: Path) -> None:

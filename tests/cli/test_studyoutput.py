@@ -4,18 +4,20 @@ from __future__ import annotations
 
 import csv
 import json
+import re
 import shutil
 import subprocess
+import sys
 import threading
 from xml.dom import minidom
 
 import pytest
 
-from nonsuch import __version__
+from nonsuch import __version__, study
 from nonsuch.study.cli import output as studyoutput
-from nonsuch.study.cli.latex import tex_text
 from nonsuch.study.code import code_hash
 from nonsuch.study.finding import find
+from nonsuch.study.reports.latex import tex_text
 from nonsuch.system import quoting
 from nonsuch.text.rows import Table
 from tests.cli.test_study import COIN
@@ -64,7 +66,7 @@ def test_a_latex_table_begins_with_the_command_that_makes_it_again(run, tmp_path
 
 
 def test_text_stays_text_in_latex_and_numbers_are_typeset():
-    lines = tex_text([ODD], "Nonsuch", []).splitlines()
+    lines = tex_text([ODD], ["Nonsuch"], []).splitlines()
     assert lines[:3] == ["% a question", "% \\input{secret}", r"\begin{tabular}{lrr}"]
     assert lines[6:9] == [
         r"{[}a] 50\% \& \#1 \$x\textasciicircum{}2\$ \textasciitilde{}\{b\}"
@@ -122,14 +124,16 @@ def test_the_labels_of_an_own_study_stay_text_in_each_form(run, tmp_path):
 @pytest.mark.parametrize(("second", "titles"), [("stale", "a & z"), ("paid", "a & measure")])
 def test_a_measure_that_all_rows_have_is_named_once(second, titles):
     lines = [["a", "measure", "z"], ["1", "stale", "0.1"], ["2", second, "0.2"]]
-    text = tex_text([Table(["title"], lines)], "Nonsuch", [])
+    text = tex_text([Table(["title"], lines)], ["Nonsuch"], [])
     assert f"\n{titles} " in text
     assert text.count("stale") == 1
 
 
 @pytest.mark.skipif(not shutil.which("pdflatex"), reason="needs pdflatex")
 def test_latex_accepts_the_tables_without_a_package(tmp_path):
-    (tmp_path / "table.tex").write_text(tex_text([ODD, ODD], "Nonsuch", ["50%"]), encoding="utf-8")
+    (tmp_path / "table.tex").write_text(
+        tex_text([ODD, ODD], ["Nonsuch"], ["50%"]), encoding="utf-8"
+    )
     paper = r"\documentclass{article}\begin{document}\begin{table}\input{table}\end{table}"
     (tmp_path / "paper.tex").write_text(paper + r"\end{document}", encoding="utf-8")
     command = ["pdflatex", "-halt-on-error", "-interaction=nonstopmode", "-draftmode", "paper"]
@@ -157,3 +161,23 @@ def test_the_table_is_printed_before_a_slow_plot_and_a_message_says_why(run, tmp
     assert run("study", COIN, *QUICK, "--plot", str(plot)).code == 0
     assert "for average luck" in order[-3]
     assert order[-2:] == [f"nonsuch: computing the line of theory for {plot}", f"plot     {plot}"]
+
+
+def test_python_saves_the_same_files_as_the_command(run, tmp_path):
+    pytest.importorskip("matplotlib")
+    rows = study.run(COIN, precision=0.05, processes=1)
+    for out, plot in (("a.csv", "a.svg"), ("a.json", "a.pdf"), ("a.tex", "a.svg")):
+        files = "--out", str(tmp_path / out), "--plot", str(tmp_path / plot)
+        assert run("study", COIN, *QUICK, *files).code == 0
+        for name in (out, plot):
+            written = re.sub(rb"^% nonsuch study .*\n", b"", (tmp_path / name).read_bytes())
+            assert rows.save(tmp_path / name).read_bytes() == written
+    assert json.loads((tmp_path / "a.json").read_bytes()) == rows
+
+
+@pytest.mark.parametrize("what", [[COIN], ["--paper", "eyal"]])
+def test_a_missing_library_is_named_before_the_study_runs(run, tmp_path, monkeypatch, what):
+    monkeypatch.setitem(sys.modules, "matplotlib", None)
+    answer = run("study", *what, "--plot", str(tmp_path / "a.png"))
+    assert (answer.code, answer.output) == (2, "")
+    assert "a.png needs the package matplotlib" in answer.errors

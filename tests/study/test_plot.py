@@ -9,12 +9,9 @@ import pytest
 import nonsuch.study
 from nonsuch import LocalError
 from nonsuch.study import Measure, Point, Theory
-from nonsuch.study.jobs import Job
-from nonsuch.study.plots.file import svg_text
 from nonsuch.study.plots.graph import across_of
 from nonsuch.study.plots.scales import labels, scale_for
-from nonsuch.study.running import play
-from nonsuch.study.values import Given, points_of
+from nonsuch.study.running import run
 from tests.study.coin import Coin
 
 SVG = "{http://www.w3.org/2000/svg}"
@@ -22,8 +19,7 @@ SVG = "{http://www.w3.org/2000/svg}"
 
 def drawn(experiment=None, **values):
     coin = experiment or Coin()
-    points = points_of(coin, {name: Given(each, name) for name, each in values.items()})
-    return svg_text(play([Job(coin, point) for point in points], processes=1, precision=1))
+    return run(coin, processes=1, precision=1, **values).plot().svg
 
 
 def test_each_point_has_a_marker_and_each_series_a_name_and_a_line():

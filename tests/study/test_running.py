@@ -20,7 +20,7 @@ from nonsuch.study.finding import find
 from nonsuch.study.jobs import Job, Task, TimedRun
 from nonsuch.study.keeping import Kept, kept_path
 from nonsuch.study.running import play
-from nonsuch.study.table import csv_text, rows_of
+from nonsuch.study.table import csv_text
 from nonsuch.study.values import points_of
 from tests.study.coin import Coin
 
@@ -68,7 +68,7 @@ def test_a_stopped_study_goes_on_from_where_it_was(tmp_path):
         results = play(jobs, processes=1, record=kept, observe=seen.append)
         kept.remove()
     assert seen[0].runs == 18
-    assert rows_of(results) == nonsuch.study.run(experiment, processes=1)
+    assert nonsuch.study.Results.of(results) == nonsuch.study.run(experiment, processes=1)
     assert not path.exists()
 
 

@@ -25,6 +25,7 @@ from nonsuch.study.experiment import (
 )
 from nonsuch.study.network import Network
 from nonsuch.study.plan import Find, finds, stream
+from nonsuch.study.reports.results import Results
 from nonsuch.study.running import Progress, run
 from nonsuch.study.strategies import DoubleSpend, Optimal, Selfish, Strategy, Stubborn, View
 
@@ -41,6 +42,7 @@ __all__ = [
     "Point",
     "Progress",
     "Ratio",
+    "Results",
     "Run",
     "Selfish",
     "Strategy",

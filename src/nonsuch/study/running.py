@@ -16,7 +16,8 @@ from nonsuch.study.code import code_hash
 from nonsuch.study.experiment import Experiment, Run
 from nonsuch.study.finding import experiment_of, with_own
 from nonsuch.study.jobs import Here, Job, Task, TimedRun
-from nonsuch.study.table import Cell, Result, best_estimate, check_columns, rows_of
+from nonsuch.study.reports.results import Results
+from nonsuch.study.table import Result, best_estimate, check_columns
 from nonsuch.study.values import points_of
 from nonsuch.text.bars import State, observer_of
 from nonsuch.text.words import format_duration, plural
@@ -87,7 +88,7 @@ def run(
     processes: int | None = None,
     progress: Callable[[Progress], None] | bool | None = None,
     **values: object,
-) -> list[dict[str, Cell]]:
+) -> Results:
     """Play an experiment, and return its table: a dict for each point and measure.
 
     `experiment` is a name from `nonsuch study`, `"FILE.py:CLASS"`, or an `Experiment` of your own.
@@ -110,7 +111,7 @@ def run(
     jobs = [Job(experiment, point) for point in points]
     with observer_of(progress, Progress.state, Progress.summary) as observe:
         results = play(jobs, precision=precision, seed=seed, processes=processes, observe=observe)
-    return rows_of(results)
+    return Results.of(results)
 
 
 def play(

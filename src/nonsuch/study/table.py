@@ -12,6 +12,7 @@ from nonsuch.errors import LocalError
 from nonsuch.study.code import program_text
 from nonsuch.study.experiment import Experiment, Measure, Point, Run, Theory, Value
 from nonsuch.study.statistics import Estimate, corrected, distance, estimate
+from nonsuch.text.rows import columns_of
 from nonsuch.text.scripts import failure
 from nonsuch.version import __version__
 
@@ -63,6 +64,11 @@ class Entry(NamedTuple):
         return self.corrected or self.value
 
 
+def origins_of(entries: Sequence[Entry]) -> list[str]:
+    """The origin of each study that these entries are from."""
+    return list(dict.fromkeys(entry.result.origin for entry in entries))
+
+
 def check_columns(experiment: Experiment, points: Sequence[Point]) -> None:
     """Raise `LocalError` for what would make the table fail after hours of work."""
     if not experiment.measures:
@@ -108,11 +114,6 @@ def entries_of(results: Sequence[Result]) -> Iterator[Entry]:
             theory, best = theories.get(measure.name), better or value
             z = None if theory is None or best is None else distance(best, theory)
             yield Entry(result, measure, value, better, theory, z)
-
-
-def rows_of(results: Sequence[Result]) -> list[dict[str, Cell]]:
-    """The table as dicts. An unknown value is None."""
-    return [row_of(entry) for entry in entries_of(results)]
 
 
 def row_of(entry: Entry) -> dict[str, Cell]:
@@ -162,7 +163,7 @@ def rounded(number: float, digits: int = DIGITS) -> float:
 def csv_text(rows: Sequence[Mapping[str, Cell]]) -> str:
     """The table as CSV, with an empty field for an unknown value."""
     text = io.StringIO(newline="")
-    writer = csv.DictWriter(text, list(rows[0]), lineterminator="\n")
+    writer = csv.DictWriter(text, columns_of(rows), lineterminator="\n")
     writer.writeheader()
     writer.writerows(rows)
     return text.getvalue()

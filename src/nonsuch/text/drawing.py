@@ -24,8 +24,8 @@ class Drawing:
 
     def save(self, path: str | os.PathLike[str]) -> Path:
         """Write an .svg, .pdf or .png file, and return its path. PDF and PNG need matplotlib."""
-        path = Path(path)
-        check_picture(path, "the file's name")
+        path = Path(path).expanduser()
+        check_picture(path, "the path")
         kind = path.suffix.lower()[1:]
         return write_file(path, self.svg.encode() if kind == "svg" else converted(self.svg, kind))
 
@@ -55,7 +55,7 @@ def check_file(path: Path, what: str, suffixes: Sequence[str]) -> None:
     if path.suffix.lower() not in suffixes:
         raise LocalError(f"{what} must end with {_either(suffixes)}, not '{path}'")
     if path.is_dir() or not os.access(path if path.exists() else path.parent, os.W_OK):
-        raise LocalError(f"cannot write {path}: choose another file")
+        raise LocalError(f"cannot write {path}: choose another file for {what}")
 
 
 def write_file(path: Path, content: bytes) -> Path:

@@ -134,9 +134,10 @@ def _shape(outline: str, style: Mapping[str, str]) -> Artist:
 
     width, opacity = float(style.get("stroke-width", 1)), float(style.get("opacity", 1))
     dashes = [each / width for each in _numbers(style.get("stroke-dasharray", ""))]
+    fill = style.get("fill", "none")  # In SVG it is black, but a PDF shows even a fill of no width.
     return PathPatch(
         _path(outline),
-        facecolor=(style.get("fill", "black"), opacity * float(style.get("fill-opacity", 1))),
+        facecolor=(fill, opacity * float(style.get("fill-opacity", 1))),
         edgecolor=(style.get("stroke", "none"), opacity),
         linewidth=width * POINTS_PER_PIXEL,
         linestyle=(0, dashes * 2) if dashes else "solid",  # SVG repeats an odd number of them.

@@ -6,7 +6,7 @@ IPython and Jupyter find the methods `_repr_…_` by their names, so neither is 
 from __future__ import annotations
 
 import copy
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from html import escape
 from importlib import import_module
 from typing import Generic, NamedTuple, Protocol, Self, SupportsIndex, TypeAlias, TypeVar, overload
@@ -81,20 +81,26 @@ class Rows(list[dict[str, T]], Generic[T]):
         """The table with a bounded number of rows; None if the list is no table."""
         if not any(self) or not all(isinstance(row, dict) for row in self):
             return None
-        if len(self) <= ROWS_SHOWN_MAX:
-            return self._table()
-        ends = self[:END_ROWS]
-        ends += self[-END_ROWS:]
-        head, (titles, *lines), notes = ends._table()
+        count = len(self)
+        if count <= ROWS_SHOWN_MAX:
+            return self._table(range(count))
+        ends = [*range(END_ROWS), *range(count - END_ROWS, count)]
+        head, (titles, *lines), notes = self._table(ends)
         lines.insert(END_ROWS, [GAP] * len(titles))
-        count = f"{2 * END_ROWS} of {plural(len(self), 'row')}"
-        return Table(head, [titles, *lines], [f"{count}; a slice shows others: [10:70]", *notes])
+        note = f"{len(ends)} of {plural(count, 'row')}; a slice such as [10:70] shows others"
+        return Table(head, [titles, *lines], [note, *notes])
 
-    def _table(self) -> Table:
-        """A line for each row, and a column for each key."""
-        keys = list(dict.fromkeys(key for row in self for key in row))
-        lines = [[_cell(row.get(key)) for key in keys] for row in self]
+    def _table(self, numbers: Sequence[int]) -> Table:
+        """A line for the rows with these numbers, and a column for each of their keys."""
+        rows = [self[number] for number in numbers]
+        keys = columns_of(rows)
+        lines = [[_cell(row.get(key)) for key in keys] for row in rows]
         return Table((), [[_cell(key) for key in keys], *lines])
+
+
+def columns_of(rows: Iterable[Mapping[str, object]]) -> list[str]:
+    """The keys of all rows, each of them once."""
+    return list(dict.fromkeys(key for row in rows for key in row))
 
 
 def _cell(value: object) -> str:

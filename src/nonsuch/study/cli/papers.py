@@ -5,15 +5,10 @@ from __future__ import annotations
 import textwrap
 from collections.abc import Sequence
 
-from nonsuch.study.cli.output import Report
-from nonsuch.study.cli.tables import (
-    HELP_WIDTH,
-    distance_text,
-    notes_of,
-    parameters_of,
-    titled,
-)
+from nonsuch.study.cli.tables import HELP_WIDTH
 from nonsuch.study.paper import Comparison, Number, Paper, Part, compared, paper_rows
+from nonsuch.study.reports.report import Report
+from nonsuch.study.reports.tables import distance_text, notes_of, parameters_of, titled
 from nonsuch.study.table import Result, cells_of
 from nonsuch.study.values import value_text
 from nonsuch.text.rows import Table

@@ -20,7 +20,7 @@ from nonsuch.cli.options import argument, flag, option
 from nonsuch.cli.terminal import errors, output, print_result
 from nonsuch.live.run import run_until_signal
 from nonsuch.study.cli.arguments import Plan, planned, planned_paper, single_point, split
-from nonsuch.study.cli.output import Outputs, study_report
+from nonsuch.study.cli.output import Outputs
 from nonsuch.study.cli.papers import paper_report
 from nonsuch.study.cli.serving import StudyPage
 from nonsuch.study.cli.tables import checks_table, description_of, history_table, names_table
@@ -31,6 +31,7 @@ from nonsuch.study.jobs import Job
 from nonsuch.study.keeping import Kept, kept_path
 from nonsuch.study.paper import Paper, find_paper
 from nonsuch.study.papers import PAPERS
+from nonsuch.study.reports.report import study_report
 from nonsuch.study.running import SEED_MAX, SEED_STRIDE, Progress, play
 from nonsuch.study.table import Result, row_of
 from nonsuch.study.values import Given
@@ -67,8 +68,8 @@ def study(
         int | None, option("N", "Seed of all runs", usual="1", least=0, most=SEED_MAX)
     ] = None,
     processes: options.Processes = None,
-    out: Annotated[Path | None, option("PATH", "Table as a .csv or .tex file")] = None,
-    plot: Annotated[Path | None, option("PATH", "Plot as an .svg file")] = None,
+    out: Annotated[Path | None, option("PATH", "Table as a .csv, .json or .tex file")] = None,
+    plot: Annotated[Path | None, option("PATH", "Plot as an .svg, .pdf or .png file")] = None,
     verify: Annotated[bool, flag("Compare all experiments with theory", "--verify")] = False,
     quick: Annotated[bool, flag("Fewer points for --verify, in less time", "--quick")] = False,
     serve: Annotated[

@@ -1,65 +1,25 @@
-"""What `nonsuch study` prints: tables of results, the experiments, and their parameters."""
+"""What `nonsuch study` prints besides results: checks, blocks, experiments and parameters."""
 
 from __future__ import annotations
 
 import textwrap
 from collections.abc import Mapping, Sequence
 
-from nonsuch.study.experiment import Experiment, Measure, Parameter, Point, Value
+from nonsuch.study.experiment import Experiment, Value
 from nonsuch.study.history import History
-from nonsuch.study.table import Entry, Result, entries_of, estimate_text, note_of, theory_text
-from nonsuch.study.values import chosen, value_text, varied
+from nonsuch.study.reports.tables import UNWRITTEN, distance_text, setting_text, titled
+from nonsuch.study.table import Entry, Result, estimate_text, theory_text
+from nonsuch.study.values import chosen
 from nonsuch.study.verify import is_wrong
 from nonsuch.text.encodings import escape_controls
 from nonsuch.text.program import option_of
-from nonsuch.text.rows import Table, aligned
-from nonsuch.text.words import format_count
+from nonsuch.text.rows import aligned
 
 HELP_WIDTH = 78
 OPTION_WIDTH = 22
 
-UNWRITTEN = ("", "share", "blocks")
-"""Units that tables leave out, since the names of parameters and measures tell them."""
-
 ID_DIGITS = 6
 """Digits of a block's ID, as on the dashboard."""
-
-
-def results_table(results: Sequence[Result]) -> Table:
-    """The table of a study. A parameter with the same value everywhere is above it."""
-    experiment, entries = results[0].experiment, list(entries_of(results))
-    columns, same = parameters_of(experiment, [result.point for result in results])
-    has_luck = any(each.corrected for each in entries)
-    titles = [titled(each) for each in columns]
-    titles += ["measure", "measured", *(["for average luck"] if has_luck else []), "theory", "z"]
-    lines = [[*titles, "runs"]]
-    for entry in entries:
-        cells = [value_text(entry.result.point[each.name]) for each in columns]
-        cells += [titled(entry.measure), estimate_text(entry.value)]
-        cells += [estimate_text(entry.corrected)] if has_luck else []
-        cells += [theory_text(entry), distance_text(entry), format_count(len(entry.result.runs))]
-        lines.append(cells)
-    head = [f"{experiment.name}: {experiment.question}", *same]
-    return Table(head, lines, notes_of(entries))
-
-
-def parameters_of(
-    experiment: Experiment, points: Sequence[Point]
-) -> tuple[list[Parameter], list[str]]:
-    """The parameters that need a column, and a line with the values of the others, if any."""
-    several = varied(points)
-    known = [each for each in experiment.parameters if each.name in points[0]]
-    same = [_told(points[0], each) for each in known if each.name not in several]
-    columns = [each for each in known if each.name in several]
-    return columns, [" · ".join(same)] if same else []
-
-
-def notes_of(entries: Sequence[Entry]) -> list[str]:
-    """Why theory has nothing to say of some rows, and the remarks of the experiment."""
-    theories = [entry.theory for entry in entries if entry.theory is not None]
-    reasons = [note_of(theory) for theory in theories if not theory.holds]
-    remarks = [each.result.experiment.remark_on(each.result.point) for each in entries]
-    return list(dict.fromkeys(filter(None, [*reasons, *remarks])))
 
 
 def checks_table(entries: Sequence[Entry]) -> str:
@@ -75,7 +35,9 @@ def checks_table(entries: Sequence[Entry]) -> str:
 
 def _point(result: Result) -> str:
     """The parameters that do not have their only usual value."""
-    return ", ".join(_told(result.point, each) for each in chosen(result.experiment, result.point))
+    return ", ".join(
+        setting_text(result.point, each) for each in chosen(result.experiment, result.point)
+    )
 
 
 def history_table(history: History) -> str:
@@ -121,25 +83,6 @@ def parameters_table(experiment: Experiment) -> str:
     return escape_controls("\n".join(lines))
 
 
-# Cells.
-
-
 def _plain(value: Value) -> str:
     """A value as an option takes it in a list."""
     return value if isinstance(value, str) else f"{value:.6g}"
-
-
-def _told(point: Point, parameter: Parameter) -> str:
-    """A parameter with its value, as `delay 60 s`."""
-    unit = "" if parameter.unit in UNWRITTEN else f" {parameter.unit}"
-    return f"{parameter.name} {value_text(point[parameter.name])}{unit}"
-
-
-def titled(column: Parameter | Measure) -> str:
-    """A name with its unit, as `delay, s`."""
-    return column.name if column.unit in UNWRITTEN else f"{column.name}, {column.unit}"
-
-
-def distance_text(entry: Entry) -> str:
-    """How many standard deviations an entry is from theory."""
-    return "" if entry.z is None else f"{entry.z:z.1f}"

@@ -8,7 +8,7 @@ from typing import NamedTuple
 from nonsuch.errors import LocalError
 from nonsuch.study.experiment import Measure, Parameter, Value
 from nonsuch.study.plots import graph
-from nonsuch.study.table import Entry, Result, entries_of
+from nonsuch.study.table import Entry, origins_of
 from nonsuch.study.values import value_text
 from nonsuch.text.rows import markup
 from nonsuch.text.svg import AXIS, GRID, LETTER_WIDTH, LIGHT, label, page
@@ -43,11 +43,11 @@ class _Panel(NamedTuple):
         return self.top + TOP + (1 - self.frame.y_scale.place(value)) * height
 
 
-def svg_text(results: Sequence[Result]) -> str:
+def svg_text(entries: Sequence[Entry]) -> str:
     """Draw a panel for each measure."""
-    experiment = results[0].experiment
-    entries = list(entries_of(results))
-    across = graph.across_of(experiment, [result.point for result in results])
+    first, origins = entries[0].result, origins_of(entries)
+    experiment = first.experiment
+    across = graph.across_of(experiment, [entry.result.point for entry in entries])
     body: list[str] = []
     top = float(TITLE_HEIGHT)
     for measure in experiment.measures:
@@ -57,11 +57,13 @@ def svg_text(results: Sequence[Result]) -> str:
             top += PANEL_HEIGHT
     if not body:
         raise LocalError("there is nothing to plot: no run had a value")
-    height = top + LEGEND_HEIGHT + ORIGIN_HEIGHT
-    origin = label(WIDTH - 8, height - 8, results[0].origin, "q", "end")
-    point = ", ".join(f"{name} {value_text(value)}" for name, value in results[0].point.items())
-    description = f"{experiment.name}; {results[0].origin}; first point: {point}"
-    body += [*_legend(entries, top), origin]
+    body += _legend(entries, top)
+    height = top + LEGEND_HEIGHT
+    for origin in origins:
+        height += ORIGIN_HEIGHT
+        body.append(label(WIDTH - 8, height - 8, origin, "q", "end"))
+    point = ", ".join(f"{name} {value_text(value)}" for name, value in first.point.items())
+    description = f"{experiment.name}; {first.origin}; first point: {point}"
     return page(WIDTH, height, experiment.question or experiment.name, description, body)
 
 

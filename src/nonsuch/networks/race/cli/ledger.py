@@ -5,10 +5,9 @@ from __future__ import annotations
 import statistics
 from collections.abc import Sequence
 from contextlib import closing
-from io import BytesIO
 from json import dumps as json_dumps
 from pathlib import Path
-from typing import Annotated
+from typing import TYPE_CHECKING, Annotated
 
 import msgspec
 from rich.table import Table
@@ -20,8 +19,12 @@ from nonsuch.cli.terminal import errors, output, printable
 from nonsuch.networks.race.ledger import LedgerIndex, has_own_hash
 from nonsuch.networks.race.ledgers import open_ledger
 from nonsuch.networks.race.ledgers.entries import Entry
-from nonsuch.system.storing import write_common
+from nonsuch.text.drawing import SUFFIXES, check_file, write_file
+from nonsuch.text.figures import check_library, file_of, new_figure
 from nonsuch.text.words import plural
+
+if TYPE_CHECKING:
+    from matplotlib.figure import Figure
 
 TEXT_CHARACTERS_SHOWN = 40
 HASH_DIGITS_SHOWN = 12
@@ -33,7 +36,6 @@ SECONDS_MAX = 1e12
 """Longer times are ignored: they are mistakes, and their sum could be too large for a float."""
 
 PLOT_INCHES = (8.0, 4.5)
-PLOT_SUFFIXES = (".png", ".svg", ".pdf")
 
 
 class NodeTimes(msgspec.Struct, frozen=True):
@@ -62,7 +64,11 @@ def ledger(
     changed = [number for number, each in enumerate(entries, 1) if not has_own_hash(each)]
     times = _times(entries)
     if plot is not None:
-        _draw(entries, times, plot)
+        check_file(plot, "--plot", SUFFIXES)
+        check_library("--plot")
+        with new_figure(PLOT_INCHES) as figure:
+            _draw(figure, entries, times)
+            plot = write_file(plot, file_of(figure, plot.suffix[1:].lower()))
     if json:
         nodes = [msgspec.structs.asdict(each) for each in times]
         # `json` keeps lone surrogates, which other programs may have written; msgspec refuses them.
@@ -162,15 +168,9 @@ def _node_table(times: Sequence[NodeTimes]) -> Table:
     return table
 
 
-def _draw(entries: Sequence[Entry], times: Sequence[NodeTimes], path: Path) -> None:
+def _draw(figure: Figure, entries: Sequence[Entry], times: Sequence[NodeTimes]) -> None:
     """Draw one row for each node, with a dot at the time of each race that it won."""
-    if path.suffix.lower() not in PLOT_SUFFIXES:
-        raise LocalError(f"--plot must end with {', '.join(PLOT_SUFFIXES)}, not '{path}'")
-    try:
-        from matplotlib.figure import Figure
-    except ImportError:
-        raise LocalError("--plot needs the package matplotlib: install it") from None
-    figure = Figure(figsize=PLOT_INCHES, layout="constrained")
+    figure.set_layout_engine("constrained")
     axes = figure.add_subplot()
     rows = {each.node: row for row, each in enumerate(times)}
     taken = [(_seconds(entry), rows[str(entry["node"])]) for entry in entries]
@@ -179,14 +179,10 @@ def _draw(entries: Sequence[Entry], times: Sequence[NodeTimes], path: Path) -> N
     medians = [(each.seconds_median, row) for row, each in enumerate(times)]
     known = [(seconds, row) for seconds, row in medians if seconds is not None]
     axes.scatter([x for x, _ in known], [y for _, y in known], marker="|", s=400, label="median")
-    axes.set_yticks(list(rows.values()), [f"{each.node}: {each.wins} won" for each in times])
+    axes.set_yticks(
+        list(rows.values()), [f"{printable(each.node)}: {each.wins} won" for each in times]
+    )
     axes.set_xlabel("seconds from the start of the search to the nonce")
     axes.set_title(plural(len(entries), "race"))
     if known:
         axes.legend()
-    picture = BytesIO()
-    figure.savefig(picture, format=path.suffix[1:].lower())
-    try:
-        write_common(path, picture.getvalue())
-    except OSError as error:
-        raise LocalError(f"cannot write {path}: {error.strerror}") from None

@@ -38,10 +38,10 @@ _MINUS = re.compile(r"(?<![^\s(])-(?=\d)")
 _EXPONENT = re.compile(r"(?<![^\s(])(-?\d(?:\.\d+)?)e\+?(-?)0*(\d+)(?![^\s)])")
 
 
-def tex_text(tables: Sequence[Table], origin: str, comments: Iterable[str]) -> str:
-    """A `tabular` for each table. The last one ends with `origin`, so that readers see it."""
+def tex_text(tables: Sequence[Table], origins: Sequence[str], comments: Iterable[str]) -> str:
+    """A `tabular` for each table. The last one ends with `origins`, for readers to see."""
     *others, last = tables
-    last = last._replace(notes=[*last.notes, origin])
+    last = last._replace(notes=[*last.notes, *origins])
     parts = ("\n".join(_tabular(each, has_title=bool(others))) for each in (*others, last))
     return "\n".join([*_comments(comments), "\n\n\\medskip\n".join(parts), ""])
 

@@ -1,0 +1,1 @@
+"""The results of a study as a table, as files, and as the list that `run` returns."""
