@@ -248,7 +248,18 @@ def test_an_experiment_without_any_value_ends():
     assert (row["value"], row["runs"]) == (None, 80)
 
 
+def test_short_runs_have_fewer_blocks_and_leave_the_experiment_as_it_was():
+    stale = find("stale")
+    (row,) = nonsuch.study.run(stale, delay=60, blocks=1e3, precision=0.02, processes=1)
+    assert (row["runs"], row["blocks"], stale.blocks) == (10, 10_000, 50_000)
+    assert abs(row["z"]) < 4
+
+
 def test_impossible_wishes_are_refused():
+    with pytest.raises(LocalError, match="blocks must lie between 1,000 and 1,000,000, not 10"):
+        nonsuch.study.run("stale", blocks=10)
+    with pytest.raises(LocalError, match="no length to choose"):
+        nonsuch.study.run(Coin, blocks=1000)
     with pytest.raises(LocalError, match="precision must be above 0"):
         nonsuch.study.run(Coin, precision=0)
     with pytest.raises(LocalError, match="the seed must lie between"):

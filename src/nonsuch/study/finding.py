@@ -14,12 +14,16 @@ from functools import partial
 from importlib import import_module
 from pathlib import Path
 
-from nonsuch.errors import LocalError
+from nonsuch.errors import LocalError, whole_number
 from nonsuch.study.experiment import Experiment, Parameter
 from nonsuch.study.experiments import EXPERIMENTS
 from nonsuch.study.strategies import Strategy
 from nonsuch.study.values import VALUES_MAX, Given, check_name
 from nonsuch.text.scripts import MODULE, load_script, place_of
+
+RUN_BLOCKS_MIN, RUN_BLOCKS_MAX = 1_000, 1_000_000
+"""In a shorter run, its beginning and its end change the result. A run keeps all its blocks in
+memory."""
 
 _log = logging.getLogger(__name__)
 
@@ -97,6 +101,21 @@ def experiment_of(chosen: Experiment | type[Experiment | Strategy] | str) -> Exp
     if isinstance(chosen, str):
         return find(chosen)
     return _experiment(chosen) if isinstance(chosen, type) else chosen
+
+
+def with_blocks(experiment: Experiment, blocks: object) -> Experiment:
+    """A copy of the experiment whose runs have this number of blocks."""
+    from nonsuch.study.experiments.played import Played
+
+    if not isinstance(experiment, Played):
+        raise LocalError(f"the runs of {experiment.name} have no length to choose: omit blocks")
+    experiment = copy.copy(experiment)
+    experiment.blocks = whole_number(blocks, "blocks")
+    if not RUN_BLOCKS_MIN <= experiment.blocks <= RUN_BLOCKS_MAX:
+        raise LocalError(
+            f"blocks must lie between {RUN_BLOCKS_MIN:,} and {RUN_BLOCKS_MAX:,}, not {blocks}"
+        )
+    return experiment
 
 
 def with_own(

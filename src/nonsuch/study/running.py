@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, NamedTuple
 from nonsuch.errors import LocalError
 from nonsuch.study.code import code_hash
 from nonsuch.study.experiment import Experiment, Run
-from nonsuch.study.finding import experiment_of, with_own
+from nonsuch.study.finding import experiment_of, with_blocks, with_own
 from nonsuch.study.jobs import Here, Job, Task, TimedRun
 from nonsuch.study.reports.results import Results
 from nonsuch.study.table import Result, best_estimate, check_columns
@@ -85,6 +85,7 @@ def run(
     *,
     precision: float | None = None,
     seed: int = 1,
+    blocks: int | None = None,
     processes: int | None = None,
     progress: Callable[[Progress], None] | bool | None = None,
     **values: object,
@@ -93,7 +94,8 @@ def run(
 
     `experiment` is a name from `nonsuch study`, `"FILE.py:CLASS"`, or an `Experiment` of your own.
     `values` has a value for each parameter that you choose, or a list of values. Every combination
-    is a point. A `strategy` or a `rule` may also be a class or an object of your own.
+    is a point. A `strategy` or a `rule` may also be a class or an object of your own. `blocks`
+    is the length of each run; a point has at least ten runs, so short ones give a quick answer.
 
     By default there is one process for each processor, or only one in a worker of
     `multiprocessing`. `progress=True` shows a bar, and a function is called with a `Progress` after
@@ -103,6 +105,8 @@ def run(
     >>> rows = nonsuch.study.run("selfish", attacker=[0.25, 0.4], gamma=0.5)  # doctest: +SKIP
     """
     experiment = experiment_of(experiment)
+    if blocks is not None:
+        experiment = with_blocks(experiment, blocks)
     if progress is not None and any(each.name == "progress" for each in experiment.parameters):
         values["progress"], progress = progress, None  # The experiment's own parameter comes first.
     experiment, given = with_own(experiment, values)
