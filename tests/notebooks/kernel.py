@@ -29,6 +29,8 @@ class Outputs:
     stderr: str = ""
     displays: list[dict] = field(default_factory=list)
     """Each value, display and update of a display in their order, as data by MIME type."""
+    added: int = 0
+    """How many of them are displays that add an output to the cell."""
     error: str = ""
     """The name of the exception that has ended the cell."""
     message: str = ""
@@ -44,6 +46,7 @@ class Outputs:
             setattr(self, content["name"], getattr(self, content["name"]) + content["text"])
         elif kind in ("execute_result", "display_data", "update_display_data"):
             self.displays.append(content["data"])
+            self.added += kind == "display_data"
         elif kind == "error":
             self.error, self.message = content["ename"], content["evalue"]
             self.traceback = "\n".join(content["traceback"])

@@ -113,6 +113,20 @@ async def test_a_cancelled_call_withdraws_its_job_unless_the_job_has_an_id_of_it
     assert f"to end it: nonsuch cancel {network.address} " in caplog.text
 
 
+def test_a_notebook_waits_for_a_pool_and_its_interrupt_withdraws_the_job(network, kernel) -> None:
+    pool = network.pool()
+    call = f"nonsuch.submit({network.address!r}, 'hello', upto=%d, progress=%s)"
+    kernel.run("import nonsuch, threading")
+    stopped = kernel.run(call % (10**9, True), interrupt_at="H/s", may_fail=True)
+    assert stopped.error == "KeyboardInterrupt"
+    assert stopped.shown["text/plain"].startswith("stopped · 0% · ")
+    pool.wait_for("job ended", reason="withdrawn")
+
+    # The pool needs no miner for one nonce.
+    answered = kernel.run(call % (0, "lambda _: print(threading.current_thread().name)") + ".nonce")
+    assert (answered.shown["text/plain"], {*answered.stdout.split()}) == ("0", {"MainThread"})
+
+
 @pytest.mark.parametrize(
     ("options", "advice"),
     [

@@ -20,6 +20,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
 from nonsuch.errors import LocalError
 from nonsuch.live.children import end_with_parent
 from nonsuch.live.driver import Node
+from nonsuch.search.engines.loop import run_beside
 from nonsuch.search.machine import may_start
 from nonsuch.system.loops import crowd_loop, new_loop, run_in_loop
 from nonsuch.system.signals import ENDING
@@ -55,6 +56,8 @@ def run(
     Returns the signal that stopped it, or 0. Raises what the node or `beside` raises.
     """
     end_with_parent()
+    if _has_loop():  # As a notebook has. There Ctrl-C raises `KeyboardInterrupt`.
+        return run_beside(lambda _: _run(make, beside))
     return run_in_loop(_run(make, beside), (lambda: crowd_loop(may_start)) if crowd else new_loop)
 
 
@@ -72,6 +75,15 @@ async def _run_until_signal(work: Callable[[], Awaitable[object]]) -> int:
     with _stopped_by_signals(task.cancel) as received, contextlib.suppress(asyncio.CancelledError):
         await task
     return received[0] if received else 0
+
+
+def _has_loop() -> bool:
+    """Whether an event loop runs in this thread already."""
+    try:
+        asyncio.get_running_loop()
+    except RuntimeError:
+        return False
+    return True
 
 
 def _is_main_thread() -> bool:

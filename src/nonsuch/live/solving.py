@@ -16,7 +16,7 @@ from nonsuch.errors import LocalError
 from nonsuch.search.halt import Halt
 from nonsuch.search.machine import refusals_told
 from nonsuch.search.progress import Progress
-from nonsuch.search.searcher import Outcome, search
+from nonsuch.search.searcher import PROGRESS_SECONDS, Outcome, search
 from nonsuch.search.solve import first_question, lowest_question
 from nonsuch.work.goals import Goal
 from nonsuch.work.hashes import OwnFunction
@@ -60,12 +60,15 @@ async def search_async(
     )
     searching = asyncio.ensure_future(asyncio.to_thread(work, puzzle, nonces, goal))
     try:
-        with refusals_told():
-            outcome = await asyncio.shield(searching)
+        while not searching.done():
+            # Jupyter's kernel sees an interrupt only when something else wakes its loop.
+            await asyncio.wait([searching], timeout=PROGRESS_SECONDS)
     except asyncio.CancelledError:
         halt.set()
         await asyncio.wait([searching])
         raise
+    with refusals_told():
+        outcome = searching.result()
     if raised:
         raise raised[0]
     return outcome

@@ -11,7 +11,7 @@ from contextlib import AbstractContextManager
 from dataclasses import dataclass
 
 from nonsuch.text.bars import State, observer_of
-from nonsuch.text.words import format_count, format_duration, format_part, format_rate
+from nonsuch.text.words import format_duration, format_hashes, format_part, format_rate
 from nonsuch.work.puzzle import DIGEST_BITS, Proof, Puzzle
 from nonsuch.work.target import Target
 
@@ -53,7 +53,7 @@ def expected_work(puzzle: Puzzle, target: Target | None) -> int | None:
 
 def describe_search(expected: int | None, now: Progress) -> State:
     """The bar of a search; `expected` is its `expected_work`."""
-    details = [f"{format_count(now.hashes)} hashes"]
+    details = [format_hashes(now.hashes)]
     if now.best is not None:
         details.append(f"best {now.best.hexdigest[:20]}… at {now.best.nonce}")
     return how_far(now.hashes, now.total, now.rate, expected, details)
@@ -86,5 +86,5 @@ def _time_left(hashes: int, total: int, rate: float, expected: int | None) -> st
 
 
 def _summarize(expected: int | None, last: Progress) -> str:
-    work = f"{format_count(last.hashes)} hashes in {format_duration(last.seconds)}"
+    work = f"{format_hashes(last.hashes)} in {format_duration(last.seconds)}"
     return f"{_part(last.hashes, last.total, expected)} · {work} · {format_rate(last.rate)}"

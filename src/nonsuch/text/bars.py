@@ -12,8 +12,8 @@ import os
 import sys
 import threading
 from collections.abc import Callable, Iterator
-from contextlib import AbstractContextManager, ExitStack, contextmanager, nullcontext, suppress
-from typing import TYPE_CHECKING, Generic, NamedTuple, TypeVar
+from contextlib import AbstractContextManager, nullcontext, suppress
+from typing import TYPE_CHECKING, ClassVar, Generic, NamedTuple, TypeVar
 
 from nonsuch.errors import LocalError
 from nonsuch.system.clock import monotonic
@@ -21,7 +21,8 @@ from nonsuch.system.console import is_in_background
 from nonsuch.text.streams import errors, output
 
 if TYPE_CHECKING:
-    from rich.progress import Progress
+    from rich.live import Live
+    from rich.table import Table
 
 SHORT_SECONDS = 0.1
 """Work that ends sooner draws nothing on a terminal, and so does not import `rich`."""
@@ -38,6 +39,9 @@ CELL_BARS_MAX = 20
 BAR_WIDTH = 24
 MARGIN_WIDTH = len("^C")
 """Room after the bar for the ^C that a terminal prints; without it the line would wrap."""
+
+_ONE_LINE = "white-space: nowrap; overflow: hidden; text-overflow: ellipsis"
+"""If a long text were wrapped, the cells below would jump."""
 
 T = TypeVar("T")
 
@@ -89,7 +93,11 @@ class Bar(Generic[T]):
         self._next = monotonic() + place.first_seconds
 
     def __enter__(self) -> Callable[[T], None]:
-        self._place.open()
+        try:
+            self._place.open()
+        except KeyboardInterrupt:  # The bar may be there already.
+            self.__exit__(KeyboardInterrupt)
+            raise
         return self
 
     def __call__(self, report: T) -> None:
@@ -133,6 +141,9 @@ class _Place:
 
 
 def _place_of_call() -> _Place:
+    # Workers would draw over each other, and a forked copy of a kernel can display nothing.
+    if "multiprocessing" in sys.modules and sys.modules["multiprocessing"].parent_process():
+        return _Log(_print_if_possible)
     if (cell := _running_cell()) is not None:
         return _Cell(next(_bars_of(cell)) < CELL_BARS_MAX)
     # Not `is_terminal` alone: a kernel sets FORCE_COLOR for the programs that it starts.
@@ -145,7 +156,8 @@ def _print_if_possible(text: str) -> None:
     """A log that is full or closed must not cost the caller the result of the work."""
     if sys.stderr is not None:
         with suppress(OSError, ValueError):
-            print(text, file=sys.stderr, flush=True)  # noqa: T201
+            sys.stderr.write(f"{text}\n")  # In one piece: other processes may write there too.
+            sys.stderr.flush()
 
 
 class _Log(_Place):
@@ -161,12 +173,14 @@ class _Log(_Place):
 
 
 class _Terminal(_Place):
-    """A line that `rich` redraws ten times a second."""
+    """A line that `rich` redraws. All bars share one display: a console can have only one."""
+
+    _states: ClassVar[dict[_Terminal, State]] = {}
+    _display: ClassVar[Live]
+    _lock = threading.Lock()
 
     def __init__(self, beginning: str = "") -> None:
         self._beginning = beginning
-        self._stack = ExitStack()
-        self._draw: Callable[[State], None] | None = None
         if beginning:
             self.first_seconds = 0.0
 
@@ -175,57 +189,41 @@ class _Terminal(_Place):
             self.draw(State(None, self._beginning))
 
     def draw(self, state: State) -> None:
-        if self._draw is None:
-            self._draw = self._stack.enter_context(_terminal_line(state))
-        self._draw(state)
+        from rich.live import Live
+
+        with self._lock:
+            if not self._states:
+                # With the console of `errors`, other messages appear above the bars.
+                _Terminal._display = Live(
+                    console=errors.console,
+                    get_renderable=self._lines,
+                    refresh_per_second=10,
+                    transient=True,
+                    redirect_stdout=output.is_tty,  # What is printed for a file must arrive there.
+                )
+            self._states[self] = state
+            self._display.start(refresh=True)  # Only the first call does something.
 
     def close(self, last: State | None) -> None:
-        self._stack.close()
+        with self._lock:
+            if [*self._states] == [self]:
+                self._display.stop()
+            self._states.pop(self, None)
         super().close(last)
 
+    @classmethod
+    def _lines(cls) -> Table:
+        from rich.progress_bar import ProgressBar
+        from rich.table import Table
+        from rich.text import Text
 
-_lines: list[Progress] = []
-"""The display of all bars on the terminal, once for each of them: `rich` can have only one."""
-_lines_lock = threading.Lock()
-
-
-@contextmanager
-def _terminal_line(first: State) -> Iterator[Callable[[State], None]]:
-    with _lines_lock:
-        lines = _lines[0] if _lines else _new_display()
-        _lines.append(lines)
-    number = lines.add_task(first.text, total=None)
-    task = next(each for each in lines.tasks if each.id == number)
-
-    def draw(state: State) -> None:
-        # `update` cannot make the end unknown again.
-        task.total, task.completed = (None, 0) if state.part is None else (1, state.part)
-        task.description = state.text
-
-    try:
-        lines.start()
-        yield draw
-    finally:
-        with _lines_lock:
-            _lines.pop()
-            if not _lines:
-                lines.stop()
-            lines.remove_task(number)
-
-
-def _new_display() -> Progress:
-    from rich.progress import BarColumn, Progress, TextColumn
-    from rich.table import Column
-
-    # With the console of `errors`, other messages appear above the bars.
-    return Progress(
-        BarColumn(BAR_WIDTH, table_column=Column(min_width=BAR_WIDTH, no_wrap=True)),
-        TextColumn("{task.description}", markup=False),
-        TextColumn("", table_column=Column(min_width=MARGIN_WIDTH)),
-        console=errors.console,
-        transient=True,
-        redirect_stdout=output.is_tty,  # What a program prints into a file must arrive there.
-    )
+        lines = Table.grid(padding=(0, 1))
+        room = max(1, errors.console.width - BAR_WIDTH - 1 - MARGIN_WIDTH)
+        for part, words in cls._states.copy().values():
+            text = Text(words)
+            text.truncate(room, overflow="ellipsis")
+            lines.add_row(ProgressBar(None if part is None else 1, part or 0, BAR_WIDTH), text)
+        return lines
 
 
 class _Cell(_Place):
@@ -246,7 +244,8 @@ class _Cell(_Place):
 
         value = "" if state.part is None else f' value="{state.part:.3f}"'
         bar = f'<progress max="1"{value} style="width: 12em; vertical-align: middle"></progress>'
-        forms = {"text/plain": state.text, "text/html": f"<div>{bar} {escape(state.text)}</div>"}
+        line = f'<div style="{_ONE_LINE}">{bar} {escape(state.text)}</div>'
+        forms = {"text/plain": state.text, "text/html": line}
         is_new, self._id = not self._id, self._id or os.urandom(16).hex()
         display = sys.modules["IPython.display"].display
         display(forms, raw=True, display_id=self._id, update=not is_new)
@@ -261,12 +260,8 @@ def _running_cell() -> int | None:
     if "IPython.display" not in sys.modules:
         return None
     shell = sys.modules["IPython"].get_ipython()
-    if getattr(shell, "kernel", None) is None:  # IPython in a terminal has none.
-        return None
-    from multiprocessing import parent_process
-
-    # A forked process has a copy of the kernel, which cannot display anything.
-    return None if parent_process() else int(shell.execution_count)
+    # IPython in a terminal has no kernel.
+    return None if getattr(shell, "kernel", None) is None else int(shell.execution_count)
 
 
 @functools.lru_cache(maxsize=1)

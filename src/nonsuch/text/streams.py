@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import os
 import sys
+from contextlib import suppress
 from functools import cached_property
 from typing import TYPE_CHECKING, TextIO
 
@@ -47,7 +48,9 @@ class Stream:
     @property
     def is_tty(self) -> bool:
         """Whether the system calls it a terminal."""
-        return self.file is not None and self.file.isatty()
+        with suppress(AttributeError, ValueError):  # A program's own stream, or a closed one.
+            return self.file is not None and self.file.isatty()
+        return False
 
     @property
     def is_terminal(self) -> bool:

@@ -23,6 +23,11 @@ def format_count(count: int) -> str:
     return f"{count:,}"
 
 
+def format_hashes(count: int) -> str:
+    """`1 hash`, `1,000 hashes`."""
+    return "1 hash" if count == 1 else f"{count:,} hashes"
+
+
 def format_part(done: int, total: int, decimals: int = 1) -> str:
     """How much is done: `99.9%`. It is rounded down, so that only the whole is 100%."""
     steps = 10 ** (2 + decimals)

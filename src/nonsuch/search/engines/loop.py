@@ -80,7 +80,7 @@ class Loop:
 
 def run_beside(
     begin: Callable[[Callable[[R], None]], Coroutine[object, object, T]],
-    observe: Callable[[R], None] | None,
+    observe: Callable[[R], None] | None = None,
 ) -> T:
     """Run a coroutine in a loop of its own, and wait for it, also if this thread runs a loop.
 

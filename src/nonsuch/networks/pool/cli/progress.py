@@ -9,7 +9,7 @@ from nonsuch.cli.terminal import printable
 from nonsuch.networks.pool.facts import Progressed
 from nonsuch.search.progress import how_far
 from nonsuch.text.bars import Bar, State, command_bar
-from nonsuch.text.words import format_count, format_duration, plural
+from nonsuch.text.words import format_duration, format_hashes, plural
 
 
 def format_silence(seconds: float) -> str:
@@ -45,7 +45,7 @@ def job_progress(expected: int | None) -> Iterator[Callable[[Progressed | None, 
 
 def _describe_job(progress: Progressed, expected: int | None) -> State:
     miners = format_miners(progress.miners, progress.silent, progress.unable)
-    details = [miners, f"{format_count(progress.done)} hashes"]
+    details = [miners, format_hashes(progress.done)]
     if progress.nonce is not None:
         details.append(f"best nonce {progress.nonce}")
     state = how_far(progress.done, progress.total, progress.rate, expected, details)
