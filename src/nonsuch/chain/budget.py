@@ -50,7 +50,7 @@ class Budget:
         """Spend `amount` if the budget covers it. Returns whether it did."""
         if self.left(now) < amount:
             return False
-        self._left -= amount
+        self._left -= float(amount)  # NumPy's integers would overflow.
         return True
 
 

@@ -20,7 +20,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable
 from typing import TypeAlias
 
-from nonsuch.errors import LocalError
+from nonsuch.errors import LocalError, whole_number
 
 __all__ = ["BUCKETS", "KEY_BYTES", "NUMBER_MAX", "CandidateIndex", "Candidates"]
 
@@ -66,6 +66,7 @@ class CandidateIndex:
 
     def add(self, keys: Collection[bytes], number: int) -> None:
         """Add these keys with a number. Raises `LocalError` if it is above `NUMBER_MAX`."""
+        number = whole_number(number, "number")
         if not 0 <= number <= NUMBER_MAX:
             raise LocalError(f"an index holds numbers from 0 to {NUMBER_MAX}, not {number}")
         buckets = self._buckets
@@ -80,7 +81,7 @@ class CandidateIndex:
 
     def remove(self, keys: Iterable[bytes], number: int) -> None:
         """Remove these keys with this number. Pairs that were never added are ignored."""
-        tail = number.to_bytes(NUMBER_BYTES, "big")
+        tail = whole_number(number, "number").to_bytes(NUMBER_BYTES, "big")
         for key in keys:
             place = hash(key[:KEY_BYTES]) % BUCKETS
             bucket = self._buckets[place]

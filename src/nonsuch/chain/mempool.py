@@ -16,7 +16,7 @@ from collections.abc import Hashable, Iterable, Iterator
 from itertools import islice
 from typing import ClassVar, Generic, NamedTuple, TypeVar
 
-from nonsuch.errors import RemoteError, shown
+from nonsuch.errors import RemoteError, shown, whole_number
 
 __all__ = ["Mempool", "MempoolFull", "TransactionKnown", "TransactionRefused"]
 
@@ -77,10 +77,11 @@ class Mempool(Generic[K, T]):
 
     def first(self, count: int) -> list[T]:
         """The next `count` transactions for a block, or all if there are fewer."""
-        return list(islice(self, max(0, count)))
+        return list(islice(self, max(0, whole_number(count, "count"))))
 
     def add(self, key: K, transaction: T, size: int) -> None:
         """Add a new transaction at the end. Raises `TransactionKnown` or `MempoolFull`."""
+        size = whole_number(size, "size")
         if key in self._held:
             raise TransactionKnown("the transaction waits already")
         if len(self._held) >= self._count_max:
@@ -110,7 +111,7 @@ class Mempool(Generic[K, T]):
         for key, transaction, size in items:
             if key in self._held or key in returned:
                 continue
-            returned[key] = _Held(transaction, size)
-            self.bytes += size
+            returned[key] = _Held(transaction, whole_number(size, "size"))
+            self.bytes += returned[key].size
         self._held = returned | self._held
         return len(returned)

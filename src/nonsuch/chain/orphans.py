@@ -19,6 +19,7 @@ from typing import Generic, NamedTuple, TypeVar
 import msgspec
 
 from nonsuch.chain.block import Block
+from nonsuch.errors import whole_number
 
 __all__ = ["ORPHAN_LIMITS", "Awaiting", "Orphan", "OrphanLimits", "OrphanPool"]
 
@@ -96,15 +97,16 @@ class OrphanPool(Generic[B]):
     def add(self, block: B, source: int, now: float) -> None:
         """Keep a new block. Then remove blocks that are too old or exceed a limit."""
         self.expire(now)
-        if block.size > self._limits.bytes:
+        size = whole_number(block.size, "a block's size")
+        if size > self._limits.bytes:
             return
         orphan = Orphan(block, source, now)
         self._orphans[block.id] = orphan
         self._by_parent.setdefault(block.parent, {})[block.id] = None
         holder = self._by_source.setdefault(source, _Source())
         holder.orphans[block.id] = orphan
-        holder.bytes += block.size
-        self.bytes += block.size
+        holder.bytes += size
+        self.bytes += size
         self._evict(holder)
 
     def since(self, block_id: bytes) -> float | None:
@@ -133,7 +135,7 @@ class OrphanPool(Generic[B]):
         A parent that waits here itself is not missing, but its own parent is.
         """
         wanted = (each for each in reversed(self._by_parent) if each not in self._orphans)
-        return list(islice(wanted, max(0, limit)))
+        return list(islice(wanted, max(0, whole_number(limit, "limit"))))
 
     def awaiting(self, parent: bytes) -> Awaiting | None:
         """The branch with most work that waits for this parent, or None if no block waits."""
@@ -163,8 +165,8 @@ class OrphanPool(Generic[B]):
     def _remove(self, block_id: bytes) -> Orphan[B]:
         orphan = self._orphans.pop(block_id)
         block, source = orphan.block, self._by_source[orphan.source]
-        self.bytes -= block.size
-        source.bytes -= block.size
+        self.bytes -= int(block.size)
+        source.bytes -= int(block.size)
         del source.orphans[block_id]
         if not source.orphans:
             del self._by_source[orphan.source]
@@ -182,8 +184,8 @@ class OrphanPool(Generic[B]):
         assert set(orphans) == set(by_parent) == set(by_source)
         assert all(self._by_parent.values())
         assert len(orphans) <= limits.count
-        assert self.bytes == sum(each.block.size for each in orphans.values()) <= limits.bytes
+        assert self.bytes == sum(int(each.block.size) for each in orphans.values()) <= limits.bytes
         for number, held in self._by_source.items():
             assert 0 < len(held.orphans) <= limits.per_source
-            assert held.bytes == sum(each.block.size for each in held.orphans.values())
+            assert held.bytes == sum(int(each.block.size) for each in held.orphans.values())
             assert all(each.source == number for each in held.orphans.values())

@@ -20,7 +20,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Protocol
 
-from nonsuch.errors import LocalError
+from nonsuch.errors import LocalError, make_whole, whole_number
 from nonsuch.work.target import Target
 
 __all__ = ["Ancestor", "Asert", "Fixed", "Periodic", "Retarget"]
@@ -83,12 +83,14 @@ class Periodic:
     spacing_seconds: int = 600
 
     def __post_init__(self) -> None:
+        make_whole(self, "period", "spacing_seconds")
         if self.period < 2:
             raise LocalError(f"the period is {self.period} blocks, but must be 2 or more")
         check_positive("a spacing", self.spacing_seconds)
 
     def next_target(self, height: int, ancestor: Callable[[int], Ancestor]) -> Target:
         """The parent's target, except at the start of a period."""
+        height = whole_number(height, "a height")
         if height == 0:
             return compact(self.limit.value, self.limit)
         parent = ancestor(height - 1)
@@ -96,7 +98,7 @@ class Periodic:
             return parent.target
         # There are period - 1 intervals between the first and the last block of a period, not
         # period. Bitcoin has this off-by-one error, and it is part of the consensus.
-        elapsed = parent.timestamp - ancestor(height - self.period).timestamp
+        elapsed = _timestamp(parent) - _timestamp(ancestor(height - self.period))
         span = self.period * self.spacing_seconds
         # In quarters of a second, so that a quarter of any span is a whole number.
         quarters = min(max(CLAMP * elapsed, span), CLAMP * CLAMP * span)
@@ -125,6 +127,8 @@ class Asert:
     half_life_seconds: int = 172_800
 
     def __post_init__(self) -> None:
+        make_whole(self, "anchor_parent_timestamp", "anchor_height")
+        make_whole(self, "spacing_seconds", "half_life_seconds")
         check_positive("a spacing", self.spacing_seconds)
         check_positive("a half life", self.half_life_seconds)
         if self.anchor_height < 0:
@@ -134,15 +138,20 @@ class Asert:
 
     def next_target(self, height: int, ancestor: Callable[[int], Ancestor]) -> Target:
         """The target by the schedule. It reads only the parent."""
+        height = whole_number(height, "a height")
         if height <= self.anchor_height:
             return compact(self.anchor_target.value, self.limit)
-        elapsed = ancestor(height - 1).timestamp - self.anchor_parent_timestamp
+        elapsed = _timestamp(ancestor(height - 1)) - self.anchor_parent_timestamp
         late_seconds = elapsed - self.spacing_seconds * (height - self.anchor_height)
         exponent = _truncated(late_seconds << RADIX_BITS, self.half_life_seconds)
         shifts = min(max(exponent >> RADIX_BITS, -SHIFTS_MAX), SHIFTS_MAX)
         factor = _power_of_two(exponent & (1 << RADIX_BITS) - 1)
         scaled = (self.anchor_target.value * factor << SHIFTS_MAX + shifts) >> SHIFTS_MAX
         return compact(scaled >> RADIX_BITS, self.limit)
+
+
+def _timestamp(block: Ancestor) -> int:
+    return whole_number(block.timestamp, "a timestamp")
 
 
 def _power_of_two(fraction: int) -> int:

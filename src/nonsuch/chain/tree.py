@@ -35,7 +35,7 @@ from nonsuch.basics.recent import Recent
 from nonsuch.chain.block import Block
 from nonsuch.chain.orphans import ORPHAN_LIMITS, OrphanLimits, OrphanPool
 from nonsuch.chain.validation import InvalidBlock
-from nonsuch.errors import LocalError, shown
+from nonsuch.errors import LocalError, plain_number, shown, whole_number
 
 __all__ = [
     "EVICTED_MAX",
@@ -96,7 +96,9 @@ class Entry(Generic[B]):
         height = (parent or missing).height + 1
         # On a single branch these are equal; sharing one object saves memory.
         self.height: int = order if height == order else height
-        self.chainwork: int = block.work + (parent.chainwork if parent else missing.work)
+        self.chainwork: int = plain_number(block.work) + (
+            parent.chainwork if parent else missing.work
+        )
         self.order = order
         # Most entries have one child; it is stored without a tuple to save memory.
         self._followers: Entry[B] | tuple[Entry[B], ...] = ()
@@ -476,6 +478,8 @@ class BlockTree(Generic[B]):
 
     def best(self, height: int) -> Entry[B]:
         """The entry of the best chain at `height`. Raises `LocalError` if there is none."""
+        if type(height) is not int:
+            height = whole_number(height, "a height")
         if not 0 <= height - self.lowest < len(self._best):
             raise LocalError(
                 f"the best chain has {len(self._best)} blocks, but none at height {shown(height)}"
@@ -496,6 +500,7 @@ class BlockTree(Generic[B]):
 
         Raises `LocalError` if `height` is negative or above the entry's.
         """
+        height = whole_number(height, "a height")
         if not 0 <= height <= entry.height:
             raise LocalError(
                 f"a block at height {entry.height} has no ancestor at height {shown(height)}"
@@ -562,7 +567,7 @@ class BlockTree(Generic[B]):
         return self.successors(next(known, self.root), limit)
 
     def _blocks_from(self, start: int, limit: int) -> list[B]:
-        place = start - self.lowest
+        place, limit = start - self.lowest, whole_number(limit, "limit", may_round=True)
         return [each.block for each in self._best[place : place + max(0, limit)]]
 
     def check(self) -> None:

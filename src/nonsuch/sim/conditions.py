@@ -13,7 +13,7 @@ from __future__ import annotations
 import math
 from dataclasses import dataclass, fields
 
-from nonsuch.errors import LocalError
+from nonsuch.errors import LocalError, plain_number
 
 __all__ = ["HOSTILE", "LAN", "PERFECT", "SECOND", "TORTURE", "Conditions"]
 
@@ -59,7 +59,8 @@ class Conditions:
 
     def __post_init__(self) -> None:
         for field in fields(self):
-            value: float = getattr(self, field.name)
+            value: float = plain_number(getattr(self, field.name))
+            object.__setattr__(self, field.name, value)
             if not 0 <= value < math.inf:
                 raise LocalError(f"{field.name} is {value}: it must be finite and at least 0")
             if field.name in _PROBABILITIES and value >= 1:

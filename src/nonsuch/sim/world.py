@@ -26,7 +26,7 @@ from collections.abc import Callable, Mapping, Sequence, Set
 from functools import partial
 from typing import NamedTuple, TypeVar
 
-from nonsuch.errors import LocalError, NonsuchError
+from nonsuch.errors import LocalError, NonsuchError, plain_number, takes_numbers
 from nonsuch.node import Core, Event
 from nonsuch.sim.conditions import LAN, SECOND, Conditions
 from nonsuch.sim.connection import Wires
@@ -74,6 +74,7 @@ class World:
         world.add("m", lambda: Miner(hello, world.new_rng()), …)
     """
 
+    @takes_numbers
     def __init__(
         self,
         seed: int,
@@ -82,7 +83,7 @@ class World:
         sync_seconds_mean: float = 0.004,
         tick_seconds_late_max: float = 0.0,
         observe: Callable[[Told], object] | None = None,
-        events_max: int = EVENTS_MAX,
+        events_max: float = EVENTS_MAX,
         trace_lines: int = 0,
         ranks: Ranks | None = None,
         checks: bool = True,
@@ -118,6 +119,7 @@ class World:
 
     # Nodes.
 
+    @takes_numbers
     def add(
         self,
         name: str,
@@ -218,11 +220,13 @@ class World:
         self.note(name, "move")
         self.network.move(self._node(name).name)
 
+    @takes_numbers
     def set_hash_rate(self, name: str, rate: float) -> None:
         """Let the machine do `rate` hashes per second from now on; 0 pauses its searches."""
         self.note(name, ("hash rate", rate))
         self._node(name).processor.set_rate(rate)
 
+    @takes_numbers
     def set_workers(self, name: str, rates: Sequence[float]) -> None:
         """Let workers search for the machine from now on, one for each hash rate in `rates`.
 
@@ -236,6 +240,7 @@ class World:
         if node.up:
             node.tell_capacity()
 
+    @takes_numbers
     def partition(
         self,
         *sides: Set[str],
@@ -285,7 +290,7 @@ class World:
 
     def at(self, seconds: float, action: Callable[[], object]) -> None:
         """Do this at that time, after everything that was planned for it before."""
-        when = round(seconds * SECOND)
+        when = round(plain_number(seconds) * SECOND)
         if when < self.microseconds:
             raise LocalError(f"{seconds} s has passed: the virtual time is {self.seconds} s")
         self.call_at(when, action)
@@ -297,8 +302,9 @@ class World:
 
     def run(self, until: float) -> None:
         """Run everything that is planned up to this time, inclusive."""
-        self._run(round(until * SECOND), None)
+        self._run(round(plain_number(until) * SECOND), None)
 
+    @takes_numbers
     def run_until(self, condition: Callable[[], bool], limit_seconds: float) -> bool:
         """Run until the condition holds, or for `limit_seconds`, and return whether it holds.
 

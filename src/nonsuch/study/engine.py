@@ -17,7 +17,7 @@ from heapq import heappop, heappush
 from itertools import accumulate, count
 from types import MappingProxyType
 
-from nonsuch.errors import LocalError
+from nonsuch.errors import LocalError, takes_numbers
 from nonsuch.sim.sealed import Fault
 from nonsuch.study.blocks import Blocks
 from nonsuch.study.network import Network
@@ -47,6 +47,7 @@ def share_of(node: int, weights: Sequence[float], nodes: int) -> float:
     return weights[node] / total
 
 
+@takes_numbers
 def play(
     finds: Iterable[Find],
     network: Network,

@@ -10,7 +10,7 @@ from abc import ABC, abstractmethod
 from collections.abc import Callable, Mapping, Sequence
 from typing import Literal, NamedTuple
 
-from nonsuch.errors import LocalError
+from nonsuch.errors import LocalError, plain_number
 
 Value = int | float | str
 
@@ -67,7 +67,8 @@ class Parameter(NamedTuple):
     @property
     def usual(self) -> tuple[Value, ...]:
         """The values that an experiment plays if the reader chooses none."""
-        return self.default if isinstance(self.default, tuple) else (self.default,)
+        values = self.default if isinstance(self.default, tuple) else (self.default,)
+        return tuple(map(plain_number, values))
 
 
 class Measure(NamedTuple):

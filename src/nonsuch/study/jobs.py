@@ -7,8 +7,8 @@ import time
 from collections.abc import Callable, Iterator, Sequence
 from typing import NamedTuple, TypeAlias
 
-from nonsuch.errors import LocalError
-from nonsuch.study.experiment import Experiment, Point, Ratio, Run
+from nonsuch.errors import LocalError, plain_number
+from nonsuch.study.experiment import Experiment, Luck, Point, Ratio, Run
 from nonsuch.text.scripts import Mistake, mistake_of
 
 
@@ -64,7 +64,7 @@ def play_task(jobs: Sequence[Job], task: Task) -> Sent:
 
 
 def _normalized(run: Run, experiment: Experiment) -> Run:
-    """The run with the measures of the experiment, in their order."""
+    """The run with the measures of the experiment, in their order, and with plain numbers."""
     if not isinstance(run, Run):
         raise LocalError(f"{experiment.name}.run must return a Run, not {run!r:.60}")
     names = [measure.name for measure in experiment.measures]
@@ -77,7 +77,9 @@ def _normalized(run: Run, experiment: Experiment) -> Run:
                 f"the measure {name!r} must be a Ratio of two finite numbers, such as"
                 f" Ratio(3, 10), not {ratio!r:.60}"
             )
-    return run._replace(measures=measures)
+    plain = {name: Ratio(*map(plain_number, ratio)) for name, ratio in measures.items()}
+    luck = run.luck and Luck(*map(plain_number, run.luck))
+    return Run(plain, plain_number(run.blocks), luck)
 
 
 def _is_ratio(measured: object) -> bool:

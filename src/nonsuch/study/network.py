@@ -13,7 +13,7 @@ from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from functools import cached_property
 from heapq import heappop, heappush
 
-from nonsuch.errors import LocalError
+from nonsuch.errors import LocalError, takes_numbers, whole_number
 from nonsuch.scenarios.plans import neighbours
 from nonsuch.study.plan import stream
 
@@ -86,6 +86,7 @@ class Network(ABC):
         return best
 
     @staticmethod
+    @takes_numbers
     def complete(nodes: int, delay: float) -> Network:
         """Every node is linked to every other, with the same delay in seconds."""
         _check_delay(delay)
@@ -98,6 +99,7 @@ class Network(ABC):
         return _Meshed(nodes, row, delay)
 
     @staticmethod
+    @takes_numbers
     def with_gamma(miners: int, gamma: float, delay: float) -> Network:
         """Node 0 is an attacker, which wins a race of two equal blocks at a part `gamma` of miners.
 
@@ -120,6 +122,7 @@ class Network(ABC):
         return _Meshed(miners + 1, row, 2 * delay)
 
     @staticmethod
+    @takes_numbers
     def random(
         seed: int,
         nodes: int,
@@ -149,11 +152,16 @@ class Network(ABC):
         return _Linked(known, known)
 
     @staticmethod
+    @takes_numbers
     def from_links(nodes: int, delays: Mapping[tuple[int, int], float]) -> Network:
         """Links by their two ends, with a delay in seconds each.
 
         A link for which only one direction is given has the same delay in the other.
         """
+        delays = {
+            (whole_number(one, "a node"), whole_number(other, "a node")): float(delay)
+            for (one, other), delay in delays.items()
+        }
         out: Links = [[] for _ in range(nodes)]
         back: Links = [[] for _ in range(nodes)]
         for one, other in dict.fromkeys((*delays, *((b, a) for a, b in delays))):
@@ -166,6 +174,7 @@ class Network(ABC):
         return _Linked(out, back)
 
     @staticmethod
+    @takes_numbers
     def from_rows(
         function: Callable[[int], Sequence[float]], nodes: int, horizon: float
     ) -> Network:

@@ -14,7 +14,7 @@ from collections.abc import Iterator, Sequence
 from itertools import accumulate
 from typing import NamedTuple
 
-from nonsuch.errors import LocalError
+from nonsuch.errors import LocalError, takes_numbers
 
 
 class Find(NamedTuple):
@@ -24,11 +24,13 @@ class Find(NamedTuple):
     node: int
 
 
+@takes_numbers
 def stream(seed: int, name: str) -> random.Random:
     """The random numbers of one use. A new use does not change those of the others."""
     return random.Random(f"{seed} {name}")
 
 
+@takes_numbers
 def finds(seed: int, blocks: int, interval: float, weights: Sequence[float]) -> Iterator[Find]:
     """Draw who finds each of `blocks` blocks, one every `interval` seconds on average.
 

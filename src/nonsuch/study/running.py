@@ -11,7 +11,7 @@ import math
 from collections.abc import Callable, Iterator, Sequence
 from typing import TYPE_CHECKING, NamedTuple
 
-from nonsuch.errors import LocalError
+from nonsuch.errors import LocalError, takes_numbers
 from nonsuch.study.code import code_hash
 from nonsuch.study.experiment import Experiment, Run
 from nonsuch.study.finding import experiment_of, with_blocks, with_own
@@ -118,6 +118,7 @@ def run(
     return Results.of(results)
 
 
+@takes_numbers
 def play(
     jobs: Sequence[Job],
     *,

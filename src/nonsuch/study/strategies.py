@@ -11,7 +11,7 @@ from __future__ import annotations
 import random
 from collections.abc import Callable, Iterable
 
-from nonsuch.errors import LocalError
+from nonsuch.errors import LocalError, takes_numbers
 from nonsuch.study.blocks import Blocks
 from nonsuch.study.optimal import best_policy
 
@@ -138,6 +138,7 @@ class Stubborn(Selfish):
     again. Without any of these it does the same as `Selfish`.
     """
 
+    @takes_numbers
     def __init__(self, *, lead: bool = False, fork: bool = False, trail: int = 0) -> None:
         if trail < 0:
             raise LocalError(f"trail is {trail}, but it must be at least 0")
@@ -196,6 +197,7 @@ class Optimal(Stubborn):
     miners continues the attacker's block in a race. Blocks must need almost no time.
     """
 
+    @takes_numbers
     def __init__(self, gamma: float) -> None:
         super().__init__()
         self.gamma = gamma
@@ -241,6 +243,7 @@ class DoubleSpend(Strategy):
     `is_open` says whether there is another one.
     """
 
+    @takes_numbers
     def __init__(self, confirmations: int, give_up: int = 60) -> None:
         if confirmations < 1 or give_up < 1:
             raise LocalError("a double spend needs at least 1 confirmation and 1 block to give up")

@@ -11,6 +11,7 @@ from collections.abc import Callable
 from functools import lru_cache
 from itertools import accumulate, count, takewhile
 
+from nonsuch.errors import takes_numbers
 from nonsuch.study.optimal import best_policy, lead_lengths
 
 NEGLIGIBLE = 1e-30
@@ -19,6 +20,7 @@ NEGLIGIBLE = 1e-30
 # Stale blocks.
 
 
+@takes_numbers
 def stale(miners: float, delay: float) -> float:
     """The part of all blocks that is not in the chain, for equal miners that are all linked.
 
@@ -31,6 +33,7 @@ def stale(miners: float, delay: float) -> float:
     return (1 - one) * (delay / (1 + delay) - one * (1 - 2 * one) * delay**3 / 6 / damping)
 
 
+@takes_numbers
 def lost(share: float, squares: float, delay: float) -> float:
     """The part of a miner's own blocks that is stale.
 
@@ -41,6 +44,7 @@ def lost(share: float, squares: float, delay: float) -> float:
     return delay * ((1 - share) ** 2 + squares - share**2)
 
 
+@takes_numbers
 def paid(share: float, squares: float, delay: float) -> float:
     """A miner's part of the chain, divided by its share, with the conditions of `lost`."""
     return (1 - lost(share, squares, delay)) / (1 - delay * (1 - squares))
@@ -49,6 +53,7 @@ def paid(share: float, squares: float, delay: float) -> float:
 # Selfish mining.
 
 
+@takes_numbers
 def selfish(share: float, gamma: float) -> float:
     """A selfish miner's part of the chain (Eyal and Sirer 2014, equation 8).
 
@@ -60,6 +65,7 @@ def selfish(share: float, gamma: float) -> float:
     return gain / (1 - share * (1 + (2 - share) * share))
 
 
+@takes_numbers
 def selfish_growth(share: float) -> float:
     """Blocks that the chain gains for each block found, if one miner is selfish.
 
@@ -69,12 +75,14 @@ def selfish_growth(share: float) -> float:
     return (1 - share * (1 + (2 - share) * share)) / (1 - 4 * share**2 + 2 * share**3)
 
 
+@takes_numbers
 def selfish_threshold(gamma: float) -> float:
     """The share above which selfish mining pays (Eyal and Sirer 2014, equation 9)."""
     return (1 - gamma) / (3 - 2 * gamma)
 
 
-def reorganisations(share: float, gamma: float, depth: int, miners: int) -> float:
+@takes_numbers
+def reorganisations(share: float, gamma: float, depth: int, miners: float) -> float:
     """Reorganisations of `depth` blocks or more for each block found, if one miner is selfish.
 
     A node hears honest blocks first. Of `miners` equal honest miners, the part `gamma` hears the
@@ -95,6 +103,7 @@ def reorganisations(share: float, gamma: float, depth: int, miners: int) -> floa
 
 
 @lru_cache(maxsize=1_000)
+@takes_numbers
 def optimal(share: float, gamma: float) -> float:
     """The largest part of the chain that any strategy can get (Sapirshtein and others 2016)."""
     return best_policy(share, gamma).revenue
@@ -103,6 +112,7 @@ def optimal(share: float, gamma: float) -> float:
 # Double spends.
 
 
+@takes_numbers
 def double_spend(share: float, confirmations: int) -> float:
     """The chance that a payment is replaced after `confirmations` blocks (Rosenfeld 2014).
 
@@ -120,6 +130,7 @@ def double_spend(share: float, confirmations: int) -> float:
     return max(0.0, 1 - total)
 
 
+@takes_numbers
 def nakamoto(share: float, confirmations: int) -> float:
     """The approximation of this chance in Bitcoin's paper (Nakamoto 2008, section 11).
 
@@ -141,6 +152,7 @@ def confirmations_for(chance: Callable[[float, int], float], share: float, risk:
 # Counts of blocks.
 
 
+@takes_numbers
 def poisson(mean: float) -> list[float]:
     """The chances of 0, 1, 2, … blocks in a time in which `mean` are expected.
 
@@ -153,6 +165,7 @@ def poisson(mean: float) -> list[float]:
     return [math.exp(blocks * log - mean - math.lgamma(blocks + 1)) for blocks in range(end)]
 
 
+@takes_numbers
 def both_find(one: float, other: float) -> float:
     """The expected smaller one of two counts of blocks, where `one` and `other` are expected.
 
@@ -161,6 +174,7 @@ def both_find(one: float, other: float) -> float:
     return math.fsum(a * b for a, b in zip(_at_least(one), _at_least(other), strict=False))
 
 
+@takes_numbers
 def chance_longer(one: float, other: float) -> float:
     """The chance that the first part finds more blocks than the other."""
     return math.fsum(a * b for a, b in zip(_at_least(one), poisson(other), strict=False))
@@ -174,6 +188,7 @@ def _at_least(mean: float) -> list[float]:
 # Propagation.
 
 
+@takes_numbers
 def spread(nodes: int, reached: int) -> float:
     """How long a block needs to `reached` other nodes, in mean delays of a link.
 
@@ -183,6 +198,7 @@ def spread(nodes: int, reached: int) -> float:
     return math.fsum(1 / (have * (nodes - have)) for have in range(1, reached + 1))
 
 
+@takes_numbers
 def spread_mean(nodes: int) -> float:
     """The mean time of a block to another node, with the same conditions: H(n - 1) / (n - 1)."""
     return math.fsum(1 / have for have in range(1, nodes)) / (nodes - 1)
@@ -191,6 +207,7 @@ def spread_mean(nodes: int) -> float:
 # Difficulty.
 
 
+@takes_numbers
 def retarget_mean(period: int = 2016) -> float:
     """The long-run mean interval of Bitcoin's rule, in intended intervals.
 
@@ -200,6 +217,7 @@ def retarget_mean(period: int = 2016) -> float:
     return period / (period - 2)
 
 
+@takes_numbers
 def bitcoin_ahead(step: float, periods: int, period: int = 2016) -> float:
     """Blocks ahead of the schedule if the hash rate is multiplied by `step` as a period begins.
 
