@@ -150,8 +150,8 @@ def forbidden(module: str, home: str, name: str) -> str:
 
 def forbidden_ours(module: str, home: str, name: str) -> str:
     area = area_of(name)
-    if module == "nonsuch.work.ranges":
-        return "work/ranges.py imports nothing of ours"
+    if module == "nonsuch.work.ranges" and area != "errors":
+        return "work/ranges.py imports nothing of ours but errors"
     ours, theirs = owner_of(module), owner_of(name)
     knows = home in (FACADE, "faces", "samples") or (home, theirs) == ("play", "study")
     if ours not in ("", "study") and theirs not in ("", "study", ours):
@@ -318,7 +318,6 @@ print(*sys.modules.keys() - before)
         ("nonsuch.fleets.liar", "import nonsuch.networks.pool.fleets", "through the registry"),
         ("nonsuch.scenarios.base", "from nonsuch.networks import pool", "through the registry"),
         ("nonsuch.web.api", "import nonsuch.study.web.rows", "through the registry"),
-        ("nonsuch.work.ranges", "from nonsuch.errors import LocalError", "nothing of ours"),
         ("nonsuch.work.ranges", "from .target import Target", "nothing of ours"),
         (
             "nonsuch.protocols.frames",

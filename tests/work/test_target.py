@@ -82,7 +82,7 @@ def test_an_absurd_target_is_refused_without_printing_it() -> None:
 
 @pytest.mark.parametrize("value", [True, 1.5, "1", None])
 def test_a_target_that_is_no_whole_number_is_refused(value: int) -> None:
-    with pytest.raises(LocalError, match=f"a target is a whole number, not {value!r}"):
+    with pytest.raises(LocalError, match=f"a target must be a whole number, not {value!r}"):
         Target(value)
 
 

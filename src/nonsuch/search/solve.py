@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import NamedTuple, SupportsIndex
+from typing import NamedTuple
 
-from nonsuch.errors import LocalError, shown
+from nonsuch.errors import LocalError, shown, whole_number
 from nonsuch.search.progress import Progress
 from nonsuch.search.searcher import search
 from nonsuch.work.goals import First, Goal, Lowest
@@ -50,13 +50,9 @@ def first_question(
 
 def whole_nonce(value: object, what: str) -> int:
     """An end of a range; `1e6` is one too. Raises `LocalError` for what is not a whole number."""
-    if isinstance(value, int) or (isinstance(value, float) and value.is_integer()):
-        return int(value)
-    if isinstance(value, SupportsIndex):  # such as NumPy's integers; this test is slow
-        return int(value)
     if isinstance(value, Target):
         raise LocalError(f"{what} must be a nonce, not a target: write first(message, target)")
-    raise LocalError(f"{what} must be a whole number such as 1_000_000, not {value!r:.40}")
+    return whole_number(value, what, may_round=True)
 
 
 def solve(

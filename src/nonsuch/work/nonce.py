@@ -13,10 +13,10 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass
-from operator import index
+from itertools import repeat
 from typing import Literal
 
-from nonsuch.errors import LocalError, shown
+from nonsuch.errors import LocalError, make_whole, shown, whole_number
 
 NONCE_COUNT_MAX = 2**64
 """No network here has a nonce of more than 64 bits (LiteMiner's is a Go uint64)."""
@@ -44,13 +44,11 @@ class Decimal:
 
     def encode(self, nonce: int) -> bytes:
         """1 to 20 ASCII digits. Raises `LocalError` unless 0 <= nonce < 2**64."""
-        _check_nonce(nonce, self.count)
-        return b"%d" % nonce
+        return b"%d" % _nonce(nonce, self.count)
 
     def encode_all(self, nonces: Sequence[int]) -> list[bytes]:
         """`encode` of each, which must ascend, in a third of the time."""
-        _check_nonces(nonces, self.count)
-        return [b"%d" % nonce for nonce in nonces]
+        return [b"%d" % nonce for nonce in _nonces(nonces, self.count)]
 
 
 @dataclass(frozen=True, slots=True)
@@ -60,8 +58,11 @@ class Hex:
     width: int
 
     def __post_init__(self) -> None:
+        make_whole(self, "width")
         if self.width not in range(1, HEX_WIDTH_MAX + 1):
-            raise LocalError(f"a hex nonce has 1 to {HEX_WIDTH_MAX} digits, not {self.width!r:.40}")
+            raise LocalError(
+                f"a hex nonce has 1 to {HEX_WIDTH_MAX} digits, not {shown(self.width)}"
+            )
 
     @property
     def count(self) -> int:
@@ -70,14 +71,12 @@ class Hex:
 
     def encode(self, nonce: int) -> bytes:
         """Exactly `width` ASCII digits. Raises `LocalError` unless 0 <= nonce < `count`."""
-        _check_nonce(nonce, self.count)
-        return b"%0*x" % (self.width, nonce)
+        return b"%0*x" % (self.width, _nonce(nonce, self.count))
 
     def encode_all(self, nonces: Sequence[int]) -> list[bytes]:
         """`encode` of each, which must ascend, in a third of the time."""
-        _check_nonces(nonces, self.count)
         form = b"%%0%dx" % self.width
-        return [form % nonce for nonce in nonces]
+        return [form % nonce for nonce in _nonces(nonces, self.count)]
 
 
 @dataclass(frozen=True, slots=True)
@@ -88,6 +87,8 @@ class Raw:
     order: Literal["big", "little"]
 
     def __post_init__(self) -> None:
+        if type(self.size) is not int:
+            make_whole(self, "size")
         if not 1 <= self.size <= RAW_SIZE_MAX:
             raise LocalError(f"a raw nonce has 1 to {RAW_SIZE_MAX} bytes, not {self.size}")
         if self.order not in ("big", "little"):
@@ -100,14 +101,12 @@ class Raw:
 
     def encode(self, nonce: int) -> bytes:
         """Exactly `size` bytes. Raises `LocalError` unless 0 <= nonce < 256**size."""
-        _check_nonce(nonce, self.count)
-        return nonce.to_bytes(self.size, self.order)
+        return _nonce(nonce, self.count).to_bytes(self.size, self.order)
 
     def encode_all(self, nonces: Sequence[int]) -> list[bytes]:
         """`encode` of each, which must ascend, in a third of the time."""
-        _check_nonces(nonces, self.count)
         size, order = self.size, self.order
-        return [nonce.to_bytes(size, order) for nonce in nonces]
+        return [nonce.to_bytes(size, order) for nonce in _nonces(nonces, self.count)]
 
 
 @dataclass(frozen=True, slots=True)
@@ -122,7 +121,7 @@ class SquareDifference:
     previous: int
 
     def __post_init__(self) -> None:
-        _check_nonce(self.previous, NONCE_COUNT_MAX)
+        object.__setattr__(self, "previous", _nonce(self.previous, NONCE_COUNT_MAX))
 
     @property
     def count(self) -> int:
@@ -131,14 +130,13 @@ class SquareDifference:
 
     def encode(self, nonce: int) -> bytes:
         """Up to 40 ASCII bytes. Raises `LocalError` unless 0 <= nonce < 2**64."""
-        _check_nonce(nonce, self.count)
+        nonce = _nonce(nonce, self.count)
         return b"%d" % (nonce * nonce - self.previous * self.previous)
 
     def encode_all(self, nonces: Sequence[int]) -> list[bytes]:
         """`encode` of each, which must ascend, in a third of the time."""
-        _check_nonces(nonces, self.count)
         square = self.previous * self.previous
-        return [b"%d" % (nonce * nonce - square) for nonce in nonces]
+        return [b"%d" % (nonce * nonce - square) for nonce in _nonces(nonces, self.count)]
 
 
 @dataclass(frozen=True, slots=True)
@@ -180,13 +178,12 @@ class Versions:
 
     def encode(self, nonce: int) -> bytes:
         """The 80 bytes. Raises `LocalError` unless 0 <= nonce < 4 * 2**32."""
-        _check_nonce(nonce, self.count)
-        version, own = self.split(nonce)
+        version, own = self.split(_nonce(nonce, self.count))
         return self.FIELD.encode(version) + self.middle + self.FIELD.encode(own)
 
     def encode_all(self, nonces: Sequence[int]) -> list[bytes]:
         """`encode` of each, which must ascend, in a third of the time."""
-        _check_nonces(nonces, self.count)
+        nonces = _nonces(nonces, self.count)
         prefixes, count = self.prefixes, VERSION_COUNT
         return [prefixes[n % count] + (n // count).to_bytes(4, "little") for n in nonces]
 
@@ -195,21 +192,25 @@ Positional = Decimal | Hex | Raw
 NonceEncoding = Decimal | Hex | Raw | SquareDifference | Versions
 
 
-def _check_nonces(nonces: Sequence[int], count: int) -> None:
-    """Of nonces that ascend the first and the last say it for all."""
-    if nonces:
-        _check_nonce(nonces[0], count)
-        _check_nonce(nonces[-1], count)
+def _nonces(nonces: Sequence[int], count: int) -> Sequence[int]:
+    """The nonces as plain numbers. Of a range, all fit if the first and the last do."""
+    if type(nonces) is range:
+        if nonces:
+            _nonce(nonces[0], count)
+            _nonce(nonces[-1], count)
+        return nonces
+    nonces = tuple(nonces)
+    for each in nonces:
+        if type(each) is not int or not 0 <= each < count:
+            return list(map(_nonce, nonces, repeat(count)))
+    return nonces
 
 
-def _check_nonce(nonce: int, count: int) -> None:
-    try:
-        fits = 0 <= index(nonce) < count
-    except TypeError:
-        raise LocalError(
-            f"a nonce must be a whole number, not {nonce!r:.40}: write int(…)"
-        ) from None
-    if not fits:
+def _nonce(nonce: int, count: int) -> int:
+    if type(nonce) is not int:
+        nonce = whole_number(nonce, "a nonce")
+    if not 0 <= nonce < count:
         raise LocalError(
             f"nonce {shown(nonce)} is outside [0, {count - 1}], all that its field can hold"
         )
+    return nonce

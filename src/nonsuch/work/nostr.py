@@ -14,7 +14,7 @@ import re
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
 
-from nonsuch.errors import LocalError
+from nonsuch.errors import LocalError, plain_number
 from nonsuch.work.puzzle import Proof, Puzzle
 from nonsuch.work.target import ZERO_BITS_MAX, Target
 
@@ -152,6 +152,8 @@ def _checked(event: Event) -> _Checked:
             f"a Nostr event is one JSON object with {', '.join(_FORMS)}, not {fields!r:.40}"
         )
     fields = {**fields, "tags": fields.get("tags", [])}
+    if not isinstance(event, str | bytes):  # In JSON, a relay may refuse `1.0` for 1.
+        fields |= {name: _whole(fields[name]) for name in ("created_at", "kind") if name in fields}
     for name, form in _FORMS.items():
         if name not in fields:
             raise LocalError(f'the event has no "{name}": add {form}')
@@ -161,6 +163,12 @@ def _checked(event: Event) -> _Checked:
     place = next((place for place, tag in enumerate(tags) if tag[:1] == [_TAG]), len(tags))
     values = tags[place][1:] if place < len(tags) else []
     return _Checked(fields, tags[:place], values, tags[place + 1 :])
+
+
+def _whole(value: object) -> object:
+    """A whole number as an `int`. `_is_valid` refuses all else, with the field's own advice."""
+    number = plain_number(value)
+    return int(number) if isinstance(number, float) and number.is_integer() else number
 
 
 def _unwrapped(message: object) -> object:

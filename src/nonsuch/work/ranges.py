@@ -25,6 +25,8 @@ from __future__ import annotations
 from bisect import bisect_left, bisect_right
 from collections.abc import Iterable, Iterator
 
+from nonsuch.errors import whole_number
+
 
 class RangeSet:
     """A mutable set of integers, made from ranges and given back as ranges, ascending.
@@ -46,7 +48,7 @@ class RangeSet:
 
     def add(self, start: int, stop: int) -> None:
         """Put every number of [start, stop) into the set. O(log n + k), k ranges merged."""
-        _check(start, stop)
+        start, stop = _ends(start, stop)
         if start == stop:
             return
         first = bisect_left(self._stops, start)  # the first that ends at start or after it: touches
@@ -59,7 +61,7 @@ class RangeSet:
 
     def remove(self, start: int, stop: int) -> None:
         """Take every number of [start, stop) out, if it is in. O(log n + k), k ranges cut."""
-        _check(start, stop)
+        start, stop = _ends(start, stop)
         if start == stop:
             return
         first = bisect_right(self._stops, start)  # the first with a number at start or after it
@@ -77,6 +79,7 @@ class RangeSet:
         None when the set is empty. This is how a shard is cut from the free nonces. O(log n).
         Raises `ValueError` where `count` is below 1.
         """
+        count = whole_number(count, "count", may_round=True)
         if count < 1:
             raise ValueError(f"take 1 number or more, not {count}")
         if not self._starts:
@@ -87,7 +90,7 @@ class RangeSet:
 
     def covers(self, start: int, stop: int) -> bool:
         """Whether every number of [start, stop) is in the set. O(log n)."""
-        _check(start, stop)
+        start, stop = _ends(start, stop)
         if start == stop:
             return True
         found = self._find(start)
@@ -99,7 +102,7 @@ class RangeSet:
 
         The set may be changed between one gap and the next: each is looked up when it is asked for.
         """
-        _check(start, stop)  # now, not when the first gap is asked for
+        start, stop = _ends(start, stop)  # now, not when the first gap is asked for
         return self._gaps(start, stop)
 
     def _gaps(self, start: int, stop: int) -> Iterator[range]:
@@ -124,7 +127,10 @@ class RangeSet:
 
     def __contains__(self, number: int) -> bool:
         """O(log n)."""
-        return self.covers(number, number + 1)
+        if type(number) is not int:
+            number = whole_number(number, "a number of the set")
+        found = self._find(number)
+        return found < len(self._starts) and self._starts[found] <= number
 
     def __iter__(self) -> Iterator[range]:
         """The ranges, ascending. Do not change the set while it is iterated over."""
@@ -148,6 +154,10 @@ class RangeSet:
         return f"RangeSet({list(self)})"
 
 
-def _check(start: int, stop: int) -> None:
+def _ends(start: int, stop: int) -> tuple[int, int]:
+    if type(start) is not int or type(stop) is not int:
+        start = whole_number(start, "start", may_round=True)
+        stop = whole_number(stop, "stop", may_round=True)
     if start > stop:
         raise ValueError(f"a range ends at its start or after it; [{start}, {stop}) does not")
+    return start, stop
