@@ -67,6 +67,7 @@ MAY_IMPORT = {
 BELOW = set(MAY_IMPORT)
 MAY_IMPORT |= {"web": BELOW, "fleets": BELOW | {"web"}}
 MAY_IMPORT |= {"cli": BELOW | {"web", "fleets"}, "faces": BELOW | {"cli"}, "__main__": {"cli"}}
+MAY_IMPORT[FACADE] |= {"fleets"}  # lazily, for `Simulation`
 MAY_IMPORT |= {"samples": BELOW | {"cli"}}
 MAY_IMPORT |= {"play": {"fleets", "web", "study", "scenarios", "registry", "text", "errors"}}
 

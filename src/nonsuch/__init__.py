@@ -9,7 +9,7 @@ A `Puzzle` says what is hashed, a `Target` how low the hash must be, and a `Proo
 its puzzle and its hash. `solve` finds the lowest hash of a range, `first` the first nonce that
 meets a target, and `search` does either with all options. `solve_async`, `first_async` and
 `search_async` are the same functions for asyncio. `submit` and `submit_async` let a pool search.
-`stamp` makes a Hashcash stamp.
+`stamp` makes a Hashcash stamp, and a `Simulation` is a whole network in virtual time.
 """
 
 from __future__ import annotations
@@ -35,6 +35,7 @@ from nonsuch.work.ranges import RangeSet
 from nonsuch.work.target import Target
 
 if TYPE_CHECKING:
+    from nonsuch.fleets.stepped import Simulation
     from nonsuch.live.solving import first_async, search_async, solve_async
     from nonsuch.networks.pool.submitting import submit, submit_async
     from nonsuch.search.halt import Halt
@@ -63,6 +64,7 @@ __all__ = [
     "Raw",
     "RemoteError",
     "Shares",
+    "Simulation",
     "SquareDifference",
     "Target",
     "first",
@@ -81,6 +83,7 @@ _LATER = {
     "Halt": "nonsuch.search.halt",
     "Outcome": "nonsuch.search.searcher",
     "Progress": "nonsuch.search.progress",
+    "Simulation": "nonsuch.fleets.stepped",
     "first": "nonsuch.search.solve",
     "first_async": "nonsuch.live.solving",
     "search": "nonsuch.search.searcher",

@@ -20,6 +20,7 @@ from functools import partial
 from pathlib import Path
 from typing import ClassVar
 
+from nonsuch import registry
 from nonsuch.errors import LocalError
 from nonsuch.fleets.controlled import Controlled, Meanwhile, refusals_ignored
 from nonsuch.fleets.message_counts import Passed
@@ -144,6 +145,7 @@ class SimulatedFleet(Controlled):
     A network's own class has a `plan` and the method `core`. In it, `world` is the simulation,
     `liars` has the names of the members that should lie, and `target` is a target with which all
     members together find a block as often as the plan says. They do `hashes` hashes a second.
+    If given, `rate` is the hash rate of an average member, and `delay` the mean delay of messages.
 
     Raises `LocalError` if `nodes` or `speed` is out of range.
     """
@@ -164,6 +166,8 @@ class SimulatedFleet(Controlled):
         control: bool = False,
         traffic: bool = True,
         hear: Callable[[Observation], None] | None = None,
+        rate: float | None = None,
+        delay: float | None = None,
     ) -> None:
         plan = self.plan
         if not SPEED_MIN <= speed <= SPEED_MAX:
@@ -183,6 +187,8 @@ class SimulatedFleet(Controlled):
         )
         self.nodes = nodes
         conditions = WAN if plan.mesh else LAN
+        if delay is not None:
+            conditions = Conditions(delay_seconds_min=delay / 10, delay_seconds_mean=delay)
         self.world = _World(seed, conditions, self.hear, self.less_often(ADVANCED_SECONDS))
         coming = Members(plan, nodes, self.world.rng, spare=max(SPARE_MIN, nodes // 10))
         super().__init__(
@@ -195,7 +201,7 @@ class SimulatedFleet(Controlled):
         )
         self._seed = seed
         self._speed = speed
-        self.hashes = min(nodes * RATE_MAX, HASHES / speed)
+        self.hashes = min(nodes * RATE_MAX, HASHES / speed) if rate is None else nodes * rate
         self.target = Target.from_work(max(2, int(self.hashes * plan.block.virtual)))
         self._scale = 1.0
         self._own: OwnNode | None = None
@@ -203,6 +209,15 @@ class SimulatedFleet(Controlled):
         self._describe(title=self._title(nodes))
         self._known: set[str] = set()
         self._step = min(1.0, speed * SLICE_SECONDS)
+
+    @staticmethod
+    def of(name: str) -> type[SimulatedFleet]:
+        """The class of the network with this name. Raises `LocalError` if there is none."""
+        network = registry.find(name)
+        if not network.simulated:
+            names = ", ".join(name for name, each in registry.networks() if each.simulated)
+            raise LocalError(f"{name[:80]!r} has no simulation: choose from {names}")
+        return network.load_class(network.simulated, SimulatedFleet)  # type: ignore[type-abstract]
 
     # What a network adds, and what it may use for that.
 

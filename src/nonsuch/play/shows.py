@@ -6,7 +6,6 @@ from collections.abc import Awaitable, Callable, Mapping
 from pathlib import Path
 from typing import NamedTuple
 
-from nonsuch import registry
 from nonsuch.errors import LocalError
 from nonsuch.text.quantities import parse_decimal, parse_number
 from nonsuch.web.feed import Feed
@@ -40,10 +39,7 @@ async def network_show(name: str, given: Mapping[str, str], own: Path | None) ->
     """Start a network as `up --sim --control` does. `own` is the file of a person's own node."""
     from nonsuch.fleets.simulated import SimulatedFleet  # A study does not need it.
 
-    network = registry.find(name)
-    if not network.simulated:
-        raise LocalError(f"{name[:80]!r} has no simulation: choose a network from the menu")
-    kind = network.load_class(network.simulated, SimulatedFleet)  # type: ignore[type-abstract]
+    kind = SimulatedFleet.of(name)
     speed = min(SPEED_MAX, (kind.plan.block.virtual or kind.plan.traffic.virtual) / STEP_SECONDS)
     usual = {
         "nodes": Setting(str(USUAL_NODES), "Number of miners, peers or agents"),

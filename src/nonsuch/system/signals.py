@@ -9,6 +9,7 @@ import contextlib
 import os
 import signal
 import sys
+import threading
 from collections.abc import Callable, Iterable, Iterator
 
 ENDING = (signal.SIGINT, signal.SIGTERM)
@@ -42,6 +43,30 @@ def blocked(numbers: Iterable[int]) -> Iterator[None]:
             yield
         finally:
             signal.pthread_sigmask(signal.SIG_SETMASK, before)
+
+
+@contextlib.contextmanager
+def interrupt_postponed() -> Iterator[list[int]]:
+    """Note the first Ctrl-C in the list, and let it take effect after the block; a second at once.
+
+    Only the main thread gets signals: in other threads the list stays empty.
+    """
+    received: list[int] = []
+
+    def note(number: int) -> None:
+        received.append(number)
+        restore()
+
+    if threading.current_thread() is not threading.main_thread():
+        yield received
+        return
+    restore = handle(signal.SIGINT, note)
+    try:
+        yield received
+    finally:
+        restore()
+    if received:
+        signal.raise_signal(signal.SIGINT)
 
 
 def terminate_self() -> None:

@@ -6,7 +6,7 @@ light colour as an attribute, and a class that gives it the dark one:
     t b h q    the fill of a text: usual, bold, heading, quiet
     g a        the stroke of a grid line and of an axis
     s0 f0 …    the stroke and the fill of `LIGHT[0]` …
-    p          the fill of the page
+    p          the fill of the page, and of a text on a colour
 
 `figures.py` says which elements and attributes a PDF or PNG file can have.
 """
@@ -28,7 +28,7 @@ DARK = ("#4b93f0", "#ffcb31", "#a4fce7", "#e07a2a", "#c38b94", "#4bd0ff", "#9aae
 GRID = 'class="g" stroke="#e0dfd9"'
 AXIS = 'class="a" stroke="#8b8b84"'
 
-FILLS = {"q": "#5b5f66", "h": "#1d2025", "b": "#1d2025", "t": "#1d2025"}
+FILLS = {"q": "#5b5f66", "h": "#1d2025", "b": "#1d2025", "t": "#1d2025", "p": "#ffffff"}
 _WEIGHTS = {"h": ' font-weight="600" font-size="13"', "b": ' font-weight="600"'}
 
 
@@ -63,3 +63,16 @@ def label(x: float, y: float, text: str, kind: str, anchor: str = "start") -> st
         f'<text class="{kind}" fill="{FILLS[kind]}" x="{x:.1f}" y="{y:.1f}"'
         f' text-anchor="{anchor}"{_WEIGHTS.get(kind, "")}>{markup(text)}</text>'
     )
+
+
+def filled(number: int) -> str:
+    """The attributes of a shape in the colour with this number. The colours repeat."""
+    number %= len(LIGHT)
+    return f'class="f{number}" fill="{LIGHT[number]}"'
+
+
+def dashed(number: int) -> str:
+    """The attributes of a dashed outline in the colour with this number."""
+    number %= len(LIGHT)
+    dashes = 'stroke-width="1.5" stroke-dasharray="4 2"'
+    return f'class="s{number}" fill="none" stroke="{LIGHT[number]}" {dashes}'

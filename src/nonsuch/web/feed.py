@@ -243,7 +243,10 @@ class Feed:
     def _changed(self) -> None:
         self._whole = None
         if self._timer is None and not self._over:
-            loop = asyncio.get_running_loop()
+            try:
+                loop = asyncio.get_running_loop()
+            except RuntimeError:
+                return  # A `Simulation` has no event loop, and reads the picture itself.
             when = max(loop.time(), self._flushed_at + PATCH_SECONDS)
             self._timer = loop.call_at(when, self._flush, loop)
 

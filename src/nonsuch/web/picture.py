@@ -66,6 +66,10 @@ class Picture:
         """Replace the description of the network."""
         self.board.describe(about)
 
+    def knows(self, fact: str) -> bool:
+        """Whether facts of this name change the picture."""
+        return fact in self._handlers
+
     def fold(self, observation: Observation) -> None:
         """Update the picture with one observation."""
         self.observations += 1

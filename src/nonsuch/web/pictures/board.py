@@ -119,6 +119,10 @@ class Part:
         """One sentence about what the network is doing now, for people that see no dashboard."""
         return f"{len(self._board.nodes.rows)} nodes are known."
 
+    def drawn(self, title: str, which: range | str | None) -> str:
+        """The present state as SVG, or an empty text. See `Simulation.picture` for `which`."""
+        return ""
+
     def no_block(self) -> str:
         """The summary before the first block."""
         seconds = self._board.about.row.block_seconds

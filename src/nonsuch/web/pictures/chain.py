@@ -21,7 +21,8 @@ from nonsuch.chain.facts import BlockAccepted, BlockMined, Reorganised, Restored
 from nonsuch.text.words import plural
 from nonsuch.web.observations import Observation
 from nonsuch.web.pictures.board import Board, Part
-from nonsuch.web.rows import GONE, Block, BlockTotals, NodeState, Reorg, TravelKind, Weight
+from nonsuch.web.pictures.tree import tree_svg
+from nonsuch.web.rows import GONE, Block, BlockTotals, Node, NodeState, Reorg, TravelKind, Weight
 from nonsuch.web.tables import Single, Table
 
 BLOCKS_MAX = 2_000
@@ -61,6 +62,13 @@ class ChainPart(Part):
         agree = f"{max(tips.values(), default=0)} of {plural(tips.total(), 'node')} agree"
         stale = f"{total.stale:,} of {plural(total.blocks, 'block')} stale"
         return f"Height {height:,}: {agree}; {stale}."
+
+    def drawn(self, title: str, which: range | str | None) -> str:
+        """See `Part`."""
+        return tree_svg(title, self.summary(), self.blocks.rows, self._members(), which)
+
+    def _members(self) -> list[Node]:
+        return [row for row in self._board.nodes.rows.values() if row.role != "client"]
 
     # Facts of nodes.
 
@@ -213,7 +221,7 @@ class ChainPart(Part):
             miner.kept += change
 
     def _share_out(self) -> None:
-        rows = [row for row in self._board.nodes.rows.values() if row.role != "client"]
+        rows = self._members()
         self._board.share_out(rows, self._best_count)
         running = [row for row in rows if row.state not in GONE]
         rates = [row.rate for row in running if row.rate is not None]

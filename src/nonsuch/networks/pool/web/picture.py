@@ -20,7 +20,9 @@ from nonsuch.networks.pool import facts
 from nonsuch.networks.pool.statistics import PoolStatistics
 from nonsuch.networks.pool.web import rows
 from nonsuch.networks.pool.web.job import DONE_RANGES_MAX, Searched, WatchedJob
+from nonsuch.networks.pool.web.lanes import WIDTH, job_svg
 from nonsuch.networks.pool.web.spans import SPANS_MAX
+from nonsuch.text import svg
 from nonsuch.text.words import format_duration, format_part, format_rate, plural
 from nonsuch.web.observations import Observation
 from nonsuch.web.pictures.board import Board, Part, Rates
@@ -107,6 +109,18 @@ class PoolPart(Part):
             return f"No job is running; {who}."
         more = f"; {plural(len(running) - 1, 'other job')}" if len(running) > 1 else ""
         return f"{_progress(running[-1])}; {who}{more}."
+
+    def drawn(self, title: str, which: range | str | None) -> str:
+        """See `Part`."""
+        jobs = [name for name, job in self._jobs.items() if job.painted]
+        if which is None and not jobs:
+            return svg.page(WIDTH, 48, title, "", [svg.label(8, 38, self.summary(), "t")])
+        name = jobs[-1] if which is None else which
+        if not isinstance(name, str) or name not in jobs:
+            raise LocalError(f"there is no picture of a job {which!r:.60}: choose from {jobs}")
+        shards = [row for row in self.shards.rows.values() if row.job == name]
+        miners = [row for row in self._board.nodes.rows.values() if row.role == "miner"]
+        return job_svg(title, self._jobs[name].row, shards, miners)
 
     # Facts of the pool.
 
