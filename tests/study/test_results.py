@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 import pickle
-import re
 import sys
 from xml.etree import ElementTree
 
@@ -24,9 +23,7 @@ def rows():
 
 def column(rows, title):
     """The cells below a title, in the table that a notebook shows."""
-    page = ElementTree.fromstring(
-        re.sub("<img.*", "", rows._repr_html_().partition("</table>")[0]) + "</table></div>"
-    )
+    page = ElementTree.fromstring(rows._repr_html_().partition("<img")[0])
     lines = [[cell.text for cell in line] for line in page.iter("tr")]
     return [line[lines[0].index(title)] for line in lines[1:]]
 
@@ -40,6 +37,13 @@ def test_it_is_still_a_list_of_dicts(rows):
     assert {type(row) for row in rows} == {dict}
     assert repr(rows) == repr(list(rows))
     assert type(rows)(iter(rows)) == rows  # As `dataclasses.asdict` copies a list.
+
+
+def test_a_plot_may_have_one_measure(rows):
+    assert "Won tosses" in rows.plot().svg
+    assert "Won tosses" not in rows.plot("time").svg
+    with pytest.raises(LocalError, match="no measure 'win': did you mean wins"):
+        rows.plot("win")
 
 
 def test_the_table_and_the_plot_follow_sorting_and_removing(rows):
@@ -83,7 +87,7 @@ def test_a_long_table_shows_its_ends_and_says_why_it_has_no_plot():
     rows = run(Coin, chance="0.1:0.9:0.1", delay="1:9:1", **QUICK | {"tosses": 2})
     assert column(rows, "chance")[9:12] == ["0.1", "…", "0.9"]
     assert "20 of 162 rows" in rows._repr_html_()
-    assert "No plot: a plot has room for 8 lines" in rows._repr_html_()
+    assert "no plot: a plot has room for 8 lines" in rows._repr_html_()
 
 
 def test_a_pickle_needs_no_class_of_the_user_and_shows_the_same():

@@ -190,4 +190,5 @@ def _legend(entries: Sequence[Entry], top: float) -> Iterator[str]:
     bounds = {each.bound for each in theories} - {"is"}
     dashes = ' stroke-dasharray="5 4"' if bounds else ""
     yield f'<path {AXIS} stroke-width="1.5"{dashes} d="M{x:.0f},{y}h22"/>'
-    yield label(x + 28, y + 4, f"theory{''.join(f' ({each})' for each in sorted(bounds))}", "q")
+    name = f"theory ({' or '.join(sorted(bounds))})" if bounds else "theory"
+    yield label(x + 28, y + 4, name, "q")

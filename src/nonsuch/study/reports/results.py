@@ -21,9 +21,9 @@ from nonsuch.study.plots.file import svg_text
 from nonsuch.study.reports.report import TABLE_SUFFIXES, Report
 from nonsuch.study.reports.tables import results_table
 from nonsuch.study.table import Cell, Entry, Result, entries_of, origins_of, row_of
-from nonsuch.study.values import varied
+from nonsuch.study.values import check_name, varied
 from nonsuch.text.drawing import SUFFIXES, Drawing, check_file, check_picture
-from nonsuch.text.rows import Rows, Table, markup
+from nonsuch.text.rows import Rows, Table, table_html
 
 
 class _Known(dict[str, Entry]):
@@ -59,9 +59,13 @@ class Results(Rows[Cell]):
         rows._known = _Known(zip(map(repr, rows), entries, strict=True))
         return rows
 
-    def plot(self) -> Drawing:
-        """The plot, with a panel for each measure. A notebook shows it, and it has `save(path)`."""
-        return Drawing(svg_text(self._entries()))
+    def plot(self, measure: str | None = None) -> Drawing:
+        """The plot of one measure, or of all. A notebook shows it, and it has `save(path)`."""
+        entries = self._entries()
+        if measure is not None:
+            names = dict.fromkeys(entry.measure.name for entry in entries)
+            check_name(str(measure), names, f"the rows have no measure {measure!r:.60}")
+        return Drawing(svg_text([each for each in entries if measure in (None, each.measure.name)]))
 
     def save(self, path: str | os.PathLike[str]) -> Path:
         """Write the table as .csv, .json or .tex, or the plot as .svg, .pdf or .png.
@@ -118,13 +122,15 @@ class Results(Rows[Cell]):
         return Table(head, [titles, *shown], [*notes, *origins_of(entries)])
 
     def _repr_html_(self) -> str | None:
-        table = super()._repr_html_()
+        table, plot = self._shown(), ""
+        if table is None:
+            return None
         try:
-            points = [entry.result.point for entry in self._entries()]
-            plot = self.plot()._repr_html_() if varied(points) else ""
+            if varied([entry.result.point for entry in self._entries()]):
+                plot = self.plot()._repr_html_()
         except LocalError as error:
-            plot = f"<div><small>No plot: {markup(str(error))}</small></div>"
-        return table and table + plot
+            table = table._replace(notes=[*table.notes, f"no plot: {error}"])
+        return table_html(table) + plot
 
 
 def _portable(entries: Sequence[Entry]) -> Experiment:
