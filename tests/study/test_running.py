@@ -119,37 +119,45 @@ def wins(processes):
 
 
 def printed_by(folder, *words):
-    """The number of processes that have played, the last line, and the errors."""
+    """The number of processes that have played each study, and the errors."""
     variables = os.environ | {"PYTHONPATH": str(Path(__file__).parents[2])}
     done = subprocess.run(
         [sys.executable, *words], cwd=folder, capture_output=True, text=True, env=variables
     )
     assert done.returncode == 0, done.stderr
-    *pids, last = done.stdout.split()
-    return len(set(pids)), last, done.stderr
+    *studies, rest = done.stdout.split("0.1006\n")  # The value in `TABLE`.
+    assert rest == ""
+    return [len(set(pids.split())) for pids in studies], done.stderr
 
 
 def test_a_class_of_a_script_runs_in_several_processes_without_a_guard(tmp_path):
     (tmp_path / "script.py").write_text(f"{SCRIPT}wins(2)", encoding="utf-8")
-    assert printed_by(tmp_path, "script.py") == (2, "0.1006", "")
+    assert printed_by(tmp_path, "script.py") == ([2], "")
 
 
 def test_a_module_that_runs_a_study_when_it_is_imported_starts_no_workers_of_workers(tmp_path):
     (tmp_path / "mine.py").write_text(f"{SCRIPT}wins(2)", encoding="utf-8")
-    players, wins, errors = printed_by(tmp_path, "-c", "import mine")
-    assert (players, wins) == (1, "0.1006")
+    players, errors = printed_by(tmp_path, "-c", "import mine")
+    assert players == [1]
     assert 'runs in one: put the call of the study under `if __name__ == "__main__":`' in errors
 
 
-@pytest.mark.parametrize(("processes", "players"), [(None, 1), (2, 2)])
-def test_a_worker_of_a_pool_starts_processes_only_if_it_is_asked(tmp_path, processes, players):
-    pool = f"""
+IN_A_POOL = """
 if __name__ == "__main__":
-    with multiprocessing.Pool(1) as pool:
-        pool.apply(wins, [{processes}])
+    with multiprocessing.get_context("spawn").Pool(1) as pool:
+        pool.map(wins, [None, 2])
 """
-    (tmp_path / "script.py").write_text(SCRIPT + pool, encoding="utf-8")
-    assert printed_by(tmp_path, "-u", "script.py") == (players, "0.1006", "")
+
+
+def test_a_worker_of_a_pool_starts_processes_only_if_it_is_asked(tmp_path):
+    (tmp_path / "script.py").write_text(SCRIPT + IN_A_POOL, encoding="utf-8")
+    assert printed_by(tmp_path, "-u", "script.py") == ([1, 2], "")
+
+
+def test_a_value_that_a_worker_would_not_import_is_played_here(monkeypatch, caplog):
+    monkeypatch.setattr(Coin, "precision", 1.0)
+    nonsuch.study.run(Coin, chance=0.5, processes=2)
+    assert "runs in one: Coin.precision is not as in its file" in caplog.text
 
 
 def test_an_experiment_with_a_lock_runs_in_this_process(caplog):
@@ -162,8 +170,9 @@ def test_an_experiment_with_a_lock_runs_in_this_process(caplog):
 
 
 def test_a_process_that_has_ended_is_told_with_the_reason():
+    ours = os.getpid()
     with pytest.raises(LocalError, match=r"played seed \d+ has ended, perhaps for lack of memory"):
-        nonsuch.study.run(Broken(lambda: os._exit(1)), processes=2)
+        nonsuch.study.run(Broken(lambda: os.getpid() == ours or os._exit(1)), processes=2)
 
 
 class Broken(Experiment):

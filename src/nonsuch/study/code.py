@@ -1,41 +1,33 @@
-"""A hash of the code that plays an experiment.
+"""Which code plays an experiment: its hash, and whether a worker has imported the same.
 
 A version stays the same while its code changes, and says nothing of the reader's own files. So
-tables name this hash, and kept runs of other code are not used. Code in a notebook has no file:
+tables name the hash, and kept runs of other code are not used. Code in a notebook has no file:
 there the hash covers its instructions, and the functions and values that it uses at this moment.
 """
 
 from __future__ import annotations
 
-import copyreg
-import dis
 import hashlib
 import pickle
 import site
 import sys
 import sysconfig
-from collections.abc import Iterable, Iterator, Sequence
-from functools import _lru_cache_wrapper, cache, cached_property, reduce
+from collections.abc import Iterable, Iterator
+from functools import cache
 from pathlib import Path
-from types import CellType, CodeType, FunctionType, MappingProxyType, MethodType, ModuleType
+from types import CodeType, FunctionType, ModuleType
+from typing import NamedTuple
 
+from nonsuch.basics.parts import CODE, NO_CODE, PLAIN, is_importable, parts_of
 from nonsuch.study.experiment import Experiment
 from nonsuch.study.strategies import Strategy
+from nonsuch.text.scripts import MAIN
 from nonsuch.version import __version__
 
 PACKAGE = Path(__file__).parents[1]
 
 DIGITS = 12
 """Hex digits, as Git shows them in large projects."""
-
-CACHED = _lru_cache_wrapper
-"""The type of a function with `functools.cache`."""
-
-_CODE = (type, FunctionType, CACHED)
-_PLAIN = frozenset((type(None), bool, int, float, complex, str, bytes))
-_LOADS = ("LOAD_GLOBAL", "LOAD_NAME")
-_NO_CODE = ("__doc__", "__firstlineno__", "__slotnames__")
-"""Members of a class that do not change what it does. `copy` adds the last one."""
 
 
 def code_hash(experiment: Experiment | None = None) -> str:
@@ -45,91 +37,53 @@ def code_hash(experiment: Experiment | None = None) -> str:
     the packages in it, and the code that has no such file.
     """
     parts = list(parts_of(experiment))
-    code = [each for each in parts if isinstance(each, _CODE)]
-    digest = hashlib.sha256(_package_digests() + _digests(_own_files(parts)))
+    code = [each for each in parts if isinstance(each, CODE)]
+    digest = hashlib.sha256(_package_digests() + _digests(_own_files(parts).values()))
     if not all(map(is_importable, code)):
         for part in parts:
-            digest.update(pickle.dumps(part if type(part) in _PLAIN else type(part).__name__, 5))
+            digest.update(pickle.dumps(part if type(part) in PLAIN else type(part).__name__, 5))
     return digest.hexdigest()[:DIGITS]
 
 
-def is_importable(code: object) -> bool:
-    """Whether another process finds this class or function by its name."""
-    module, name = getattr(code, "__module__", ""), getattr(code, "__qualname__", "")
-    home: object = None if module == "__main__" else sys.modules.get(module)
-    return reduce(lambda found, each: getattr(found, each, None), name.split("."), home) is code
+class Member(NamedTuple):
+    """A number, a word or a function's code in an importable class, or in a module of this name."""
+
+    owner: type | str
+    name: str
+    value: object
+
+    @property
+    def differs(self) -> bool:
+        """In a worker: whether the parent has set it, or has imported its file before an edit."""
+        owner = sys.modules.get(self.owner) if isinstance(self.owner, str) else self.owner
+        return owner is not None and _compared(vars(owner).get(self.name)) != self.value
 
 
-def parts_of(whole: object) -> Iterator[object]:
-    """An object and all that it uses, in a fixed order. Importable code has only its name."""
-    todo = [whole]
-    seen: dict[int, tuple[int, object]] = {}  # It keeps them alive, so their ids stay unique.
-    while todo:
-        part = todo.pop()
-        if id(part) in seen:
-            yield seen[id(part)][0]
-            continue
-        yield part
-        if type(part) not in _PLAIN:
-            if type(part) is not tuple:  # Python shares equal tuples, but not always.
-                seen[id(part)] = len(seen), part
-            inner = _inside(part)
-            todo += (*inner, len(inner))
+def members_of(whole: object) -> list[Member]:
+    """The members that an object uses in the reader's files, and the settings of experiments."""
+    parts = list(parts_of(whole))
+    bases = {base for part in parts if isinstance(part, type) for base in part.__mro__}
+    classes = [it for it in bases if is_importable(it) and (_plays(it) or _own_module(it))]
+    modules = [sys.modules[name] for name in _own_files([*parts, *classes]) if name not in MAIN]
+    found = [member for each in classes for member in _members(each, each)]
+    unused = [member for each in modules for member in _members(each, each.__name__)]
+    code = [*parts, *(member.value for member in found)]
+    while used := {name for each in code if isinstance(each, CodeType) for name in each.co_names}:
+        more = [member for member in unused if member.name in used]
+        unused = [member for member in unused if member.name not in used]
+        found, code = found + more, [member.value for member in more]
+    return found
 
 
-def _inside(part: object) -> Sequence[object]:
-    """What is directly in an object. File names and line numbers change with each run of a cell."""
-    if isinstance(part, _CODE):
-        name = f"{part.__module__}.{getattr(part, '__qualname__', '')}"
-        return [name] if is_importable(part) else [name, *_inside_code(part)]
-    if isinstance(part, CodeType):
-        return part.co_code, part.co_consts, part.co_names, part.co_varnames, part.co_exceptiontable
-    if isinstance(part, ModuleType):
-        return [part.__name__]
-    try:
-        return _state(part)
-    except Exception:  # noqa: BLE001 (a lock or a file has no state that could be copied)
-        return ()
+def _members(place: type | ModuleType, owner: type | str) -> list[Member]:
+    values = {name: _compared(it) for name, it in vars(place).items() if name not in NO_CODE}
+    return [Member(owner, name, it) for name, it in values.items() if it is not None]
 
 
-def _inside_code(code: object) -> Sequence[object]:
-    if isinstance(code, type):
-        return code.__bases__, {name: it for name, it in vars(code).items() if name not in _NO_CODE}
-    if isinstance(code, FunctionType):
-        names = code.__globals__
-        used = {name: names[name] for name in _names_in(code.__code__) if name in names}
-        defaults = code.__defaults__, code.__kwdefaults__
-        return code.__code__, defaults, code.__closure__, vars(code), used
-    return [vars(code)["__wrapped__"]]
-
-
-def _names_in(code: CodeType) -> Iterator[str]:
-    """The global names that a function uses, also in the functions in it."""
-    yield from (each.argval for each in dis.get_instructions(code) if each.opname in _LOADS)
-    for inner in code.co_consts:
-        if isinstance(inner, CodeType):
-            yield from _names_in(inner)
-
-
-def _state(part: object) -> Sequence[object]:
-    match part:
-        case list() | tuple() if type(part) in (list, tuple):
-            return part
-        case set() | frozenset():
-            return sorted(part, key=repr)
-        case dict() | MappingProxyType() if type(part) in (dict, MappingProxyType):
-            return list(part.items())
-        case CellType():
-            return [part.cell_contents]
-        case staticmethod() | classmethod() | MethodType():
-            return part.__func__, getattr(part, "__self__", None)
-        case property():
-            return part.fget, part.fset
-        case cached_property():
-            return [part.func]
-        case _:  # As pickle takes it apart.
-            reduced = copyreg.dispatch_table.get(type(part), lambda it: it.__reduce_ex__(4))(part)
-            return [list(each) if isinstance(each, Iterator) else each for each in reduced]
+def _compared(value: object) -> object:
+    if isinstance(value, FunctionType) and not _is_ours(str(value.__module__)):
+        return value.__code__
+    return repr(value) if type(value) in (bool, int, float, str) else None  # NaN is not NaN.
 
 
 def program_text(code: str) -> str:
@@ -143,14 +97,14 @@ def _package_digests() -> bytes:
     return _digests(PACKAGE.rglob("*.py"))
 
 
-def _own_files(parts: Iterable[object]) -> set[Path]:
+def _own_files(parts: Iterable[object]) -> dict[str, Path]:
     names = {name for part in parts if (name := _own_module(part))}
     if not names:  # Asking a lazy module for its file would import it.
-        return set()
+        return {}
     files = dict(_files_outside_package())
     folders = {files[name].parent for name in names & files.keys()}
     return {
-        file
+        name: file
         for name, file in files.items()
         if any(_belongs(name, file, folder) for folder in folders) and file.is_file()
     }
@@ -158,15 +112,17 @@ def _own_files(parts: Iterable[object]) -> set[Path]:
 
 def _own_module(part: object) -> str:
     """The reader's module that a part is or comes from. A library such as NumPy is not one."""
-    if not isinstance(part, (ModuleType, *_CODE)):
+    if not isinstance(part, (ModuleType, *CODE)):
         return ""
     name = part.__name__ if isinstance(part, ModuleType) else part.__module__
-    if name not in sys.modules or _is_ours(name):
+    if _is_ours(str(name)) or not (file := getattr(sys.modules.get(name), "__file__", None)):
         return ""
-    if isinstance(part, type) and issubclass(part, Experiment | Strategy):
-        return name
-    file = Path(getattr(sys.modules[name], "__file__", None) or "")
-    return "" if any(map(file.is_relative_to, _libraries())) else name
+    is_library = any(map(Path(file).is_relative_to, _libraries()))
+    return "" if is_library and not _plays(part) else name
+
+
+def _plays(part: object) -> bool:
+    return isinstance(part, type) and issubclass(part, Experiment | Strategy)
 
 
 @cache
@@ -193,5 +149,5 @@ def _belongs(name: str, file: Path, folder: Path) -> bool:
 
 def _digests(files: Iterable[Path]) -> bytes:
     """The same on every system: Windows sorts paths in another way, and Git may write CRLF."""
-    contents = (file.read_bytes() for file in sorted(files, key=lambda file: file.parts))
+    contents = (file.read_bytes() for file in sorted(set(files), key=lambda file: file.parts))
     return b"".join(hashlib.sha256(each.replace(b"\r\n", b"\n")).digest() for each in contents)

@@ -25,10 +25,12 @@ from typing import TYPE_CHECKING, Literal, NamedTuple, cast
 
 import cloudpickle
 
+from nonsuch.basics.parts import CACHED, is_importable, parts_of
 from nonsuch.errors import LocalError
 from nonsuch.search.machine import default_threads
 from nonsuch.search.workers import end_worker, leave_signals_to_parent, start_worker
-from nonsuch.study.code import CACHED, is_importable, parts_of
+from nonsuch.study.code import members_of
+from nonsuch.study.experiment import Experiment
 from nonsuch.study.jobs import Done, Here, Job, NextTask, Task, TimedRun, checked, play_task
 from nonsuch.system.console import take_input
 from nonsuch.system.waiting import ready
@@ -178,15 +180,21 @@ def _clear_caches(jobs: Sequence[Job]) -> None:
     from nonsuch.study.experiments.played import last_history  # Not every worker needs the module.
 
     last_history.cache_clear()
-    for part in parts_of([job.experiment for job in jobs]):
+    for part in parts_of(_experiments(jobs)):
         if isinstance(part, CACHED) and not is_importable(part):
             part.cache_clear()
 
 
+def _experiments(jobs: Sequence[Job]) -> list[Experiment]:
+    return [job.experiment for job in jobs]
+
+
 def _order_of(jobs: Sequence[Job]) -> _Order:
+    if sys.modules["__main__"].__name__ != "__main__":  # See `MAIN`: no process can import it.
+        cloudpickle.register_pickle_by_value(sys.modules["__main__"])
     written = io.BytesIO()
     try:
-        _Pickler(written).dump(list(jobs))
+        _Pickler(written).dump((list(jobs), members_of(_experiments(jobs))))
     except Exception as error:  # noqa: BLE001 (it calls the reader's code)
         raise _Unsent(f"{error}; make such an object in the method that uses it") from None
     pickled = written.getvalue()
@@ -263,7 +271,10 @@ def _load(pipe: Pipe, order: _Order) -> list[Job]:
     try:
         if order.file is not None:
             load_file(order.file)
-        jobs = pickle.loads(order.pickled)
+        jobs, members = pickle.loads(order.pickled)
+        if changed := next((each for each in members if each.differs), None):
+            name = f"{getattr(changed.owner, '__name__', changed.owner)}.{changed.name}"
+            reason = f"{name} is not as in its file: reload the file, or set that in a subclass"
     except SystemExit:
         reason = _UNGUARDED
     except Exception as error:  # noqa: BLE001 (it imports the reader's code)

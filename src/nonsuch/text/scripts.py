@@ -17,6 +17,9 @@ from nonsuch.errors import LocalError
 MODULE = "__study__"
 """The name of the module that the file becomes, in this process and in a study's workers."""
 
+MAIN = ("__main__", "__mp_main__")
+"""The module of a script or of a notebook, and its name in a worker of `multiprocessing`."""
+
 
 def load_script(path: Path) -> ModuleType:
     """Run a file as a module. It may import other files of its folder, but not end the program."""
@@ -109,7 +112,7 @@ def mistake_of(error: BaseException) -> Mistake:
     """An exception with its line in the loaded file, the script or a cell, if it has one."""
     if isinstance(error, SyntaxError) and error.filename and error.lineno:
         return Mistake(_named(error), error.filename, error.lineno)
-    if place := _place(error, MODULE, "__main__"):
+    if place := _place(error, MODULE, *MAIN):
         return Mistake(_named(error), *place)
     if isinstance(error, LocalError):
         return Mistake(str(error))
