@@ -49,7 +49,7 @@ MAY_IMPORT = {
     "scenarios": {"sim", "networks", "core", "reporting", "node", "protocols", "work", "errors"},
     "study": {
         *("scenarios", "sim", "networks", "node", "text", "basics", "version", "work", "errors"),
-        "search",  # only its count of processors
+        "search",  # only its count of processors, and the start of workers
         "chain",  # the rules for the difficulty
         "system",
     },

@@ -34,13 +34,11 @@ class Mine(study.Strategy):
             self.view.send([self.tip])
 """
 
-PLAY = """
-from nonsuch.study.experiments.depth import Depth
+SHORT = {"depth": 2, "miners": 2, "blocks": 1000, "precision": 99}
 
+PLAY = f"""
 def play(strategy, processes):
-    short = Depth()
-    short.blocks = 200
-    row, = study.run(short, strategy=strategy, depth=2, miners=2, precision=99, processes=processes)
+    row, = study.run("depth", strategy=strategy, processes=processes, **{SHORT})
     return row["value"], row["code_hash"]
 """
 
@@ -70,9 +68,8 @@ def test_all_processes_play_the_present_code_of_the_cells(kernel, tmp_path):
     kernel.run(ATTACK + PLAY)
     value, code, _ = played(kernel, 1)
     (tmp_path / "mine.py").write_text(ATTACK, encoding="utf-8")
-    short = find("depth")
-    short.blocks, in_a_file = 200, find(str(tmp_path / "mine.py")).strategy
-    (row,) = run(short, strategy=in_a_file, depth=2, miners=2, precision=99, processes=1)
+    in_a_file = find(str(tmp_path / "mine.py")).strategy
+    (row,) = run("depth", strategy=in_a_file, processes=1, **SHORT)
     assert row["value"] == value
 
     kernel.run("LEAD = 3")

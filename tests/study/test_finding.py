@@ -10,15 +10,12 @@ import pytest
 from nonsuch import LocalError
 from nonsuch.study import Selfish, Stubborn, run
 from nonsuch.study.experiments import difficulty
-from nonsuch.study.finding import find
 from nonsuch.study.retargeting.chain import LIMIT
 from nonsuch.study.retargeting.rules import Lwma
 
 
 def played(**values):
-    short = find("selfish")
-    short.blocks = 100
-    return run(short, attacker=0.3, miners=2, precision=99, processes=1, **values)
+    return run("selfish", blocks=1000, attacker=0.3, miners=2, precision=99, processes=1, **values)
 
 
 def test_classes_objects_and_names_stand_in_one_table():

@@ -127,7 +127,7 @@ class Theory(NamedTuple):
 class Experiment(ABC):
     """A question about proof of work that runs with drawn seeds can answer.
 
-    Objects are sent to worker processes, so their attributes must be able to travel (pickle).
+    Objects are sent to worker processes by cloudpickle. One with a lock runs in a single process.
     """
 
     name: str = ""

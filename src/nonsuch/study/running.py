@@ -17,6 +17,7 @@ from nonsuch.study.experiment import Experiment, Run
 from nonsuch.study.finding import experiment_of, with_blocks, with_own
 from nonsuch.study.jobs import Here, Job, Task, TimedRun
 from nonsuch.study.reports.results import Results
+from nonsuch.study.strategies import Strategy
 from nonsuch.study.table import Result, best_estimate, check_columns
 from nonsuch.study.values import points_of
 from nonsuch.text.bars import State, observer_of
@@ -81,7 +82,7 @@ class Progress(NamedTuple):
 
 
 def run(
-    experiment: Experiment | type[Experiment] | str,
+    experiment: Experiment | type[Experiment | Strategy] | str,
     *,
     precision: float | None = None,
     seed: int = 1,

@@ -190,7 +190,7 @@ def _experiments(jobs: Sequence[Job]) -> list[Experiment]:
 
 
 def _order_of(jobs: Sequence[Job]) -> _Order:
-    if sys.modules["__main__"].__name__ != "__main__":  # See `MAIN`: no process can import it.
+    if sys.modules["__main__"].__name__ != "__main__":  # A script, in a worker of multiprocessing.
         cloudpickle.register_pickle_by_value(sys.modules["__main__"])
     written = io.BytesIO()
     try:
