@@ -93,7 +93,8 @@ def whole_number(value: object, what: str, *, may_round: bool = False) -> int:
     if size == math.inf or size % 1:
         advice = ": write int(…)" if size < math.inf or isinstance(value, str) else ""
         raise LocalError(f"{what} must be a whole number, not {value!r:.60}{advice}")
-    if not may_round and size + 1 - size != 1:  # NumPy's narrow floats reach this sooner.
+    # In the number's own type: NumPy's narrow floats lose a 1 sooner.
+    if not may_round and size + type(size)(1) - size != 1:
         raise LocalError(
             f"{what} must be exact, but a float as large as {value!r} may be rounded: pass an int"
         )
