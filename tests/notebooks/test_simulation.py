@@ -4,6 +4,7 @@ import itertools
 import re
 import signal
 from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
 from xml.etree import ElementTree
 
 import pytest
@@ -32,7 +33,7 @@ def boxes(svg):
 
 @pytest.fixture(scope="module")
 def forked():
-    """The strongest of three miners was cut off for three minutes, and is back."""
+    """As in the guide: one of three miners was cut off for three minutes, and is back."""
     network = Simulation("gossip", nodes=3, seed=1)
     network.run(60)
     assert network.cut("node-2") == "node-2 was cut off from all others."
@@ -63,6 +64,11 @@ def test_the_tree_has_a_box_for_each_block(forked):
     assert dashed == [not each["best"] for each in blocks]
     assert forked.summary() in texts(svg)
     assert len(boxes(forked.picture(range(1)).svg)) == 1
+
+
+def test_the_guide_shows_this_tree(forked):
+    shown = Path(__file__).parents[2] / "docs" / "pictures" / "simulation-tree.svg"
+    assert shown.read_text("utf-8") == forked.picture().svg, "save the guide's picture again"
 
 
 @given(st.lists(st.integers(0, 3), max_size=40), st.integers(1, 12))
