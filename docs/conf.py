@@ -24,6 +24,7 @@ extensions = [
     "sphinx.ext.viewcode",
     "sphinx_copybutton",
     "generated",
+    "notebooks",
 ]
 exclude_patterns = ["_build"]
 nitpicky = False  # signatures name the standard library, whose pages are on another host

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import json
 import re
 import shutil
 import subprocess
 import sys
 from html.parser import HTMLParser
+from itertools import pairwise
 from pathlib import Path
 from urllib.parse import unquote, urlsplit
 
@@ -19,6 +21,12 @@ from tests.test_documentation import DOCS, PAGES
 
 BUILD_SECONDS_MAX = 300
 """Sphinx takes a quarter of a minute, and a whole one on a busy machine."""
+
+NOTEBOOKS = {
+    "1-chain": "From a hash to a chain",
+    "2-forks": "A network and its forks",
+    "3-attack": "Invent an attack",
+}
 
 ROWS_MAX = 50
 """People do not read a longer table."""
@@ -89,7 +97,8 @@ def dead_links(site: dict[Path, Page]) -> list[str]:
     for path, page in site.items():
         for link in sorted(page.links | page.loads):
             address = urlsplit(link)
-            if address.scheme in ("http", "https") and address.hostname:
+            is_remote = address.scheme in ("http", "https") and address.hostname
+            if is_remote or address.scheme == "data":
                 continue
             target = (path.parent / unquote(address.path)).resolve() if address.path else path
             anchors = site[target].anchors if target in site else set()
@@ -187,3 +196,73 @@ def test_a_button_copies_code_without_prompts_and_output(built):
     assert code.startswith("import nonsuch\nfrom nonsuch import")
     assert "00000a5a2284" not in code
     compile(code, "the clipboard", "exec")
+
+
+# The notebooks. The build runs each of them in a real kernel, and then its answers.
+
+
+def cells_of(built: Path, name: str) -> list[dict]:
+    return json.loads((built.parent / "notebooks" / f"{name}.ipynb").read_bytes())["cells"]
+
+
+def printed(*cells: dict) -> str:
+    outputs = (output for cell in cells for output in cell.get("outputs", ()))
+    return "".join("".join(each.get("text") or each["data"]["text/plain"]) for each in outputs)
+
+
+def verdicts(cell: dict) -> set[str]:
+    return set(re.findall(r"^(right|not yet):", printed(cell), re.MULTILINE))
+
+
+@pytest.mark.parametrize("name", NOTEBOOKS)
+def test_a_notebook_is_handed_out_valid_and_without_outputs(built, site, name):
+    import nbformat
+
+    path = ROOT / "examples" / "notebooks" / f"{name}.ipynb"
+    notebook = nbformat.read(path, as_version=4)
+    nbformat.validate(notebook)
+    assert not any(cell.get("outputs") or cell.get("execution_count") for cell in notebook.cells)
+    page = built / "course" / f"{name[2:]}.html"
+    (link,) = (each for each in site[page].links if each.endswith(path.name))
+    assert (page.parent / link).read_bytes() == path.read_bytes()
+
+
+@pytest.mark.parametrize("name", NOTEBOOKS)
+def test_the_check_of_an_exercise_refuses_the_empty_cell_and_accepts_the_answer(built, name):
+    cells = cells_of(built, name)
+    checks = [cell for cell in cells if "check" in cell["metadata"].get("tags", ())]
+    answers = {cell["metadata"]["answer"]: cell for cell in cells if "answer" in cell["metadata"]}
+    assert ["not yet" in verdicts(cell) for cell in checks] == 4 * [True]
+    assert [verdicts(answers[number]) for number in (1, 2, 3, 4)] == 4 * [{"right"}]
+
+
+@pytest.mark.parametrize("name", NOTEBOOKS)
+def test_the_bold_numbers_of_a_lesson_are_those_that_its_cells_print(built, name):
+    """A number in the notebook is in the output above it, and one of an answer in its own."""
+    cells = cells_of(built, name)
+    texts = [("".join(cell["source"]), above) for above, cell in pairwise(cells)]
+    page = (DOCS / "course" / "answers.md").read_text(encoding="utf-8")
+    _, *answers = page.split(f"\n## {NOTEBOOKS[name]}\n")[1].split("\n## ")[0].split("\n### ")
+    texts += zip(answers, cells[-len(answers) :], strict=True)
+    bold = [(each, cell) for text, cell in texts for each in re.findall(r"\*\*(\d\S*)\*\*", text)]
+    assert bold
+    for number, cell in bold:
+        assert re.search(rf"(?<![\d.]){re.escape(number)}(?!\d)", printed(cell)), number
+
+
+def test_the_results_fit_a_phone_and_axe_finds_nothing_serious_in_them(built):
+    if not CHROMIUM.exists():
+        lacks("browser", f"there is no {CHROMIUM}")
+    from playwright.sync_api import sync_playwright
+
+    from tests.browser.test_access import _serious
+
+    with sync_playwright() as playwright:
+        browser = playwright.chromium.launch(executable_path=CHROMIUM)
+        tab = browser.new_page(viewport={"width": 360, "height": 800})
+        for name, kinds in (("chain", ["pre", "progress"]), ("forks", ["table", "img"])):
+            tab.goto((built / "course" / f"{name}.html").as_uri())
+            assert tab.evaluate("document.documentElement.scrollWidth") == 360
+            assert all(tab.locator(f".result {kind}").count() for kind in kinds)
+            assert tab.locator("article p").nth(1).inner_text().startswith("Goal.")
+            assert _serious(tab, within=".result") == []

@@ -31,23 +31,23 @@ PICTURES: Mapping[str, Callable[[], dict[str, dict[str, Row]]]] = {
 }
 
 
-def _serious(page: Page) -> list[str]:
+def _serious(page: Page, within: str = "html") -> list[str]:
     """What axe finds in the light page, and in the dark one, which differs in its colours alone."""
     page.evaluate(AXE.read_text(encoding="utf-8"))
     page.emulate_media(color_scheme="light")
-    found = _violations(page, "")
+    found = _violations(page, within, "")
     page.emulate_media(color_scheme="dark")
-    return found + _violations(page, "runOnly: ['color-contrast', 'link-in-text-block']")
+    return found + _violations(page, within, "runOnly: ['color-contrast', 'link-in-text-block']")
 
 
 REPEATED = "[['tbody tr:nth-child(n + 13)']]"
 """Rows that are made as the twelve before them. Axe takes much time for each cell."""
 
 
-def _violations(page: Page, options: str) -> list[str]:
+def _violations(page: Page, within: str, options: str) -> list[str]:
     # Axe finds the same without a selector for each element that is right, but earlier.
     settings = f"{{ resultTypes: ['violations'], selectors: false, {options} }}"
-    run = f"axe.run({{ exclude: {REPEATED} }}, {settings})"
+    run = f"axe.run({{ include: '{within}', exclude: {REPEATED} }}, {settings})"
     found: list[str] = page.evaluate(f"""async () => (await {run}).violations
         .filter(one => ['serious', 'critical'].includes(one.impact))
         .flatMap(one => one.nodes.map(
