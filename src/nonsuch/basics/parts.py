@@ -14,7 +14,7 @@ from functools import _lru_cache_wrapper, cached_property, reduce
 from types import CellType, CodeType, FunctionType, MappingProxyType, MethodType, ModuleType
 
 PARTS_MAX = 10**7
-"""Later parts are left out. So many take some seconds: only very large lists have them."""
+"""Later parts are left out. Ten million take some seconds; only very large lists have them."""
 
 CACHED = _lru_cache_wrapper
 """The type of a function with `functools.cache`."""
