@@ -127,7 +127,8 @@ def _plays(part: object) -> bool:
 
 @cache
 def _libraries() -> list[str]:
-    return [sysconfig.get_path("stdlib"), site.getusersitepackages(), *site.getsitepackages()]
+    folders = sysconfig.get_path("stdlib"), site.getusersitepackages(), *site.getsitepackages()
+    return list(filter(None, folders))  # A browser's tab has no folder of the user.
 
 
 def _is_ours(module: str) -> bool:
