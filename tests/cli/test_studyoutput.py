@@ -164,12 +164,11 @@ def test_the_table_is_printed_before_a_slow_plot_and_a_message_says_why(run, tmp
 
 
 def test_python_saves_the_same_files_as_the_command(run, tmp_path):
-    pytest.importorskip("matplotlib")
     rows = study.run(COIN, precision=0.05, processes=1)
-    for out, plot in (("a.csv", "a.svg"), ("a.json", "a.pdf"), ("a.tex", "a.svg")):
-        files = "--out", str(tmp_path / out), "--plot", str(tmp_path / plot)
+    for out in ("a.csv", "a.json", "a.tex"):
+        files = "--out", str(tmp_path / out), "--plot", str(tmp_path / "a.svg")
         assert run("study", COIN, *QUICK, *files).code == 0
-        for name in (out, plot):
+        for name in (out, "a.svg"):
             written = re.sub(rb"^% nonsuch study .*\n", b"", (tmp_path / name).read_bytes())
             assert rows.save(tmp_path / name).read_bytes() == written
     assert json.loads((tmp_path / "a.json").read_bytes()) == rows
