@@ -58,6 +58,13 @@ def test_a_node_that_was_cut_off_leaves_a_branch(forked):
     ]
 
 
+def test_a_dead_node_does_not_count_as_one_that_disagrees():
+    network = Simulation(nodes=3)
+    assert "3 of 3 nodes agree" in network.run(10)
+    network.kill("node-1")
+    assert "2 of 2 nodes agree" in network.run(60)
+
+
 def test_the_tree_has_a_box_for_each_block(forked):
     svg, blocks = forked.picture().svg, forked.blocks()
     dashed = [each.get("fill") == "none" for each in boxes(svg)]

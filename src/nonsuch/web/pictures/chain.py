@@ -57,7 +57,7 @@ class ChainPart(Part):
         total = self.totals.row
         if not total.blocks:
             return self.no_block()
-        tips = Counter(row.tip for row in self._board.nodes.rows.values() if row.tip)
+        tips = Counter(row.tip for row in self._members() if row.tip and row.state not in GONE)
         height = max(row.height for row in self.blocks.rows.values())
         agree = f"{max(tips.values(), default=0)} of {plural(tips.total(), 'node')} agree"
         stale = f"{total.stale:,} of {plural(total.blocks, 'block')} stale"
