@@ -9,6 +9,7 @@ import pickle
 import socket
 import threading
 from collections.abc import Callable
+from contextlib import suppress
 
 import pytest
 
@@ -92,7 +93,7 @@ class OtherServer:
                 connection, _ = self._listening.accept()
             except OSError:
                 return
-            with connection:
+            with connection, suppress(ConnectionError):  # A client may end without reading.
                 while data := connection.recv(1024):
                     self.heard.append(data)
                     if data == self._request:
