@@ -151,7 +151,7 @@ def _elements(table: Table) -> Iterator[str]:
 
     for number, text in enumerate(table.head):
         yield f"<div>{markup(text)}</div>" if number else f"<div><b>{markup(text)}</b></div>"
-    yield '<table class="dataframe" style="margin:0.5em 0">'
+    yield '<table class="dataframe" style="margin:0.5em 0;white-space:nowrap">'
     yield f"<thead>{row('th', table.lines[0])}</thead><tbody>"
     yield from (row("td", line) for line in table.lines[1:])
     yield "</tbody></table>"
