@@ -14,8 +14,7 @@ import atexit
 import contextlib
 import ctypes
 import functools
-import gc
-import importlib
+import importlib.util
 import json
 import os
 import pkgutil
@@ -26,7 +25,7 @@ import socket
 import struct
 import subprocess
 import sys
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from multiprocessing.connection import wait
 from pathlib import Path
 
@@ -127,13 +126,25 @@ def _waiting() -> socket.socket:
 def _import_all() -> None:
     """Import what commands import, if it is installed."""
     import nonsuch.cli
+    from nonsuch import registry
 
-    commands = pkgutil.iter_modules(nonsuch.cli.__path__, "nonsuch.cli.")
-    others = ("nonsuch.web.server", "nonsuch.web.picture", "llvmlite.binding", "uvloop")
-    for name in (*(each.name for each in commands), *others):
-        with contextlib.suppress(ImportError):
-            importlib.import_module(name)
-    gc.freeze()  # So copies share the memory of what was imported.
+    names = [each.name for each in pkgutil.iter_modules(nonsuch.cli.__path__, "nonsuch.cli.")]
+    for network in registry.built_in().values():
+        places = (*_places(network.commands), network.processes, network.picture)
+        modules = (each.partition(":")[0] for each in places if each)
+        names += (importlib.util.resolve_name(each, network.package) for each in modules)
+    names += ("nonsuch.cli.commands.up", "nonsuch.web.server", "llvmlite.binding", "uvloop")
+    with nonsuch.cli.importing():  # It freezes what was imported, so copies share that memory.
+        for name in names:
+            with contextlib.suppress(ImportError):
+                importlib.import_module(name)
+
+
+def _places(commands) -> Iterator[str]:
+    """The places of these commands, and of those below them."""
+    for command in commands.values():
+        yield command.place
+        yield from _places(command.commands)
 
 
 def _serve(requests: socket.socket) -> list[str]:
