@@ -26,7 +26,7 @@ if signal.getsignal(signal.SIGINT) == signal.SIG_IGN:
     # So a shell begins what it runs in the background, and what the tests begin would inherit it.
     signal.signal(signal.SIGINT, signal.default_int_handler)
 
-SLOW = ("checking", "processes", "browser", "engines", "fleets", "lab", "tests", "web")
+SLOW = ("checking", "processes", "browser", "engines", "fleets", "lab", "study", "tests", "web")
 """Folders whose tests start processes or wait. Such a file at the end would run alone."""
 
 
@@ -64,6 +64,8 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
             item.add_marker(pytest.mark.skip(reason="needs Linux or macOS"))
     if "PYTEST_XDIST_WORKER" in os.environ:
         items.sort(key=lambda item: item.path.parent.name not in SLOW)
+    else:
+        items.sort(key=lambda item: item.get_closest_marker("last") is not None)
 
 
 def pytest_collection_finish() -> None:

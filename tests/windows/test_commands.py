@@ -41,6 +41,7 @@ from tests.windows import consoles
 pytestmark = [
     pytest.mark.skipif(sys.platform != "win32", reason="needs Windows, or dev.py windows"),
     pytest.mark.timeout(600),
+    pytest.mark.last,
 ]
 
 RUN = "py dev.py run"
@@ -130,24 +131,6 @@ def test_without_uv_pip_makes_the_environment(typed, tmp_path: Path, monkeypatch
     assert window.end() == 0, window.lines
     assert COMMANDS[0].shown[0] in window.lines
     assert (folder / ".venv/Scripts/pip.exe").exists()
-
-
-def test_a_pool_with_its_buttons(typed) -> None:
-    pool = typed(f"{in_readme('up')} --nodes 2 --no-traffic --port {free_port()}")
-    pool.open()
-    pool.do("jobs", {"message": "without end", "upto": ENDLESS})
-    pool.see_until(lambda now: all(shards_of(now, f"miner-{n}", "leased") for n in (1, 2)))
-    pool.do("nodes/miner-1/kill")
-    pool.do("nodes/miner-2/freeze")
-    pool.see_until(lambda now: all(each.state != "leased" for each in now.shards.values()))
-    assert pool.see().nodes["miner-1"].state == "dead"
-    pool.do("nodes/pool/kill")
-    pool.do("nodes/pool/restart")
-    pool.do("nodes/miner-2/thaw")
-    pool.do("jobs", {"message": "Žluťoučký kůň", "upto": 1_000_000})
-    job = pool.see_done("Žluťoučký kůň")
-    assert (job.nonce, job.verified) == (solve("Žluťoučký kůň", upto=1_000_000).nonce, True)
-    pool.stop()
 
 
 @pytest.mark.long
@@ -297,3 +280,22 @@ def test_no_process_outlives_a_killed_launcher(typed) -> None:
     (launcher,) = controls.children(window.process.pid)
     psutil.Process(launcher).kill()
     wait_until_dead(started)
+
+
+def test_a_pool_with_its_buttons(typed) -> None:
+    """Keep it last: Wine 8 keeps the sockets of killed nodes, and polls them without a pause."""
+    pool = typed(f"{in_readme('up')} --nodes 2 --no-traffic --port {free_port()}")
+    pool.open()
+    pool.do("jobs", {"message": "without end", "upto": ENDLESS})
+    pool.see_until(lambda now: all(shards_of(now, f"miner-{n}", "leased") for n in (1, 2)))
+    pool.do("nodes/miner-1/kill")
+    pool.do("nodes/miner-2/freeze")
+    pool.see_until(lambda now: all(each.state != "leased" for each in now.shards.values()))
+    assert pool.see().nodes["miner-1"].state == "dead"
+    pool.do("nodes/pool/kill")
+    pool.do("nodes/pool/restart")
+    pool.do("nodes/miner-2/thaw")
+    pool.do("jobs", {"message": "Žluťoučký kůň", "upto": 1_000_000})
+    job = pool.see_done("Žluťoučký kůň")
+    assert (job.nonce, job.verified) == (solve("Žluťoučký kůň", upto=1_000_000).nonce, True)
+    pool.stop()

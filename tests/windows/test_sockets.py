@@ -140,7 +140,9 @@ async def test_a_slow_refusal_is_told_as_a_refusal(monkeypatch):
 
 
 @WINDOWS
+@pytest.mark.last
 def test_a_pool_serves_a_thousand_miners(monkeypatch):
+    """For a minute after it, Wine 8 needs seconds to list the sockets of the machine."""
     model.narrow_select(monkeypatch)
     nodes = asyncio.Queue()
 

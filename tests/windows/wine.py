@@ -45,7 +45,12 @@ VARIABLES = {
     "WINEDEBUG": "-all",
     # No dialogs. Wine 8 aborts in WMI (wbemprox), which `platform.machine` asks, and its C library
     # lacks functions that numpy calls. Python brings Microsoft's own.
-    "WINEDLLOVERRIDES": "mscoree,mshtml,winemenubuilder.exe,winedbg.exe,wbemprox=;ucrtbase=n,b",
+    # winebus would look for game controllers a thousand times a second. Each `stat` would ask
+    # mountmgr, another process, for `st_dev`; without it that is 0, and `st_ino` tells files apart.
+    "WINEDLLOVERRIDES": (
+        "mscoree,mshtml,winemenubuilder.exe,winedbg.exe,wbemprox=;ucrtbase=n,b;"
+        "winebus.sys,mountmgr.sys="
+    ),
     "LC_ALL": "C.UTF-8",  # Wine takes the encoding of file names from it.
 }
 
