@@ -22,7 +22,7 @@ CACHED = _lru_cache_wrapper
 CODE = (type, FunctionType, CACHED)
 PLAIN = frozenset((type(None), bool, int, float, complex, str, bytes))
 _LOADS = ("LOAD_GLOBAL", "LOAD_NAME")
-NO_CODE = ("__doc__", "__firstlineno__", "__module__", "__slotnames__")
+_NO_CODE = ("__doc__", "__firstlineno__", "__module__", "__slotnames__")
 """Members of a class that do not change what it does. `copy` adds the last one."""
 
 
@@ -70,7 +70,7 @@ def _inside(part: object) -> Sequence[object]:
 
 def _inside_code(code: object) -> Sequence[object]:
     if isinstance(code, type):
-        return code.__bases__, {name: it for name, it in vars(code).items() if name not in NO_CODE}
+        return code.__bases__, {name: it for name, it in vars(code).items() if name not in _NO_CODE}
     if isinstance(code, FunctionType):
         names = code.__globals__
         used = {name: names[name] for name in _names_in(code.__code__) if name in names}

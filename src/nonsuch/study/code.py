@@ -15,10 +15,10 @@ import sysconfig
 from collections.abc import Iterable, Iterator
 from functools import cache
 from pathlib import Path
-from types import CodeType, FunctionType, ModuleType
+from types import CodeType, FunctionType, ModuleType, SimpleNamespace
 from typing import NamedTuple
 
-from nonsuch.basics.parts import CODE, NO_CODE, PLAIN, is_importable, parts_of
+from nonsuch.basics.parts import CODE, PLAIN, is_importable, parts_of
 from nonsuch.study.experiment import Experiment
 from nonsuch.study.strategies import Strategy
 from nonsuch.text.scripts import MAIN
@@ -28,6 +28,8 @@ PACKAGE = Path(__file__).parents[1]
 
 DIGITS = 12
 """Hex digits, as Git shows them in large projects."""
+
+_DATA = (*PLAIN, tuple, list, dict, set, frozenset, SimpleNamespace)
 
 
 def code_hash(experiment: Experiment | None = None) -> str:
@@ -40,23 +42,32 @@ def code_hash(experiment: Experiment | None = None) -> str:
     code = [each for each in parts if isinstance(each, CODE)]
     digest = hashlib.sha256(_package_digests() + _digests(_own_files(parts).values()))
     if not all(map(is_importable, code)):
-        for part in parts:
-            digest.update(pickle.dumps(part if type(part) in PLAIN else type(part).__name__, 5))
+        digest.update(_digest_of(parts))
     return digest.hexdigest()[:DIGITS]
 
 
+def _digest_of(parts: Iterable[object]) -> bytes:
+    digest = hashlib.sha256()
+    for part in parts:
+        digest.update(pickle.dumps(part if type(part) in PLAIN else type(part).__name__, 5))
+    return digest.digest()
+
+
 class Member(NamedTuple):
-    """A number, a word or a function's code in an importable class, or in a module of this name."""
+    """Data or a function's code in an importable class, or in a module of this name."""
 
     owner: type | str
     name: str
     value: object
+    """Workers get only its digest."""
 
     @property
     def differs(self) -> bool:
         """In a worker: whether the parent has set it, or has imported its file before an edit."""
         owner = sys.modules.get(self.owner) if isinstance(self.owner, str) else self.owner
-        return owner is not None and _compared(vars(owner).get(self.name)) != self.value
+        if owner is None:
+            return False
+        return _digest_of(parts_of(_compared(vars(owner).get(self.name)))) != self.value
 
 
 def members_of(whole: object) -> list[Member]:
@@ -67,23 +78,30 @@ def members_of(whole: object) -> list[Member]:
     modules = [sys.modules[name] for name in _own_files([*parts, *classes]) if name not in MAIN]
     found = [member for each in classes for member in _members(each, each)]
     unused = [member for each in modules for member in _members(each, each.__name__)]
-    code = [*parts, *(member.value for member in found)]
+    code = [*parts, *parts_of([member.value for member in found])]
     while used := {name for each in code if isinstance(each, CodeType) for name in each.co_names}:
         more = [member for member in unused if member.name in used]
         unused = [member for member in unused if member.name not in used]
-        found, code = found + more, [member.value for member in more]
-    return found
+        found, code = found + more, list(parts_of([member.value for member in more]))
+    return [each._replace(value=_digest_of(parts_of(each.value))) for each in found]
 
 
 def _members(place: type | ModuleType, owner: type | str) -> list[Member]:
-    values = {name: _compared(it) for name, it in vars(place).items() if name not in NO_CODE}
-    return [Member(owner, name, it) for name, it in values.items() if it is not None]
+    named = vars(place).items()
+    return [Member(owner, name, _compared(it)) for name, it in named if _is_compared(name, it)]
+
+
+def _is_compared(name: str, value: object) -> bool:
+    """Other objects, such as a stream or a random generator, differ in each process anyway."""
+    if isinstance(value, FunctionType):
+        return not _is_ours(str(value.__module__))
+    is_array = hasattr(type(value), "__array__")
+    is_data = isinstance(value, _DATA) or is_array or bool(_own_module(type(value)))
+    return is_data and not name.startswith("__")
 
 
 def _compared(value: object) -> object:
-    if isinstance(value, FunctionType) and not _is_ours(str(value.__module__)):
-        return value.__code__
-    return repr(value) if type(value) in (bool, int, float, str) else None  # NaN is not NaN.
+    return value.__code__ if isinstance(value, FunctionType) else value
 
 
 def program_text(code: str) -> str:
