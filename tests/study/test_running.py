@@ -308,3 +308,11 @@ def test_impossible_wishes_are_refused():
         nonsuch.study.run(Coin, precision=0)
     with pytest.raises(LocalError, match="the seed must lie between"):
         nonsuch.study.run(Coin, seed=-1)
+    for wrong in ({"seed": [1, 2]}, {"processes": "2"}, {"precision": "1 %"}):
+        with pytest.raises(LocalError, match=f"{next(iter(wrong))} must be"):
+            nonsuch.study.run(Coin, **wrong)
+    with pytest.raises(LocalError, match=r'write run\("selfish", strategy=Stubborn\(trail=2\)\)'):
+        nonsuch.study.run(nonsuch.study.Stubborn(trail=2))
+    for wrong in (type("WithoutBase", (), {}), None):
+        with pytest.raises(LocalError, match="is no experiment: give a name"):
+            nonsuch.study.run(wrong)

@@ -100,7 +100,18 @@ def experiment_of(chosen: Experiment | type[Experiment | Strategy] | str) -> Exp
     """The experiment that a name or a class stands for."""
     if isinstance(chosen, str):
         return find(chosen)
-    return _experiment(chosen) if isinstance(chosen, type) else chosen
+    if isinstance(chosen, type) and issubclass(chosen, Experiment | Strategy):
+        return _experiment(chosen)
+    if isinstance(chosen, Strategy):
+        raise LocalError(
+            f'an attack is no experiment: write run("selfish", strategy={_name_of(chosen)})'
+        )
+    if not isinstance(chosen, Experiment):
+        raise LocalError(
+            f"{chosen!r:.60} is no experiment: give a name such as 'selfish', or base your class on"
+            " study.Experiment or study.Strategy"
+        )
+    return chosen
 
 
 def with_blocks(experiment: Experiment, blocks: object) -> Experiment:

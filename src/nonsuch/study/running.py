@@ -9,9 +9,10 @@ from __future__ import annotations
 
 import math
 from collections.abc import Callable, Iterator, Sequence
+from numbers import Real
 from typing import TYPE_CHECKING, NamedTuple
 
-from nonsuch.errors import LocalError, takes_numbers
+from nonsuch.errors import LocalError, takes_numbers, whole_number
 from nonsuch.study.code import code_hash
 from nonsuch.study.experiment import Experiment, Run
 from nonsuch.study.finding import experiment_of, with_blocks, with_own
@@ -136,8 +137,9 @@ def play(
     # A browser's tab imports this file too, and has no processes.
     from nonsuch.study.workers import default_processes, open_players
 
-    study = Study(jobs, precision, seed)
-    processes = min(processes or default_processes(), FIRST_RUNS * len(jobs))
+    study = Study(jobs, precision, whole_number(seed, "the seed"))
+    processes = whole_number(processes or default_processes(), "processes")
+    processes = min(processes, FIRST_RUNS * len(jobs))
     with open_players(jobs, processes) as players:
         for progress in study.play(players, record):
             if observe is not None:
@@ -149,8 +151,8 @@ class Study:
     """All points, and which run is next. Raises `LocalError` for an invalid precision or seed."""
 
     def __init__(self, jobs: Sequence[Job], precision: float | None, seed: int) -> None:
-        if precision is not None and not precision > 0:
-            raise LocalError(f"the precision must be above 0, such as 0.002, not {precision:g}")
+        if precision is not None and not _is_positive(precision):
+            raise LocalError(f"the precision must be above 0, such as 0.002, not {precision!r:.60}")
         if not 0 <= seed <= SEED_MAX:
             raise LocalError(f"the seed must lie between 0 and {SEED_MAX:,}, not {seed}")
         self._seed = seed
@@ -204,6 +206,10 @@ class Study:
     def results(self) -> list[Result]:
         """All points with the runs that count."""
         return [Result(*state.job, self._seed, state.counted, self._code) for state in self._states]
+
+
+def _is_positive(value: object) -> bool:
+    return isinstance(value, Real) and float(value) > 0
 
 
 class _State:
