@@ -1,5 +1,6 @@
 """`nonsuch.Simulation`: a network that a script or a cell runs step by step, and its pictures."""
 
+import copy
 import itertools
 import re
 import signal
@@ -180,6 +181,13 @@ def test_the_delay_the_rate_and_losses_are_those_asked_for():
 def test_a_mistake_is_named(forked, act, message):
     with pytest.raises(LocalError, match=re.escape(message)):
         act(forked)
+
+
+def test_a_copy_and_a_number_as_the_name_are_refused_in_words(forked):
+    with pytest.raises(TypeError, match="make another with the same seed"):
+        copy.deepcopy(forked)
+    with pytest.raises(LocalError, match="the network's name must be a str, not 5"):
+        Simulation(5)
 
 
 def test_rows_that_were_dropped_are_not_dropped_in_silence(monkeypatch):

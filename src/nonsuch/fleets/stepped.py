@@ -12,7 +12,7 @@ import warnings
 from collections import deque
 from collections.abc import Coroutine, Sequence
 from pathlib import Path
-from typing import TypeVar
+from typing import NoReturn, TypeVar
 
 import msgspec
 
@@ -74,7 +74,7 @@ class Simulation:
         traffic: bool = True,
     ) -> None:
         self._facts = deque[Observation](maxlen=FACTS_MAX)
-        self._fleet = SimulatedFleet.of(network)(
+        self._fleet = SimulatedFleet.of(_text(network, "the network's name"))(
             whole_number(nodes, "nodes"),
             seed=whole_number(seed, "the seed"),
             speed=SPEED,
@@ -229,6 +229,13 @@ class Simulation:
     @property
     def _title(self) -> str:
         return f"{self._fleet.about().title}, after {format_duration(self.seconds)}"
+
+    def __reduce__(self) -> NoReturn:
+        """The nodes have closures, which a copy would share with the original."""
+        raise TypeError(
+            "a Simulation cannot be copied or pickled: make another with the same seed and the same"
+            " calls, or keep rows such as facts()"
+        )
 
     def __repr__(self) -> str:
         """The network, its time and its summary."""
