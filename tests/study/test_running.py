@@ -161,6 +161,13 @@ def test_a_value_that_a_worker_would_not_import_is_played_here(monkeypatch, capl
     assert "runs in one: Coin.precision is not as in its file" in caplog.text
 
 
+def test_a_worker_notices_a_replaced_method_of_a_shipped_attack(monkeypatch):
+    monkeypatch.setattr(nonsuch.study.Selfish, "found", lambda _self, _block: None)
+    members = members_of(Coin())
+    monkeypatch.undo()
+    assert [each.name for each in members if each.differs] == ["found"]
+
+
 SETTINGS = """
 from random import random
 from sys import stderr

@@ -20,7 +20,7 @@ from typing import NamedTuple
 
 from nonsuch.basics.parts import CODE, PLAIN, is_importable, parts_of
 from nonsuch.study.experiment import Experiment
-from nonsuch.study.strategies import Strategy
+from nonsuch.study.strategies import DoubleSpend, Optimal, Selfish, Strategy, Stubborn
 from nonsuch.text.scripts import MAIN
 from nonsuch.version import __version__
 
@@ -71,8 +71,8 @@ class Member(NamedTuple):
 
 
 def members_of(whole: object) -> list[Member]:
-    """The members that an object uses in the reader's files, and the settings of experiments."""
-    parts = list(parts_of(whole))
+    """The members that an object uses in the reader's files, and in experiments and attacks."""
+    parts = list(parts_of([whole, DoubleSpend, Optimal, Selfish, Stubborn]))  # Words name these.
     bases = {base for part in parts if isinstance(part, type) for base in part.__mro__}
     classes = [it for it in bases if is_importable(it) and (_plays(it) or _own_module(it))]
     modules = [sys.modules[name] for name in _own_files([*parts, *classes]) if name not in MAIN]
