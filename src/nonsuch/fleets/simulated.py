@@ -212,7 +212,7 @@ class SimulatedFleet(Controlled):
 
     @staticmethod
     def of(name: str) -> type[SimulatedFleet]:
-        """The class of the network with this name. Raises `LocalError` if there is none."""
+        """The class of the network with this name. Raises `LocalError` for an unknown name."""
         network = registry.find(name)
         if not network.simulated:
             names = ", ".join(name for name, each in registry.networks() if each.simulated)
