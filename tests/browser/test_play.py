@@ -347,7 +347,7 @@ def test_a_node_is_typed_and_runs_as_the_second_member(student):
     expect(student.play.locator("#printed")).to_have_text("typed")
     student.button("Settings").click()
     student.play.evaluate(AXE.read_text(encoding="utf-8"))
-    assert _violations(student.play, "iframes: false") == []
+    assert _violations(student.play, "html", "iframes: false") == []
     student.page.keyboard.press("Escape")
 
 
