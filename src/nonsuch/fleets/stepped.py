@@ -35,7 +35,7 @@ SLICE_SECONDS = 1.0
 """Virtual time after which `run` looks for an interrupt."""
 
 FACTS_MAX = 500_000
-"""The newest facts that are kept: some hundred megabytes. Five gossip miners need three weeks."""
+"""The newest facts that are kept: some hundred megabytes. Five gossip miners need five weeks."""
 
 NODE_COLUMNS = (
     *("name", "role", "state", "lies", "rate", "height", "tip"),
