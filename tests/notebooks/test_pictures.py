@@ -53,9 +53,9 @@ def colors_of(path):
 def test_a_png_has_the_shapes_whatever_the_user_has_set_in_matplotlib(tmp_path):
     matplotlib = pytest.importorskip("matplotlib")
     with matplotlib.rc_context({"text.usetex": True, "savefig.bbox": "tight"}):
-        settings = dict.copy(matplotlib.rcParams)  # Asking for the backend would choose one.
+        settings = [*dict.items(matplotlib.rcParams)]  # A copy would choose a backend.
         SHAPES.save(tmp_path / "a.png")
-        assert dict.copy(matplotlib.rcParams) == settings
+        assert [*dict.items(matplotlib.rcParams)] == settings
     assert colors_of(tmp_path / "a.png") == COLORS
 
 
