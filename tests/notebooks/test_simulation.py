@@ -15,6 +15,7 @@ from hypothesis import strategies as st
 import nonsuch
 from nonsuch import LocalError, Simulation, registry
 from nonsuch.fleets import stepped
+from nonsuch.system.signals import handle
 from nonsuch.web.pictures import chain
 from nonsuch.web.pictures.tree import BOX_HEIGHT, BOX_WIDTH, tree_svg
 from nonsuch.web.rows import Block, Node
@@ -206,6 +207,17 @@ def test_it_runs_in_any_thread_and_leaves_the_signal_handler():
     with ThreadPoolExecutor(1) as thread:
         thread.submit(network.run, 1).result()
     assert (network.seconds, signal.getsignal(signal.SIGINT)) == (1, before)
+
+
+def test_a_program_that_handles_ctrl_c_gets_it_between_two_seconds_and_the_run_goes_on():
+    network, seen = Simulation(nodes=1), []
+    network._fleet.world.at(2.5, lambda: signal.raise_signal(signal.SIGINT))
+    restore = handle(signal.SIGINT, lambda _: seen.append(network.seconds))
+    try:
+        network.run(5)
+    finally:
+        restore()
+    assert (seen, network.seconds) == ([3], 5)
 
 
 CELL = """

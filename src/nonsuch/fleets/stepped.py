@@ -100,13 +100,12 @@ class Simulation:
         After an interrupt, the simulation can go on from the time that it has reached.
         """
         until = round(self.seconds + _amount(seconds, "the time"), 6)
-        with interrupt_postponed() as interrupts:
-            while not interrupts:
+        while True:
+            with interrupt_postponed():  # Otherwise a core could be left with half an event.
                 self._fleet.advance(min(until, self.seconds + SLICE_SECONDS))
                 self._picture.take()  # It remembers its changes until then.
-                if self.seconds >= until:
-                    break
-        return self.summary()
+            if self.seconds >= until:
+                return self.summary()
 
     # Actions.
 

@@ -46,11 +46,8 @@ def blocked(numbers: Iterable[int]) -> Iterator[None]:
 
 
 @contextlib.contextmanager
-def interrupt_postponed() -> Iterator[list[int]]:
-    """Note the first Ctrl-C in the list, and let it take effect after the block; a second at once.
-
-    Only the main thread gets signals: in other threads the list stays empty.
-    """
+def interrupt_postponed() -> Iterator[None]:
+    """Let the first Ctrl-C take effect after the block, and a second one at once."""
     received: list[int] = []
 
     def note(number: int) -> None:
@@ -58,11 +55,11 @@ def interrupt_postponed() -> Iterator[list[int]]:
         restore()
 
     if threading.current_thread() is not threading.main_thread():
-        yield received
+        yield  # Only the main thread gets signals.
         return
     restore = handle(signal.SIGINT, note)
     try:
-        yield received
+        yield
     finally:
         restore()
     if received:
