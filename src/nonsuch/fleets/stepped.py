@@ -172,11 +172,14 @@ class Simulation:
 
         By default it shows the newest heights, or the newest job.
         """
+        if drawing := self._drawn(which):
+            return drawing
+        raise LocalError(f"{self._fleet.kind} has no picture: use nodes(), facts() or table()")
+
+    def _drawn(self, which: range | str | None) -> Drawing | None:
         self._picture.part.settle()
         svg = self._picture.part.drawn(self._title, which)
-        if not svg:
-            raise LocalError(f"{self._fleet.kind} has no picture: use nodes(), facts() or table()")
-        return Drawing(svg)
+        return Drawing(svg) if svg else None
 
     def facts(self, kind: str | None = None) -> Rows[object]:
         """All that the nodes have reported, or the facts of one kind, such as `"block mined"`.
@@ -241,9 +244,8 @@ class Simulation:
         return f"<{self._title}. {self.summary()}>"
 
     def _repr_html_(self) -> str:
-        self._picture.part.settle()
-        if svg := self._picture.part.drawn(self._title, None):
-            return Drawing(svg)._repr_html_()
+        if drawing := self._drawn(None):
+            return drawing._repr_html_()
         return f"<p>{markup(self._title)}. {markup(self.summary())}</p>{self.nodes()._repr_html_()}"
 
 

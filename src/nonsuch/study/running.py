@@ -12,7 +12,7 @@ from collections.abc import Callable, Iterator, Sequence
 from numbers import Real
 from typing import TYPE_CHECKING, NamedTuple
 
-from nonsuch.errors import LocalError, takes_numbers, whole_number
+from nonsuch.errors import LocalError, plain_number, whole_number
 from nonsuch.study.code import code_hash
 from nonsuch.study.experiment import Experiment, Run
 from nonsuch.study.finding import experiment_of, with_blocks, with_own
@@ -120,7 +120,6 @@ def run(
     return Results.of(results)
 
 
-@takes_numbers
 def play(
     jobs: Sequence[Job],
     *,
@@ -137,7 +136,7 @@ def play(
     # A browser's tab imports this file too, and has no processes.
     from nonsuch.study.workers import default_processes, open_players
 
-    study = Study(jobs, precision, whole_number(seed, "the seed"))
+    study = Study(jobs, plain_number(precision), whole_number(seed, "the seed"))
     processes = whole_number(processes or default_processes(), "processes")
     processes = min(processes, FIRST_RUNS * len(jobs))
     with open_players(jobs, processes) as players:
