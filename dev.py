@@ -59,9 +59,14 @@ import sys
 # Older Pythons must be able to parse this file, or they could not show this message.
 if sys.version_info < (3, 11):
     newer = "py -3.13" if sys.platform == "win32" else "python3.13"
+    source = {
+        "darwin": "from https://www.python.org/downloads/, or with `brew install python@3.13`",
+        "win32": "from https://www.python.org/downloads/",
+    }.get(sys.platform, "from your system's packages, or with `uv python install 3.13`")
     sys.stderr.write(
         f"Nonsuch needs Python 3.11 or newer; {sys.executable} is {sys.version.split()[0]}.\n"
-        f"Run the same command with a newer one, for example: {newer} dev.py run\n"
+        f"Get a newer one {source}.\n"
+        f"Then run the same command with it, for example: {newer} dev.py run\n"
     )
     sys.exit(2)
 
@@ -704,13 +709,30 @@ def take_lock(path: Path) -> "int | None":
 # The commands. Each returns an exit code, unless another program replaces this process.
 
 
+def enter(environment: Environment) -> str:
+    """Make the environment, and let its Python find the package. Returns that Python.
+
+    Commands do not rely on the files that an installer generates. Python skips a `.pth` file that
+    iCloud has hidden, and Windows' Smart App Control blocks launchers such as `nonsuch.exe`.
+    """
+    ensure(environment)
+    import_first_from(ROOT / "src")
+    return str(environment.python)
+
+
+def import_first_from(folder: Path) -> None:
+    """Put a folder at the front of the module path of the command, and of its children."""
+    paths = [str(folder), os.environ.get("PYTHONPATH", "")]
+    os.environ["PYTHONPATH"] = os.pathsep.join(filter(None, paths))
+
+
 def run(arguments: list[str]) -> int:
     """Run nonsuch in the current folder."""
-    ensure(REGTEST if needs_regtest(arguments) else USER)
+    python = enter(REGTEST if needs_regtest(arguments) else USER)
     # So that the program's hints begin with these words.
     typed = sys.orig_argv[: len(sys.orig_argv) - len(arguments)]
     os.environ["NONSUCH_PROGRAM"] = shlex.join(typed)
-    return become([str(USER.program("nonsuch")), *arguments])
+    return become([python, "-P", "-m", "nonsuch", *arguments])
 
 
 def needs_regtest(arguments: list[str]) -> bool:
@@ -727,8 +749,8 @@ def test(arguments: list[str]) -> int:
     left_out = [f"--ignore=tests/{each}" for each in SLOW_TESTS if fast]
     arguments = [each for each in arguments if each not in (*TEST_ENVIRONMENTS, "--fast")]
     environment = chosen[0] if chosen else DEVELOPER
-    ensure(environment)
-    os.chdir(str(ROOT))
+    python = enter(environment)
+    os.chdir(ROOT)
     # Old packages cause warnings in newer ones, which must not be errors here.
     warnings = ["-W", "default"] if environment.lowest else []
     options = [*processes(arguments, fast=fast), *left_out, *warnings]
@@ -738,21 +760,19 @@ def test(arguments: list[str]) -> int:
     command = ["-m", "pytest", *options, *arguments]
     if environment == COVERAGE:
         return measure_coverage(command)
-    return become([str(environment.python), *command])
+    return become([python, *command])
 
 
 def torture(arguments: list[str]) -> int:
     """Play kills, full disks and damaged files with real processes."""
-    ensure(DEVELOPER)
     os.chdir(ROOT)
-    return become([str(DEVELOPER.python), "-m", "tests.torture", *arguments])
+    return become([enter(DEVELOPER), "-m", "tests.torture", *arguments])
 
 
 def realnode(arguments: list[str]) -> int:
     """Run the tests of the Bitcoin pool that need a node of Bitcoin Core's kind."""
-    ensure(DEVELOPER)
     os.chdir(ROOT)
-    return become([str(DEVELOPER.python), "-m", "tests.realnode", *arguments])
+    return become([enter(DEVELOPER), "-m", "tests.realnode", *arguments])
 
 
 def windows(arguments: list[str]) -> int:
@@ -773,8 +793,7 @@ def hide_packages() -> None:
     for name in HIDDEN:
         text = f"raise ModuleNotFoundError(\"No module named '{name}'\", name='{name}')\n"
         (folder / f"{name}.py").write_text(text, encoding="utf-8")
-    paths = [str(folder), os.environ.get("PYTHONPATH", "")]
-    os.environ["PYTHONPATH"] = os.pathsep.join(filter(None, paths))
+    import_first_from(folder)
 
 
 def only_marked() -> list[str]:
@@ -790,12 +809,12 @@ def only_marked() -> list[str]:
 
 def measure_coverage(command: list[str]) -> int:
     """Run tests, and report what neither they nor the processes that they start have run."""
-    program = str(COVERAGE.program("coverage"))
+    program = [str(COVERAGE.python), "-m", "coverage"]
     with tempfile.TemporaryDirectory() as folder:
         os.environ["COVERAGE_FILE"] = str(Path(folder) / "coverage")
-        code = subprocess.call([program, "run", *command])
-        subprocess.call([program, "combine", "--quiet"])
-        subprocess.call([program, "report"])
+        code = subprocess.call([*program, "run", *command])
+        subprocess.call([*program, "combine", "--quiet"])
+        subprocess.call([*program, "report"])
     return code
 
 
@@ -832,28 +851,28 @@ def check(arguments: list[str]) -> int:
     if not DEVELOPER.program("deno").exists():
         say(f"the JavaScript is not checked, because deno has no wheel for {this_system()}")
         commands = [each for each in commands if each[0] != "deno"]
-    codes = [show(str(DEVELOPER.program(command[0])), command) for command in commands]
+    codes = [show([str(DEVELOPER.python), "-P", "-m", each[0]], each) for each in commands]
     actionlint = shutil.which("actionlint")  # Its makers publish no package for pip.
     if actionlint:
         workflows = sorted(str(each.relative_to(ROOT)) for each in ROOT.glob(".github/workflows/*"))
-        codes.append(show(actionlint, ["actionlint", *workflows]))
+        codes.append(show([actionlint], ["actionlint", *workflows]))
     else:
         say("the workflows are not checked, because actionlint is not installed")
     return max(codes)
 
 
-def show(program: str, command: list[str]) -> int:
+def show(program: list[str], command: list[str]) -> int:
     """Run a development tool in the checkout, and show its output."""
     say(" ".join(command))
-    return 0 if subprocess.call([program, *command[1:]], cwd=str(ROOT)) == 0 else 1
+    return 0 if subprocess.call([*program, *command[1:]], cwd=str(ROOT)) == 0 else 1
 
 
 def bench(arguments: list[str]) -> int:
     """Run a benchmark: the kernel's, or the one that the first argument names."""
-    ensure(DEVELOPER)
-    subprocess.call([str(DEVELOPER.python), str(ROOT / "bench" / "machine.py")])
+    python = enter(DEVELOPER)
+    subprocess.call([python, str(ROOT / "bench" / "machine.py")])
     name = arguments.pop(0) if arguments[:1] and arguments[0] in BENCHMARKS else "kernel"
-    return become([str(DEVELOPER.python), str(ROOT / "bench" / f"{name}.py"), *arguments])
+    return become([python, str(ROOT / "bench" / f"{name}.py"), *arguments])
 
 
 def files(arguments: list[str]) -> int:
@@ -872,15 +891,15 @@ def files(arguments: list[str]) -> int:
 
 def docs(arguments: list[str]) -> int:
     """Build the website, with Nonsuch for a browser's tab in it; arguments go to Sphinx."""
-    ensure(DEVELOPER)
+    python = enter(DEVELOPER)
     built = ROOT / "docs" / "_build"
-    command = [str(DEVELOPER.program("sphinx-build")), "--fail-on-warning", "--keep-going"]
+    command = [python, "-P", "-m", "sphinx", "--fail-on-warning", "--keep-going"]
     command += ["--quiet", "--jobs", "auto", "--doctree-dir", str(built / "doctrees"), *arguments]
     code = subprocess.call([*command, str(ROOT / "docs"), str(built / "html")], cwd=str(ROOT))
     if code:
         return 1
     say(f"open {built / 'html' / 'index.html'}")
-    if subprocess.call([str(DEVELOPER.python), "docs/play.py", "docs/_build/html/play"], cwd=ROOT):
+    if subprocess.call([python, "docs/play.py", "docs/_build/html/play"], cwd=ROOT):
         say("the website is built, but without play/")
         return 1
     server = f"{'py' if WINDOWS else 'python3'} -m http.server -b 127.0.0.1 -d docs/_build/html"

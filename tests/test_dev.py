@@ -7,6 +7,7 @@ is really made, installed and run, and nothing is downloaded.
 from __future__ import annotations
 
 import ast
+import contextlib
 import json
 import os
 import re
@@ -52,10 +53,10 @@ def build_editable(wheel_directory, config_settings=None, metadata_directory=Non
     """The smallest wheel there can be: a script's entry point and a path to the source."""
     info = "nonsuch-0.dist-info/"
     files = {
-        "nonsuch.pth": str(Path(__file__).parents[1]),
+        "nonsuch.pth": str(Path(__file__).parents[1] / "src"),
         info + "METADATA": "Metadata-Version: 2.1\\nName: nonsuch\\nVersion: 0\\n",
         info + "WHEEL": "Wheel-Version: 1.0\\nRoot-Is-Purelib: true\\nTag: py3-none-any\\n",
-        info + "entry_points.txt": "[console_scripts]\\nnonsuch = program:main\\n",
+        info + "entry_points.txt": "[console_scripts]\\nnonsuch = nonsuch:main\\n",
     }
     files[info + "RECORD"] = "".join(f"{name},,\\n" for name in [*files, info + "RECORD"])
     with zipfile.ZipFile(f"{wheel_directory}/nonsuch-0-py3-none-any.whl", "w") as wheel:
@@ -85,6 +86,9 @@ def main():
         print("saved")
         return 130
     return 7
+
+if __name__ == "__main__":
+    sys.exit(main())
 """
 
 PYTHON = ".venv/Scripts/python.exe" if WINDOWS else ".venv/bin/python"
@@ -107,10 +111,11 @@ class Checkout:
         folder = self.folder
         shutil.copy(DEV, folder)
         (folder / "build").mkdir()
+        (folder / "src").mkdir()
         for name, text in (
             ("pyproject.toml", PYPROJECT),
             ("build/backend.py", BACKEND),
-            ("program.py", PROGRAM),
+            ("src/nonsuch.py", PROGRAM),
             # Students may have files with the names of modules of Python. These must not run.
             *((f"{name}.py", "raise SystemExit(99)") for name in ("random", "token", "types")),
         ):
@@ -195,6 +200,17 @@ def test_when_all_is_ready_only_the_command_speaks(checkout: Checkout) -> None:
 
 def test_the_program_knows_what_people_type_to_start_it(checkout: Checkout) -> None:
     assert checkout.dev("run", "name")[1].endswith(" dev.py run\n")
+
+
+def test_a_command_needs_no_file_that_the_installer_has_generated(checkout: Checkout) -> None:
+    """iCloud hides the `.pth` file from Python, and Smart App Control blocks the launcher."""
+    launcher = Path(shutil.which("nonsuch", path=(checkout.folder / PYTHON).parent))
+    paths = next(checkout.folder.rglob("nonsuch.pth"))
+    with contextlib.ExitStack() as restoring:
+        for file in (launcher, paths):
+            restoring.callback(file.write_bytes, file.read_bytes())
+            file.write_bytes(b"")
+        assert checkout.dev("run") == (7, "nonsuch\n", "")
 
 
 def test_ctrl_c_reaches_the_command_and_its_exit_code_comes_back(checkout: Checkout) -> None:
@@ -335,7 +351,7 @@ def test_what_cannot_be_installed_costs_no_environment(
 @pytest.mark.skipif(not WINDOWS, reason="elsewhere the environment follows the checkout")
 def test_a_copied_checkout_gets_a_new_environment(checkout: Checkout, tmp_path: Path) -> None:
     copy = Checkout(shutil.copytree(checkout.folder, tmp_path / "copy"))
-    (copy.folder / "program.py").write_text(PROGRAM.replace('"nonsuch"', '"copy"'))
+    (copy.folder / "src/nonsuch.py").write_text(PROGRAM.replace('"nonsuch"', '"copy"'))
     code, output, errors = copy.dev("run")
     assert (code, output) == (7, "copy\n")
     assert "making .venv again, for its checkout's path changed" in errors
@@ -350,7 +366,7 @@ def test_the_environment_follows_a_checkout_that_is_copied_or_renamed(
     data = f"\0/usr{checkout.folder}/x {checkout.folder}/x".encode()
     (checkout.folder / ".venv/bin/compiled").write_bytes(data)  # As ruff and deno are.
     copy = Checkout(shutil.copytree(checkout.folder, tmp_path / "copy", symlinks=True))
-    program = copy.folder / "program.py"
+    program = copy.folder / "src/nonsuch.py"
     program.write_text(PROGRAM.replace('"nonsuch"', '"copy"'), encoding="utf-8")
     code, output, errors = copy.dev("run")
     assert (code, output) == (7, "copy\n")
@@ -358,6 +374,8 @@ def test_the_environment_follows_a_checkout_that_is_copied_or_renamed(
     assert "installing" not in errors
     assert (copy.folder / ".venv/bin/compiled").read_bytes() == data
     assert copy.dev("run") == (7, "copy\n", "")
+    launcher = copy.folder / ".venv/bin/nonsuch"
+    assert subprocess.run([launcher], env={}, capture_output=True).stdout == b"copy\n"
     assert checkout.dev("run") == (7, "nonsuch\n", "")
 
 
@@ -508,3 +526,12 @@ def test_git_for_windows_checks_out_the_same_files(tmp_path: Path) -> None:
 
 def test_an_old_python_can_read_the_file_that_turns_it_away() -> None:
     ast.parse(DEV.read_text(encoding="utf-8"), feature_version=(3, 6))
+
+
+def test_apple_s_old_python_says_where_to_get_a_newer_one(capsys) -> None:
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(sys, "version_info", (3, 9, 6))
+        patch.setattr(sys, "platform", "darwin")
+        with pytest.raises(SystemExit, match="2"):
+            exec(DEV.read_text(encoding="utf-8"), {})
+    assert "python.org/downloads/, or with `brew install python@3.13`" in capsys.readouterr().err
