@@ -19,14 +19,12 @@ def cross_assembly(ir, triple, processor):
 
 
 def _abroad(ir, triple, processor):
-    native.compiler_version()  # Or raise `KernelUnavailable` if there is no LLVM.
+    module = native.parse(ir)  # Or raise `KernelUnavailable` if there is no LLVM.
     from llvmlite import binding
 
     binding.initialize_all_targets()
     binding.initialize_all_asmprinters()
-    module = binding.parse_assembly(ir)
     module.triple = triple
-    module.verify()
     target = binding.Target.from_triple(triple)
     options = {"cpu": processor.model, "features": processor.features, **LINUX}
     return target.create_target_machine(**options), module

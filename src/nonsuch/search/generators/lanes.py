@@ -175,7 +175,8 @@ class _Emitter:
     def name(self, operand: Operand, way: int = 0) -> str:
         """What the instructions call an operand."""
         if isinstance(operand, int):
-            return f"splat (i32 {operand})"
+            # LLVM 15 does not know the short form, `splat (i32 1)`.
+            return "<" + ",".join([f"i32 {operand}"] * self.lanes) + ">"
         if operand.kind is Kind.UNIFORM:
             return f"%u{operand.node}"
         return f"%v{operand.node}.{way}"

@@ -23,6 +23,9 @@ OPTIONS = {"opt": 2, **processors.CODE_MODEL}
 
 _EMPTY_MODULE = ""
 
+_ONLY_OPAQUE_POINTERS = (17,)
+"""The first version of LLVM without typed pointers. llvmlite 0.44 has LLVM 15, and 0.45 has 20."""
+
 
 @dataclass(frozen=True, slots=True)
 class Processor:
@@ -95,9 +98,7 @@ def compile_functions(
 ) -> dict[str, F]:
     """Functions of the module by name, likewise. Each prototype is a function type of `ctypes`."""
     binding = _binding()
-    engine = binding.create_mcjit_compiler(
-        binding.parse_assembly(_EMPTY_MODULE), _host_machine(processor)
-    )
+    engine = binding.create_mcjit_compiler(parse(_EMPTY_MODULE), _host_machine(processor))
     engine.add_object_file(binding.ObjectFileRef.from_data(_object(ir, processor)))
     engine.finalize_object()
     functions = {}
@@ -124,10 +125,28 @@ def _object(ir: str, processor: Processor) -> bytes:
 
 def emit_object(ir: str, processor: Processor) -> bytes:
     """Compile a module for a processor of the host's architecture."""
-    binding = _binding()
-    module = binding.parse_assembly(ir)
+    return _host_machine(processor).emit_object(parse(ir))
+
+
+def parse(ir: str) -> object:
+    """llvmlite's module for this text. Raises `RuntimeError` if the text is invalid."""
+    module = _binding().parse_assembly(ir, _context())
     module.verify()
-    return _host_machine(processor).emit_object(module)
+    return module
+
+
+@functools.cache
+def _context() -> object:
+    """A context of LLVM that knows the type `ptr`.
+
+    The contexts of llvmlite 0.44 have only typed pointers. Its public switch is for the whole
+    process, so it would also change the code of numba.
+    """
+    binding = _binding()
+    if binding.llvm_version_info >= _ONLY_OPAQUE_POINTERS:
+        return binding.get_global_context()
+    # This class never frees the context, which must live longer than all its modules.
+    return binding.context.GlobalContextRef(binding.ffi.lib.LLVMPY_ContextCreate(True))
 
 
 class _TargetMachine(Protocol):

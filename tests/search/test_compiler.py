@@ -1,0 +1,75 @@
+"""Each generator works with the installed llvmlite, which may be the oldest allowed one.
+
+A search uses hashlib if LLVM refuses its code, and still gives the right answer. So these tests
+call the generated code directly.
+"""
+
+import pytest
+
+from nonsuch import Puzzle
+from nonsuch.search import backends
+from nonsuch.search.cache import CACHE_VARIABLE
+from nonsuch.search.generators import native
+from nonsuch.search.generators.hashes import ALGORITHMS
+from nonsuch.search.generators.layout import Field
+from nonsuch.search.halt import Halt
+from nonsuch.search.ready import general_code
+from nonsuch.search.scanners import GeneralScanner
+from nonsuch.search.sharehash import ShareHasher, share_module
+from tests.search.test_algorithms import expected, found
+from tests.search.test_backends import HEADER, needs_compiler, run_python
+from tests.search.test_sharehash import GENESIS_COINBASE, GENESIS_HASH, GENESIS_HEADER
+from tests.search.test_streams import scanner_of
+
+pytestmark = needs_compiler
+
+
+@pytest.mark.parametrize("name", ALGORITHMS)
+def test_all_code_for_this_processor_finds_what_hashlib_finds(name):
+    puzzle, nonces = Puzzle(b"Your transaction", hash=name), range(10**11, 10**11 + 500)
+    right = expected(puzzle, nonces)
+    general = GeneralScanner(puzzle, Halt(), general_code.load(ALGORITHMS[name]))
+    assert found(general, nonces) == right
+    for backend in backends.available_backends(ALGORITHMS[name]):
+        assert found(scanner_of(Field(puzzle, 12), backend), nonces) == right, backend
+
+
+def test_the_code_for_shares_is_compiled():
+    assert ShareHasher().digest(GENESIS_HEADER, GENESIS_COINBASE, ())[::-1].hex() == GENESIS_HASH
+
+
+@pytest.mark.parametrize("architecture", backends.BACKENDS)
+def test_llvm_accepts_the_code_for_other_processors(architecture):
+    for backend in backends.BACKENDS[architecture]:
+        native.parse(backend.module(HEADER, architecture))
+    for has_sha in (True, False):
+        native.parse(share_module(architecture, has_sha=has_sha))
+
+
+def test_another_llvmlite_uses_neither_the_code_nor_the_rates_on_disk(tmp_path, monkeypatch):
+    monkeypatch.setenv(CACHE_VARIABLE, str(tmp_path))
+    monkeypatch.setenv(backends.FEATURES_VARIABLE, backends.feature_groups()[-1])
+
+    def entries_after(version):
+        run_python(
+            f"import llvmlite; llvmlite.__version__ = {version!r}\n"
+            "from nonsuch.search.backends import calibration; calibration(False)"
+        )
+        return sorted(file.name.partition("-")[0] for file in tmp_path.iterdir())
+
+    first = entries_after("0.44.0")
+    assert set(first) == {"code", "rates"}
+    assert entries_after("0.45.0") == sorted(2 * first)
+    assert entries_after("0.44.0") == sorted(2 * first)
+
+
+def test_other_users_of_llvmlite_keep_their_kind_of_pointers():
+    """numba 0.61 works with typed pointers, in the same process."""
+    theirs = (
+        "from llvmlite import binding, ir\n"
+        "print(ir.IntType(8).as_pointer(), binding.parse_assembly('declare void @f(i8*)'))\n"
+    )
+    ours = "from nonsuch.search.generators import native; native.parse('declare void @f(ptr)')\n"
+    alone = run_python(theirs).stdout
+    assert run_python(ours + theirs).stdout == alone
+    assert run_python(theirs + ours + theirs).stdout == 2 * alone
