@@ -1,0 +1,159 @@
+"""The description of the dashboard's API, in OpenAPI 3.1.
+
+msgspec makes the schemas from the types of rows and requests. Generated clients name their methods
+after the ids of the operations, so an id must not change.
+"""
+
+from __future__ import annotations
+
+import functools
+import re
+from http import HTTPStatus
+from typing import Annotated, Literal, NamedTuple
+
+import msgspec
+from msgspec import Meta
+
+from nonsuch import registry
+from nonsuch.web import actions, rows
+from nonsuch.web.picture import Picture
+
+
+class Sentence(msgspec.Struct, frozen=True):
+    """What was done, or what was wrong and what to do."""
+
+    text: Annotated[str, Meta(title="Text")]
+
+
+class Allowed(msgspec.Struct, frozen=True):
+    """What the browser or program that asks may do, besides reading."""
+
+    change: Annotated[bool, Meta(title="Change")]
+
+
+class _Operation(NamedTuple):
+    """A method at a path. It answers with `content`, or with one of `errors` and a sentence."""
+
+    method: Literal["get", "post"]
+    path: str
+    name: str
+    text: str
+    content: dict[str, object]
+    errors: tuple[int, ...] = ()
+    wish: type[actions.Wish] | None = None
+
+
+_INFO = {
+    "title": "Nonsuch",
+    "summary": "A proof-of-work network, live or replayed.",
+    "version": "0.1.0",  # This is the version of the API, not of the package.
+}
+
+_REF = "#/components/schemas/{name}"
+
+
+def _json(name: str) -> dict[str, object]:
+    """Describe a body that is JSON of this type."""
+    return {"application/json": {"schema": {"$ref": _REF.format(name=name)}}}
+
+
+_SENTENCE = _json("Sentence")
+_UNTYPED: dict[str, object] = {"application/json": {"schema": {}}}
+_ACTION_ERRORS = (400, 403, 404, 409, 422)
+
+_OPERATIONS = (
+    _Operation(
+        "get",
+        "/api/picture",
+        "picture",
+        "Every row of every table, as it is now.\n\n"
+        "Without the token, or with `?public`, a contest gives only what its projector shows.",
+        _json("PictureMessage"),
+    ),
+    _Operation(
+        "get",
+        "/api/stream",
+        "stream",
+        "The whole picture, then its changes, as server-sent events.",
+        {**_UNTYPED, "text/event-stream": {"schema": {"type": "string"}}},
+        errors=(503,),
+    ),
+    _Operation(
+        "get",
+        "/api/recording",
+        "recording",
+        "The current recording as far as it is written, or else the last one.",
+        _UNTYPED,
+        errors=(404,),
+    ),
+    _Operation(
+        "get",
+        "/api/access",
+        "allowed",
+        "Whether requests from here may change anything. Everybody may read an open dashboard.",
+        _json("Allowed"),
+    ),
+    *(
+        _Operation(
+            "post", path, action.name, action.summary, _SENTENCE, _ACTION_ERRORS, action.wish
+        )
+        for path, action in actions.ACTIONS.items()
+    ),
+)
+
+
+@functools.cache
+def description(network: str) -> dict[str, object]:
+    """The whole document, for a dashboard that shows this network."""
+    paths: dict[str, dict[str, object]] = {}
+    for operation in _OPERATIONS:
+        paths.setdefault(operation.path, {})[operation.method] = _described(operation)
+    wishes = [each.wish for each in _OPERATIONS if each.wish]
+    _, answers = msgspec.json.schema_components([Allowed, Sentence])
+    # In one call, msgspec would rename `Sentence` if a plug-in has a row with the same name.
+    _, others = msgspec.json.schema_components(
+        [_picture_message(network), *wishes], ref_template=_REF
+    )
+    components = {"schemas": answers | others}
+    return {"openapi": "3.1.0", "info": _INFO, "paths": paths, "components": components}
+
+
+def _described(operation: _Operation) -> dict[str, object]:
+    answers = {"200": {"description": "Successful Response", "content": operation.content}}
+    for status in operation.errors:
+        answers[str(status)] = {"description": HTTPStatus(status).phrase, "content": _SENTENCE}
+    return {
+        "summary": operation.name.title(),
+        "description": operation.text,
+        "operationId": re.sub(r"\W", "_", f"{operation.name}{operation.path}_{operation.method}"),
+        **_request(operation.wish),
+        "responses": answers,
+    }
+
+
+def _request(wish: type[actions.Wish] | None) -> dict[str, object]:
+    """Describe what an action takes: a body, the parts of its path, or nothing."""
+    if wish is not actions.OnNode:
+        return {"requestBody": {"required": True, "content": _json(wish.__name__)}} if wish else {}
+    fields = msgspec.structs.fields(wish)
+    parts = ({"name": each.name, "schema": msgspec.json.schema(each.type)} for each in fields)
+    return {"parameters": [{"in": "path", "required": True, **each} for each in parts]}
+
+
+def _picture_message(network: str) -> type[msgspec.Struct]:
+    """The type of a message with the whole picture, for built-in networks and this one."""
+    pictures = [Picture(rows.About(each)) for each in (*registry.BUILT_IN, "study", network)]
+    kinds = {table.name: table.kind for picture in pictures for table in picture.tables}
+    tables = msgspec.defstruct(
+        "Tables",
+        [(name, dict[str, kind], {}) for name, kind in kinds.items()],  # type: ignore[valid-type]
+        namespace={"__doc__": "Rows by table and key. Each kind of network has its own tables."},
+    )
+    return msgspec.defstruct(
+        "PictureMessage",
+        [("n", int), ("at", float), ("reset", Literal[True]), ("set", tables)],
+        namespace={
+            "__doc__": "A message of the stream. Only the first has `reset`; later ones may have"
+            " keys to `drop`."
+        },
+    )
