@@ -59,6 +59,8 @@ class Network:
     - `plan`: its `Plan`, with its roles and links;
     - `processes`: a class based on `ProcessFleet`, for `nonsuch up`;
     - `simulated`: a class based on `SimulatedFleet`, for `nonsuch up --sim`;
+    - `demo`: a class based on `ProcessFleet`, for `nonsuch up --demo`. It starts with two members,
+      and its `run` reports each line to print as the fact `Demonstrated`, and returns;
     - `scenarios`: classes based on `Scenario`, by their names in `nonsuch simulate`;
     - `roles`: classes based on `Role`, by their names in `nonsuch check`;
     - `picture`: a class based on `Part`, which makes the dashboard's rows of its facts;
@@ -85,6 +87,7 @@ class Network:
     pages: Mapping[str, str] = field(default_factory=dict)
     downloads: tuple[str, ...] = ()
     roles: Mapping[str, str] = field(default_factory=dict)
+    demo: str = ""
 
     @property
     def page(self) -> Path | None:

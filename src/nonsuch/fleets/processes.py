@@ -26,13 +26,14 @@ from nonsuch.fleets.localhost import HOST, LocalHost, hash_rate
 from nonsuch.fleets.payments import payment
 from nonsuch.live.children import Child, Children
 from nonsuch.live.driver import Node
+from nonsuch.reporting import Fact
 from nonsuch.scenarios.plans import Member, Members, Plan
 from nonsuch.search.interpreters import command_of
 from nonsuch.text.program import program
 from nonsuch.web.observations import LINE, Observation, observed_line
 from nonsuch.web.rows import About
 
-__all__ = ["Arguments", "Order", "Ports", "ProcessFleet", "at"]
+__all__ = ["Arguments", "Demonstrated", "Order", "Ports", "ProcessFleet", "at"]
 
 LIAR = command_of("nonsuch.fleets.liar")
 
@@ -86,6 +87,12 @@ class Order(msgspec.Struct, frozen=True):
     rate: float
     target: str
     token_variable: str
+
+
+class Demonstrated(Fact, frozen=True):
+    """A line that `nonsuch up --demo` prints."""
+
+    text: str
 
 
 class NodeProcess(NamedTuple):

@@ -8,6 +8,7 @@ import os
 import random
 import secrets
 from collections.abc import Callable, Iterator, Sequence
+from functools import partial
 from importlib import import_module
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
@@ -16,7 +17,7 @@ import msgspec
 import typer
 
 from nonsuch import LocalError, registry
-from nonsuch.cli import importing, options
+from nonsuch.cli import EXIT_SIGNAL, importing, options
 from nonsuch.cli.access import TOKEN_VARIABLE, read_token
 from nonsuch.cli.dashboards import (
     HEADLESS_USELESS,
@@ -32,7 +33,7 @@ from nonsuch.cli.dashboards import (
 from nonsuch.cli.options import flag, option
 from nonsuch.fleets.controlled import Controlled
 from nonsuch.fleets.localhost import LocalHost
-from nonsuch.fleets.processes import NODES_MAX, ProcessFleet
+from nonsuch.fleets.processes import NODES_MAX, Demonstrated, ProcessFleet
 from nonsuch.fleets.simulated import SimulatedFleet
 from nonsuch.live.run import run_until_signal
 from nonsuch.scenarios.plans import Plan
@@ -41,16 +42,18 @@ from nonsuch.search.machine import default_threads
 from nonsuch.system import quoting
 from nonsuch.text.program import program
 from nonsuch.text.words import format_rate
+from nonsuch.web.fleet import ProcessEnded
 from nonsuch.web.guard import Access
+from nonsuch.web.observations import Observation, event_name
 
 if TYPE_CHECKING:
-    from nonsuch.web.observations import Observation
     from nonsuch.web.server import Serving
 
     Hear = Callable[[Observation], None] | None
 
 
 SIMULATED_NODES = 50
+DEMO_NODES = 2
 SEED_BITS = 32
 NODES_SHOWN = 20
 
@@ -63,6 +66,12 @@ SIMULATED = {
     "device": "simulated machines have a hash rate instead",
 }
 """Options without effect in a simulation, and the reasons."""
+
+DEMO_USELESS = dict.fromkeys(
+    ("nodes", "threads", "device", "traffic", "data", "record", "sim"),
+    "--demo always runs the same processes and the same job, and keeps no file",
+) | dict.fromkeys(("control", *HEADLESS_USELESS), "--demo has no dashboard")
+"""The same for --demo."""
 
 
 def up(
@@ -112,21 +121,29 @@ def up(
     token_file: options.OwnTokenFile = None,
     headless: Headless = False,
     json: options.JsonLines = False,
+    demo: Annotated[
+        bool, flag("One job while miners come and go, and its answer", "--demo")
+    ] = False,
 ) -> int:
     """By default this is a pool with one miner per processor.
 
     Open the address of the dashboard, which the command prints, in a browser. Ctrl-C stops all
-    processes, and removes their files unless --data names a folder for them.
+    processes, and removes their files unless --data names a folder for them. With --demo there is
+    no dashboard, and the command ends by itself after some seconds.
 
     Example: nonsuch up --network race --control
     """
-    kind = _fleet(network, sim=sim)
+    if demo:
+        options.refuse_useless(context, DEMO_USELESS)
+        nodes, headless = DEMO_NODES, True
+    kind = _fleet(network, sim=sim, demo=demo)
     token = read_token(token_file)
     options.refuse_useless(context, _useless(kind, headless=headless))
     say = Say(json=json)
     block_seconds = kind.plan.block.virtual if sim else kind.plan.block.real
     lines = headless or json
     hear = observed(network, json=json, block_seconds=block_seconds) if lines else _deaths(say)
+    hear = _steps(say) if demo and not json else hear
     dashboards = None
     if not headless:
         access = Access(host, tuple(alias or ()), token or new_token(host), control)
@@ -149,7 +166,7 @@ def up(
             fleet.use_own(own_node)
         return fleet
 
-    def processes() -> Controlled:
+    def processes(folder: Path) -> Controlled:
         assert issubclass(kind, ProcessFleet)
         count = _checked_nodes(nodes or kind.plan.nodes or default_threads(), device)
         # The nodes inherit the variable. Other users could read the token on a command line.
@@ -167,12 +184,14 @@ def up(
         )
         return kind(count, local, recordings=recordings, traffic=traffic, hear=hear)
 
+    if demo:
+        return _demonstrate(processes)
     with (
         contextlib.nullcontext(recordings) if sim else _folder(data, say) as folder,
         # Before any node starts, because the port can be in use.
         contextlib.nullcontext() if dashboards is None else dashboards.port_taken(),
     ):
-        make = simulation if sim else processes
+        make = simulation if sim else partial(processes, folder)
         run_until_signal(lambda: _watch(make, record, dashboards, say, token))
     return 0
 
@@ -183,10 +202,12 @@ def names(_words: Sequence[str]) -> str:
     return f"Networks: {', '.join(known)}"
 
 
-def _fleet(name: str, *, sim: bool) -> type[Controlled]:
+def _fleet(name: str, *, sim: bool, demo: bool) -> type[Controlled]:
     """The class of a network's fleet. Raises `LocalError` if it has none."""
     network = registry.find(name)
     place, base = (network.simulated, SimulatedFleet) if sim else (network.processes, ProcessFleet)
+    if demo and not (place := network.demo):
+        raise LocalError(f"the network {name!r} has no demonstration: remove --demo or --network")
     if not place:
         what = "simulation" if sim else "fleet of processes"
         raise LocalError(f"the network {name!r} has no {what}: see nonsuch up --help")
@@ -210,9 +231,6 @@ def _useless(kind: type[Controlled], *, headless: bool) -> dict[str, str]:
 
 def _deaths(say: Say) -> Hear:
     """A function that prints which processes ended by themselves; the dashboard shows the rest."""
-    from nonsuch.web.fleet import ProcessEnded
-    from nonsuch.web.observations import event_name
-
     ended = event_name(ProcessEnded)
 
     def tell(observation: Observation) -> None:
@@ -221,6 +239,33 @@ def _deaths(say: Say) -> Hear:
             say(f"{fact.name} ended by itself: {fact.why}")
 
     return tell
+
+
+def _steps(say: Say) -> Hear:
+    """A function that prints the steps of a demonstration."""
+
+    def tell(observation: Observation) -> None:
+        if observation.fact == event_name(Demonstrated):
+            say(msgspec.convert(observation.values, Demonstrated).text)
+
+    return tell
+
+
+def _demonstrate(make: Callable[[Path], Controlled]) -> int:
+    """Run a fleet that ends by itself. Returns the exit code."""
+    from nonsuch.live.folders import temporary_folder
+
+    async def run() -> None:
+        fleet = make(folder)
+        try:
+            await fleet.start()
+            await fleet.run()
+        finally:
+            await fleet.close()
+
+    with temporary_folder() as folder:
+        signal = run_until_signal(run)
+    return EXIT_SIGNAL + signal if signal else 0
 
 
 def _checked_nodes(nodes: int, device: str | None) -> int:

@@ -23,6 +23,7 @@ NETWORK = Network(
     plan=".plan:PLAN",
     processes=".fleets.processes:Processes",
     simulated=".fleets.simulated:Simulated",
+    demo=".fleets.demo:Demo",
     scenarios={
         "pool": ".scenarios.pool:Play",
         "relay": ".scenarios.relay:Play",

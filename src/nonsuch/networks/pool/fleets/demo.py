@@ -1,0 +1,106 @@
+"""`nonsuch up --demo`: a pool does one job while a miner is killed, one freezes and one joins.
+
+Each step waits for a fact of the nodes, never for a time, so all machines show the same steps.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from functools import cached_property
+from typing import TypeVar
+
+import msgspec
+
+from nonsuch.errors import LocalError
+from nonsuch.fleets.processes import Arguments, Demonstrated, Ports
+from nonsuch.networks.pool import facts
+from nonsuch.networks.pool.fleets.processes import Processes
+from nonsuch.scenarios.plans import Member
+from nonsuch.text.words import format_duration
+from nonsuch.web.fleet import ProcessEnded
+from nonsuch.web.observations import Observation, event_name
+from nonsuch.work.presets import plain
+
+MESSAGE = "Alice pays Bob 44"
+"""Its lowest hash is the same in both ranges, so all machines print the same answer."""
+
+NONCES = 200_000_000
+NONCES_IF_SLOW = 10_000_000
+
+SLOW_RATE = 10e6
+"""Hashes a second of all miners below which the job is short, as without generated code."""
+
+SHARDS = 100
+SHARDS_BEFORE_KILL = 10
+
+F = TypeVar("F")
+
+
+class Demo(Processes):
+    """A fleet that reports each of its steps as `Demonstrated`, and ends with the job's answer."""
+
+    @property
+    def _nonces(self) -> int:
+        return NONCES_IF_SLOW if self.total_rate < SLOW_RATE else NONCES
+
+    @cached_property
+    def _unread(self) -> asyncio.Queue[Observation]:
+        return asyncio.Queue()
+
+    def arguments(self, member: Member, ports: Ports) -> Arguments:
+        """See `ProcessFleet`. Shards by rate would give a fast miner much of the job at once."""
+        shards = ("--shard-nonces", str(self._nonces // SHARDS)) if member.role == "pool" else ()
+        return *super().arguments(member, ports), *shards
+
+    def observe(self, observation: Observation) -> None:
+        """See `Controlled`."""
+        super().observe(observation)
+        self._unread.put_nowait(observation)
+
+    async def run(self) -> None:
+        """Do the job. Raises `LocalError` if a process ends by itself."""
+        for _ in range(self._nodes):
+            await self._next_fact(facts.MinerJoined)
+        self._say("start", "a pool, miner-1 and miner-2, each in its own process")
+        await self.submit(MESSAGE, self._nonces - 1)
+        self._say("job", f'the lowest hash of "{MESSAGE}" and a nonce, in {SHARDS} shards')
+        await self._change_miners()
+        self._say_answer(await self._next_fact(facts.Answered))
+
+    async def _change_miners(self) -> None:
+        for _ in range(SHARDS_BEFORE_KILL):
+            await self._next_fact(facts.Worked)
+        # Otherwise a fast miner-2 would finish the job while miner-3 starts.
+        await self.freeze("miner-2")
+        self._say("freeze", "miner-2 stops answering")
+        await self.kill("miner-1")
+        await self._next_fact(facts.MinerLeft)
+        self._say("kill", "miner-1 is killed, and the pool takes its shards back")
+        await self.add("miner")
+        await self._next_fact(facts.Worked, "miner-3")
+        await self.thaw("miner-2")
+        self._say("join", "miner-3 joins the search, and miner-2 continues")
+
+    async def _next_fact(self, kind: type[F], node: str = "") -> F:
+        """The next fact of this kind, from this node or any. Raises `LocalError` if none comes."""
+        while True:
+            seen = await self._unread.get()
+            if seen.fact == event_name(kind) and node in ("", seen.node):
+                return msgspec.convert(seen.values, kind)
+            if seen.fact == event_name(ProcessEnded):
+                ended = msgspec.convert(seen.values, ProcessEnded)
+                raise LocalError(f"{ended.name} ended by itself: {ended.why}")
+            if seen.fact in map(event_name, (facts.Answered, facts.SubmitRefused)):
+                raise LocalError(
+                    "the job has ended too early: stop other miners and clients that connect to"
+                    f" {self._members['pool'].address}, and run this command again"
+                )
+
+    def _say_answer(self, answer: facts.Answered) -> None:
+        assert answer.nonce is not None, "every range has a lowest hash"
+        self._say("nonce", str(answer.nonce))
+        self._say("hash", plain(MESSAGE.encode()).prove(answer.nonce).hexdigest)
+        self._say("work", f"{answer.hashes:,} nonces in {format_duration(answer.seconds)}")
+
+    def _say(self, label: str, text: str) -> None:
+        self.tell(Demonstrated(f"{label:9}{text}"))

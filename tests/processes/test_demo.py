@@ -1,0 +1,79 @@
+"""`nonsuch up --demo`, the README's first command. `test_docs.py` compares its lines."""
+
+from __future__ import annotations
+
+import contextlib
+import signal
+
+import pytest
+
+from nonsuch import solve
+from nonsuch.networks.pool.fleets.demo import MESSAGE, NONCES_IF_SLOW
+from tests import controls
+from tests.cli.conftest import run_here
+from tests.processes.test_up import HAPPENS_SECONDS, Command
+
+pytestmark = pytest.mark.timeout(300)
+
+
+@pytest.fixture
+def demo(tmp_path):
+    with contextlib.closing(Command(tmp_path, "up", "--demo", "--json")) as command:
+        yield command
+
+
+def ended(demo: Command, children: list[int], folder) -> int:
+    """The exit code of a command that has left nothing behind."""
+    code = demo.process.wait(HAPPENS_SECONDS)
+    demo.close()
+    assert not controls.living(children)
+    assert list(folder.iterdir()) == []
+    assert not any("Traceback" in line for line in demo.lines)
+    return code
+
+
+def test_others_search_the_shards_of_the_killed_miner(demo, tmp_path) -> None:
+    demo.wait_for("job accepted")
+    children = demo.children
+    demo.wait_for("miner joined")
+    assert ended(demo, children + demo.children, tmp_path) == 0
+
+    def starts(fact, *nodes):
+        seen = (each for each in demo.observations if each.fact == fact and each.node in nodes)
+        return {each.values["start"] for each in seen}
+
+    assert starts("lease lost", "pool") & starts("worked", "miner-2", "miner-3")
+    assert starts("worked", "miner-3")
+    last = {each.fact: each.values for each in demo.observations}
+    assert last["miner left"]["miner"] == "miner-1"
+    assert last["answered"]["hashes"] == last["job accepted"]["last"] + 1
+    assert last["answered"]["nonce"] == solve(MESSAGE, upto=NONCES_IF_SLOW - 1).nonce
+
+
+def test_ctrl_c_also_ends_the_frozen_miner(demo, tmp_path) -> None:
+    demo.wait_for("process killed")
+    children = demo.children
+    controls.send(demo.process, signal.SIGINT)
+    assert ended(demo, children, tmp_path) == 130
+
+
+def test_it_does_not_wait_for_a_pool_that_has_died(demo, tmp_path) -> None:
+    demo.wait_for("miner joined")
+    children = demo.children
+    controls.kill(next(each for each in children if "pool" in controls.arguments_of(each)))
+    assert ended(demo, children, tmp_path) == 2
+    assert any("pool ended by itself" in line for line in demo.lines)
+
+
+@pytest.mark.parametrize(
+    ("option", "why"),
+    [
+        ("--nodes=5", "the same processes"),
+        ("--sim", "the same processes"),
+        ("--control", "no dashboard"),
+        ("--network=race", "no demonstration"),
+    ],
+)
+def test_options_without_effect_are_refused(option: str, why: str) -> None:
+    done = run_here("up", "--demo", option)
+    assert (done.code, why in done.errors) == (2, True)
