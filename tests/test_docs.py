@@ -1,6 +1,6 @@
 """What the documents say is so: their code runs, their commands answer, their lists are complete.
 
-Blocks of the README, by the word behind the three backquotes:
+Blocks of the documents, by the word behind the three backquotes:
 
     python     a doctest where it begins with `>>>`, else a program; each in a fresh process
     console    lines after `$ ` are commands, the rest is what they print
@@ -36,7 +36,7 @@ ARCHITECTURE = (ROOT / "ARCHITECTURE.md").read_text(encoding="utf-8")
 PACKAGE = ROOT / "src" / "nonsuch"
 
 PROGRAMS = ("nonsuch ", "python3 dev.py run ")
-DEV_OPTIONS = {"--without-llvmlite", "--lowest-versions", "--fix"}
+DEV_OPTIONS = {"--without-llvmlite", "--lowest-versions", "--fix", "--all", "--macos"}
 """Options of dev.py, which the documents may name too."""
 
 
@@ -85,6 +85,11 @@ def commands() -> Iterator[Command]:
 
 COMMANDS = list(commands())
 
+TYPED = re.findall(r"python3 dev\.py run ([^`\n]+)", README) + re.findall(
+    r"\| `(up.*?)` \|", README
+)
+"""The arguments of all commands of the README, also in its sentences and tables."""
+
 
 def section(title: str) -> str:
     """The part of the reference below a heading that begins with `title`, up to the next one."""
@@ -97,16 +102,9 @@ def section(title: str) -> str:
 
 
 @pytest.mark.without_llvmlite
-@pytest.mark.parametrize("block", blocks(README, "python"), ids=lambda b: f"line {b.line}")
-def test_python_in_the_readme_runs(block: Block) -> None:
-    if block.text.startswith(">>>"):
-        example = doctest.DocTestParser().get_doctest(
-            block.text, {}, f"README.md, line {block.line}", "README.md", block.line
-        )
-        assert doctest.DocTestRunner().run(example).failed == 0
-        return
-    # In a process of its own: a program may start an event loop.
-    subprocess.run([sys.executable, "-c", block.text], check=True, timeout=100, cwd=ROOT)
+def test_python_in_the_readme_gives_what_it_shows() -> None:
+    ((code, shown),) = re.findall(r"`(nonsuch\.[^`]+)` is `([^`]+)`", README)
+    assert repr(eval(code, {"nonsuch": nonsuch})) == shown
 
 
 @pytest.mark.without_llvmlite
@@ -131,6 +129,7 @@ def test_a_command_in_the_readme_prints_what_it_shows(command: Command) -> None:
         timeout=100,
         check=False,
     )
+    assert process.returncode == 0, process.stderr
     assert stable(process.stdout.splitlines()) == stable(command.shown)
 
 

@@ -30,7 +30,7 @@ from nonsuch.cli.commands import app
 from nonsuch.cli.commands.files import SAMPLES
 from nonsuch.system import quoting
 from tests.cli.conftest import run_here
-from tests.test_docs import ROOT, Command, blocks, stable
+from tests.test_docs import ROOT, TYPED, Command, blocks, stable
 
 DOCS = ROOT / "docs"
 PAGES = sorted(path for path in DOCS.rglob("*.md") if "_build" not in path.parts)
@@ -62,7 +62,9 @@ def console() -> Iterator[tuple[Path, Command]]:
 
 
 def shell() -> Iterator[tuple[Path, list[str]]]:
-    for page in [*PAGES, ROOT / "README.md", ROOT / "CONTRIBUTING.md"]:
+    for line in TYPED:
+        yield ROOT / "README.md", ["nonsuch", *shlex.split(line)]
+    for page in [*PAGES, ROOT / "CONTRIBUTING.md"]:
         for block in blocks(page.read_text(encoding="utf-8"), "sh"):
             for line in block.text.replace("python3 dev.py run ", "nonsuch ").splitlines():
                 yield page, shlex.split(line.partition(" | ")[0], comments=True)

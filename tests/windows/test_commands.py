@@ -35,7 +35,7 @@ from tests.processes.test_up import (
     wait_until_dead,
     with_blocks_of,
 )
-from tests.test_docs import COMMANDS, README, ROOT, stable
+from tests.test_docs import COMMANDS, ROOT, TYPED, stable
 from tests.windows import consoles
 
 pytestmark = [
@@ -49,8 +49,8 @@ RUN = "py dev.py run"
 
 def in_readme(name: str) -> str:
     """The README's line with this command, as it is typed on Windows."""
-    line = re.search(rf"^(?:\$ )?(python3 dev\.py run {name} .*)$", README, re.MULTILINE)[1]
-    return line.replace("python3 ", "py ")
+    line = next(each for each in TYPED if each.startswith(name))
+    return f"{RUN} {line}".replace("python3 ", "py ")
 
 
 class Window(Command):
@@ -115,8 +115,8 @@ def typed(checkout: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator:
         )
 
 
-def test_the_first_command_makes_the_environment_and_solves(typed) -> None:
-    window = typed(in_readme("solve"))
+def test_the_first_command_makes_the_environment_and_runs_a_pool(typed) -> None:
+    window = typed(in_readme("up --demo"))
     assert window.end() == 0, window.lines
     printed = [line for line in window.lines if not line.startswith("dev.py: ")]
     assert stable(printed) == stable(COMMANDS[0].shown)
@@ -129,13 +129,13 @@ def test_without_uv_pip_makes_the_environment(typed, tmp_path: Path, monkeypatch
     folder = cloned(tmp_path)
     window = typed(in_readme("solve"), folder)
     assert window.end() == 0, window.lines
-    assert COMMANDS[0].shown[0] in window.lines
+    assert "nonce    77278" in window.lines
     assert (folder / ".venv/Scripts/pip.exe").exists()
 
 
 @pytest.mark.long
 def test_a_pool_catches_a_liar_and_is_recorded(typed) -> None:
-    pool = typed(f"{in_readme('up')} --port {free_port()}")
+    pool = typed(f"{in_readme('up --control')} --port {free_port()}")
     pool.open()
     pool.do("recording", {"on": True})
     added = pool.do("nodes", {"role": "miner"}).split()[0]
@@ -151,7 +151,7 @@ def test_a_pool_catches_a_liar_and_is_recorded(typed) -> None:
 @pytest.mark.long
 def test_the_links_of_gossip_are_cut_and_mended(typed, tmp_path: Path) -> None:
     options = subprocess.list2cmdline(with_blocks_of(10 * QUICK_WORK, "gossip", tmp_path))
-    gossip = typed(f"{in_readme('up')} {options} --nodes 2 --port {free_port()}")
+    gossip = typed(f"{in_readme('up --control')} {options} --nodes 2 --port {free_port()}")
     gossip.open()
     gossip.see_until(lambda now: all(node.tip for node in now.nodes.values()))
     gossip.do("nodes/node-2/cut")
@@ -165,7 +165,8 @@ def test_the_links_of_gossip_are_cut_and_mended(typed, tmp_path: Path) -> None:
 
 @pytest.mark.long
 def test_a_race_takes_a_transaction_from_its_page(typed) -> None:
-    race = typed(f"{in_readme('up')} --network race --nodes 2 --no-traffic --port {free_port()}")
+    options = f"--control --nodes 2 --no-traffic --port {free_port()}"
+    race = typed(f"{in_readme('up --network race')} {options}")
     race.open()
     race.see_until(lambda now: all(node.state == "up" for node in now.nodes.values()))
     race.do("transactions", {"text": "Alice pays Bob 5"})
@@ -175,7 +176,7 @@ def test_a_race_takes_a_transaction_from_its_page(typed) -> None:
 
 @pytest.mark.long
 def test_a_bitcoin_chain_is_reorganised(typed) -> None:
-    bitcoin = typed(f"{in_readme('up')} --network bitcoin --nodes 1 --port {free_port()}")
+    bitcoin = typed(f"{in_readme('up --control')} --network bitcoin --nodes 1 --port {free_port()}")
     bitcoin.open()
     bitcoin.see_until(lambda now: any(each.state == "won" for each in now.found_blocks.values()))
     bitcoin.do("nodes/miner-1/freeze")
@@ -284,7 +285,7 @@ def test_no_process_outlives_a_killed_launcher(typed) -> None:
 
 def test_a_pool_with_its_buttons(typed) -> None:
     """Keep it last: Wine 8 keeps the sockets of killed nodes, and polls them without a pause."""
-    pool = typed(f"{in_readme('up')} --nodes 2 --no-traffic --port {free_port()}")
+    pool = typed(f"{in_readme('up --control')} --nodes 2 --no-traffic --port {free_port()}")
     pool.open()
     pool.do("jobs", {"message": "without end", "upto": ENDLESS})
     pool.see_until(lambda now: all(shards_of(now, f"miner-{n}", "leased") for n in (1, 2)))
