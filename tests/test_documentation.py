@@ -100,7 +100,7 @@ FOR_ALL_SHELLS = [
 ]
 
 WORD = r"""[\w.:/=~-][\w.:/=~@-]*|"[^"$`%!\\]+"|>"""
-PORTABLE = re.compile(rf"(nonsuch|python3|echo)( +({WORD}))*")
+PORTABLE = re.compile(rf"(nonsuch|python3?|echo)( +({WORD}))*")
 """sh, cmd and PowerShell read such a line alike. PowerShell 5.1 would drop an empty word."""
 
 WITH_ANOTHER_WAY = {

@@ -1,6 +1,9 @@
 """Nonsuch on MPI, by mpi4py's own executor: rank 0 mines, every other rank searches.
 
-    pip install mpi4py mpich                # beside nonsuch; or the MPI of your cluster
+Activate the environment that has Nonsuch (docs/howto/install.md#your-own-environment).
+If your cluster has an MPI, leave out mpich.
+
+    pip install mpi4py mpich
     mpiexec -n 9 python -m mpi4py.futures -m nonsuch miner POOL --engine mpi:engine
 
 Run it in this folder, or put this file where Python finds modules. Ranks on other machines need

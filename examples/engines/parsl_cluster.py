@@ -1,6 +1,8 @@
 """Nonsuch on Parsl, by its own executor.
 
-    pip install parsl                       # beside nonsuch: docs/howto/install.md
+Activate the environment that has Nonsuch (docs/howto/install.md#your-own-environment).
+
+    pip install parsl
     nonsuch miner POOL --engine parsl_cluster:engine
 
 Run it in this folder, or put this file where Python finds modules. The provider below is this

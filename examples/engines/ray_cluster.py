@@ -1,6 +1,8 @@
 """Nonsuch on Ray: a dozen lines make an executor of it.
 
-    pip install ray                         # beside nonsuch: docs/howto/install.md
+Activate the environment that has Nonsuch (docs/howto/install.md#your-own-environment).
+
+    pip install ray
     nonsuch miner POOL --engine ray_cluster:engine
 
 Run it in this folder, or put this file where Python finds modules. It joins the cluster that

@@ -71,6 +71,17 @@ def os_errors_told(what: str, file: Path | None = None) -> Iterator[None]:
         raise LocalError(f"{what}: {why}") from None
 
 
+def extra_advice(extra: str) -> str:
+    """How to get an extra. On a package index, the name `nonsuch` may be another project's.
+
+    Peers may read this text, so it names no folder of this machine.
+    """
+    return (
+        f"install the extra `{extra}` in Nonsuch's checkout, with `python3 dev.py setup`,"
+        f' `pipx install --force ".[{extra}]"`, or in your environment `pip install ".[{extra}]"`'
+    )
+
+
 def check_text(text: str, what: str) -> None:
     """Raise `LocalError` if a text from the system cannot be encoded as UTF-8."""
     try:

@@ -202,7 +202,7 @@ def test_a_python_without_the_consensus_code_is_told_what_to_use(
         raise ImportError(name)
 
     monkeypatch.setattr(regtest, "import_module", missing)
-    with pytest.raises(LocalError, match=r"nonsuch\[bitcoin\].*nonsuch bitcoin pool, .*--node"):
+    with pytest.raises(LocalError, match=r"extra `bitcoin`.*nonsuch bitcoin pool, .*--node"):
         EmbeddedNode()
 
 

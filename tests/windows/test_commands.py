@@ -97,6 +97,8 @@ def cloned(home: Path) -> Path:
     shutil.copytree(ROOT / "src", folder / "src")
     for name in ("dev.py", "pyproject.toml", "README.md", "LICENSE"):
         shutil.copy(ROOT / name, folder)
+    for constraints in ROOT.glob("constraints*.txt"):
+        shutil.copy(constraints, folder)
     return folder
 
 

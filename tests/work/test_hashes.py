@@ -101,7 +101,7 @@ def test_an_invalid_function_is_refused_with_its_cause(given, said):
 
 def test_a_missing_library_is_named(monkeypatch):
     monkeypatch.setitem(sys.modules, "argon2.low_level", None)
-    with pytest.raises(MissingHash, match=r"nonsuch\[argon2\]"):
+    with pytest.raises(MissingHash, match=r'dev.py setup.*pipx .*pip install "\.\[argon2\]"'):
         Puzzle(hash="argon2id:m=57")
 
 

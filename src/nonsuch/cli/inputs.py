@@ -147,6 +147,6 @@ def parse_hash_number(text: str, what: str) -> int:
         return parse_number(text, what)
     except LocalError:
         raise LocalError(
-            f"{what} must be 64 hex digits, 0x…, 2**235 or a whole number below 2**256,"
+            f'{what} must be 64 hex digits, 0x…, "2**235" or a whole number below 2**256,'
             f" not {text[:40]!r}"
         ) from None

@@ -179,7 +179,7 @@ Zeros = Annotated[int | None, option("N", "Target: number of leading zero hex di
 ZeroBits = Annotated[int | None, option("N", "Target: number of leading zero bits, 0 to 255")]
 Bits = Annotated[str | None, option("HEX", "Target in Bitcoin's compact form, such as 1d00ffff")]
 TargetText = Annotated[
-    str | None, option("NUMBER", "Target: 64 hex digits, 0x…, 2**235 or decimal")
+    str | None, option("NUMBER", 'Target: 64 hex digits, 0x…, "2**235" or decimal')
 ]
 Difficulty = Annotated[float | None, option("NUMBER", "Target as Bitcoin's difficulty, above 0")]
 Begins = Annotated[str | None, option("HEX", "Target: hex digits that the hash begins with")]

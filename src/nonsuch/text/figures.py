@@ -15,7 +15,7 @@ from importlib import import_module
 from typing import TYPE_CHECKING, Literal
 from xml.etree.ElementTree import Element, fromstring
 
-from nonsuch.errors import LocalError
+from nonsuch.errors import LocalError, extra_advice
 
 if TYPE_CHECKING:
     from matplotlib.artist import Artist
@@ -49,10 +49,7 @@ def check_library(what: str) -> None:
     try:
         import_module("matplotlib")
     except ImportError:
-        raise LocalError(
-            f"{what} needs the package matplotlib: install the extra `plots`, or"
-            " `pip install matplotlib`"
-        ) from None
+        raise LocalError(f"{what} needs the package matplotlib: {extra_advice('plots')}") from None
 
 
 @contextlib.contextmanager

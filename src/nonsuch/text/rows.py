@@ -55,7 +55,10 @@ class Rows(list[dict[str, T]], Generic[T]):
         try:
             pandas = import_module("pandas")
         except ImportError:
-            raise LocalError("dataframe() needs the package pandas: pip install pandas") from None
+            raise LocalError(
+                "dataframe() needs the package pandas: run `pip install pandas` in your environment"
+                " or notebook, or `python3 dev.py setup` for the .venv of a checkout"
+            ) from None
         return pandas.DataFrame(list(self))
 
     @overload

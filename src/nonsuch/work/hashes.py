@@ -17,7 +17,7 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import NamedTuple, Protocol
 
-from nonsuch.errors import LocalError
+from nonsuch.errors import LocalError, extra_advice
 
 NAME_CHARACTERS_MAX = 400
 """Room for all parameters and the longest salt."""
@@ -316,7 +316,7 @@ def _argon2id(name: str, values: _Values) -> HashFunction:
         from argon2.exceptions import HashingError
         from argon2.low_level import Type, hash_secret_raw
     except ImportError:
-        raise MissingHash('argon2id needs an extra: pip install "nonsuch[argon2]"') from None
+        raise MissingHash(f"argon2id needs argon2-cffi: {extra_advice('argon2')}") from None
 
     def digest(message: bytes) -> bytes:
         try:

@@ -223,7 +223,7 @@ def test_a_job_whose_function_is_missing_stays_in_the_journal(without_argon2) ->
     client.says(submit(700))
     client.says(Watch("job"))
     client.says(structs.replace(submit(700, job="new"), puzzle=without_argon2))
-    assert ["nonsuch[argon2]" in each.reason for each in client.of(Ended)] == [True] * 3
+    assert ['pip install ".[argon2]"' in each.reason for each in client.of(Ended)] == [True] * 3
     assert (list(table.pool.jobs), [each.subject for each in table.persisted]) == (
         ["other"],
         ["pool"],

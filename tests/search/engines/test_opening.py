@@ -216,7 +216,7 @@ def test_without_dask_it_says_what_to_install(monkeypatch: pytest.MonkeyPatch) -
         if name.split(".")[0] in ("dask", "distributed") or name.endswith("engines.dask"):
             monkeypatch.delitem(sys.modules, name)
     monkeypatch.setattr(sys, "meta_path", [Absent(), *sys.meta_path])
-    with pytest.raises(LocalError, match="install distributed and cryptography"):
+    with pytest.raises(LocalError, match="install the extra `dask`"):
         open_engine("dask")
 
 

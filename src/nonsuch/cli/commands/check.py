@@ -69,7 +69,7 @@ def check(
         str | None, option("STEP,…", "Steps to run, with those that they need", usual="all")
     ] = None,
     target: Annotated[
-        str | None, option("NUMBER", "Target of the program, such as 2**240", usual="the task's")
+        str | None, option("NUMBER", 'Target of the program, such as "2**240"', usual="the task's")
     ] = None,
     port: Annotated[
         int | None, options.port("Fixed port of the program", usual="the task's")

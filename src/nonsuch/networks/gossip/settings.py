@@ -28,7 +28,7 @@ class GossipSettings(Settings, frozen=True):
     """The beginning of its counted payloads."""
 
     target: Annotated[
-        Target, Setting("Highest valid hash, the same for all miners", "NUMBER", "2**235")
+        Target, Setting("Highest valid hash, the same for all miners", "NUMBER", '"2**235"')
     ] = GOSSIP_TARGET
     """Highest hash that a block may have. All miners of a network need the same target."""
 

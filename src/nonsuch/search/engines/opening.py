@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from nonsuch.errors import LocalError, os_errors_told
+from nonsuch.errors import LocalError, extra_advice, os_errors_told
 from nonsuch.search.engines.engine import Engine
 from nonsuch.search.engines.executors import open_custom
 from nonsuch.search.engines.local import ProcessEngine, ThreadEngine
@@ -95,7 +95,7 @@ def _open_dask(address: str | None, workers: int | None, *, insecure: bool) -> E
         from nonsuch.search.engines.dask import open_dask
     except ModuleNotFoundError as error:
         raise LocalError(
-            f"--engine dask needs a package that is not installed ({error.name}): install"
-            " distributed and cryptography"
+            f"--engine dask needs a package that is not installed ({error.name}):"
+            f" {extra_advice('dask')}"
         ) from None
     return open_dask(address, workers=workers, insecure=insecure)

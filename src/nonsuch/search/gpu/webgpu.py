@@ -15,7 +15,7 @@ import os
 import sys
 from typing import TYPE_CHECKING, NamedTuple
 
-from nonsuch.errors import KernelUnavailable
+from nonsuch.errors import KernelUnavailable, extra_advice
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -25,7 +25,7 @@ if TYPE_CHECKING:
 BACKENDS = ("Vulkan", "Metal", "D3D12")
 """Interfaces with which a GPU may be reached, best first. OpenGL has the same GPUs once more."""
 
-MISSING = "the package wgpu is not installed; install the extra `gpu`, or `pip install wgpu`"
+MISSING = f"the package wgpu is not installed; {extra_advice('gpu')}"
 
 
 class Adapter(NamedTuple):

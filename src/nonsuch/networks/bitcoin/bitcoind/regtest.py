@@ -17,7 +17,7 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
-from nonsuch.errors import LocalError
+from nonsuch.errors import LocalError, extra_advice
 from nonsuch.networks.bitcoin.bitcoind.blocks import Entry, ParsedBlock
 from nonsuch.networks.bitcoin.bitcoind.consensus import Consensus
 from nonsuch.networks.bitcoin.bitcoind.kept import KeptBlocks
@@ -285,7 +285,7 @@ def kernel() -> ModuleType:
     with contextlib.suppress(ImportError, OSError):
         return import_module("pbk")
     raise LocalError(
-        f"the regtest node inside this program is not installed: {_how_to_install()},"
+        f"the regtest node inside this program is not installed: {_how_to_install()};"
         " or run nonsuch bitcoin pool, which uses a node of your own with --node"
     )
 
@@ -294,5 +294,5 @@ def _how_to_install() -> str:
     if sys.maxsize < 2**32:
         return "use a 64-bit system"
     if sys.version_info >= (3, 14):  # pip takes no wheel of an older Python; dev.py does.
-        return "start it with dev.py in a checkout, install nonsuch[bitcoin] with Python 3.13"
-    return "install nonsuch[bitcoin]"
+        return "start it with dev.py in a checkout, or use Python 3.13 and the extra `bitcoin`"
+    return extra_advice("bitcoin")

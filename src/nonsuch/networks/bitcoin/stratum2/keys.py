@@ -12,13 +12,13 @@ from collections.abc import Callable
 
 import msgspec
 
-from nonsuch.errors import LocalError
+from nonsuch.errors import LocalError, extra_advice
 from nonsuch.networks.bitcoin.base58 import from_base58check, to_base58check
 from nonsuch.text.addresses import Place
 
 SCHEME = "stratum2+tcp"
 
-MISSING = "install the extra `stratum2`, which needs Python 3.13 or older"
+MISSING = f"with Python 3.13 or older, {extra_advice('stratum2')}"
 """What to do if the packages for the encryption cannot be imported."""
 
 SECRET_BYTES = 32
