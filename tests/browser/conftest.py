@@ -7,6 +7,7 @@ thread, and other tests begin their own.
 
 from __future__ import annotations
 
+import os
 from collections.abc import Callable, Iterable, Iterator
 from importlib.util import find_spec
 from pathlib import Path
@@ -22,7 +23,9 @@ if TYPE_CHECKING:
 
 PROGRAMS = (Path("/usr/bin/chromium-headless-shell"), Path("/usr/bin/chromium"))
 """The first one has no windows, and takes a third less processor time."""
-CHROMIUM = next((path for path in PROGRAMS if path.exists()), PROGRAMS[-1])
+CHROMIUM = Path(
+    os.environ.get("NONSUCH_TESTS_CHROMIUM") or next(filter(Path.exists, PROGRAMS), PROGRAMS[-1])
+)
 WAIT_MS = 30_000  # a busy machine may take as long as it needs
 SOFTWARE_GPU = (
     "--enable-unsafe-webgpu",
@@ -72,6 +75,13 @@ ANSWERS_STAY = """(() => {
     window.setTimeout = (call, ms, ...more) => later(call, ms === 6_000 ? 60_000 : ms, ...more);
 })()"""
 """An answer disappears after 6 s (`actions.js`). A busy machine may look later."""
+
+NO_STORAGE = """for (const name of ['localStorage', 'sessionStorage'])
+    Object.defineProperty(window, name, {
+        get() { throw new DOMException('Access is denied for this document.', 'SecurityError'); },
+    });"""
+"""How a browser denies storage (HTML Standard, "The localStorage getter"). The whole Chromium does
+that in a private window, to a frame of another site. The headless shell does not."""
 
 DRAWN = """async () => {
     for (let frame = 0; frame < 5; frame++) await new Promise(requestAnimationFrame);

@@ -24,6 +24,7 @@ from nonsuch.web.mining import tabs
 from nonsuch.web.picture import Picture
 from nonsuch.web.rows import About
 from nonsuch.web.server import serve_on
+from tests.browser.conftest import NO_STORAGE
 from tests.browser.stage import patient_gpu
 from tests.browser.test_access import _serious
 from tests.needs import lacks
@@ -179,6 +180,18 @@ def test_a_page_stays_for_other_jobs_if_one_has_too_many_blocks(context: Browser
         expect(page.get_by_role("status")).to_have_text(waits)
         assert not [fact for fact in each.pool.facts if isinstance(fact, facts.MinerLeft)]
         assert long.cancel()
+    assert complaints == []
+
+
+def test_a_page_mines_without_storage(context: BrowserContext) -> None:
+    complaints: list[str] = []
+    context.add_init_script(NO_STORAGE)
+    with a_class() as each:
+        page = opened(context, f"{each.url}mine", complaints)
+        page.get_by_role("button", name="Start").click()
+        assert each.ask(each.pool.answer(UPTO)).result(100) == solve(MESSAGE, upto=UPTO).nonce
+        page.get_by_role("button", name="Stop").click()
+        expect(page.locator("#mode")).to_have_text("Stopped")
     assert complaints == []
 
 

@@ -16,7 +16,7 @@ import runpy
 import subprocess
 import sys
 import threading
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from http.server import SimpleHTTPRequestHandler, ThreadingHTTPServer
@@ -27,6 +27,7 @@ from playwright.sync_api import Browser, Frame, FrameLocator, Locator, Page, exp
 from nonsuch import registry
 from nonsuch.play.shows import network_show
 from nonsuch.study.experiments import EXPERIMENTS
+from tests.browser.conftest import NO_STORAGE
 from tests.browser.test_access import AXE, _violations
 from tests.needs import lacks
 from tests.test_docs import ROOT
@@ -77,6 +78,16 @@ repr(Deep())
 """
 """It overflows the browser's own stack."""
 
+FILL = """() => {
+    let text = '';
+    for (let size = 2 ** 23; size >= 1; size /= 2)
+        try {
+            localStorage.setItem('other', text + 'x'.repeat(size));
+            text += 'x'.repeat(size);
+        } catch {}
+}"""
+"""Another page of the site takes all room in the storage."""
+
 
 class Files(SimpleHTTPRequestHandler):
     def log_message(self, *_arguments: object) -> None:
@@ -86,18 +97,34 @@ class Files(SimpleHTTPRequestHandler):
 class Student:
     """The frame with `play/`, and what its browser has asked for and complained of."""
 
-    def __init__(self, page: Page, port: int) -> None:
+    def __init__(self, page: Page, port: int, course_host: str = "localhost") -> None:
         self.page, self.address = page, f"http://127.0.0.1:{port}/course/week 1/play/"
         self.complaints: list[str] = []
         self.requests: list[str] = []
         page.on("console", lambda message: self.complaints.append(message.text))
         page.on("pageerror", lambda error: self.complaints.append(str(error)))
         page.context.on("request", lambda request: self.requests.append(request.url))
-        page.goto(f"http://localhost:{port}/course/")
+        page.goto(f"http://{course_host}:{port}/course/")
         self.play: Frame = page.main_frame.child_frames[0]
         self.dashboard: FrameLocator = self.play.frame_locator("iframe[src='page/index.html']")
         self.box = self.play.get_by_label("Your Python")
         self.notice = self.play.locator("#editor .notice")
+        self.warning = self.play.get_by_role("alert").filter(has_text="cannot keep your code")
+        self.questions: list[str] = []
+        page.on("dialog", lambda dialog: (self.questions.append(dialog.type), dialog.accept()))
+        self.play.locator("#places [aria-current]").wait_for()
+
+    def is_warned(self) -> bool:
+        """The editor either warns, or promises to keep the code."""
+        self.box.wait_for()
+        is_promised = self.play.get_by_text("Your code stays in this browser").is_visible()
+        assert self.warning.is_visible() != is_promised
+        return not is_promised
+
+    def come_back(self) -> None:
+        """Load the frame again, with the editor for a node."""
+        self.play.goto(f"{self.address}?network=pool&edit")
+        self.box.wait_for()
 
     def go(self, place: str) -> None:
         self.play.get_by_role("link", name=place).click()
@@ -161,14 +188,34 @@ def _student(chromium: Browser, port: int) -> Iterator[Student]:
     with chromium.new_context(viewport={"width": 1320, "height": 840}) as context:
         context.set_default_timeout(WAIT_MS)
         context.add_init_script(HEARD)
+        yield Student(context.new_page(), port)
+
+
+@pytest.fixture
+def writer(chromium: Browser, port: int) -> Iterator[Callable[..., Student]]:
+    """Opens the editor in a further tab of a new browser, without Python.
+
+    By default the course's page is on the same site, so that each browser allows storage.
+    """
+
+    def opened(script: str = "", course_host: str = "127.0.0.1") -> Student:
         page = context.new_page()
-        page.on("dialog", lambda dialog: dialog.accept())
-        yield Student(page, port)
+        page.add_init_script(script)
+        page.on("pageerror", lambda error: errors.append(str(error)))
+        student = Student(page, port, course_host)
+        student.go("Your node")
+        return student
+
+    errors: list[str] = []
+    with chromium.new_context(viewport={"width": 1320, "height": 840}) as context:
+        context.set_default_timeout(WAIT_MS)
+        context.route("**/play/worker.js", lambda to: to.fulfill(content_type="text/javascript"))
+        yield opened
+    assert errors == []
 
 
 @pytest.fixture
 def student(_student: Student) -> Iterator[Student]:
-    _student.play.locator("#places [aria-current]").wait_for()
     yield _student
     _student.go("Lesson")  # So that nothing runs.
     complaints, _student.complaints = _student.complaints, []
@@ -361,16 +408,69 @@ def test_python_is_loaded_again_if_it_has_crashed(student):
     student.complaints.clear()
 
 
-def test_a_second_tab_does_not_overwrite_the_code_of_the_first(student):
-    student.go("Your node")
-    other = student.page.context.new_page()
-    other.goto(student.page.url)
-    second = other.frame_locator("iframe")
-    second.locator("#places [aria-current]").wait_for()
-    second.get_by_role("link", name="Your node").click()
+def test_a_second_tab_does_not_overwrite_the_code_of_the_first(writer):
+    first, second = writer(), writer()
+    first.box.fill("print('work')")
+    expect(second.box).to_have_value("print('work')")
+
+
+def test_in_a_frame_of_another_site_the_editor_warns_unless_the_code_stays(writer):
+    student = writer(course_host="localhost")
+    is_warned = student.is_warned()  # Browsers differ: see `NO_STORAGE`.
     student.box.fill("print('work')")
-    expect(second.get_by_label("Your Python")).to_have_value("print('work')")
-    other.close()
+    student.come_back()
+    assert (student.box.input_value() != "print('work')") == is_warned
+    assert student.questions == ["beforeunload"] * is_warned
+
+
+def test_without_storage_the_editor_warns_at_once_and_offers_the_file(writer):
+    student = writer(NO_STORAGE, "localhost")
+    assert student.is_warned()
+    student.play.evaluate(AXE.read_text(encoding="utf-8"))
+    assert _violations(student.play, "html", "iframes: false") == []
+    student.box.fill("print('work')")
+    student.go("Your attack")
+    student.go("Your node")
+    with student.page.expect_download() as download:
+        student.warning.get_by_role("button", name="Save node.py").click()
+    assert download.value.path().read_text() == "print('work')"
+    student.come_back()
+    assert student.questions == []
+    student.box.fill("print('not saved')")
+    student.go("Your attack")
+    student.come_back()
+    assert student.questions == ["beforeunload"]
+
+
+def test_the_editor_warns_while_the_storage_is_full(writer):
+    student, other = writer(), writer()
+    student.box.fill("short")
+    expect(other.box).to_have_value("short")
+    assert not student.is_warned()
+    student.play.evaluate(FILL)
+    student.box.fill("much longer")
+    assert student.is_warned()
+    student.play.evaluate("addEventListener('storage', event => window.last = event.newValue)")
+    other.box.fill("old")
+    student.play.wait_for_function("window.last === 'old'", polling=100)
+    student.play.evaluate("localStorage.removeItem('other')")
+    student.go("Your node")
+    assert (student.box.input_value(), student.is_warned()) == ("much longer", True)
+    student.box.fill("it fits again")
+    assert not student.is_warned()
+    student.come_back()
+    assert (student.box.input_value(), student.questions) == ("it fits again", [])
+
+
+def test_without_storage_all_parts_of_the_page_have_the_chosen_theme(writer):
+    student = writer(NO_STORAGE)
+    student.go("Lesson")
+    lesson = student.play.frame_locator("iframe[title='The lesson']")
+    lesson.locator("#pages [aria-current]").wait_for()
+    lesson.get_by_role("button", name="Theme: auto").click()
+    student.go("Networks")
+    for part in (lesson, student.play, student.dashboard):
+        expect(part.locator("html")).to_have_attribute("data-theme", "light")
 
 
 @pytest.mark.parametrize(
@@ -391,8 +491,8 @@ def test_a_page_that_cannot_start_says_why(chromium, port, script, wasm, told):
         expect(page.get_by_role("alert")).to_contain_text(told, timeout=WAIT_MS)
 
 
-def test_a_link_brings_no_code_and_runs_no_stored_code(student):
-    student.go("Your node")
+def test_a_link_brings_no_code_and_runs_no_stored_code(writer):
+    student = writer()
     student.box.fill("print('my own')")
     student.play.goto(f"{student.address}?network=pool&edit=print(1)&code=print(1)#print(1)")
     expect(student.box).to_have_value("print('my own')")

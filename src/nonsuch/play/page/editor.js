@@ -1,7 +1,7 @@
 // @ts-check
 /**
- * A box for a person's Python. The code stays in this browser; it never comes from the address, since a
- * link must not run a stranger's code.
+ * A box for a person's Python. The browser stores the code; if it refuses, the box warns and offers the
+ * file. The code never comes from the address, since a link must not run a stranger's code.
  */
 
 import { html, say } from "nonsuch/dom.js";
@@ -10,6 +10,7 @@ import { stored } from "nonsuch/stored.js";
 const INDENT = "    ";
 const PRINTED_CHARACTERS_MAX = 20_000;
 const BUSY_SECONDS = 5;
+const PROBE = "nonsuch-probe";
 
 /** @typedef {{title: string, file: string, command: string, sample: string,
  *   names: Record<string, string>}} Kind */
@@ -38,9 +39,16 @@ export function editor(root, run, stop) {
   const buttons = html("div", { class: "buttons" }, title, go, button("Save", save), button("Sample", reset));
   const names = html("dl", { tabindex: 0 });
   const help = html("details", {}, html("summary", {}, "What your code can use"), names);
-  root.append(buttons, problem, html("div", { class: "code" }, numbers, box), printed, help, saved);
+  const stays = html("span", {}, "Your code stays in this browser. ");
+  const offer = button("", save);
+  const warning = html("div", { id: "unstored", role: "alert" }, html("span", {}, UNSTORED), offer);
+  root.append(buttons, warning, problem, html("div", { class: "code" }, numbers, box), printed, help, saved);
   /** @type {Map<string, string>} by file, also if the browser stores nothing */
   const typed = new Map();
+  /** @type {Set<string>} the files whose last change the browser has not stored */
+  const unstored = new Set();
+  /** @type {Map<string, string>} by file, the text of its last download */
+  const downloaded = new Map();
   /** @type {Kind} */
   let kind;
   let leavesByTab = false;
@@ -49,17 +57,28 @@ export function editor(root, run, stop) {
   // Otherwise a key in an older tab would overwrite the work of a newer one.
   addEventListener("storage", ({ key, newValue }) => {
     const file = key?.match(/^nonsuch-(.+\.py)$/)?.[1];
-    if (!file || newValue === null) return;
+    if (!file || newValue === null || unstored.has(file)) return;
     typed.set(file, newValue);
     if (file !== kind?.file) return;
     box.value = newValue;
     number(0);
   });
 
+  addEventListener("beforeunload", (event) => {
+    if ([...unstored].some((file) => typed.get(file) !== downloaded.get(file))) event.preventDefault();
+  });
+
   function changed() {
     typed.set(kind.file, box.value);
-    stored(() => localStorage.setItem(`nonsuch-${kind.file}`, box.value));
+    if (store(`nonsuch-${kind.file}`, box.value)) unstored.delete(kind.file);
+    else unstored.add(kind.file);
+    warn(unstored.has(kind.file));
     number(0);
+  }
+
+  /** @param {boolean} isUnstored */
+  function warn(isUnstored) {
+    [warning.hidden, stays.hidden] = [!isUnstored, isUnstored];
   }
 
   /** @param {number} wrong the line to mark */
@@ -102,6 +121,7 @@ export function editor(root, run, stop) {
   function save() {
     const href = URL.createObjectURL(new Blob([box.value], { type: "text/x-python" }));
     html("a", { href, download: kind.file }).click();
+    downloaded.set(kind.file, box.value);
   }
 
   /** Show an error, and mark the line that it names. @param {string} text */
@@ -123,8 +143,12 @@ export function editor(root, run, stop) {
       const { file, command, sample } = kind;
       say(title, `${kind.title}: ${file}`);
       box.value = typed.get(file) ?? stored(() => localStorage.getItem(`nonsuch-${file}`)) ?? sample;
+      say(offer, `Save ${file}`);
+      warn(unstored.has(file) || !canStore());
       saved.replaceChildren(
-        "Ctrl-Enter runs it; to leave the box, press Esc and then Tab. Your code stays in this browser. Saved, it also runs with ",
+        "Ctrl-Enter runs it; to leave the box, press Esc and then Tab. ",
+        stays,
+        "The saved file also runs with ",
         html("code", {}, command.replace("NETWORK", network)),
       );
       const entry = (/** @type {string[]} */ [name, text]) => [html("dt", {}, html("code", {}, name)), html("dd", {}, text)];
@@ -149,4 +173,19 @@ export function editor(root, run, stop) {
   };
 }
 
+/** Returns whether the browser has stored it. @param {string} key @param {string} text */
+function store(key, text) {
+  stored(() => localStorage.setItem(key, text));
+  return stored(() => localStorage.getItem(key)) === text;
+}
+
+/** It has a key of its own, since a stored sample would hide the sample of a later version. */
+function canStore() {
+  const isStored = store(PROBE, "yes");
+  stored(() => localStorage.removeItem(PROBE));
+  return isStored;
+}
+
+const UNSTORED =
+  "This browser cannot keep your code: its storage is blocked or full. Save the file before you close or reload this page.";
 const BUSY = `Python has been busy for ${BUSY_SECONDS} s. If your code has an endless loop, Stop names its line.`;

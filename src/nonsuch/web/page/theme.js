@@ -1,6 +1,7 @@
 // @ts-check
 /** Light or dark: the system's setting, or the choice made here, which the browser stores. */
 
+import { tab } from "./server.js";
 import { stored } from "./stored.js";
 
 const KEY = "nonsuch-theme";
@@ -13,11 +14,21 @@ function choose(choice) {
   else root.dataset.theme = choice;
 }
 
+/** In `play/`, the page around the frames. */
+const outer = tab ? parent : window;
+
+/** Without storage, the browser does not tell the other parts of the page. @param {string} choice */
+function tell(choice) {
+  const frames = [...outer.document.querySelectorAll("iframe")];
+  for (const part of [outer, ...frames.map((frame) => frame.contentDocument?.defaultView)])
+    part?.dispatchEvent(new StorageEvent("storage", { key: KEY, newValue: choice }));
+}
+
 const TEXTS = { system: "Theme: auto", light: "Theme: light", dark: "Theme: dark" };
 
 /** @param {HTMLButtonElement} button @param {Record<string, string>} [texts] of the choices */
 export function theme(button, texts = TEXTS) {
-  const before = stored(() => localStorage.getItem(KEY)) ?? "";
+  const before = outer.document.documentElement.dataset.theme ?? stored(() => localStorage.getItem(KEY)) ?? "";
   let choice = CHOICES.includes(before) ? before : "system";
   const show = () => {
     choose(choice);
@@ -26,7 +37,7 @@ export function theme(button, texts = TEXTS) {
   button.addEventListener("click", () => {
     choice = CHOICES[(CHOICES.indexOf(choice) + 1) % CHOICES.length];
     stored(() => localStorage.setItem(KEY, choice));
-    show();
+    tell(choice);
   });
   // Other pages of the same site follow, also those in frames.
   addEventListener("storage", ({ key, newValue }) => {
