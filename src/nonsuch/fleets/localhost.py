@@ -21,7 +21,7 @@ from nonsuch.fleets.message_counts import Passed
 from nonsuch.live.sockets.relays import Relays
 from nonsuch.search.backends import calibration
 from nonsuch.search.machine import default_threads
-from nonsuch.system.sockets import reserved
+from nonsuch.system.sockets import OPEN_FILES_MODEST, open_files_max, reserved
 from nonsuch.system.storing import write_common, write_private
 from nonsuch.text.addresses import PORT_MAX
 from nonsuch.web.fleet import Unsupported
@@ -101,6 +101,8 @@ class LocalHost:
         token_variable: str = "",
         name_callers: bool = False,
     ) -> None:
+        # Each node needs pipes, and each link sockets. On macOS a program begins with 256 files.
+        open_files_max(OPEN_FILES_MODEST)
         self.folder = folder
         self.threads = threads
         self.device = device

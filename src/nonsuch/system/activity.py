@@ -37,6 +37,7 @@ class Activity:
         self._group, self._mark = group, mark
         self._seen = set(self._candidates())
         self._machine = psutil.cpu_times()
+        self._is_busy = True
         self._used_at = -math.inf
 
     def _candidates(self) -> Collection[int]:
@@ -78,8 +79,9 @@ class Activity:
                 self._used_at = monotonic()
             before, self._machine = self._machine, psutil.cpu_times()
             idle, total = self._machine.idle - before.idle, sum(self._machine) - sum(before)
-            is_busy = bool(idle <= (1 - BUSY_PART) * total)
-            return is_busy and monotonic() < self._used_at + TURN_SECONDS
+            if total:  # macOS repeats its last answer if a program asks often.
+                self._is_busy = bool(idle <= (1 - BUSY_PART) * total)
+            return self._is_busy and monotonic() < self._used_at + TURN_SECONDS
 
     def kill(self, known: Collection[psutil.Process]) -> bool:
         """Kill its processes. Returns whether one had not ended: it may still have its ports."""

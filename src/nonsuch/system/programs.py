@@ -117,7 +117,23 @@ def own_python() -> str:
     if sys.platform == "win32":
         return sys.executable  # The python.exe of a virtual environment starts another one.
     else:
-        return sys.orig_argv[0]
+        return sys.executable if _framework_of(sys.orig_argv[0]) else sys.orig_argv[0]
+
+
+def _framework_of(word: str) -> Path | None:
+    """The folder of a Python for macOS, such as `Versions/3.13`, if `word` is its inner program.
+
+    The Pythons of Homebrew and python.org put that path in place of the word that a person has
+    typed (`Mac/Tools/pythonw.c` of CPython).
+    """
+    folder, inner, _name = word.partition("/Resources/Python.app/Contents/MacOS/")
+    return Path(folder).resolve() if inner else None
+
+
+def _python_of(framework: Path) -> str:
+    """What people type for this Python. `python3` may be another one, such as Apple's 3.9."""
+    usual, numbered = Path(find_program(PYTHON) or "/").resolve(), f"python{framework.name}"
+    return numbered if framework not in usual.parents and find_program(numbered) else PYTHON
 
 
 def bare_name(word: str) -> str:
@@ -125,7 +141,7 @@ def bare_name(word: str) -> str:
     if sys.platform == "win32":
         return re.sub(r"(?i)\.exe\Z", "", Path(word).name)
     else:
-        return Path(word).name
+        return _python_of(framework) if (framework := _framework_of(word)) else Path(word).name
 
 
 def shortest(words: Sequence[str]) -> list[str]:
@@ -146,7 +162,7 @@ def short_name(path: str) -> str:
     # pyenv starts ~/.pyenv/versions/…/python by ~/.pyenv/shims/python.
     is_shim = found.parent.name == "shims" and found.parents[1] in Path(path).parents
     is_alias = found.parent.name == "WindowsApps" and "WindowsApps" in Path(path).parts
-    if is_shim or is_alias or found in map(Path, files_of(path)):
+    if is_shim or is_alias or _framework_of(path) or found in map(Path, files_of(path)):
         return name
     if sys.platform == "win32":
         return _from(Path(), path)  # With a space in its path, cmd and PowerShell differ.

@@ -6,6 +6,10 @@ socket take a port that is in use. Without options, one program may listen on 0.
 and a socket on all addresses keeps later ones away with SO_EXCLUSIVEADDRUSE. While old connections
 of a port end, Windows refuses that option; a restarted pool then does without it, and does not
 wait.
+
+On macOS, SO_REUSEADDR lets 0.0.0.0 and 127.0.0.1 share a port in the same way, so `check_unshared`
+tries the other addresses. No option there keeps a later program of the same user away. And macOS
+does not refuse a call to a TCP socket that is only bound: the caller waits for a minute or more.
 """
 
 from __future__ import annotations
@@ -21,6 +25,8 @@ import sys
 from collections.abc import Iterable, Iterator
 from pathlib import Path
 
+from nonsuch.system.interfaces import interfaces
+
 Option = tuple[int, int, int]
 """The level, name and value of a socket's option."""
 
@@ -30,6 +36,9 @@ OPEN_FILES_MODEST = 10_240
 """macOS may refuse more than this, whatever limit it reports."""
 
 KEEP_ALIVE_TRIES = 3
+
+OWN_CALL_SECONDS = 5.0
+"""For a call from this process to itself. The system answers it at once."""
 
 AIRPLAY_PORTS = (5000, 7000)
 """Ports that macOS itself uses, unless its AirPlay receiver is turned off."""
@@ -103,12 +112,40 @@ def _bound(family: int, kind: int, address: Address, *options: Option) -> socket
 
 
 def check_unshared(host: str, port: int, kind: int) -> None:
-    """Raise `OSError` if Windows would let a listener at this address share another one's port."""
+    """Raise `OSError` if the system would let a listener at this address share its port."""
     if sys.platform == "win32" and port:
         protocol = "tcp" if kind == socket.SOCK_STREAM else "udp"
         others = [other for other, number in listeners(protocol) if number == port]
         if others and not set(_ANY).isdisjoint([host, *others]):
             raise _error(errno.EADDRINUSE)
+    if sys.platform == "darwin" and port and kind == socket.SOCK_STREAM:
+        is_shared = any(_is_bound(other, port) for other in _overlapping(host))
+        if is_shared and not _is_beside_airplay(host, port):
+            raise _error(errno.EADDRINUSE)
+
+
+def _overlapping(host: str) -> list[str]:
+    """The other addresses at which a listener would compete with `host` for callers."""
+    if host not in _ANY:
+        return ["::" if ":" in host else "0.0.0.0"]
+    return [address for address, _name in interfaces()] + (["::1"] if host == "::" else [])
+
+
+def _is_bound(host: str, port: int) -> bool:
+    """On macOS: whether a TCP socket has this very address. Only root may list all sockets."""
+    family = socket.AF_INET6 if ":" in host else socket.AF_INET
+    alone = [(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY, 1)] if ":" in host else []
+    try:
+        _bound(family, socket.SOCK_STREAM, (host, port), *REUSE, *alone).close()
+    except OSError as error:
+        return error.errno == errno.EADDRINUSE
+    return False
+
+
+def _is_beside_airplay(host: str, port: int) -> bool:
+    """AirPlay has the usual port of a race, but only other machines call it. So both can work."""
+    is_local = host in ("127.0.0.1", "::1", "localhost") and port in AIRPLAY_PORTS
+    return is_local and all(_is_bound("0.0.0.0", each) for each in AIRPLAY_PORTS)
 
 
 def listeners(protocol: str) -> list[tuple[str, int]]:
@@ -150,7 +187,17 @@ def denied_as_taken() -> Iterator[None]:
 def held_port(host: str) -> socket.socket:
     """A free TCP port, at which the system refuses calls until a `listener_beside` listens."""
     held = "0.0.0.0" if sys.platform == "win32" else host
-    return bound(socket.AF_INET, socket.SOCK_STREAM, (held, 0), *REUSE, *SHARED)
+    made = bound(socket.AF_INET, socket.SOCK_STREAM, (held, 0), *REUSE, *SHARED)
+    return _connection_at(made) if sys.platform == "darwin" else made
+
+
+def _connection_at(made: socket.socket) -> socket.socket:
+    """Replace a bound socket by one end of a connection, which keeps the port and gets no calls."""
+    with made:
+        made.settimeout(OWN_CALL_SECONDS)
+        made.listen()
+        with socket.create_connection(made.getsockname(), OWN_CALL_SECONDS):
+            return made.accept()[0]
 
 
 def listener_beside(host: str, port: int) -> socket.socket:
@@ -168,8 +215,8 @@ def reserved(host: str, port: int) -> socket.socket:
         held = bound(socket.AF_UNIX, socket.SOCK_DGRAM, f"\0nonsuch port {port}")
     elif sys.platform == "win32":
         held = bound(socket.AF_INET, socket.SOCK_STREAM, ("127.0.0.2", port))
-    else:
-        held = bound(socket.AF_INET6, socket.SOCK_STREAM, ("::1", port))
+    else:  # Clients of "localhost" call ::1 first, and a TCP socket would let them wait.
+        held = bound(socket.AF_INET6, socket.SOCK_DGRAM, ("::1", port))
     try:
         bound(socket.AF_INET, socket.SOCK_STREAM, (host, port), *REUSE).close()
         bound(socket.AF_INET, socket.SOCK_DGRAM, (host, port)).close()
