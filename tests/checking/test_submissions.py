@@ -125,7 +125,7 @@ def test_the_command_runs_beside_the_student_s_program(tmp_path):
         *("a/miner", "a/old/miner", "a.zip", "b/hw/miner", "b/notes.pdf", "b/__MACOSX/miner"),
         *("c/hw.zip", "d/Miner.c", "e/1/miner", "e/2/miner", "f/.DS_Store", "g.tar.gz", "h.py"),
         *("plain/miner", "__MACOSX/a/miner", ".git/miner", "class.csv"),
-        *("A_1_assignsubmission_onlinetext/onlinetext.html", os.fsdecode(b"M\xfcller/miner")),
+        "A_1_assignsubmission_onlinetext/onlinetext.html",
     ]
     assert placed(tmp_path, files, "./miner", "{port}") == {
         "a": "a",
@@ -137,8 +137,14 @@ def test_the_command_runs_beside_the_student_s_program(tmp_path):
         "g.tar.gz": "is an archive",
         "h.py": "is a file",
         "plain": "has a file ./miner that is not executable",
-        "M\ufffdller": os.fsdecode(b"M\xfcller"),
     }
+
+
+@pytest.mark.linux
+def test_the_name_of_a_folder_need_not_be_utf8(tmp_path):
+    name = os.fsdecode(b"M\xfcller")
+    found = placed(tmp_path, ["a/miner", f"{name}/miner"], "./miner", "{port}")
+    assert found == {"a": "a", "M\ufffdller": name}
 
 
 def test_a_command_without_a_file_runs_inside_a_wrapper(tmp_path):

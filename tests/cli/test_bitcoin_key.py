@@ -44,7 +44,7 @@ def test_the_key_is_made_once_beside_the_journal_for_its_owner_alone(tmp_path: P
 def test_pools_with_the_usual_journal_or_none_have_one_key(tmp_path, monkeypatch) -> None:
     monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path))
     assert Versions(None, None, print).key == Versions(None, None, print).key
-    assert (tmp_path / "nonsuch" / "stratum2.key").exists() or sys.platform != "linux"
+    assert (tmp_path / "nonsuch" / "stratum2.key").exists()
 
 
 @pytest.mark.parametrize("encoding", ["ascii", "utf-8-sig", "utf-16"])

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import csv
-import errno
 import json
 import os
 import shlex
@@ -24,6 +23,7 @@ from nonsuch.study.finding import built_in
 from nonsuch.study.jobs import Task, TimedRun
 from nonsuch.study.web.watching import command_of
 from tests import controls
+from tests.live.disks import no_room, on_sync
 
 COIN = str(Path(__file__).parents[1] / "study" / "coin.py")
 
@@ -48,7 +48,7 @@ def test_a_study_writes_a_table_and_a_plot(run, tmp_path):
     assert not list((tmp_path / "state").rglob("*.jsonl"))
 
 
-@pytest.mark.posix
+@pytest.mark.linux
 def test_results_are_kept_until_they_are_written(run, tmp_path):
     table = tmp_path / "coin.csv"
     table.symlink_to("/dev/full")  # The disk has no room.
@@ -63,10 +63,7 @@ def test_an_older_table_stays_until_the_new_one_is_complete(run, tmp_path, monke
     table = tmp_path / "coin.csv"
     table.write_text("hours of work", encoding="utf-8")
 
-    def fill(_handle):
-        raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
-
-    monkeypatch.setattr(os, "fsync", fill)
+    on_sync(monkeypatch, no_room)
     words = ["study", COIN, "--chance=0.5", "--precision=0.05", "--processes=1"]
     answer = run(*words, "--out", str(table))
     assert (answer.code, f"cannot write {table}: No space left" in answer.errors) == (2, True)

@@ -2,12 +2,9 @@
 
 from __future__ import annotations
 
-import errno
 import json
-import os
 import random
 import socket
-import sys
 from collections.abc import AsyncIterator
 from pathlib import Path
 
@@ -21,6 +18,7 @@ from nonsuch.errors import LocalError
 from nonsuch.fleets.localhost import LocalHost
 from nonsuch.fleets.processes import NodeProcess, Order
 from nonsuch.web.fleet import Unsupported
+from tests.live.disks import no_room, on_sync
 from tests.parts import processes_of
 from tests.ports import free_port
 
@@ -175,7 +173,7 @@ async def test_networks_of_both_protocols_have_no_port_in_common(
         await host.close()
 
 
-@pytest.mark.skipif(sys.platform != "linux", reason="other systems keep a bound port for itself")
+@pytest.mark.posix
 async def test_a_gossip_miner_can_listen_on_its_port(tmp_path: Path) -> None:
     hosts = [local_host(tmp_path, datagrams=True) for _ in range(2)]
     ports = [host.port("miner") for host in hosts]
@@ -193,10 +191,7 @@ async def test_a_gossip_miner_can_listen_on_its_port(tmp_path: Path) -> None:
 async def test_a_target_that_cannot_be_written_is_not_called_damaged(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    def fill(_handle: int) -> None:
-        raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
-
-    monkeypatch.setattr(os, "fsync", fill)
+    on_sync(monkeypatch, no_room)
     with pytest.raises(LocalError, match=r"^cannot use .*network\.json: No space left"):
         local_host(tmp_path).target("gossip", 3)
 

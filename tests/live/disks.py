@@ -20,6 +20,27 @@ def is_private(path):
     return path.stat().st_mode & 0o777 == (0o700 if path.is_dir() else 0o600)
 
 
+def on_sync(monkeypatch, act):
+    """Call `act` with the file's handle, in place of each call that waits for the drive."""
+    monkeypatch.setattr(os, "fsync", act)
+    if sys.platform == "darwin":
+        import fcntl
+
+        real = fcntl.fcntl
+
+        def control(handle, request, *more):
+            if request == fcntl.F_FULLFSYNC:  # As on a shared folder, which has only `fsync`.
+                raise OSError(errno.ENOTSUP, os.strerror(errno.ENOTSUP))
+            return real(handle, request, *more)
+
+        monkeypatch.setattr(fcntl, "fcntl", control)
+
+
+def no_room(_handle):
+    """A sync on a full disk."""
+    raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
+
+
 class FullDisk:
     """An open file on a disk with `room` bytes."""
 

@@ -8,8 +8,8 @@ import socket
 import ssl
 import sys
 import threading
-from collections.abc import AsyncIterator, Callable, Iterable, Mapping
-from contextlib import asynccontextmanager, suppress
+from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Mapping
+from contextlib import ExitStack, asynccontextmanager, contextmanager, suppress
 from pathlib import Path
 from typing import cast
 
@@ -347,3 +347,20 @@ async def nothing_left() -> AsyncIterator[None]:
     for _ in range(10):
         await asyncio.sleep(0)
     assert sockets() <= before
+
+
+@contextmanager
+def deaf_socket() -> Iterator[socket.socket]:
+    """A socket whose callers are neither accepted nor refused.
+
+    On macOS it is only bound. On other systems it listens, and its queue is full.
+    """
+    with socket.socket() as deaf, ExitStack() as callers:
+        deaf.bind((HOST, 0))
+        if sys.platform != "darwin":
+            deaf.listen(0)
+            for _ in range(3):
+                caller = callers.enter_context(socket.socket())
+                caller.setblocking(False)
+                caller.connect_ex(deaf.getsockname())
+        yield deaf

@@ -8,6 +8,7 @@ import errno
 import functools
 import socket
 import ssl
+import sys
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Sequence
 from contextlib import asynccontextmanager
 
@@ -24,11 +25,12 @@ from nonsuch.networks.pool.messages import Hello, Welcome
 from nonsuch.networks.pool.wire import PoolWire
 from nonsuch.node import Connected, Dial, Disconnected, Effect, Event, Received, Send, Started
 from nonsuch.system import sockets
-from tests.live.nodes import HOST, LONG_SECONDS
+from tests.live.nodes import HOST, LONG_SECONDS, deaf_socket
 
 TOKEN = "a secret"  # not a real one
 WEB_PAGE = b"HTTP/1.0 400 Bad Request\r\n\r\n"
 TLS_ALERT = b"\x15\x03\x03\x00\x02\x02\x46"
+IDLE_OPTION = "TCP_KEEPALIVE" if sys.platform == "darwin" else "TCP_KEEPIDLE"
 
 Serve = Callable[[asyncio.StreamReader, asyncio.StreamWriter], Awaitable[None]]
 
@@ -104,19 +106,8 @@ def found_at(*addresses: tuple[str, int]) -> Callable[[str, int], Awaitable[Iter
 
 @asynccontextmanager
 async def deaf_address() -> AsyncIterator[tuple[str, int]]:
-    """Where nothing is accepted and nothing refused: the queue of that socket is full."""
-    with socket.socket() as full:
-        full.bind((HOST, 0))
-        full.listen(0)
-        waiting = [socket.socket() for _ in range(3)]
-        for each in waiting:
-            each.setblocking(False)
-            each.connect_ex(full.getsockname())
-        try:
-            yield full.getsockname()
-        finally:
-            for each in waiting:
-                each.close()
+    with deaf_socket() as deaf:
+        yield deaf.getsockname()
 
 
 async def test_a_dead_address_costs_a_moment_and_not_the_call() -> None:
@@ -127,13 +118,13 @@ async def test_a_dead_address_costs_a_moment_and_not_the_call() -> None:
 
 async def test_an_address_that_refuses_is_followed_by_the_next_at_once() -> None:
     async with serving(saying(b"")) as port:
-        with socket.socket() as closed:
-            closed.bind((HOST, 0))
-            resolve = found_at(closed.getsockname(), (HOST, port))
+        with sockets.held_port(HOST) as held:
+            closed = HOST, held.getsockname()[1]
+            resolve = found_at(closed, (HOST, port))
             with await connected("name", port, resolve) as raw:
                 assert raw.getpeername() == (HOST, port)
             with pytest.raises(ConnectionRefusedError):
-                await connected("name", port, found_at(closed.getsockname()))
+                await connected("name", port, found_at(closed))
 
 
 async def test_an_address_that_does_not_answer_is_tried_again_until_it_does(
@@ -142,24 +133,19 @@ async def test_an_address_that_does_not_answer_is_tried_again_until_it_does(
     """The system itself would repeat its packets after ever longer pauses."""
     monkeypatch.setattr(connecting, "AGAIN_SECONDS", 0.05)
     before = len(asyncio.all_tasks())
-    with socket.create_server((HOST, 0), backlog=0) as deaf:
+    with deaf_socket() as deaf:
         deaf.setblocking(False)
-        callers = [socket.socket() for _ in range(3)]
-        for each in callers:
-            each.setblocking(False)
-            each.connect_ex(deaf.getsockname())
         call = asyncio.create_task(connected("name", 1, found_at(deaf.getsockname())))
         async with asyncio.timeout(LONG_SECONDS / 2):
             while len(asyncio.all_tasks()) < before + 4:  # noqa: ASYNC110  # and three attempts
                 await asyncio.sleep(0.01)
         assert not call.done()
+        deaf.listen()
         with contextlib.suppress(BlockingIOError):
             while True:
                 deaf.accept()[0].close()
         async with asyncio.timeout(LONG_SECONDS / 2):
             (await call).close()
-        for each in callers:
-            each.close()
 
 
 async def test_a_call_that_is_given_up_leaves_no_attempt_behind() -> None:
@@ -196,8 +182,7 @@ async def test_a_machine_that_does_not_answer_may_have_a_firewall(
 
 
 async def test_a_machine_that_refuses_has_no_node_or_one_for_itself() -> None:
-    with socket.socket() as closed:
-        closed.bind((HOST, 0))
+    with sockets.held_port(HOST) as closed:
         port = int(closed.getsockname()[1])
         why = await failed(port)
     assert why == f"cannot reach {HOST}:{port}: connection refused; check that the node runs"
@@ -360,8 +345,8 @@ async def test_a_token_is_not_sent_to_another_machine_before_tls_had_its_say() -
 def test_a_silent_connection_is_looked_after_where_the_option_has_macs_name(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    option = socket.TCP_KEEPIDLE
-    monkeypatch.delattr(socket, "TCP_KEEPIDLE")
+    option = getattr(socket, IDLE_OPTION)
+    monkeypatch.delattr(socket, IDLE_OPTION)
     monkeypatch.setattr(socket, "TCP_KEEPALIVE", option, raising=False)
     with socket.socket() as raw:
         sockets.keep_alive(raw, connections.KEEP_ALIVE_SECONDS)
@@ -392,8 +377,8 @@ async def test_a_node_that_has_called_a_server_soon_notices_that_its_own_address
     for each in made:
         raw = each.transport.get_extra_info("socket")
         tcp = functools.partial(raw.getsockopt, socket.IPPROTO_TCP)
-        tries = tcp(socket.TCP_KEEPCNT)
-        seconds[each.dialled] = tcp(socket.TCP_KEEPIDLE) + tries * tcp(socket.TCP_KEEPINTVL)
+        idle, tries = tcp(getattr(socket, IDLE_OPTION)), tcp(socket.TCP_KEEPCNT)
+        seconds[each.dialled] = idle + tries * tcp(socket.TCP_KEEPINTVL)
         each.cut("done")
     assert seconds[""] <= 10 < seconds[None]
     server.close()

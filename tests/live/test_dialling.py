@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import socket
 
 import pytest
 
@@ -22,7 +21,17 @@ from nonsuch.node import (
     Started,
     Stopping,
 )
-from tests.live.nodes import HOST, LONG_SECONDS, Lines, Scripted, calling, echo, node_of, running
+from tests.live.nodes import (
+    HOST,
+    LONG_SECONDS,
+    Lines,
+    Scripted,
+    calling,
+    deaf_socket,
+    echo,
+    node_of,
+    running,
+)
 from tests.needs import IPV6
 from tests.ports import free_port
 
@@ -139,22 +148,12 @@ async def test_a_call_to_what_is_no_address_fails_as_any_other(host: str, port: 
 
 
 async def test_a_node_that_stops_while_it_calls() -> None:
-    """Nobody accepts there: the queue of that socket is full."""
-    with socket.socket() as full:
-        full.bind((HOST, 0))
-        full.listen(0)
-        port = int(full.getsockname()[1])
-        waiting = []
-        for _ in range(3):
-            waiting.append(socket.socket())
-            waiting[-1].setblocking(False)
-            waiting[-1].connect_ex((HOST, port))
+    with deaf_socket() as deaf:
+        port = int(deaf.getsockname()[1])
         core = Scripted(calling)
         async with running(node_of(core, listen=False, dial=Address(HOST, port, Lines))):
             await core.heard(Started)
         assert [type(event) for event in core.events] == [Started, Stopping]
-        for each in waiting:
-            each.close()
 
 
 @IPV6

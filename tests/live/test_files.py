@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import errno
 import os
+import sys
 from pathlib import Path
 
 import pytest
@@ -12,7 +13,7 @@ from nonsuch.system import files as system_files
 from nonsuch.system import storing
 from nonsuch.system.files import sync, sync_folder
 from nonsuch.system.storing import write_common, write_private
-from tests.live.disks import IS_ROOT
+from tests.live.disks import IS_ROOT, no_room, on_sync
 
 
 @pytest.mark.posix
@@ -33,19 +34,26 @@ def test_a_file_system_that_knows_fsync_alone_is_asked_for_that(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(system_files, "_FULL_SYNC", 12345)  # No system knows this command.
+    synced: list[int] = []
+    on_sync(monkeypatch, synced.append)
     with (tmp_path / "file").open("wb") as file:
         sync(file.fileno())
+        assert synced == [file.fileno()]
 
 
 @pytest.mark.parametrize("number", [errno.EINVAL, errno.ENOTSUP, errno.EACCES])
 def test_a_folder_that_cannot_be_synced_is_no_error(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, number: int
 ) -> None:
-    def refuse(_handle: int) -> None:
+    refused: list[int] = []
+
+    def refuse(handle: int) -> None:
+        refused.append(handle)
         raise OSError(number, os.strerror(number))
 
-    monkeypatch.setattr(os, "fsync", refuse)
+    on_sync(monkeypatch, refuse)
     sync_folder(tmp_path)
+    assert len(refused) == (0 if sys.platform == "win32" else 1)
 
 
 @pytest.mark.posix
@@ -53,7 +61,7 @@ def test_a_broken_disk_is_an_error(tmp_path: Path, monkeypatch: pytest.MonkeyPat
     def fail(_handle: int) -> None:
         raise OSError(errno.EIO, os.strerror(errno.EIO))
 
-    monkeypatch.setattr(os, "fsync", fail)
+    on_sync(monkeypatch, fail)
     with pytest.raises(OSError, match=os.strerror(errno.EIO)):
         sync_folder(tmp_path)
 
@@ -66,11 +74,8 @@ def test_a_file_is_replaced_only_by_a_whole_one(
     table.chmod(0o640)
     mode = table.stat().st_mode
 
-    def fill(_handle: int) -> None:
-        raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
-
     with monkeypatch.context() as patched:
-        patched.setattr(os, "fsync", fill)
+        on_sync(patched, no_room)
         with pytest.raises(OSError, match="No space left"):
             write_common(table, b"new")
     assert table.read_bytes() == b"old"
@@ -82,14 +87,16 @@ def test_a_file_is_replaced_only_by_a_whole_one(
 def test_two_processes_can_write_one_file(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     table = tmp_path / f"{'long' * 62}.csv"
 
+    between: list[bytes] = []
+
     def meet(_handle: int) -> None:
         monkeypatch.undo()
         write_common(table, b"first")
-        assert table.read_bytes() == b"first"
+        between.append(table.read_bytes())
 
-    monkeypatch.setattr(os, "fsync", meet)
+    on_sync(monkeypatch, meet)
     write_common(table, b"second")
-    assert table.read_bytes() == b"second"
+    assert (between, table.read_bytes()) == ([b"first"], b"second")
     assert [*tmp_path.iterdir()] == [table]
 
 

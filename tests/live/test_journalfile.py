@@ -18,6 +18,7 @@ from nonsuch.live.journal import file as journalfile
 from nonsuch.live.journal.backups import back_up, mend
 from nonsuch.live.journal.file import JournalChanged
 from nonsuch.node import Persist
+from tests.live.disks import on_sync
 
 
 def opened(path):
@@ -140,7 +141,7 @@ def at_sync(monkeypatch):
                 step()
             real(handle)
 
-        monkeypatch.setattr(os, "fsync", fsync)
+        on_sync(monkeypatch, fsync)
 
     return plan
 

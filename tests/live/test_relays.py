@@ -15,6 +15,7 @@ import pytest
 
 from nonsuch.live.sockets import relays as relays_module
 from nonsuch.live.sockets.relays import Relays
+from nonsuch.system.sockets import held_port
 
 SECONDS = 20.0
 """For what happens at once."""
@@ -127,8 +128,7 @@ async def test_who_is_not_there_is_refused_and_the_way_to_him_stays(
 async def test_a_neighbour_that_does_not_answer_all_the_same_resets_the_connection(
     relays: Relays,
 ) -> None:
-    with socket.socket() as nobody:
-        nobody.bind(("127.0.0.1", 0))
+    with held_port("127.0.0.1") as nobody:
         port = await relays.connect("a", "b", nobody.getsockname()[1])
         relays.open("b")
         reader, writer = await asyncio.open_connection("127.0.0.1", port)
@@ -164,10 +164,10 @@ async def test_a_link_works_again_after_the_system_had_no_descriptor_left(
             raise OSError(errno.EMFILE, os.strerror(errno.EMFILE))
         return accept(listening)
 
-    monkeypatch.setattr(socket.socket, "accept", refuse_once)
     monkeypatch.setattr(relays_module, "REST_SECONDS", 0.01)
     relays.open("b")
     port = await relays.connect("a", "b", echo_port)
+    monkeypatch.setattr(socket.socket, "accept", refuse_once)
     answer = b""
     while not answer:
         with contextlib.suppress(ConnectionError):

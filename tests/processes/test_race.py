@@ -173,7 +173,8 @@ def test_120_transactions_have_120_winners_though_nodes_die(race: Race) -> None:
         check_entry(entry, zeros=2)
 
 
-@pytest.mark.parametrize("program", ["nc", "nc -N", "ncat"])
+# On macOS, the option -N means something else.
+@pytest.mark.parametrize("program", ["nc", pytest.param("nc -N", marks=pytest.mark.linux), "ncat"])
 def test_netcat_as_people_use_it(network: Network, program: str) -> None:
     if shutil.which(program.split()[0]) is None or shutil.which("bash") is None:
         lacks(program.split()[0], f"there is no {program}, or no bash")
