@@ -29,6 +29,7 @@ class AfterImport:
 
     def change(self, module):
         __import__(f"macos_{self.name}").change(module)
+        del sys.modules[f"macos_{self.name}"]  # Some tests list what a program has imported.
 
     def find_spec(self, name, path=None, _target=None):
         spec = PathFinder.find_spec(name, path) if name == self.name else None
