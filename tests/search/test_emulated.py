@@ -38,6 +38,9 @@ TRACK_SECTORS = 63
 HEADS = 16
 EMULATION_SECONDS = 110
 
+Case = tuple[Puzzle, int, int]
+"""A puzzle, the width of its nonces, and the first of them."""
+
 CASES = [
     *((presets.plain(bytes(range(n))), 9, 999_995_000) for n in (0, 20, 45, 46, 52, 55, 60)),
     (presets.plain(bytes(20)), 6, 990_000),
@@ -137,12 +140,12 @@ class Machine:
     groups: tuple[str, ...]
     folder: Path
 
-    def build(self) -> tuple[list[Trial], list[str]]:
+    def build(self, cases: list[Case]) -> tuple[list[Trial], list[str]]:
         """Compile all trials; their objects, beside the driver's header and the memory's image."""
         memory = Memory()
         trials = [
             Trial(Field(puzzle, width), backend, start)
-            for puzzle, width, start in CASES
+            for puzzle, width, start in cases
             for backend in BACKENDS[self.architecture]
             if backend.groups.issubset(self.groups)
             and backend.serves(Field(puzzle, width).algorithm)
@@ -203,7 +206,9 @@ def call(*command: str | Path) -> str:
 
 
 @needs("qemu-aarch64", "aarch64-linux-gnu-gcc")
-def test_arm64_kernels_find_what_hashlib_finds(tmp_path: Path) -> None:
+@pytest.mark.parametrize("case", CASES)
+def test_arm64_kernels_find_what_hashlib_finds(tmp_path: Path, case: Case) -> None:
+    """One case at a time: compiling all takes 50 s, too long for one test on a busy machine."""
     machine = Machine(
         "aarch64",
         "aarch64-unknown-linux-gnu",
@@ -211,7 +216,7 @@ def test_arm64_kernels_find_what_hashlib_finds(tmp_path: Path) -> None:
         ("sha", "neon"),
         tmp_path,
     )
-    trials, objects = machine.build()
+    trials, objects = machine.build([case])
     program, driver = tmp_path / "program", SOURCES / "driver.c"
     call(
         "aarch64-linux-gnu-gcc", "-O1", "-static", f"-I{tmp_path}", driver, *objects, "-o", program
@@ -229,7 +234,7 @@ def test_avx512_kernels_find_what_hashlib_finds(tmp_path: Path) -> None:
         ("avx512",),
         tmp_path,
     )
-    trials, objects = machine.build()
+    trials, objects = machine.build(CASES)
     code = link_bare(tmp_path, objects)
     make_disk(tmp_path, code, (tmp_path / "memory").read_bytes())
     # Debian's Bochs begins in its debugger, which "c" lets go.
