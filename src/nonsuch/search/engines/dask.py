@@ -27,8 +27,8 @@ from collections.abc import Callable, Container, Iterator
 from concurrent.futures import Executor, Future, InvalidStateError
 from typing import ParamSpec, TypeVar
 
+from distributed import CancelledError, KilledWorker
 from distributed import Future as DaskFuture
-from distributed import KilledWorker
 
 from nonsuch.basics.recent import Recent
 from nonsuch.errors import LocalError
@@ -164,7 +164,9 @@ class _Session(Executor):
             return self.client.submit(
                 *_carried(call), key=key, pure=False, retries=RETRIES, fifo_timeout="0 ms"
             )
-        except dask_clusters.ClientClosed as error:
+        except Exception as error:  # The error of a closed client has no public name.
+            if self.stands:
+                raise
             raise SchedulerLost(str(error)) from None
 
     async def _follow(self, theirs: DaskFuture[T], future: Future[T]) -> None:
@@ -172,8 +174,9 @@ class _Session(Executor):
         with contextlib.suppress(InvalidStateError):  # It was cancelled meanwhile.
             try:
                 result = await self.client.gather(theirs)
-            except dask_clusters.CallCancelled as error:
-                future.set_exception(SchedulerLost(error.reason or "its scheduler is gone"))
+            except CancelledError as error:
+                reason = getattr(error, "reason", None) or "its scheduler is gone"
+                future.set_exception(SchedulerLost(reason))
             except Exception as error:  # noqa: BLE001  # told where the future is waited for
                 lost = SchedulerLost(str(error) or type(error).__name__)
                 future.set_exception(_told(error) if theirs.status == "error" else lost)
@@ -249,10 +252,10 @@ def _carried(call: Callable[[], T]) -> tuple[Callable[[bytes], T], bytes]:
 
     Python sends a function without a global name as code. So a scheduler can pass it on without
     having this package, and a worker that lacks the package reports that instead of dropping its
-    connection.
+    connection. If a later Dask does not know an option of `submit`, it passes it to the function.
     """
 
-    def carried(work: bytes) -> T:
+    def carried(work: bytes, **_options: object) -> T:
         result: T = pickle.loads(work)()
         return result
 

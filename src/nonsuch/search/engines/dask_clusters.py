@@ -5,8 +5,9 @@ So connections to other machines are encrypted and both sides show certificates,
 passes `--insecure`. A cluster on this machine gets a new certificate each time, which only its own
 processes know, because other people may have accounts here.
 
-This file, and no other, uses parts that Dask does not document. pyproject.toml has an upper bound
-for its version.
+A client must have the Dask of its cluster, so this code must expect later versions. It imports only
+Dask's public names. Each connection tries what a search will read later; if that has changed,
+`opening.py` names the version.
 """
 
 from __future__ import annotations
@@ -20,15 +21,13 @@ import ssl
 import tempfile
 import warnings
 from collections.abc import Callable, Coroutine
+from importlib.metadata import version
 from pathlib import Path
 from typing import NamedTuple, TypeVar
 
 import dask
 from distributed import Client, LocalCluster, Security
-from distributed.client import ClosedClientError, FutureCancelledError
-from distributed.utils import get_mp_context
-from distributed.versions import VersionMismatchWarning
-from tornado.iostream import IOStream, SSLIOStream
+from tornado.iostream import SSLIOStream
 
 from nonsuch.errors import LocalError
 from nonsuch.search.engines.engine import Piece, perform
@@ -39,9 +38,6 @@ from nonsuch.system.workers import ignore_keys, start_fork_server
 from nonsuch.text.addresses import is_loopback, read_url
 from nonsuch.work.goals import Lowest
 from nonsuch.work.puzzle import Puzzle
-
-ClientClosed = ClosedClientError
-CallCancelled = FutureCancelledError
 
 SCHEDULER_PORT = 8786
 """The default port of a Dask scheduler."""
@@ -116,13 +112,15 @@ def _close_and_forget(stream: SSLIOStream) -> None:
     With a recent OpenSSL, Python keeps the reset of one connection and raises it for the next ones
     too (CPython issue 148594). Windows resets connections often, and workers would be lost.
     """
-    IOStream.close_fd(stream)
+    _close_fd(stream)
     with contextlib.suppress(ssl.SSLError):  # Python clears the errors when this call fails.
         ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT).set_ciphers("none")
 
 
-# The workers on this machine import this file too.
-SSLIOStream.close_fd = _close_and_forget  # type: ignore[method-assign, assignment]
+# The workers on this machine import this file too. A tornado without this method stays as it is.
+if hasattr(SSLIOStream, "close_fd"):
+    _close_fd = SSLIOStream.close_fd
+    SSLIOStream.close_fd = _close_and_forget  # type: ignore[method-assign, assignment]
 
 
 # A client.
@@ -146,6 +144,7 @@ async def _connected(address: str | LocalCluster, security: Security) -> Client:
         )
     try:
         await _met(client)
+        size_of(client)  # If Dask has renamed these numbers, fail now and not during a search.
         await _check_fit(client)
         return client
     except BaseException:
@@ -156,7 +155,7 @@ async def _connected(address: str | LocalCluster, security: Security) -> Client:
 async def _met(client: Client) -> None:
     with warnings.catch_warnings():
         # `_check_fit` finds out whether the versions fit together.
-        warnings.simplefilter("ignore", VersionMismatchWarning)
+        warnings.filterwarnings("ignore", "Mismatched versions")
         try:
             async with asyncio.timeout(CONNECT_SECONDS):
                 await client
@@ -167,7 +166,7 @@ async def _met(client: Client) -> None:
 def size_of(client: Client) -> Size:
     """The size of the cluster, for which the client asks its scheduler every `LOOK_INTERVAL`."""
     identity = client.scheduler_info()
-    return Size(identity.get("total_threads", 0), identity.get("n_workers", 0))
+    return Size(identity["total_threads"], identity["n_workers"]) if identity else Size(0, 0)
 
 
 async def leave(client: Client) -> None:
@@ -235,21 +234,23 @@ def of_this_machine(loop: Loop, workers: int | None, resources: contextlib.ExitS
     resources.enter_context(dask.config.set(REPLACING))
     if "forkserver" in multiprocessing.get_all_start_methods():
         resources.enter_context(dask.config.set(STARTING))
-        get_mp_context().set_forkserver_preload(IMPORTED)  # This replaces Dask's own list.
+        multiprocessing.set_forkserver_preload(IMPORTED)
     try:
         security = Security.temporary()
         cluster = loop.run(_started(workers, folder, security), START_SECONDS)
     except ImportError as error:
         raise LocalError(f"{error}: install cryptography for --engine dask") from None
     except (OSError, RuntimeError) as error:
-        raise LocalError(f"cannot start a cluster on this machine: {error}") from None
+        raise LocalError(
+            f"cannot start a cluster on this machine with Dask {version('distributed')}: {error}"
+        ) from None
     resources.callback(lambda: loop.attempt(_ended(cluster), CLOSE_SECONDS))
     return functools.partial(_connected, cluster, security)
 
 
 async def _started(workers: int, folder: str, security: Security) -> LocalCluster:
     with spawning(), dask.config.set({**SETTINGS, "temporary-directory": folder}):
-        start_fork_server()
+        start_fork_server()  # Before Dask replaces `IMPORTED` with its own list.
         return await LocalCluster(
             n_workers=workers,
             threads_per_worker=1,

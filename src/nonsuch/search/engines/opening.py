@@ -15,6 +15,9 @@ DASK = "dask"
 
 _ADDRESSES = ("dask://", "tls://")
 
+_CHANGED_INTERFACE = (ImportError, AttributeError, TypeError, KeyError)
+"""What Python raises if a library has lost a name, a method, a parameter or a field."""
+
 
 def open_engine(
     name: str | None = THREADS,
@@ -93,9 +96,17 @@ def _check_no_threads(name: str, threads: int | None) -> None:
 def _open_dask(address: str | None, workers: int | None, *, insecure: bool) -> Engine:
     try:
         from nonsuch.search.engines.dask import open_dask
+
+        return open_dask(address, workers=workers, insecure=insecure)
     except ModuleNotFoundError as error:
         raise LocalError(
             f"--engine dask needs a package that is not installed ({error.name}):"
             f" {extra_advice('dask')}"
         ) from None
-    return open_dask(address, workers=workers, insecure=insecure)
+    except _CHANGED_INTERFACE as error:
+        from importlib.metadata import version
+
+        raise LocalError(
+            f"this Nonsuch cannot use Dask {version('distributed')} ({type(error).__name__}:"
+            f" {error}): upgrade Nonsuch, or install another Dask, the same here and on the cluster"
+        ) from error
