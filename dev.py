@@ -33,6 +33,9 @@
                                    build the sdist and the wheel in dist, check them, and try the
                                    wheel in an empty environment
     python3 dev.py systems         check that each system of the installation page gets wheels
+    python3 dev.py constraints [--keep]
+                                   write the newest versions of all packages into constraints.txt;
+                                   --keep changes only what pyproject.toml makes necessary
     python3 dev.py setup           only make the environment
 
 Each command first makes the environment that it needs, if that is missing:
@@ -48,6 +51,7 @@ Each command first makes the environment that it needs, if that is missing:
    comes back if the new one cannot be made.
 4. Make the environment with `uv` if it is installed, or else with venv and pip. Some systems, such
    as Debian, have Python without pip's installer; then use the system's pip, or virtualenv.
+   Install the tested versions that constraints.txt lists; without that file, the newest.
 5. Replace this process by the command, which so gets all signals and gives the exit code. Windows
    cannot do that, so there this process waits for the command.
 
@@ -98,7 +102,7 @@ ROOT = Path(__file__).resolve().parent
 
 WINDOWS = sys.platform == "win32"
 
-RECIPE = "1"
+RECIPE = "2"
 """Raise this when environments made by an older version of this file must be made again."""
 
 BENCHMARKS = (
@@ -154,6 +158,10 @@ INTERRUPTED = 130  # 128 + SIGINT, as in shells
 MISLEADING = ("PIP_PREFIX", "PIP_PYTHON", "PIP_TARGET", "PIP_USER", "PYTHONHOME", "VIRTUAL_ENV")
 """Variables that would make pip or uv install into another folder."""
 
+CONSTRAINING = ("PIP_CONSTRAINT", "PIP_BUILD_CONSTRAINT", "UV_CONSTRAINT", "UV_BUILD_CONSTRAINT")
+"""Variables that list files of constraints. Unlike options, they reach the build of the package in
+every version of pip."""
+
 OPTIONAL = "llvmlite"
 """Nonsuch works without this dependency, so it is left out if it has no wheel. No marker in
 pyproject.toml tells Alpine from other Linux systems, or a 32-bit system from its 64-bit kernel."""
@@ -166,6 +174,7 @@ NO_NETWORK = r"(?i)retrying|could not fetch URL|failed to (fetch|download)|timed
 NO_WHEEL = (
     r"(?:No matching distribution found for |Wheels are required for `)([\w.-]+)"
     r"|([\w.-]+)(?:[<>=]\S+)? ha(?:s|ve) no wheels"
+    r"|(?:The user requested \(constraint\)|there is no version of) ([\w.-]+)=="
 )
 NOT_BUILT = r"Failed (?:building wheel for|to build) [`']?([\w.-]+)"
 """How pip and uv report these causes; a group has the name of the package."""
@@ -196,13 +205,15 @@ class StepFailed(Exception):
 class Environment(NamedTuple):
     """A folder with installed packages: the dependencies, and these extras and groups.
 
-    With `lowest`, the package's own dependencies have the oldest allowed version.
+    With `lowest`, the package's own dependencies have the oldest allowed version. `constraints` is
+    the file with the versions of all packages; if it is empty, they are the newest.
     """
 
     folder: Path
     extras: tuple[str, ...] = ()
     groups: tuple[str, ...] = ()
     lowest: bool = False
+    constraints: str = "constraints.txt"
 
     @property
     def python(self) -> Path:
@@ -233,7 +244,9 @@ USER = Environment(ROOT / ".venv")
 REGTEST = Environment(ROOT / ".venv", ("bitcoin",))
 DEVELOPER = Environment(ROOT / ".venv", EXTRAS, ("dev", "test"))
 COVERAGE = Environment(ROOT / ".venv", EXTRAS, ("dev", "test", "coverage"))
-LOWEST = Environment(ROOT / ".venv-lowest", EXTRAS, ("test",), lowest=True)
+LOWEST = Environment(
+    ROOT / ".venv-lowest", EXTRAS, ("test",), lowest=True, constraints=".ci/constraints-lowest.txt"
+)
 RELEASE = Environment(ROOT / ".venv-release", groups=("release",))
 
 SLOW_TESTS = (
@@ -275,6 +288,10 @@ class Project(NamedTuple):
     dependencies: list[str]
     extras: dict[str, list[str]]
     groups: dict[str, list[str]]
+    builders: list[str]
+    """What an installer needs to build the package."""
+    pythons: list[str]
+    """The versions of Python that the classifiers name, oldest first."""
     metadata: str
     """A fingerprint of the other settings that an editable install stores."""
 
@@ -289,7 +306,10 @@ def read_project() -> Project:
     dependencies = tables["project"].pop("dependencies", [])
     extras = tables["project"].get("optional-dependencies", {})
     metadata = [tables["project"], tables["build-system"], tables.get("tool", {}).get("hatch")]
-    return Project(dependencies, extras, tables.get("dependency-groups", {}), fingerprint(metadata))
+    builders = [*tables["build-system"]["requires"], "editables"]  # hatchling asks for it later.
+    pythons = re.findall(r"Python :: (3\.\d+)", " ".join(tables["project"].get("classifiers", [])))
+    groups = tables.get("dependency-groups", {})
+    return Project(dependencies, extras, groups, builders, pythons, fingerprint(metadata))
 
 
 def requirements(environment: Environment) -> dict[str, list[str]]:
@@ -305,6 +325,29 @@ def requirements(environment: Environment) -> dict[str, list[str]]:
     return lists
 
 
+def all_requirements(environment: Environment) -> list[str]:
+    """The same in one list."""
+    return [line for lines in requirements(environment).values() for line in lines]
+
+
+def tested_versions(environment: Environment) -> str:
+    """The text of its constraints. Empty for a later Python, for which they have no wheels."""
+    file = ROOT / environment.constraints
+    is_known = sysconfig.get_python_version() in read_project().pythons
+    return file.read_text(encoding="utf-8") if is_known and file.is_file() else ""
+
+
+def constraining(environment: Environment) -> dict[str, str]:
+    """The variables that make pip and uv take the tested versions, in the checkout's folder."""
+    if not tested_versions(environment):
+        return {}
+    # The path is relative, because spaces separate the files of such a list.
+    return {
+        name: f"{os.environ.get(name, '')} {environment.constraints}".strip()
+        for name in CONSTRAINING
+    }
+
+
 def lowest(requirement: str) -> str:
     """The oldest version that a requirement allows: `"rich>=13.8"` gives `"rich==13.8"`."""
     return requirement.replace(">=", "==", 1)
@@ -317,6 +360,7 @@ def wanted_stamp(environment: Environment) -> dict[str, str]:
         "Python": f"{sys.version.split()[0]} in {sys.base_prefix}",
         CHECKOUT: str(ROOT),  # scripts and the editable install have absolute paths
         "project table": read_project().metadata,
+        "list of versions": fingerprint(tested_versions(environment)),
     }
     for name, lines in requirements(environment).items():
         stamp[name] = fingerprint(lines)
@@ -403,7 +447,7 @@ def make(environment: Environment) -> None:
         except SetupError:  # The installers take back what they have begun.
             write_stamp(environment, before)
             raise
-        write_stamp(environment, wanted_stamp(environment))
+        write_stamp(environment, {**before, **wanted_stamp(environment)})
     say(f"ready after {time.monotonic() - started_at:.0f} s")
 
 
@@ -532,18 +576,21 @@ def base_python() -> str:
 
 def install(environment: Environment) -> None:
     """Install what pyproject.toml asks for, then the package itself as an editable install."""
-    lines = [line for group in requirements(environment).values() for line in group]
+    lines = all_requirements(environment)
     say("installing nonsuch and what it needs; the first time this can take a minute")
-    command = installer(environment)
+    command, versions = installer(environment), constraining(environment)
+    if environment.constraints and not versions:
+        say(f"no tested versions are listed for {this_system()}: taking the newest")
     try:
         if lines:  # Compiling these two would need LLVM, or the tools of Bitcoin Core.
-            install_wanted([*command, "--only-binary", OPTIONAL, "--only-binary", PORTABLE], lines)
+            binary = ["--only-binary", OPTIONAL, "--only-binary", PORTABLE]
+            install_wanted([*command, *binary], lines, versions)
         for line in lines:
             install_from_older_python(environment, line)
         # If only a group is added, the program may be running, and Windows could not replace it.
         if not environment.program("nonsuch").exists():
             # Its dependencies are installed, except those that this environment leaves out.
-            run_step([*command, "--no-deps", "--editable", str(ROOT)])
+            run_step([*command, "--no-deps", "--editable", str(ROOT)], **versions)
             if WINDOWS:
                 name_checkout_relatively(environment)
     except StepFailed as failure:
@@ -562,14 +609,14 @@ def name_checkout_relatively(environment: Environment) -> None:
         file.write_bytes(file.read_bytes().replace(str(ROOT).encode(), relative.encode()))
 
 
-def install_wanted(command: list[str], lines: list[str]) -> None:
+def install_wanted(command: list[str], lines: list[str], versions: dict[str, str]) -> None:
     """Install these requirements, if need be without the optional one."""
     try:
-        run_step(command + lines)
+        run_step(command + lines, **versions)
     except StepFailed as failure:
         if failure.package(NO_WHEEL) != OPTIONAL:
             raise
-        run_step(command + [line for line in lines if not line.startswith(OPTIONAL)])
+        run_step(command + [line for line in lines if not line.startswith(OPTIONAL)], **versions)
         say(f"{OPTIONAL} has no wheel for {this_system()}: searches use hashlib, which is slower")
 
 
@@ -595,7 +642,8 @@ def advice(failure: StepFailed) -> str:
         return (
             f"The package index has no {missing} for {this_system()}.\n"
             "What to do: see in docs/howto/install.md which systems and Pythons have it.\n"
-            "If yours is one of them, check which index pip or uv uses."
+            "If yours is one of them, check which index pip or uv uses. If only the version\n"
+            "that constraints.txt names is missing, remove that line from the file."
         )
     if not_built not in ("", "nonsuch"):
         tools = "Microsoft's C++ Build Tools" if WINDOWS else "on Debian: gcc and python3-dev"
@@ -631,13 +679,13 @@ def installer(environment: Environment) -> list[str]:
     ]
 
 
-def run_step(command: list[str]) -> None:
+def run_step(command: list[str], **more_variables: str) -> None:
     """Run a command of the set-up, and show its output only if it fails."""
     variables = {name: value for name, value in os.environ.items() if name not in MISLEADING}
     result = subprocess.run(
         command,
         cwd=str(ROOT),
-        env={**variables, "PYTHONIOENCODING": "utf-8"},
+        env={**variables, **more_variables, "PYTHONIOENCODING": "utf-8"},
         stdin=subprocess.DEVNULL,  # so that no command waits for an answer
         stdout=subprocess.PIPE,
         stderr=subprocess.STDOUT,
@@ -918,7 +966,7 @@ def wheel(arguments: list[str]) -> int:
     ensure(USER)
     with tempfile.TemporaryDirectory() as built:
         try:
-            run_step([*wheel_builder(), built, str(ROOT)])
+            run_step([*wheel_builder(), built, str(ROOT)], **constraining(USER))
         except StepFailed as failure:
             raise SetupError(f"could not build a wheel.\n\n{failure}") from failure
         (made,) = Path(built).glob("*.whl")
@@ -958,7 +1006,31 @@ def systems(arguments: list[str]) -> int:
         say("systems takes no arguments")
         return CANNOT_SET_UP
     ensure(RELEASE)
+    import_first_from(ROOT)  # It imports this file.
     return become([str(RELEASE.python), str(ROOT / ".ci" / "systems.py")])
+
+
+def constraints(arguments: list[str]) -> int:
+    """Choose the versions that dev.py installs, for all systems and Pythons at once."""
+    if arguments not in ([], ["--keep"]):
+        say("constraints takes no arguments except --keep")
+        return CANNOT_SET_UP
+    ensure(RELEASE._replace(constraints=""))  # The old versions may no longer fit pyproject.toml.
+    project = read_project()
+    command = [str(RELEASE.program("uv")), "pip", "compile", "--universal", "--no-annotate"]
+    command += ["--python-version", project.pythons[0], *([] if arguments else ["--upgrade"])]
+    command += ["--custom-compile-command", "python3 dev.py constraints"]
+    wanted = RELEASE.folder / "requirements.in"
+    for environment in (DEVELOPER._replace(groups=tuple(project.groups)), LOWEST):
+        lines = all_requirements(environment) + project.builders
+        wanted.write_text("\n".join(lines), encoding="utf-8")
+        try:
+            run_step([*command, "--output-file", environment.constraints, str(wanted)])
+        except StepFailed as failure:
+            raise SetupError(f"could not choose the versions.\n\n{failure}") from failure
+        say(f"wrote {environment.constraints}")
+    say("run .ci/run before you commit them")
+    return 0
 
 
 def setup(arguments: list[str]) -> int:
@@ -984,6 +1056,7 @@ COMMANDS: dict[str, Callable[[list[str]], int]] = {
     "version": version,
     "package": package,
     "systems": systems,
+    "constraints": constraints,
     "setup": setup,
 }
 

@@ -1,13 +1,14 @@
 """`dev.py systems`: check that each system of docs/howto/install.md gets wheels.
 
-uv resolves the dependencies of each system, and lists all files of the newest versions.
-These are the versions that pip takes, even if it has to compile them. Nothing is installed or run.
+uv lists all files of the versions in constraints.txt, which dev.py installs. So a new release of
+another project cannot change the result; the workflow newest.yml tries those. Nothing is installed.
 """
 
 from __future__ import annotations
 
 import functools
 import re
+import shutil
 import sys
 import tempfile
 import tomllib
@@ -18,16 +19,16 @@ from typing import NamedTuple
 
 from packaging import tags
 from packaging.markers import Marker
-from packaging.requirements import Requirement
 from packaging.utils import parse_wheel_filename
 
+import dev
 from package import run
 from version import ROOT, ReleaseError, say
 
-PROJECT = tomllib.loads((ROOT / "pyproject.toml").read_text(encoding="utf-8"))
-PARTS = PROJECT["project"]["optional-dependencies"] | PROJECT["dependency-groups"]
+PROJECT = dev.read_project()
+PARTS = PROJECT.extras | PROJECT.groups
 
-EVERYTHING = (*PROJECT["project"]["optional-dependencies"], "dev", "test")
+EVERYTHING = (*dev.DEVELOPER.extras, *dev.DEVELOPER.groups)
 ON_ALPINE = ("argon2", "dask", "fast", "stratum2")
 ON_ALPINE_X86 = (*ON_ALPINE, "bitcoin", "plots")
 
@@ -36,6 +37,9 @@ LEFT_OUT = ("llvmlite",)
 
 WITHOUT_C = ("pyyaml",)
 """It has no wheel for Python 3.11 on Windows for arm64, and installs without a compiler."""
+
+ONLY_CPYTHON = """tool.uv.environments = ["platform_python_implementation == 'CPython'"]"""
+"""Without this setting, uv fails if a tested version has no wheel for PyPy."""
 
 PI = "Raspberry Pi, 32 bits"
 COMPILED = ("msgspec", "psutil")
@@ -83,11 +87,6 @@ SYSTEMS = (
 )
 
 
-def python_versions() -> list[str]:
-    """The versions that the package's classifiers name."""
-    return re.findall(r"Python :: (3\.\d+)", "\n".join(PROJECT["project"]["classifiers"]))
-
-
 def applies(marker: object, system: System, python: str) -> bool:
     """Whether a requirement with this marker, or without one, is for a system."""
     facts = {
@@ -101,20 +100,17 @@ def applies(marker: object, system: System, python: str) -> bool:
     return marker is None or Marker(str(marker)).evaluate(facts)
 
 
-def wanted(system: System, python: str) -> str:
-    """The requirements of a system. With markers, uv would prefer one version for all systems."""
-    lines = [*PROJECT["project"]["dependencies"], *chain(*(PARTS[name] for name in system.parts))]
-    ours = [each for each in map(Requirement, lines) if applies(each.marker, system, python)]
-    return "\n".join(str(each).partition(";")[0] for each in ours)
-
-
 @functools.cache
-def resolved(requirements: str) -> list[dict]:
+def resolved(parts: tuple[str, ...]) -> list[dict]:
     """All packages that these need on any system, with their files, as PEP 751 lists them."""
     command = [Path(sys.executable).with_name("uv"), "pip", "compile", "--format=pylock.toml"]
-    with tempfile.NamedTemporaryFile("w", suffix=".in") as file:
-        print(requirements, file=file, flush=True)
-        listed = run(*command, "--universal", "--python-version", python_versions()[0], file.name)
+    command += ["--universal", "--python-version", PROJECT.pythons[0]]
+    lines = chain(PROJECT.dependencies, *(PARTS[name] for name in parts))
+    with tempfile.TemporaryDirectory() as folder:
+        Path(folder, "wanted.in").write_text("\n".join(lines), encoding="utf-8")
+        Path(folder, "pyproject.toml").write_text(ONLY_CPYTHON, encoding="utf-8")
+        shutil.copy(ROOT / dev.DEVELOPER.constraints, Path(folder, "tested.txt"))
+        listed = run(*command, "--directory", folder, "--constraints", "tested.txt", "wanted.in")
     return tomllib.loads(listed)["packages"]
 
 
@@ -127,7 +123,7 @@ def without_wheel(system: System, python: str) -> dict[str, str]:
     }
     return {
         package["name"]: package["version"]
-        for package in resolved(wanted(system, python))
+        for package in resolved(system.parts)
         if applies(package.get("marker"), system, python) and fitting.isdisjoint(tags_of(package))
     }
 
@@ -146,7 +142,7 @@ def faults() -> Iterator[str]:
     for name in sorted({*rows} ^ {system.name for system in SYSTEMS}):
         yield f"{name}: only one of docs/howto/install.md and .ci/systems.py has this system"
     for system in SYSTEMS:
-        for python in python_versions():
+        for python in PROJECT.pythons:
             found = without_wheel(system, python)
             for name in sorted(found.keys() - {*system.without_wheel}):
                 yield f"{system.name}, Python {python}: {name} {found[name]} has no wheel"
@@ -161,7 +157,7 @@ def main() -> int:
     for line in found:
         say(line)
     if not found:
-        say(f"all systems get their wheels, with Python {', '.join(python_versions())}")
+        say(f"all systems get their wheels, with Python {', '.join(PROJECT.pythons)}")
     return 1 if found else 0
 
 

@@ -21,6 +21,7 @@ from pathlib import Path
 
 import pytest
 from packaging import tags
+from packaging.requirements import Requirement
 
 from tests.controls import WINDOWS
 from tests.ports import free_port
@@ -281,6 +282,7 @@ def test_the_first_command_with_a_chain_for_tests_adds_its_extra(checkout: Check
     assert "installing" in errors
     assert "making" not in errors
     assert "bitcoin extra" in json.loads(checkout.stamp.read_text())
+    assert stamp.items() < json.loads(checkout.stamp.read_text()).items()
     assert checkout.dev("run", "bitcoin")[2] == checkout.dev("run")[2] == ""
 
 
@@ -388,7 +390,7 @@ def test_uv_makes_an_environment_where_there_is_none(fresh: Checkout) -> None:
 
 
 def depend_on(checkout: Checkout, settings: str, *wheels: str) -> None:
-    """Add settings to the project, and make an index of these wheels, each with an empty module."""
+    """Add settings to the project, and make an index of these wheels, each with one module."""
     text = PYPROJECT.replace("[dependency-groups]", f"{settings}\n[dependency-groups]")
     (checkout.folder / "pyproject.toml").write_text(text, encoding="utf-8")
     index = checkout.folder / "index"
@@ -396,10 +398,11 @@ def depend_on(checkout: Checkout, settings: str, *wheels: str) -> None:
     for each in wheels:
         name, version, tag = each.split("-", 2)
         project, info = name.replace("_", "-"), f"{name}-{version}.dist-info"
-        (index / project).mkdir()
-        (index / project / "index.html").write_text(f'<a href="{each}.whl">{each}.whl</a>')
+        (index / project).mkdir(exist_ok=True)
+        with (index / project / "index.html").open("a") as page:
+            page.write(f'<a href="{each}.whl">{each}.whl</a>')
         with zipfile.ZipFile(index / project / f"{each}.whl", "w") as wheel:
-            wheel.writestr(f"{name}.py", "")
+            wheel.writestr(f"{name}.py", f"version = {version}")
             metadata = f"Metadata-Version: 2.1\nName: {project}\nVersion: {version}\n"
             wheel.writestr(f"{info}/METADATA", metadata)
             wheel.writestr(f"{info}/WHEEL", f"Wheel-Version: 1.0\nTag: {tag}\n")
@@ -452,6 +455,39 @@ def test_a_system_gets_the_packages_that_it_can_use_or_hears_why_not(installer: 
     assert "has no wheel" not in errors
 
 
+def test_the_tested_versions_are_installed_unless_python_is_newer(installer: Checkout) -> None:
+    def installed() -> int:
+        line = "import needed; print(needed.version)"
+        return int(subprocess.check_output([installer.folder / PYTHON, "-c", line]))
+
+    minor = sys.version_info[1]
+    settings = """dependencies = ["llvmlite>=1", "needed"]
+        classifiers = ["Programming Language :: Python :: 3.{}"]
+        optional-dependencies.dask = ["foreign"]"""
+    wheels = (f"{each}-py3-none-any" for each in ("needed-1", "needed-2", "foreign-2"))
+    depend_on(installer, settings.format(minor), "llvmlite-1-py3-none-aix_ppc64", *wheels)
+    (installer.folder / "constraints.txt").write_text("foreign==1\nllvmlite==1\nneeded==1\n")
+    assert "llvmlite has no wheel" in installer.dev("run")[2]
+    assert installed() == 1
+    assert re.search(r"(?s)index has no foreign.*constraints\.txt", installer.dev("setup")[2])
+
+    depend_on(installer, settings.format(minor - 1))
+    assert f"no tested versions are listed for Python 3.{minor} " in installer.dev("run")[2]
+    assert installed() == 2
+
+
+@pytest.mark.parametrize("name", ["COVERAGE", "RELEASE", "LOWEST"])
+def test_each_requirement_has_a_tested_version_and_no_address(name: str) -> None:
+    dev = runpy.run_path(str(DEV))
+    lines = (DEV.parent / dev[name].constraints).read_text(encoding="utf-8").splitlines()
+    assert [line for line in lines if "/" in line] == []
+    tested = [line.split()[0].split("==") for line in lines if not line.startswith("#")]
+    wanted = dev["all_requirements"](dev[name]) + dev["read_project"]().builders
+    for each in map(Requirement, wanted):
+        versions = [version for package, version in tested if package == each.name]
+        assert any(each.specifier.filter(versions)), f"{each}: run `dev.py constraints --keep`"
+
+
 def test_an_unfinished_environment_stays_until_there_is_a_new_one(tmp_path: Path) -> None:
     """Adding a group may have been interrupted: all else in it still works."""
     dev = runpy.run_path(str(DEV))
@@ -491,7 +527,8 @@ def test_an_unknown_command_is_answered_with_the_known_ones(fresh: Checkout) -> 
     assert (code, output) == (2, "")
     assert errors == (
         "dev.py: there is no command 'frobnicate'; there are run, test, torture, realnode,"
-        " windows, check, bench, files, docs, wheel, version, package, systems, setup\n"
+        " windows, check, bench, files, docs, wheel, version, package, systems, constraints,"
+        " setup\n"
     )
     assert not (fresh.folder / ".venv").exists()
 

@@ -4,7 +4,12 @@ on:
   pull_request:
   push:
     branches: [main]
-  workflow_call: # release.yml
+  workflow_call: # release.yml and newest.yml
+    inputs:
+      newest:
+        description: The newest versions of all packages, in place of the tested ones
+        type: boolean
+        default: false
 
 permissions:
   contents: read
@@ -22,4 +27,6 @@ jobs:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:
           persist-credentials: false
+      - if: ${{ inputs.newest }}
+        run: python3 dev.py constraints && git -c safe.directory='*' diff
       - run: .ci/run

@@ -20,7 +20,6 @@ import platform
 import shutil
 import subprocess
 import sys
-import tomllib
 import zipfile
 from collections.abc import Iterator
 from pathlib import Path
@@ -148,18 +147,18 @@ class Python:
     def ensure(self) -> None:
         """Make it, unless it is complete and fits the checkout. Wine's server must be running."""
         project, stamp = dev.read_project(), self.folder / "stamp"
-        wanted = dev.fingerprint([project, __file__, Path(__file__).read_text(encoding="utf-8")])
+        recipe = Path(__file__).read_text(encoding="utf-8")
+        wanted = dev.fingerprint([project, dev.tested_versions(dev.USER), __file__, recipe])
         if stamp.exists() and stamp.read_text(encoding="utf-8") == wanted:
             return
         dev.say(f"getting Python {self.version} for Windows, and its packages")
         dev.remove(self.folder)
         self.folder.mkdir()
-        building = tomllib.loads((dev.ROOT / "pyproject.toml").read_text(encoding="utf-8"))
-        builders = [*building["build-system"]["requires"], "editables"]
+        builders = project.builders
         self._get_python()
         self._get_wheels([*project.dependencies, *project.extras["bitcoin"], *builders, "uv"])
-        parts = dev.requirements(dev.DEVELOPER._replace(groups=("test",)))
-        self._make_environment([*(line for part in parts.values() for line in part), *builders])
+        lines = dev.all_requirements(dev.DEVELOPER._replace(groups=("test",)))
+        self._make_environment([*lines, *builders])
         self._make_launcher()
         stamp.write_text(wanted, encoding="utf-8")
 
@@ -182,7 +181,7 @@ class Python:
         listed.write_text("\n".join(lines), encoding="utf-8")
         command = [str(dev.RELEASE.program("uv")), "pip", action, "--python", sys.executable]
         command += ["--python-platform", "x86_64-pc-windows-msvc", *self._for_windows]
-        dev.run_step([*command, *options, str(listed)])
+        dev.run_step([*command, *options, str(listed)], **dev.constraining(dev.USER))
 
     def _get_wheels(self, lines: list[str]) -> None:
         chosen = str(self.folder / "requirements.txt")

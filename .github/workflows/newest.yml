@@ -1,0 +1,17 @@
+# pip and pipx install the newest versions, and not those of constraints.txt. No change waits for
+# this workflow. If it passes, renew the file: `python3 dev.py constraints`.
+name: Newest packages
+
+on:
+  schedule:
+    - cron: "17 4 * * 1"
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+jobs:
+  checks:
+    uses: ./.github/workflows/checks.yml
+    with:
+      newest: true
