@@ -2,15 +2,18 @@
 """Set up Nonsuch and run it, on a machine that has Python 3.11 or newer and nothing else.
 
     python3 dev.py run ARGS...     run `nonsuch ARGS...`
-    python3 dev.py test ARGS...    run the tests; ARGS go to pytest
-    python3 dev.py test --fast     the same without the slow ones, which start processes, browsers
-                                   or clusters, simulate networks, or compile much
+    python3 dev.py test            run the quick tests: no browser, cluster or network
+    python3 dev.py test --all      run all tests; --rest: those that the last quick run did not pass
+    python3 dev.py test ARGS...    ARGS go to pytest; a path, -k or -m chooses among all tests, and
+                                   with --fast among the quick ones
+    python3 dev.py test --macos ARGS...
+                                   on Linux: the same under a model of macOS
     python3 dev.py test --without-llvmlite ARGS...
                                    the tests marked `without_llvmlite`, without llvmlite and uvloop
     python3 dev.py test --lowest-versions ARGS...
-                                   the same with the oldest packages that pyproject.toml allows
+                                   all tests, with the oldest packages that pyproject.toml allows
     python3 dev.py test --coverage ARGS...
-                                   the same, and then the lines and branches that did not run
+                                   all tests, and then the lines and branches that did not run
     python3 dev.py torture [MINUTES] [--seed SEED]
                                    kill nodes, fill disks and damage files at random, and say what
                                    was lost or wrong
@@ -83,6 +86,7 @@ import ast
 import contextlib
 import functools
 import hashlib
+import itertools
 import json
 import os
 import re
@@ -242,6 +246,7 @@ EXTRAS = ("argon2", "bitcoin", "dask", "fast", "gpu", "plots", "stratum2")
 
 USER = Environment(ROOT / ".venv")
 REGTEST = Environment(ROOT / ".venv", ("bitcoin",))
+QUICK = Environment(ROOT / ".venv", ("argon2", "bitcoin", "fast", "gpu"), ("test",))
 DEVELOPER = Environment(ROOT / ".venv", EXTRAS, ("dev", "test"))
 COVERAGE = Environment(ROOT / ".venv", EXTRAS, ("dev", "test", "coverage"))
 LOWEST = Environment(
@@ -249,31 +254,14 @@ LOWEST = Environment(
 )
 RELEASE = Environment(ROOT / ".venv-release", groups=("release",))
 
-SLOW_TESTS = (
-    "browser",
-    "fleets",
-    "lab",
-    "live/test_children.py",
-    "notebooks",
-    "processes",
-    "scenarios",
-    "checking",
-    "search/engines",
-    "search/test_backends.py",
-    "search/test_scanners.py",
-    "search/test_searcher.py",
-    "test_dev.py",
-    "test_documentation.py",
-    "test_site.py",
-    "windows",
-)
-"""What `test --fast` leaves out: processes, browsers, clusters, simulations and much compiling."""
-
 TEST_ENVIRONMENTS = {
     "--without-llvmlite": DEVELOPER,
     "--lowest-versions": LOWEST,
     "--coverage": COVERAGE,
 }
+
+TEST_OPTIONS = (*TEST_ENVIRONMENTS, "--all", "--fast", "--macos")
+"""Options of `test` that do not go to pytest."""
 
 HIDDEN = ("llvmlite", "uvloop")
 """What `test --without-llvmlite` hides from the tests and from all processes that they start."""
@@ -792,23 +780,42 @@ def needs_regtest(arguments: list[str]) -> bool:
 
 def test(arguments: list[str]) -> int:
     """Run the tests, from the top of the checkout."""
-    chosen = [TEST_ENVIRONMENTS[each] for each in arguments if each in TEST_ENVIRONMENTS]
-    fast, hidden = "--fast" in arguments, "--without-llvmlite" in arguments
-    left_out = [f"--ignore=tests/{each}" for each in SLOW_TESTS if fast]
-    arguments = [each for each in arguments if each not in (*TEST_ENVIRONMENTS, "--fast")]
-    environment = chosen[0] if chosen else DEVELOPER
+    ours = [each for each in arguments if each in TEST_OPTIONS]
+    if "--macos" in ours and sys.platform != "linux":
+        say("--macos needs Linux; on a Mac, run `python3 dev.py test`")
+        return CANNOT_SET_UP
+    is_quick = wants_quick_tests(arguments)
+    chosen = (TEST_ENVIRONMENTS[each] for each in ours if each in TEST_ENVIRONMENTS)
+    environment = next(chosen, QUICK if is_quick else DEVELOPER)
     python = enter(environment)
     os.chdir(ROOT)
-    # Old packages cause warnings in newer ones, which must not be errors here.
-    warnings = ["-W", "default"] if environment.lowest else []
-    options = [*processes(arguments, fast=fast), *left_out, *warnings]
-    if hidden:
+    options = ["-p", "tests.selection", *processes(arguments)]
+    if is_quick:
+        options += ["--quick", "--no-header", "-rfE"]
+    if variant := "".join(each for each in ours if each not in ("--all", "--fast")):
+        # `--rest` must still run a test that has passed only in a variant.
+        options += ["-o", f"cache_dir=.pytest_cache/{variant.lstrip('-')}"]
+    if environment.lowest or not tested_versions(environment):
+        options += ["-W", "default"]  # Warnings are errors only with the tested versions.
+    if "--without-llvmlite" in ours:
         hide_packages()
         options += only_marked()
-    command = ["-m", "pytest", *options, *arguments]
+    if "--macos" in ours:
+        import_first_from(ROOT / "tests" / "macos" / "model")
+    command = ["-m", "pytest", *options, *(each for each in arguments if each not in ours)]
     if environment == COVERAGE:
         return measure_coverage(command)
     return become([python, *command])
+
+
+def wants_quick_tests(arguments: list[str]) -> bool:
+    """True unless the arguments choose tests themselves."""
+    choosing = (*TEST_ENVIRONMENTS, "--all", "--rest", "-k", "-m", "--lf", "--last-failed")
+    for before, word in itertools.pairwise(["", *arguments]):
+        is_test = (ROOT / word.partition("::")[0]).is_relative_to(ROOT / "tests")
+        if word.startswith(choosing) or (is_test and before not in ("--ignore", "--deselect")):
+            return "--fast" in arguments
+    return True
 
 
 def torture(arguments: list[str]) -> int:
@@ -866,18 +873,18 @@ def measure_coverage(command: list[str]) -> int:
     return code
 
 
-def processes(arguments: list[str], *, fast: bool) -> list[str]:
+def processes(arguments: list[str]) -> list[str]:
     """Pytest's options for several processes, unless the arguments choose otherwise."""
     # A debugger and unbuffered output need the terminal, and so a single process.
     own_choice = ("-n", "--numprocesses", "--dist", "--pdb", "--trace", "-s", "--capture=no")
     if "no:xdist" in arguments or any(each.startswith(own_choice) for each in arguments):
         return []
-    # Slow tests of one file share fixtures, so they run in one process. Keep the order of files
-    # from tests/conftest.py: a long file at the end would delay the result.
-    spread = ["worksteal"] if fast else ["loadfile", "--no-loadscope-reorder"]
+    usable = len(os.sched_getaffinity(0)) if hasattr(os, "sched_getaffinity") else os.cpu_count()
     # One more than there are processors, since many tests wait.
-    count = min((os.cpu_count() or 1) + 1, TEST_PROCESSES_MAX)
-    return ["-n", str(count), "--dist", *spread]
+    count = min((usable or 1) + 1, TEST_PROCESSES_MAX)
+    # Tests of one file share fixtures, so they run in one process. Keep the order of files from
+    # tests/conftest.py: a long file at the end would delay the result.
+    return ["-n", str(count), "--dist", "loadfile", "--no-loadscope-reorder"]
 
 
 def check(arguments: list[str]) -> int:

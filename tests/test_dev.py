@@ -507,11 +507,6 @@ def test_an_unfinished_environment_stays_until_there_is_a_new_one(tmp_path: Path
         assert program.exists()
 
 
-def test_what_the_fast_tests_leave_out_is_there() -> None:
-    left_out = runpy.run_path(str(DEV))["SLOW_TESTS"]
-    assert [each for each in left_out if not (DEV.parent / "tests" / each).exists()] == []
-
-
 @pytest.mark.parametrize("arguments", [(), ("--help",)])
 def test_help_names_every_command(fresh: Checkout, arguments: tuple[str, ...]) -> None:
     code, output, errors = fresh.dev(*arguments)

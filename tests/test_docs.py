@@ -237,6 +237,7 @@ def test_the_map_shows_exactly_the_folders_that_exist() -> None:
     assert sorted(mapped) == sorted(f"{folder}/" for folder in there if not parts.fullmatch(folder))
 
 
+@pytest.mark.slow
 def test_the_list_of_files_says_what_each_is_for() -> None:
     command = [sys.executable, str(ROOT / "dev.py"), "files"]
     listed = subprocess.run(command, capture_output=True, encoding="utf-8", check=True).stdout

@@ -72,6 +72,7 @@ def test_a_wire_that_broke_keeps_nothing_of_what_broke_it() -> None:
     assert kept_bytes < 10**5
 
 
+@pytest.mark.slow
 @given(
     st.lists(st.builds(Tale, st.text(max_size=2)) | st.builds(Greeting, st.booleans())), st.data()
 )

@@ -71,7 +71,7 @@ class BesideAList(RuleBasedStateMachine):
             assert self.pool.get(key) == (str(key) if key in self.waiting_keys else None)
 
 
-TestBesideAList = BesideAList.TestCase
+TestBesideAList = pytest.mark.slow(BesideAList.TestCase)
 
 
 def full_pool() -> Mempool[str, str]:

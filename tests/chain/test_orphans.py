@@ -2,6 +2,7 @@
 
 from typing import NamedTuple
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, invariant, rule
@@ -81,7 +82,7 @@ class WithinItsBounds(RuleBasedStateMachine):
         assert set(self.pool.missing()) == {block.parent for block in here} - ids
 
 
-TestWithinItsBounds = WithinItsBounds.TestCase
+TestWithinItsBounds = pytest.mark.slow(WithinItsBounds.TestCase)
 
 HONEST, SHARE_COUNT, SHARE_BYTES = 0, 4, 40
 

@@ -245,7 +245,7 @@ class BesideBruteForce(RuleBasedStateMachine):
 
 
 BesideBruteForce.TestCase.settings = settings(stateful_step_count=60)
-TestBesideBruteForce = BesideBruteForce.TestCase
+TestBesideBruteForce = pytest.mark.slow(BesideBruteForce.TestCase)
 
 
 # Stories of two branches.

@@ -78,6 +78,7 @@ def test_the_printed_command_runs_a_script_in_the_shell_of_this_system(run):
     assert b"customer: Stamped(nonce=" in subprocess.check_output(command, shell=True, timeout=100)
 
 
+@pytest.mark.slow
 @pytest.mark.posix
 @pytest.mark.parametrize(
     ("folder", "start"),

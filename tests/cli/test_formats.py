@@ -110,6 +110,7 @@ def test_a_finished_event_is_checked_as_it_is(run, changed, options, code: int) 
 FOREIGN = EXAMPLE | {"content": "café\N{NO-BREAK SPACE}€ 👩\u200d💻 \x9b2J"}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("encoding", ["cp1252", "utf-8"])
 def test_an_event_keeps_its_id_in_any_encoding_of_the_terminal(run, run_process, encoding) -> None:
     ask = "solve", "-p", "nostr", json.dumps(FOREIGN), "--zeros", "1"

@@ -339,6 +339,7 @@ def test_changed_entries_are_named(run: Run, tmp_path: Path) -> None:
     assert json.loads(run("race", "ledger", str(file), "--json").output)["changed"] == [2, 3]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("ending", ["PNG", "svg", "pdf"])
 def test_a_ledger_is_shown_and_drawn(run: Run, tmp_path: Path, ending: str) -> None:
     file, picture = tmp_path / "ledger.json", tmp_path / f"times.{ending}"

@@ -118,6 +118,7 @@ async def test_slow_peers_a_byte_at_a_time_beside_a_fast_one() -> None:
         assert await slower.hear() == bytes(byte ^ 1 for byte in b"slow and steady").decode()
 
 
+@pytest.mark.slow
 async def test_each_peer_gets_its_turn_however_much_another_has_said(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:

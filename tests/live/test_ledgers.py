@@ -223,6 +223,7 @@ patient = settings(
 )
 
 
+@pytest.mark.slow
 @patient
 @given(st.lists(st.lists(json_entries, max_size=3), max_size=4))
 def test_any_entries_come_back_exactly(
@@ -441,6 +442,7 @@ def plain(kind: str, path: Path) -> Callable[[], list[Entry]]:
     return read if kind == "json" else SqliteLedger(path).read
 
 
+@pytest.mark.slow
 def test_processes_that_append_at_once_lose_nothing(kind: str, path: Path) -> None:
     reader = Reader(plain(kind, path))
     reader.start()
@@ -461,6 +463,7 @@ def test_processes_that_append_at_once_lose_nothing(kind: str, path: Path) -> No
 LIVES = 6
 
 
+@pytest.mark.slow
 def test_processes_that_are_killed_at_any_moment_lose_nothing_that_they_told(
     kind: str, path: Path
 ) -> None:

@@ -237,6 +237,7 @@ async def test_a_busy_client_that_the_node_closes_is_gone_when_it_closes_too(
             assert await core.heard(Disconnected) == Disconnected(1, "go")
 
 
+@pytest.mark.slow
 async def test_connections_that_have_ended_leave_nothing_to_the_collector(
     certificate: tuple[Path, Path],
 ) -> None:

@@ -48,6 +48,7 @@ def test_one_command_finds_blocks_until_another_miner_does(network: Network) -> 
     assert again.has_seen("restored")
 
 
+@pytest.mark.quick
 def test_the_miner_starts_again_after_its_end(network: Network) -> None:
     pool = start(network, "--headless")
     pool.wait_for("miner joined", worker="built-in")

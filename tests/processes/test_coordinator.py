@@ -121,6 +121,7 @@ def hung_up(client: socket.socket) -> bool:
     return True
 
 
+@pytest.mark.quick
 def test_the_chain_grows_though_agents_die_freeze_and_lie(network: Network) -> None:
     site = Site(network, "--target", str(TARGET))
     steady, frozen, killed = (site.agent() for _ in range(3))

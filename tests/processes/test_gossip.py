@@ -99,6 +99,7 @@ def chain_of(process: Process) -> dict[str, str]:
     return dict(reversed(chain.items()))
 
 
+@pytest.mark.quick
 def test_three_miners_agree_though_one_is_killed_and_one_freezes(network: Network) -> None:
     miners = Miners(network, 3)
     lines = {f"line {number} of {miner}" for number in range(6) for miner in range(3)}

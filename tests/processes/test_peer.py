@@ -7,6 +7,7 @@ import time
 from pathlib import Path
 
 import msgspec
+import pytest
 
 from tests.cli.conftest import Answer, run_here
 from tests.ports import free_port
@@ -90,6 +91,7 @@ class Peers:
         return found
 
 
+@pytest.mark.quick
 def test_three_peers_lose_and_double_nothing_though_one_is_killed_and_one_freezes(
     network: Network,
 ) -> None:

@@ -43,6 +43,7 @@ CHAOS_SECONDS = float(os.environ.get("CHAOS_SECONDS", "1.5"))
 pytestmark = pytest.mark.timeout(180 + 4 * CHAOS_SECONDS)
 
 
+@pytest.mark.quick
 @pytest.mark.without_llvmlite
 def test_a_pool_three_miners_and_a_client(network: Network) -> None:
     pool = network.pool()
@@ -99,6 +100,7 @@ def test_miners_wait_for_a_pool_that_is_not_there_yet(network: Network) -> None:
     assert events[: events.index("pool reached")].count("connection lost") == 1
 
 
+@pytest.mark.quick
 def test_a_pool_that_is_killed_goes_on_where_it_was(
     network: Network, hash_count: Callable[[float], int]
 ) -> None:

@@ -321,6 +321,7 @@ def test_a_keeper_wants_a_token_and_nodes_on_the_same_difficulty(network: Networ
     node.wait_for("ledger joined")
 
 
+@pytest.mark.quick
 def test_a_keeper_that_is_killed_and_comes_back_loses_no_claim(network: Network) -> None:
     port = free_port()
     ledger = str(network.folder / "ledger.json")
@@ -350,6 +351,7 @@ def test_a_keeper_that_is_killed_and_comes_back_loses_no_claim(network: Network)
     check_entry(entry, zeros=2)
 
 
+@pytest.mark.quick
 def test_race_starts_three_nodes_and_leaves_none(network: Network) -> None:
     first = free_ports(len(NAMES))[0]
     ledger = network.folder / "ledger.json"

@@ -39,6 +39,7 @@ def test_the_seeds_have_something_to_get_over() -> None:
     assert all(story.dropped > 0 for story in stories if story.cheats)
 
 
+@pytest.mark.quick
 def test_a_seed_is_one_history_on_every_machine() -> None:
     assert hashes_elsewhere(Play, [3]) == [story(3).trace_hash]
 

@@ -62,6 +62,7 @@ def test_lost_datagrams_cost_little_and_never_the_chain() -> None:
     assert share <= 0.12
 
 
+@pytest.mark.quick
 @pytest.mark.parametrize("seed", range(10))
 def test_miners_agree_although_half_of_all_datagrams_are_lost(seed: int) -> None:
     group = _Group(World(seed, Conditions(loss=0.5)), ["a", "b", "c"], HASH_RATE)

@@ -37,6 +37,7 @@ def test_the_seeds_are_about_everything() -> None:
     assert sum(story.reorgs for story in stories) > 10
 
 
+@pytest.mark.quick
 def test_a_seed_is_the_same_history_in_another_process() -> None:
     seeds = range(3)
     assert hashes_elsewhere(Play, seeds) == [story(seed).trace_hash for seed in seeds]

@@ -57,6 +57,7 @@ def test_the_seeds_are_about_everything() -> None:
     assert len({each.trace_hash for each in stories}) == SEEDS
 
 
+@pytest.mark.quick
 def test_a_seed_is_one_history() -> None:
     assert Play(7).run() == Play(7).run()
 

@@ -45,6 +45,7 @@ def test_the_seeds_are_about_everything() -> None:
     assert sum(story.stopped for story in stories) > 300
 
 
+@pytest.mark.quick
 def test_a_seed_is_the_same_history_in_another_process() -> None:
     seeds = range(4)
     assert hashes_elsewhere(Play, seeds) == [story(seed).trace_hash for seed in seeds]

@@ -65,6 +65,7 @@ def test_the_general_code_has_every_length_of_a_message(name):
         assert code.extremes(plan, nonces[30:]) == hashed_extremes(puzzle, nonces[30:])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", OTHERS)
 def test_a_kernel_is_exact_at_every_edge(name):
     general_code.load(ALGORITHMS[name])  # Without it, all nonces of a batch are candidates.
@@ -95,6 +96,7 @@ def test_every_back_end_is_exact_up_to_the_last_nonce(name):
         assert found(scanner, nonces) == expected(puzzle, nonces), backend
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", OTHERS)
 def test_a_search_uses_a_kernel_and_gives_the_answers_of_a_loop(name, monkeypatch):
     hits, next_hit = [], KernelScanner.next_hit

@@ -136,6 +136,7 @@ def test_the_fastest_wins_and_the_assembly_loop_a_close_result(assembly: float, 
     assert Calibration({"sha-3": 0.99, "sha-4": 1.0, "sha+avx2": assembly}).best == best
 
 
+@pytest.mark.slow
 @needs_compiler
 @pytest.mark.parametrize("layout", [TEXT, HEADER])
 def test_arm64_code_compiles_to_its_sha_and_neon_instructions(layout: Layout) -> None:
@@ -255,6 +256,7 @@ LOWEST = "496599\n1449651\n"
 """By a plain loop over `hashlib`."""
 
 
+@pytest.mark.slow
 @needs_compiler
 def test_cache_entries_copied_over_each_other_are_made_again(
     folder: Path, monkeypatch: pytest.MonkeyPatch

@@ -85,10 +85,13 @@ def leading_word(puzzle: Puzzle, nonce: int) -> int:
     return (first - (puzzle.origin >> 224)) % 2**32
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("prefix_bytes", "suffix", "nonce", "width", "kind", "order"),
     [
-        (len(PUZZLE.prefix), b"", Decimal(), 8, "sha256", "big"),
+        pytest.param(
+            len(PUZZLE.prefix), b"", Decimal(), 8, "sha256", "big", marks=pytest.mark.quick
+        ),
         (76, b"", Raw(4, "little"), 4, "sha256d", "little"),
         (58, b"; and what follows", Decimal(), 7, "sha256", "big"),  # Two blocks have digits.
         (21, bytes(range(200)), Hex(8), 8, "sha256", "big"),  # More blocks than a browser hashes.
@@ -117,6 +120,7 @@ def test_a_gpu_finds_what_hashlib_finds(
             assert scanner.position == stop
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("adapter")
 @pytest.mark.parametrize(
     ("choice", "threads"),
@@ -378,6 +382,7 @@ def test_a_program_ends_though_a_gpu_hangs_and_a_fork_does_not_wait_for_one() ->
 # Which GPUs search.
 
 
+@pytest.mark.slow
 def test_a_software_gpu_searches_only_if_it_is_asked_for(adapter: webgpu.Adapter) -> None:
     if not adapter.is_software:
         pytest.skip("this machine has a real GPU")

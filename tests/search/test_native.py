@@ -19,6 +19,7 @@ os.execv(sys.executable, [sys.executable, "-m", "nonsuch", *sys.argv[1:]])
 CANNOT = 77
 
 
+@pytest.mark.slow
 @pytest.mark.skipif(sys.platform != "linux", reason="a rule of Linux")
 def test_a_process_that_may_not_write_code_searches_with_hashlib() -> None:
     solved = bound("solve", "no kernel", "--upto", "400000", "--json")

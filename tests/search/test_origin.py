@@ -37,6 +37,7 @@ each_puzzle = pytest.mark.parametrize("puzzle", [TEXT, HEADER], ids=["text", "he
 each_code = pytest.mark.parametrize("worth", [1, NEVER], ids=["kernel", "general"])
 
 
+@pytest.mark.slow
 @each_puzzle
 @each_code
 def test_the_three_formats_have_the_answers_of_a_loop(level: str, puzzle, worth) -> None:
@@ -77,6 +78,7 @@ def test_a_hash_just_below_the_origin_is_not_taken_for_the_lowest(level, monkeyp
     assert run(replace(TEXT, origin=origin), NONCES, Lowest(), 1).proof.nonce == lowest
 
 
+@pytest.mark.slow
 @each_puzzle
 def test_every_back_end_compares_from_the_origin(kernel_level: str, puzzle: Puzzle) -> None:
     wanted = [nonce for nonce, digits in hashes(puzzle).items() if digits.startswith("c5")]

@@ -84,6 +84,7 @@ def rehash() -> Rehash:
         pytest.skip(str(reason))
 
 
+@pytest.mark.slow
 @given(data=st.data(), puzzle=puzzles)
 @settings(max_examples=300, deadline=None)
 def test_the_extremes_are_those_of_hashlib(
@@ -112,6 +113,7 @@ def test_nonces_out_of_order_have_no_extremes(
         assert generated(rehash, puzzle, named) == expected
 
 
+@pytest.mark.slow
 def test_every_level_agrees(kernel_level: str) -> None:
     rehash = GeneratedRehash()
     for puzzle in (

@@ -101,6 +101,7 @@ def test_candidates_of_the_assembly_loop_are_hashlibs(stream_backend, drawn, ori
     assert got == expected(puzzle, start, stop, 2**26)
 
 
+@pytest.mark.slow
 def test_the_assembly_loop_has_hex_digits_and_eight_blocks(stream_backend):
     puzzle, start = Puzzle(bytes(21), Hex(8), bytes(range(230)) * 2), 0x9FFF800
     field = Field(puzzle, 8)
@@ -109,6 +110,7 @@ def test_the_assembly_loop_has_hex_digits_and_eight_blocks(stream_backend):
     assert got == expected(puzzle, start, start + 5_000, 2**27)
 
 
+@pytest.mark.slow
 def test_every_back_end_on_every_tail(kernel_level: str) -> None:
     """One and two blocks, digits across a block's end, single and double, both word orders."""
     cases = [
@@ -138,6 +140,7 @@ def test_hex_digits_are_right_in_lanes_rows_and_chunks(kernel_level: str) -> Non
             assert found(scanner, puzzle, start, start + 5_000, 2**27) == wanted
 
 
+@pytest.mark.slow
 def test_a_kernel_hashes_eight_blocks(level: str) -> None:
     puzzle, start = Puzzle(b"a long note", suffix=bytes(range(240)) * 2), 10**8 + 1_500
     field = Field(puzzle, 9)

@@ -104,6 +104,7 @@ def test_lowest_is_brute_forces_lowest(
     assert list(outcome.covered) == ([nonces] if nonces else [])
 
 
+@pytest.mark.slow
 @exact
 @given(puzzles, st.integers(1, 3), st.sampled_from([1, NEVER]), st.integers(1, 16), st.data())
 def test_first_is_brute_forces_first(
@@ -401,6 +402,7 @@ def test_the_clock_of_an_outcome_is_the_wall() -> None:
     assert 0 < outcome.seconds <= time.perf_counter() - began
 
 
+@pytest.mark.slow
 def test_an_early_proof_is_found_without_another_thread(level: str) -> None:
     """The thread that asks searches the beginning. Behind it, the others find the same as it."""
     puzzle, names = presets.plain(b"Your transaction data"), []
@@ -417,6 +419,7 @@ def test_an_early_proof_is_found_without_another_thread(level: str) -> None:
     assert not [name for name in names if name.startswith("nonsuch-search")]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("tries", [0, 4_095, 4_096, SHORT_NONCES - 1, SHORT_NONCES])
 def test_no_nonce_is_lost_where_the_code_or_the_thread_changes(tries: int) -> None:
     puzzle, nonce = presets.plain(b"Your transaction data"), 496_599

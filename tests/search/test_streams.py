@@ -34,6 +34,7 @@ def assert_exact(scanner, puzzle, nonces, limit=LIMIT):
     assert [n for n in hints if words[n] <= limit] == [n for n in nonces if words[n] <= limit]
 
 
+@pytest.mark.slow
 def test_the_nonce_may_stand_in_any_word(stream_backend):
     """Each place leaves other words uniform. The kinds of hash take turns; some have origins."""
     kinds = itertools.cycle(itertools.product(("sha256", "sha256d"), ("big", "little")))

@@ -84,6 +84,7 @@ def assert_searches_are_exact(start):
 SHARING = [each for each in available_backends() if each.shares_words] if len(LEVELS) > 1 else []
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("backend", SHARING, ids=lambda backend: backend.name)
 def test_a_loop_over_the_versions_begins_and_ends_at_any_version(backend):
     field = Field(ROLLED.versions[0], 4)

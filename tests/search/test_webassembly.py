@@ -134,6 +134,7 @@ def test_the_code_finds_what_hashlib_finds(found: Found, puzzle: Puzzle, start: 
     assert found(puzzle, start, stop, 2**25) == expected(puzzle, start, stop, 2**25)
 
 
+@pytest.mark.slow
 @settings(max_examples=12, deadline=None)
 @given(any_puzzle, st.integers(10_000, 2**64), st.integers(1, 3_000), st.sampled_from([0, 24, 32]))
 def test_the_code_of_any_layout_finds_what_hashlib_finds(

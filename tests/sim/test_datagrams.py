@@ -473,6 +473,7 @@ def rumours(seed: int, conditions: Conditions) -> World:
 LOSSY = [Conditions(loss=loss) for loss in (0.05, 0.2, 0.5)]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("weather", [PERFECT, HOSTILE, TORTURE, *LOSSY])
 def test_one_seed_has_one_history_and_another_another(weather: Conditions) -> None:
     hashes = [rumours(seed, weather).trace_hash for seed in (1, 2, 1)]

@@ -73,6 +73,7 @@ def some_searches() -> Iterator[tuple[Puzzle, range, Goal]]:
         yield puzzle, nonces, Shares(limit, rng.choice([None, target, limit]))
 
 
+@pytest.mark.slow
 def test_searches_are_exact_for_every_goal() -> None:
     for puzzle, nonces, goal in some_searches():
         world, core = searching(goal, nonces, puzzle, rate=987.6)
@@ -81,6 +82,7 @@ def test_searches_are_exact_for_every_goal() -> None:
         assert searched(core) == [Searched(1, stop, found)], (puzzle, nonces, goal)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("goal", [Lowest(), Shares(Target.from_work(100)), First(Target(1))])
 def test_a_search_takes_its_time_give_or_take_a_quarter(goal: Goal) -> None:
     took = []

@@ -212,7 +212,7 @@ class BesidePlainSets(RuleBasedStateMachine):
 BesidePlainSets.TestCase.settings = settings(
     max_examples=200, stateful_step_count=30, deadline=None
 )
-TestBesidePlainSets = BesidePlainSets.TestCase
+TestBesidePlainSets = pytest.mark.slow(BesidePlainSets.TestCase)
 
 
 # Stories.

@@ -87,7 +87,7 @@ class BesideAPlainSet(RuleBasedStateMachine):
 
 
 BesideAPlainSet.TestCase.settings = settings(max_examples=60, stateful_step_count=30, deadline=None)
-TestBesideAPlainSet = BesideAPlainSet.TestCase
+TestBesideAPlainSet = pytest.mark.slow(BesideAPlainSet.TestCase)
 
 
 @given(st.lists(a_range()), st.randoms(use_true_random=False))

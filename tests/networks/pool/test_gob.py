@@ -470,6 +470,7 @@ def test_any_content_of_a_descriptor(data: bytes) -> None:
     fuzz_one(framed(signed(-65) + b"\3" + data))
 
 
+@pytest.mark.slow
 def test_mutated_streams() -> None:
     for data in islice(inputs(seed=20), 3000):
         fuzz_one(data)

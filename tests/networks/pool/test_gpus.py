@@ -58,6 +58,7 @@ def auditors(world: World) -> Counter[str]:
     return Counter(audit.auditor for audit in audits)
 
 
+@pytest.mark.slow
 def test_a_pool_loses_hardly_anything_of_a_miner_that_is_a_thousand_times_as_fast() -> None:
     worlds = [play(seed, RATES) for seed in range(3)]
     for world in worlds:
@@ -65,6 +66,7 @@ def test_a_pool_loses_hardly_anything_of_a_miner_that_is_a_thousand_times_as_fas
     assert used_part(worlds, RATES) > 0.98
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("relayed", "part"), [(False, 0.95), (True, 0.9)])
 def test_a_gpu_without_other_miners_is_checked_by_the_pool_and_does_not_wait_for_it(
     monkeypatch: pytest.MonkeyPatch, *, relayed: bool, part: float

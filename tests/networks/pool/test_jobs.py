@@ -100,6 +100,7 @@ def test_many_submits_at_once_have_an_answer_each_in_their_order() -> None:
     }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("wire", ["nonsuch", "liteminer"])
 def test_what_a_client_asks_too_fast_is_refused_in_its_place(wire: str) -> None:
     table = Table(PoolSettings(jobs_per_client_max=1000))

@@ -242,6 +242,7 @@ class Lives:
         return {answer.job: answer.nonce for answer in heard}
 
 
+@pytest.mark.slow
 @settings(max_examples=60, deadline=None)
 @given(steps, st.sampled_from([0.0, 0.4, 1.0]), st.sampled_from([100, 400, 3000]))
 def test_a_pool_that_is_killed_at_any_moment_still_finds_every_answer(

@@ -538,6 +538,7 @@ def test_any_fields(kind: str, count: int, data: bytes) -> None:
     fuzz_one(framed(bytes((0x91 + count,)) + msgspec.msgpack.encode(kind) + data))
 
 
+@pytest.mark.slow
 def test_mutated_streams() -> None:
     for data in islice(inputs(seed=20), 1500):
         fuzz_one(data)

@@ -114,6 +114,7 @@ def test_an_empty_payload_has_no_tag() -> None:
     assert pool.feed(empty + miner.encode(SETUP)) == [v2.Unknown(0, 0x77), SETUP]
 
 
+@pytest.mark.slow
 def test_mutated_bytes_harm_neither_wires_nor_cores() -> None:
     for data in islice(inputs(seed=20), 400):
         fuzz_one(data)
