@@ -6,6 +6,7 @@
 import os
 import site
 import sys
+from types import ModuleType
 
 TOLD_PACKAGES = frozenset(("__main__", "dev", "nonsuch", "platformdirs", "tests"))
 TOLD_MODULES = frozenset(("multiprocessing.context", "_pytest.monkeypatch"))
@@ -22,8 +23,11 @@ def change():
 def darwin():
     """The name of the system. With it, multiprocessing spawns and platformdirs uses ~/Library."""
 
-    class System(type(sys)):
+    class System(ModuleType):
         told = "darwin"
+
+        def __new__(cls, *arguments):
+            return ModuleType(*arguments)  # Python makes each new module with the class of `sys`.
 
         @property
         def platform(self):
