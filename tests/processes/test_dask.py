@@ -14,7 +14,7 @@ if TYPE_CHECKING:
 from tests import controls
 from tests.processes.conftest import Answer, Network, Process
 
-pytest.importorskip("distributed", reason="Dask is an extra: nonsuch[dask]")
+pytest.importorskip("distributed", reason="the extra `dask` is not installed")
 
 import psutil
 

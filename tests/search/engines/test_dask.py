@@ -27,7 +27,7 @@ if TYPE_CHECKING:
 
     from nonsuch.search.engines.dask import DaskEngine
 
-pytest.importorskip("distributed", reason="Dask is an extra: nonsuch[dask]")
+pytest.importorskip("distributed", reason="the extra `dask` is not installed")
 
 import psutil
 

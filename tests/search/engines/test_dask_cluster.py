@@ -14,7 +14,7 @@ if TYPE_CHECKING:
     from collections.abc import Iterator
     from pathlib import Path
 
-pytest.importorskip("distributed", reason="Dask is an extra: nonsuch[dask]")
+pytest.importorskip("distributed", reason="the extra `dask` is not installed")
 
 import dask
 from distributed import Client, Security

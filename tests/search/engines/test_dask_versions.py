@@ -10,7 +10,7 @@ from nonsuch.search.engines.opening import open_engine
 from tests.search.engines.dask_processes import PATIENCE_SECONDS, dask_processes, patient
 from tests.test_layers import MODULES, imported_names, module_name
 
-distributed = pytest.importorskip("distributed", reason="Dask is an extra: nonsuch[dask]")
+distributed = pytest.importorskip("distributed", reason="the extra `dask` is not installed")
 
 REFUSAL = f"cannot use Dask {distributed.__version__} .*"
 

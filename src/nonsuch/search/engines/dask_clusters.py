@@ -29,7 +29,7 @@ import dask
 from distributed import Client, LocalCluster, Security
 from tornado.iostream import SSLIOStream
 
-from nonsuch.errors import LocalError
+from nonsuch.errors import LocalError, extra_advice
 from nonsuch.search.engines.engine import Piece, perform
 from nonsuch.search.engines.loop import Loop
 from nonsuch.search.machine import default_threads
@@ -239,7 +239,7 @@ def of_this_machine(loop: Loop, workers: int | None, resources: contextlib.ExitS
         security = Security.temporary()
         cluster = loop.run(_started(workers, folder, security), START_SECONDS)
     except ImportError as error:
-        raise LocalError(f"{error}: install cryptography for --engine dask") from None
+        raise LocalError(f"{error}: {extra_advice('dask')}") from None
     except (OSError, RuntimeError) as error:
         raise LocalError(
             f"cannot start a cluster on this machine with Dask {version('distributed')}: {error}"
