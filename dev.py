@@ -792,8 +792,8 @@ def test(arguments: list[str]) -> int:
     options = ["-p", "tests.selection", *processes(arguments)]
     if is_quick:
         options += ["--quick", "--no-header", "-rfE"]
-    if variant := "".join(each for each in ours if each not in ("--all", "--fast")):
-        # `--rest` must still run a test that has passed only in a variant.
+    variant = "".join(each for each in ours if each not in ("--all", "--fast"))
+    if variant:  # `--rest` must still run a test that has passed only in a variant.
         options += ["-o", f"cache_dir=.pytest_cache/{variant.lstrip('-')}"]
     if environment.lowest or not tested_versions(environment):
         options += ["-W", "default"]  # Warnings are errors only with the tested versions.
