@@ -29,12 +29,12 @@ jobs:
           exit 0 # The starter fails its second step, so `check` has ended with 1.
       - name: The README in cmd
         shell: cmd
-        run: py dev.py run solve "Your transaction data" --zeros 5 | findstr 77278
+        run: py dev.py run up --demo | findstr 8573337
       - name: All commands in cmd, with their buttons and Ctrl-C
         run: py dev.py test -n 0 tests/windows
       - name: The other tests
         if: ${{ !cancelled() }}
-        run: py dev.py test --ignore=tests/windows
+        run: py dev.py test --all --ignore=tests/windows
 
   macos:
     runs-on: macos-latest
@@ -44,5 +44,6 @@ jobs:
         with:
           persist-credentials: false
       - name: The README
-        run: python3 dev.py run solve "Your transaction data" --zeros 5 | grep 77278
+        run: python3 dev.py run up --demo | grep 8573337
       - run: python3 dev.py test
+      - run: python3 dev.py test --rest
