@@ -62,7 +62,6 @@ def pasted(text: str) -> Iterator[str]:
 
 def test_zsh_reads_each_command_as_it_is_written() -> None:
     lines = [(name, line) for name, text in texts() for line in pasted(text)]
-    lines = [each for each in lines if each[0] != "CONTRIBUTING.md"]  # Its list has comments.
     assert len(lines) > 500
     assert [each for each in lines if zsh_changes(each[1]) and not NOT_PASTED.match(each[1])] == []
 
