@@ -3,8 +3,10 @@
 import asyncio
 import os
 import signal
+import sys
 import time
 from dataclasses import replace
+from types import SimpleNamespace
 
 import psutil
 import pytest
@@ -69,6 +71,36 @@ async def test_a_finding_has_its_evidence_and_blocks_later_steps():
 async def test_one_step_runs_with_those_that_it_needs():
     report = await check(order(only=("capitals",)))
     assert verdicts(report) == [("answers", "right", 2), ("capitals", "right", 1)]
+
+
+async def test_the_loop_runs_between_the_beginnings_of_steps():
+    events = []
+
+    class Starting(Role):
+        @step("It starts")
+        async def starts(self, trial):
+            events.append("start")
+            asyncio.get_running_loop().call_soon(events.append, "other work")
+
+    await asyncio.gather(*(check(order(role=Starting)) for _ in range(3)))
+    assert events == ["start", "other work"] * 3
+
+
+async def test_a_program_that_has_ended_is_calm_also_on_a_busy_machine(monkeypatch):
+    class Ending(Role):
+        arguments = ("{port}",)
+
+        @step("It is calm")
+        async def calms(self, trial):
+            await trial.start(trial.port())
+            await trial.wait(lambda: None, 60)
+            assert await trial.calms(0.5)
+
+    times = psutil.cpu_times
+    monkeypatch.setattr(psutil, "cpu_times", lambda: times()._replace(idle=0))
+    if sys.platform == "linux":  # Only other systems must guess whether a program wants to run.
+        monkeypatch.setattr("nonsuch.system.activity.sys", SimpleNamespace(platform="darwin"))
+    assert verdicts(await check(order("crashes", role=Ending))) == [("calms", "right", 1)]
 
 
 async def test_advice_and_a_failure_of_the_checker_are_not_wrong():

@@ -181,13 +181,14 @@ class Program(asyncio.SubprocessProtocol):
             try:
                 self._members[member] = sum(member.cpu_times()[:2])
                 used += self._members[member] - before
-                is_alive |= member.status() != psutil.STATUS_ZOMBIE
+                # Ask only if it matters: on Windows, `status` lists all processes of the machine.
+                is_alive = is_alive or member.status() != psutil.STATUS_ZOMBIE
             except psutil.NoSuchProcess:
                 del self._members[member]
             except GONE:
                 continue
         self.is_alive = is_alive
-        self.is_runnable = self._activity.is_runnable(self._members, used)
+        self.is_runnable = is_alive and self._activity.is_runnable(self._members, used)
         return used
 
     def _find_members(self) -> None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import functools
 from collections.abc import Callable, Mapping
 from contextlib import AsyncExitStack
 from dataclasses import dataclass, field
@@ -143,6 +144,15 @@ def _verdict(results: list[Result]) -> Verdict:
     return Verdict.CANNOT_TELL if is_short or Verdict.CANNOT_TELL in verdicts else Verdict.RIGHT
 
 
+@functools.lru_cache(maxsize=1)
+def _beginning(_loop: asyncio.AbstractEventLoop) -> asyncio.Lock:
+    """Lets only one step of all checks begin in each round of the loop.
+
+    The start of a process blocks the loop. Many starts in a row would hold up the steps that run.
+    """
+    return asyncio.Lock()
+
+
 class _Run:
     """The steps of one check, each a task that waits for those that it needs."""
 
@@ -207,7 +217,8 @@ class _Run:
         limit = asyncio.timeout_at(self._deadline)
         try:
             async with limit:
-                await asyncio.sleep(0)  # After the deadline, no program is started.
+                async with _beginning(asyncio.get_running_loop()):
+                    await asyncio.sleep(0)  # After the deadline, no program is started.
                 await step.run(self._role, trial)
         except Finding as finding:
             return finding
