@@ -26,8 +26,11 @@ NONSUCH = (sys.executable, "-m", "nonsuch")
 
 
 def python(name, *arguments):
-    """The command of a program. Without `site`, Python starts in half the time."""
-    return (sys.executable, "-S", str(PROGRAMS / name), *arguments)
+    """The command of a program. Without `site`, Python starts in half the time.
+
+    It then needs no virtual environment, whose launcher on Windows is a second process.
+    """
+    return (sys._base_executable, "-S", str(PROGRAMS / name), *arguments)
 
 
 async def checked(role, command, **options):

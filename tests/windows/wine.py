@@ -53,13 +53,7 @@ VARIABLES = {
     "LC_ALL": "C.UTF-8",  # Wine takes the encoding of file names from it.
 }
 
-PROCESSOR_TIMES = """
-_asked_times = _psplatform.Process.cpu_times
-_psplatform.Process.cpu_times = lambda self: _asked_times(self)._replace(
-    user=sum(each.user_time + each.system_time for each in self.threads()), system=0.0
-)
-"""
-"""An addition to psutil. For another process Wine 8 gives the caller's own times."""
+PSUTIL_ADDITION = Path(__file__).with_name("wine_psutil.py")
 
 IDLE_SECONDS = 60
 """Wine's server ends after this time without a program, also if this process is killed."""
@@ -147,8 +141,8 @@ class Python:
     def ensure(self) -> None:
         """Make it, unless it is complete and fits the checkout. Wine's server must be running."""
         project, stamp = dev.read_project(), self.folder / "stamp"
-        recipe = Path(__file__).read_text(encoding="utf-8")
-        wanted = dev.fingerprint([project, dev.tested_versions(dev.USER), __file__, recipe])
+        sources = [each.read_text(encoding="utf-8") for each in (Path(__file__), PSUTIL_ADDITION)]
+        wanted = dev.fingerprint([project, dev.tested_versions(dev.USER), __file__, *sources])
         if stamp.exists() and stamp.read_text(encoding="utf-8") == wanted:
             return
         dev.say(f"getting Python {self.version} for Windows, and its packages")
@@ -202,7 +196,8 @@ class Python:
         into = "--link-mode=copy", "--target", str(venv / "Lib/site-packages")
         self._uv("install", lines, *into, "--requirements")
         with (venv / "Lib/site-packages/psutil/__init__.py").open("a", encoding="utf-8") as source:
-            source.write(PROCESSOR_TIMES)
+            source.write("\nfrom . import wine_psutil\n")
+        shutil.copy(PSUTIL_ADDITION, venv / "Lib/site-packages/psutil")
         # Only a pip on Windows makes `nonsuch.exe`.
         pip = ["wine", str(self.program), "-m", "pip", "install", "--no-index", "--no-deps"]
         dev.run_step([*pip, "--no-build-isolation", "--editable", "."])
