@@ -31,6 +31,11 @@ def start(command, **options) -> subprocess.Popen:
     return (consoles.start if WINDOWS else subprocess.Popen)(command, **options)
 
 
+def python_path(*folders) -> str:
+    """PYTHONPATH with these folders first. A child may need the rest to find the package."""
+    return os.pathsep.join(filter(None, (*map(str, folders), os.environ.get("PYTHONPATH"))))
+
+
 def send(process, number: int) -> None:
     """Send a signal. On Windows, SIGINT and SIGTERM are both Ctrl-C: Wine has no Ctrl-Break."""
     if not WINDOWS:

@@ -18,6 +18,7 @@ from nonsuch.text.program import (
     program_elsewhere,
     python_elsewhere,
 )
+from tests.controls import python_path
 
 PYTHON = Path(sys.executable)
 FOLDER = PYTHON.parent
@@ -27,7 +28,7 @@ def hint(*command: str, path: str = os.defpath, **variables: str) -> str:
     """The command that the program advises after a wrong word."""
     done = subprocess.run(
         [*command, "info", "x"],
-        env={"PATH": path, **variables},
+        env={"PATH": path, "PYTHONPATH": python_path(), **variables},
         cwd=FOLDER,
         stderr=subprocess.PIPE,
         text=True,

@@ -13,6 +13,8 @@ from pathlib import Path
 
 import pytest
 
+from tests.controls import python_path
+
 pytest.importorskip(
     "pbk", reason="py-bitcoinkernel has no wheel for this Python", exc_type=ImportError
 )
@@ -244,7 +246,8 @@ from nonsuch.networks.bitcoin.bitcoind.regtest import Regtest
 Regtest()
 os._exit(1)
 """
-    subprocess.run([sys.executable, "-c", killed], env={"TMPDIR": str(other)}, check=False)
+    variables = {"TMPDIR": str(other), "PYTHONPATH": python_path()}
+    subprocess.run([sys.executable, "-c", killed], env=variables, check=False)
     (left,) = other.iterdir()
     roomy.add(other)
     chain = Regtest()

@@ -15,6 +15,7 @@ import psutil
 import pytest
 
 from tests.checking.checks import NONSUCH, PROGRAMS
+from tests.controls import python_path
 from tests.ports import free_port
 from tests.windows import consoles
 
@@ -35,7 +36,7 @@ def checker(root, *arguments):
     (about / "METADATA").write_text("Metadata-Version: 2.1\nName: echoes\nVersion: 1\n")
     entry = "echoes = tests.checking.echoes:NETWORK"
     (about / "entry_points.txt").write_text(f"[nonsuch.networks]\n{entry}\n")
-    paths = os.pathsep.join(map(str, (root, Path(__file__).parents[2])))
+    paths = python_path(root, Path(__file__).parents[2])
     with consoles.start(
         [*NONSUCH, "check", "--submissions", "week", *arguments],
         cwd=root,

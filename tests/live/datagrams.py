@@ -49,6 +49,7 @@ def sender(host: str = HOST, port: int = 0) -> Iterator[socket.socket]:
     family = socket.AF_INET6 if ":" in host else socket.AF_INET
     with socket.socket(family, socket.SOCK_DGRAM) as made:
         made.setblocking(False)
+        made.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, 2**18)  # macOS begins with 9,216.
         made.bind((host, port))
         yield made
 

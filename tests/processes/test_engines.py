@@ -13,6 +13,8 @@ from typing import TYPE_CHECKING
 
 import pytest
 
+from tests.controls import python_path
+
 if TYPE_CHECKING:
     from tests.processes.conftest import Network, Process
 
@@ -142,7 +144,7 @@ def test_a_signal_while_an_engine_opens_ends_the_command_and_nothing_is_said(
     network: Network, tmp_path: Path, command: tuple[str, ...], number: signal.Signals, code: int
 ) -> None:
     (tmp_path / "somebodys.py").write_text(OPENING)
-    path = os.pathsep.join(filter(None, (str(tmp_path), os.environ.get("PYTHONPATH"))))
+    path = python_path(tmp_path)
     process = network.start(*command, "--engine", "somebodys:never", PYTHONPATH=path)
     process.wait_for("opening")
     process.signal(number)

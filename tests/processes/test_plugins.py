@@ -8,6 +8,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.controls import python_path
 from tests.ports import free_port
 from tests.processes.test_up import Command
 
@@ -36,14 +37,14 @@ def installed(tmp_path_factory):
 
 
 def nonsuch(*arguments, sites):
-    variables = {**os.environ, "PYTHONPATH": os.pathsep.join(map(str, sites))}
+    variables = {**os.environ, "PYTHONPATH": python_path(*sites)}
     command = [sys.executable, "-m", "nonsuch", *arguments]
     return subprocess.run(command, env=variables, capture_output=True, text=True, check=False)
 
 
 @pytest.fixture
 def up(installed, tmp_path, monkeypatch):
-    monkeypatch.setenv("PYTHONPATH", str(installed))
+    monkeypatch.setenv("PYTHONPATH", python_path(installed))
     started = []
 
     def start(*arguments):

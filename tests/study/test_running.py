@@ -23,6 +23,7 @@ from nonsuch.study.keeping import Kept, kept_path
 from nonsuch.study.running import play
 from nonsuch.study.table import csv_text
 from nonsuch.study.values import points_of
+from tests.controls import python_path
 from tests.study.coin import Coin
 
 COIN = f"{Path(__file__).with_name('coin.py')}:Coin"
@@ -121,7 +122,7 @@ def wins(processes):
 
 def printed_by(folder, *words):
     """The number of processes that have played each study, and the errors."""
-    variables = os.environ | {"PYTHONPATH": str(Path(__file__).parents[2])}
+    variables = os.environ | {"PYTHONPATH": python_path(Path(__file__).parents[2])}
     done = subprocess.run(
         [sys.executable, *words], cwd=folder, capture_output=True, text=True, env=variables
     )
