@@ -24,8 +24,9 @@ from tests.search.engines.dask_processes import DaskProcesses, dask_processes, w
 
 pytestmark = pytest.mark.timeout(240)
 
-SHARDS = ("--shard-seconds", "0.3")
-"""So that a short job has many shards."""
+SHARDS = 16
+"""The shards of a job have a fixed size. On a busy machine, the way through Dask alone takes longer
+than a short `--shard-seconds`, and the pool would shrink its shards down to one nonce."""
 
 
 @pytest.fixture
@@ -71,7 +72,7 @@ def test_a_cluster_of_this_machine_survives_its_workers(
     network: Network, hash_count: Callable[[float], int]
 ) -> None:
     upto = hash_count(1)
-    pool = network.pool(*SHARDS)
+    pool = network.pool("--shard-nonces", str(upto // SHARDS))
     miner = network.start(
         "miner", network.address, "--engine", "dask", "--threads", "2", "--json", "--verbose"
     )
@@ -96,7 +97,7 @@ def test_a_miner_survives_the_scheduler_and_its_workers(
 ) -> None:
     upto = hash_count(1)
     scheduler, workers = cluster.scheduler(), [cluster.worker(), cluster.worker()]
-    pool = network.pool(*SHARDS)
+    pool = network.pool("--shard-nonces", str(upto // SHARDS))
     miner = network.start(
         "miner", network.address, "--engine", cluster.address, "--json", "--verbose"
     )
