@@ -6,6 +6,7 @@ import math
 import random
 from functools import partial
 from importlib import import_module
+from importlib.util import find_spec
 from pkgutil import walk_packages
 
 import pytest
@@ -395,6 +396,8 @@ def name_of(core):
 
 def shipped_cores():
     names = (each.name for each in walk_packages(nonsuch.networks.__path__, "nonsuch.networks."))
+    if not find_spec("coincurve"):  # An extra, which has no wheel for Python 3.14.
+        names = (name for name in names if not name.endswith(("stratum2.noise", "stratum2.wires")))
     modules = [import_module(name) for name in names if area_of(name) == "networks"]
     kinds = [kind for module in modules for kind in vars(module).values()]
     cores = {kind for kind in kinds if isinstance(kind, type) and issubclass(kind, BaseCore)}
