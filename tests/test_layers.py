@@ -192,7 +192,6 @@ def test_every_arrow_of_the_package_points_down(path: Path) -> None:
 
 INSIDES = {
     "coincurve": "noise.py",
-    "distributed": "dask_clusters.py",
     "typer": "parameters.py",
     "uvicorn": "httpserver.py",
 }
