@@ -36,6 +36,7 @@ def foreign_modules(module, source, *, is_package=False):
     return {name.partition(".")[0] for name in names} - sys.stdlib_module_names - {"nonsuch"}
 
 
+@pytest.mark.slow
 def test_each_imported_package_is_declared():
     packages, missing = declared(), {}
     for path in MODULES:

@@ -63,6 +63,7 @@ def violations(source: str) -> list[str]:
     ]
 
 
+@pytest.mark.slow
 def test_what_differs_between_systems_is_in_one_package() -> None:
     outside = (each for each in MODULES if each.relative_to(PACKAGE).parts[0] not in FREE)
     found = {module_name(each): violations(each.read_text(encoding="utf-8")) for each in outside}

@@ -125,6 +125,7 @@ def test_a_target_that_nothing_meets_is_an_answer_too(run: Run) -> None:
     assert (report.found, report.stopped, report.nonce) == (False, False, lowest[1])
 
 
+@pytest.mark.slow
 def test_a_search_without_a_kernel_says_so_and_has_the_same_answer(run: Run) -> None:
     arguments = ("solve", "x", "--start", "100000", "--upto", "300000", "--json")
     with_kernel = read_report(run(*arguments).output)
@@ -302,6 +303,7 @@ def test_ctrl_c_prints_the_best_so_far_and_what_was_searched() -> None:
     assert facts["covered"].startswith("0 to ")
 
 
+@pytest.mark.slow
 @needs_terminal
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM])
 def test_a_stopped_search_still_prints_valid_json(number: signal.Signals) -> None:
@@ -350,6 +352,7 @@ def test_a_reader_that_goes_away_is_no_tragedy() -> None:
     assert (process.returncode, process.stderr) == (1, b"")
 
 
+@pytest.mark.slow
 @pytest.mark.skipif(not Path("/dev/full").exists(), reason="needs a device that is always full")
 @pytest.mark.parametrize("line", ["solve x --upto 9", "-u solve x --upto 9", "--version"])
 def test_a_full_disk_is_told_in_one_line(line: str) -> None:

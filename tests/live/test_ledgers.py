@@ -622,6 +622,7 @@ def test_a_ledger_that_is_moved_while_processes_have_it_open_keeps_its_entries(
     assert not [line for line in a.said + b.said if line.startswith("again")]
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("movable")
 def test_a_ledger_that_is_moved_in_the_middle_of_everything_loses_nothing(
     opened: Opener, path: Path, writers: list[Writer]
@@ -772,6 +773,7 @@ def test_an_empty_array_is_spliced_as_json_dump_would(path: Path, text: bytes) -
     assert path.read_bytes() == dumped([{"a": []}, {"b": {"c": [1, 2]}}])
 
 
+@pytest.mark.slow
 @patient
 @given(
     st.lists(json_entries, min_size=1, max_size=4),

@@ -59,6 +59,7 @@ def halts() -> int:
     return sum(isinstance(each, Halt) for each in gc.get_objects())
 
 
+@pytest.mark.slow
 async def test_of_a_stream_of_headers_the_last_is_searched_and_the_memory_does_not_grow() -> None:
     desk, before = Desk(), halts()
     for task in range(1_000):

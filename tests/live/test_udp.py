@@ -409,6 +409,7 @@ class Drowning(Scripted):
         return []
 
 
+@pytest.mark.slow
 @LINUX
 @pytest.mark.parametrize("by_stranger", [False, True], ids=["peer", "stranger"])
 async def test_a_flood_does_not_displace_datagrams_of_others(*, by_stranger: bool) -> None:

@@ -32,7 +32,6 @@ def ended(demo: Command, children: list[int], folder) -> int:
     return code
 
 
-@pytest.mark.quick
 def test_others_search_the_shards_of_the_killed_miner(demo, tmp_path) -> None:
     demo.wait_for("job accepted")
     children = demo.children

@@ -53,6 +53,7 @@ def found(scanner, nonces):
     return list(scanner.candidates(nonces.start, nonces.stop, lambda: LIMIT))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ALGORITHMS)
 def test_the_general_code_has_every_length_of_a_message(name):
     code = general_code.load(ALGORITHMS[name])

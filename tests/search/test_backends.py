@@ -66,6 +66,7 @@ def test_features_can_be_restricted_and_unknown_ones_are_refused(
         feature_groups()
 
 
+@pytest.mark.slow
 @needs_compiler
 def test_what_was_measured_with_all_features_does_not_choose_among_few(
     monkeypatch: pytest.MonkeyPatch,
@@ -156,6 +157,7 @@ def test_arm64_code_compiles_to_its_sha_and_neon_instructions(layout: Layout) ->
             assert "v0.4s" in assembly or ".4s" in assembly
 
 
+@pytest.mark.slow
 @needs_compiler
 @pytest.mark.parametrize(("layout", "ways"), [(TEXT, 2), (HEADER, 1)])
 def test_avx512_code_uses_rotations_and_ternary_logic(layout: Layout, ways: int) -> None:

@@ -38,6 +38,7 @@ def test_the_code_for_shares_is_compiled():
     assert ShareHasher().digest(GENESIS_HEADER, GENESIS_COINBASE, ())[::-1].hex() == GENESIS_HASH
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("architecture", backends.BACKENDS)
 def test_llvm_accepts_the_code_for_other_processors(architecture):
     for backend in backends.BACKENDS[architecture]:
@@ -46,6 +47,7 @@ def test_llvm_accepts_the_code_for_other_processors(architecture):
         native.parse(share_module(architecture, has_sha=has_sha))
 
 
+@pytest.mark.slow
 def test_another_llvmlite_uses_neither_the_code_nor_the_rates_on_disk(tmp_path, monkeypatch):
     monkeypatch.setenv(CACHE_VARIABLE, str(tmp_path))
     monkeypatch.setenv(backends.FEATURES_VARIABLE, backends.feature_groups()[-1])

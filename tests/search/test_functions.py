@@ -214,6 +214,7 @@ def _no_hashers() -> Iterator[None]:
     hashers.close()
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("_no_hashers")
 def test_processes_search_exactly_also_if_they_are_lost(
     monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture

@@ -55,6 +55,7 @@ def test_the_three_formats_have_the_answers_of_a_loop(level: str, puzzle, worth)
         assert first(puzzle.equals(f"{int(known[nonce], 16) + beside:064x}"), worth) is None
 
 
+@pytest.mark.slow
 @each_puzzle
 @each_code
 def test_a_borrow_from_the_lower_words_loses_no_nonce(level: str, puzzle, worth) -> None:

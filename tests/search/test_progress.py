@@ -36,6 +36,7 @@ asyncio.run(main())
 """
 
 
+@pytest.mark.slow
 @pytest.mark.posix
 def test_a_terminal_shows_two_bars_at_once_and_keeps_a_line_of_each() -> None:
     ours, theirs = os.openpty()

@@ -70,6 +70,7 @@ def puzzles(draw: st.DrawFn) -> tuple[Puzzle, int]:
     return puzzle, width
 
 
+@pytest.mark.slow
 @settings(slow, max_examples=5)  # Each is another layout to compile, which takes longest.
 @given(puzzles(), st.data())
 def test_candidates_are_hashlibs(
@@ -90,6 +91,7 @@ def test_candidates_are_hashlibs(
         assert scanner.position == stop
 
 
+@pytest.mark.slow
 @slow
 @given(puzzles(), st.sampled_from([0, 3**161]), st.data())
 def test_candidates_of_the_assembly_loop_are_hashlibs(stream_backend, drawn, origin, data):

@@ -130,6 +130,7 @@ def puzzle_and_best() -> tuple[Puzzle, Proof]:
     return puzzle, best
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("threads", [1, 2, 3, 8])
 def test_threads_agree_on_a_range_of_many_stripes(
     level: str, threads: int, puzzle_and_best: tuple[Puzzle, Proof]
@@ -340,6 +341,7 @@ def test_an_error_in_the_calling_thread_stops_the_others() -> None:
     assert not [name for name in running if name.startswith("nonsuch-search")], running
 
 
+@pytest.mark.slow
 @pytest.mark.skipif(not VECTORS, reason="there is no compiler")
 def test_an_interpreter_waits_for_the_compiler_before_it_exits() -> None:
     """LLVM clears up when a process ends, and crashes where it is still in the middle of it."""

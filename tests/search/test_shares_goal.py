@@ -72,6 +72,7 @@ def assert_equal(puzzle: Puzzle, nonces: range, goal: Shares, outcome: Outcome) 
     assert outcome.covered.covers(nonces.start, nonces.stop if end is None else end + 1)
 
 
+@pytest.mark.slow
 @pytest.mark.without_llvmlite
 @exact
 @given(
@@ -110,6 +111,7 @@ def ranks() -> dict[int, int]:
     return dict(zip(MANY_STRIPES, ranks, strict=True))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("threads", [1, 3])
 def test_threads_agree_on_the_shares_of_many_stripes(
     level: str, threads: int, ranks: dict[int, int]
@@ -126,6 +128,7 @@ def test_threads_agree_on_the_shares_of_many_stripes(
     assert outcome.best.merit == best
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("threads", [1, 3])
 @pytest.mark.parametrize("which", [0, 7])
 def test_shares_end_with_the_first_that_until_admits(

@@ -44,6 +44,7 @@ def test_the_nonce_may_stand_in_any_word(stream_backend):
         assert_exact(scanner_of(Field(puzzle, 4), stream_backend), puzzle, range(1_900, 2_200))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("size", "suffix", "vary"),
     [(57, 0, (15, 16)), (60, 0, (16, 17)), (20, 100, (6, 7))],

@@ -85,6 +85,7 @@ def test_compressing_block_by_block_is_hashlib(name: str) -> None:
         assert digest == hashlib.new(name, message).digest()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("ternary", [False, True])
 @pytest.mark.parametrize("name", [*ALGORITHMS, "sha256d"])
 @pytest.mark.parametrize("last_word", [False, True])

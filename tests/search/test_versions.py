@@ -55,6 +55,7 @@ EDGES = [0, 4 * 2**24 - 4_999, 2**34 - 9_001]
 """The first nonces, the end of a chunk, and the last nonces. Each range has the end of a row."""
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("start", EDGES)
 def test_every_way_to_search_finds_the_same(level, start):
     assert_searches_are_exact(start)

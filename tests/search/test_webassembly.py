@@ -146,6 +146,7 @@ def test_the_code_of_any_layout_finds_what_hashlib_finds(
     assert found(puzzle, start, stop, limit) == expected(puzzle, start, stop, limit)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", OTHERS)
 def test_the_code_of_other_functions_is_exact_at_every_edge(found: Found, name: str) -> None:
     for key in EDGES:

@@ -195,6 +195,7 @@ def talk(world: World, count: int) -> list[int]:
     return [message for message in puppet(world, "a").messages if isinstance(message, int)]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("conditions", [PERFECT, LAN], ids=["perfect", "lan"])
 def test_in_a_good_network_all_arrives_in_order(conditions: Conditions) -> None:
     world = pair(3, conditions)

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import pytest
+
 from nonsuch.study import Point, Ratio, Run, Theory
 from nonsuch.study.finding import built_in
 from nonsuch.study.table import Result, entries_of
@@ -9,6 +11,7 @@ from nonsuch.study.values import Given, points_of
 from nonsuch.study.verify import CHECKS, Agreement, is_wrong
 
 
+@pytest.mark.quick
 def test_both_engines_play_the_same_history(monkeypatch):
     monkeypatch.setattr("nonsuch.study.verify.BLOCKS", 150)
     agreement, point = Agreement(), Point(strategy="selfish")

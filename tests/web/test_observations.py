@@ -75,6 +75,7 @@ def test_any_other_line_is_its_text(line: str) -> None:
     assert observed == Observation(7.0, "a", LINE, {"text": line[:TEXT_CHARACTERS_MAX]})
 
 
+@pytest.mark.slow
 @given(st.text() | st.dictionaries(st.text(), st.text()).map(json.dumps))
 def test_no_line_is_an_error(line: str) -> None:
     assert observed_line(line, "a", 7.0).node == "a"

@@ -426,6 +426,7 @@ def hopper_pay(seed: int, *, by_round: bool) -> Ratio:
     return Ratio(paid, done / BLOCK_WORK)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("by_round", "least", "most"), [(False, 0.9, 1.1), (True, 1.3, 2)])
 def test_a_miner_that_comes_and_goes_gains_nothing(
     by_round: bool, least: float, most: float

@@ -37,6 +37,7 @@ def test_any_bytes(data):
     fuzz_one(data)
 
 
+@pytest.mark.slow
 def test_mutated_lines():
     for data in islice(inputs(seed=20), 300):
         fuzz_one(data)

@@ -129,6 +129,7 @@ def searched(search: Search) -> Searched:
     return Searched(search.task, search.nonces.stop, ())
 
 
+@pytest.mark.slow
 def test_points_in_fast_follow_the_speed_and_not_luck():
     rates = {"slow": 500.0, "quick": 2000.0}
     miners = Miners(rates, task=3, zero_bits=14)

@@ -727,6 +727,7 @@ WIRES: dict[str, Wires] = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(3))
 @pytest.mark.parametrize("dialect", WIRES)
 def test_three_peers_agree_in_a_world_with_a_crash_and_a_partition(dialect: str, seed: int) -> None:

@@ -178,6 +178,7 @@ def test_equal_pools_have_equal_digests_and_others_tell_what_is_missing(
     assert len(ours.unknown_to(theirs.known, 3)) == min(3, len(one - other))
 
 
+@pytest.mark.slow
 @settings(max_examples=60)
 @given(st.randoms(use_true_random=False), st.integers(1, 30))
 def test_a_replayed_ledger_has_the_same_state(rng: random.Random, count: int) -> None:

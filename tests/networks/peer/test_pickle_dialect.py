@@ -514,6 +514,7 @@ def test_a_pickle_without_an_end_comes_to_one() -> None:
             feed_all(wire, [PROTO, *[frames] * enough])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("repeated", "reason"),
     [
@@ -580,6 +581,7 @@ def test_any_value(value: object, choice: int) -> None:
     fuzz_one(bytes((choice,)) + pickled(value))
 
 
+@pytest.mark.slow
 def test_mutated_streams() -> None:
     for data in islice(inputs(seed=20), 1500):
         fuzz_one(data)

@@ -325,6 +325,7 @@ def test_a_fast_and_a_slow_job_get_equal_time_in_shards_of_the_usual_length() ->
     assert not told(world, facts.LeaseLost)
 
 
+@pytest.mark.slow
 def test_the_pool_keeps_up_with_miners_that_hash_160_times_as_fast_as_it_does() -> None:
     world = world_with(submit(10**9, puzzle=SLOWER), checks=False)
     for number in range(20):
@@ -357,6 +358,7 @@ def test_a_relay_declines_a_job_until_a_miner_comes_that_has_its_function() -> N
     assert world.run_until(lambda: world.core("job").answer is not None, 20)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", [0, 1, 4, 118, 557])
 def test_the_scenario_ends_well(seed: int) -> None:
     assert Play(seed).run().seconds < 400

@@ -698,6 +698,7 @@ def test_a_client_may_ask_for_all_there_is() -> None:
     assert answer.nonce == min(named, key=lambda nonce: puzzle.prove(nonce).rank)
 
 
+@pytest.mark.slow
 def test_a_client_that_asks_too_fast_hears_an_error_for_each_text_too_many() -> None:
     room = Room(PoolSettings(jobs_per_client_max=1000))
     text = said(gob.Kind.TRANSACTION, data="x", upper=100)[len(DESCRIPTOR) :]

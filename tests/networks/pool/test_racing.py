@@ -105,6 +105,7 @@ def test_no_job_waits_for_a_shard_that_goes_from_one_stranger_to_the_next() -> N
     assert client.answers[1] == lowest(PUZZLE, 0, 20_000)
 
 
+@pytest.mark.slow
 def test_a_miner_cannot_make_one_job_dearer_than_all_others(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:

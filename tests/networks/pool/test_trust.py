@@ -256,6 +256,7 @@ def test_a_shard_that_has_no_share_is_scanned_by_the_pool_too_and_its_miner_stay
     assert client.answers == [500]
 
 
+@pytest.mark.slow
 def test_a_job_among_sleepers_waits_for_one_who_is_awake() -> None:
     """No audit, and so many that sleep that auditors do: what they say is not the answer."""
     table = Table(msgspec.structs.replace(HARDLY, audit_fraction=0.0, shard_nonces=None))

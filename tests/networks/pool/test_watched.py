@@ -53,6 +53,7 @@ def test_an_audit_is_no_new_shard() -> None:
     assert table.told(facts.AuditPassed)
 
 
+@pytest.mark.slow
 def test_a_crowd_is_reported_in_part_and_its_job_in_outline(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:

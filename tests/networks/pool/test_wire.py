@@ -673,6 +673,7 @@ def read_naively(
     return life, running, closed
 
 
+@pytest.mark.slow
 @settings(max_examples=300)
 @given(st.lists(small_records, max_size=25))
 def test_records_add_up_to_what_a_naive_reading_gives(records: list[Record]) -> None:
