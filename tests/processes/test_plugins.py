@@ -36,8 +36,12 @@ def installed(tmp_path_factory):
     return folder / "site"
 
 
+USUAL_PATH = python_path()
+"""PYTHONPATH before the fixture `up` adds the plug-in."""
+
+
 def nonsuch(*arguments, sites):
-    variables = {**os.environ, "PYTHONPATH": python_path(*sites)}
+    variables = {**os.environ, "PYTHONPATH": os.pathsep.join([*map(str, sites), USUAL_PATH])}
     command = [sys.executable, "-m", "nonsuch", *arguments]
     return subprocess.run(command, env=variables, capture_output=True, text=True, check=False)
 
