@@ -74,6 +74,8 @@ class Activity:
         if sys.platform == "linux":
             folders = (Path(f"/proc/{each.pid}/task") for each in processes)
             return any(_thread_waits(thread) for each in folders for thread in _threads(each))
+        elif sys.platform == "darwin" and any(map(_is_stopped, processes)):
+            return True
         else:
             if used_seconds or self._used_at == -math.inf:
                 self._used_at = monotonic()
@@ -99,6 +101,13 @@ def kill(process: psutil.Process) -> bool:
         if process.status() != psutil.STATUS_ZOMBIE or process.num_threads() > 1:
             process.kill()
             return True
+    return False
+
+
+def _is_stopped(process: psutil.Process) -> bool:
+    """A stopped program cannot answer, so its silence is no mistake."""
+    with contextlib.suppress(*GONE):
+        return bool(process.status() == psutil.STATUS_STOPPED)
     return False
 
 
