@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import shlex
 import subprocess
 import sys
 from pathlib import Path
@@ -41,12 +42,12 @@ def hint(*command: str, path: str = os.defpath, **variables: str) -> str:
 def test_an_installed_program_has_its_name_if_the_shell_finds_it() -> None:
     assert hint("nonsuch", path=f"{FOLDER}:{os.defpath}") == "nonsuch info --help"
     assert hint("./nonsuch") == "./nonsuch info --help"
-    assert hint(str(FOLDER / "nonsuch")) == f"{FOLDER}/nonsuch info --help"
+    assert hint(f"{FOLDER}/nonsuch") == shlex.join([f"{FOLDER}/nonsuch", "info", "--help"])
 
 
 @pytest.mark.posix
 def test_a_module_has_the_name_of_its_python() -> None:
-    name = f"{PYTHON} -m nonsuch info --help"
+    name = f"{shlex.quote(str(PYTHON))} -m nonsuch info --help"
     assert hint(str(PYTHON), "-m", "nonsuch") == name
     assert hint(str(PYTHON), "-W", "ignore", "-m", "nonsuch") == name
     assert hint(str(FOLDER / "nonsuch"), UV_RUN_RECURSION_DEPTH="1") == "uv run nonsuch info --help"

@@ -14,7 +14,7 @@ from nonsuch.errors import RemoteProtocolError
 from nonsuch.networks.bitcoin.cli.key import KeyMade, KeyNotKept, Versions
 from tests.cli.conftest import run_here
 
-pytest.importorskip("coincurve", reason="it has no wheel for this Python", exc_type=ImportError)
+pytest.importorskip("coincurve", reason="needs the extra stratum2", exc_type=ImportError)
 
 from tests.networks.bitcoin.stratum2.peers import DATA, RANDOM
 

@@ -15,7 +15,7 @@ from nonsuch.cli import importing
 SLOW = {
     *(
         "asyncio",
-        "fastapi",
+        "starlette",
         "llvmlite",
         "msgspec",
         "platformdirs",
@@ -27,7 +27,7 @@ SLOW = {
     *("nonsuch.search.searcher", "nonsuch.sim", "nonsuch.web"),
 }
 
-FOR_DRAWING = {"fastapi", "pydantic", "rich"}
+FOR_DRAWING = {"starlette", "pydantic", "rich"}
 """What only a terminal or a dashboard needs."""
 
 

@@ -7,7 +7,7 @@ import pytest
 from tests.processes.conftest import Network, Process
 from tests.processes.test_bitcoin import start
 
-pytest.importorskip("coincurve", reason="it has no wheel for this Python", exc_type=ImportError)
+pytest.importorskip("coincurve", reason="needs the extra stratum2", exc_type=ImportError)
 
 
 def miner(network: Network, address: str, user: str) -> Process:
