@@ -69,10 +69,10 @@ class InUse(OSError):
 
 
 def state_path(program: str) -> Path:
-    """The user's folder for what a program keeps. XDG_STATE_HOME moves it on every system."""
+    """The user's folder for what a program keeps. XDG_STATE_HOME moves it on Windows too."""
     import platformdirs
 
-    if sys.platform != "linux":  # On macOS, only newer versions of platformdirs read it.
+    if sys.platform == "win32":
         if chosen := os.environ.get("XDG_STATE_HOME", "").strip():
             return Path(chosen, program)
     return platformdirs.user_state_path(program, appauthor=False)
