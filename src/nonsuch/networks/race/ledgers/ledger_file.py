@@ -64,6 +64,8 @@ class LedgerFile(ABC):
         try:
             self._named = path.absolute()
             self.path = path.resolve()
+            if self.path.is_symlink():  # Since Python 3.13, `resolve` accepts a circle of links.
+                self.path.stat()
             folder_is_there = self.path.parent.is_dir()
         except (OSError, RuntimeError, ValueError) as error:  # a circle of links, a zero byte
             raise self._unusable(error) from None
