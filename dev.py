@@ -791,7 +791,7 @@ def test(arguments: list[str]) -> int:
     os.chdir(ROOT)
     options = ["-p", "tests.selection", *processes(arguments)]
     if is_quick:
-        options += ["--quick", "--no-header", "-rfE"]
+        options += ["--quick", "-rfE"]
     variant = "".join(each for each in ours if each not in ("--all", "--fast"))
     if variant:  # `--rest` must still run a test that has passed only in a variant.
         options += ["-o", f"cache_dir=.pytest_cache/{variant.lstrip('-')}"]

@@ -68,6 +68,9 @@ class Quick:
     def __init__(self, config: pytest.Config) -> None:
         self._slow = {config.rootpath / "tests" / each for row in SLOW.values() for each in row}
 
+    def pytest_report_header(self) -> str:
+        return "collecting the quick tests; the first time this takes about half a minute"
+
     def pytest_ignore_collect(self, collection_path: Path) -> bool | None:
         """Do not import a file without quick tests: it may need packages that are not installed."""
         path = collection_path
