@@ -280,8 +280,9 @@ print(*sys.modules.keys() - before)
     assert [name for name in loaded if is_ours(name) and not is_shipped(name)] == []
     foreign = {name.partition(".")[0] for name in loaded if not is_ours(name)}
     assert not foreign & NOT_IN_A_TAB
-    # msgspec takes `typing_extensions` only if it is there.
-    assert foreign - sys.stdlib_module_names - {"typing_extensions"} == {"msgspec"}
+    # msgspec takes `typing_extensions` only if it is there. Python 3.15 does not list the other.
+    optional = {"typing_extensions", "_missing_stdlib_info"}
+    assert foreign - sys.stdlib_module_names - optional == {"msgspec"}
 
 
 # The checker is code too: it must find what it is there to find, however the import is spelt.

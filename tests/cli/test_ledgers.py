@@ -11,7 +11,7 @@ import tempfile
 import threading
 import time
 from collections.abc import AsyncIterator, Callable
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, closing
 from hashlib import sha256
 from pathlib import Path
 
@@ -213,7 +213,8 @@ async def test_an_older_copy_takes_all_that_comes_whether_nodes_run_or_not(
                 shutil.copyfile(ledger, backup)
             # One stands in the backup; the second life begins with it.
             entries = (1, 2, 2, 3) if life == 0 else (2, 3, 2, 3)
-            assert len(open_ledger(name).read()) == entries[step]
+            with closing(open_ledger(name)) as reader:
+                assert len(reader.read()) == entries[step]
         for racer in racers:
             await racer.stop()
         shutil.copyfile(backup, ledger)

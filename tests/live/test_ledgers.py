@@ -15,7 +15,7 @@ import sys
 import tempfile
 import threading
 from collections.abc import Callable, Iterator, Mapping
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack, closing, contextmanager
 from pathlib import Path
 
 import pytest
@@ -1009,7 +1009,8 @@ def test_no_changed_byte_of_a_database_gives_another_ledger(path: Path) -> None:
     ledger = SqliteLedger(path)
     append(ledger, {"nonce": 123456789, "node": "Node1"}, {"nonce": 987654321, "node": "Node2"})
     ledger.close()
-    whole, data, refused = SqliteLedger(path).read(), path.read_bytes(), 0
+    with closing(SqliteLedger(path)) as intact:
+        whole, data, refused = intact.read(), path.read_bytes(), 0
     # SQLite fills a page from its end. The rest of both pages are zeros.
     for at in (at for at, byte in enumerate(data) if byte):
         path.write_bytes(data[:at] + bytes((data[at] ^ 1,)) + data[at + 1 :])

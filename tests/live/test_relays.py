@@ -29,10 +29,10 @@ async def relays() -> AsyncIterator[Relays]:
 
 
 async def echo(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-    while data := await reader.read(100):
-        writer.write(data)
-        await writer.drain()
-    writer.close()
+    with contextlib.closing(writer):  # The end of a test may cancel this task.
+        while data := await reader.read(100):
+            writer.write(data)
+            await writer.drain()
 
 
 @pytest.fixture
@@ -146,8 +146,9 @@ async def test_a_link_that_has_too_many_connections_refuses_more(
     port = await relays.connect("a", "b", echo_port)
 
     async def call() -> None:
-        reader, _ = await asyncio.open_connection("127.0.0.1", port)
-        await reader.read()
+        reader, writer = await asyncio.open_connection("127.0.0.1", port)
+        with contextlib.closing(writer):
+            await reader.read()
 
     with pytest.raises(ConnectionResetError):
         await asyncio.wait_for(call(), SECONDS)
@@ -172,9 +173,9 @@ async def test_a_link_works_again_after_the_system_had_no_descriptor_left(
     while not answer:
         with contextlib.suppress(ConnectionError):
             reader, writer = await asyncio.open_connection("127.0.0.1", port)
-            writer.write(b"x")
-            answer = await asyncio.wait_for(reader.read(1), SECONDS)
-            writer.close()
+            with contextlib.closing(writer):
+                writer.write(b"x")
+                answer = await asyncio.wait_for(reader.read(1), SECONDS)
     assert (answer, refused) == (b"x", [1])
 
 

@@ -44,16 +44,18 @@ def test_a_class_reads_the_page_and_the_lecturer_directs_the_contest(
         anna.reads("OK")
         lecturer.until(lambda tables: tables["blocks"])
         assert [each["miner"] for each in lecturer.tables["blocks"].values()] == ["anna"]
-        with pytest.raises(urllib.error.HTTPError, match="401"):
+        with pytest.raises(urllib.error.HTTPError, match="401") as refused:
             page.post("contest", {"to": "pause"})
+        refused.value.close()
         lecturer.post("contest", {"to": "pause"})
         page.until(lambda tables: tables["contest_totals"]["totals"]["paused"])
         anna.says(f"BLOCK {text}")
         assert anna.reads("NO").startswith("NO pause")
         lecturer.until(lambda tables: str(tables["people"]["anna"]["refusal"]).startswith("pause"))
         page.until(lambda tables: tables["refusal_totals"]["totals"]["reasons"])
-    with pytest.raises(urllib.error.HTTPError, match="400"):
+    with pytest.raises(urllib.error.HTTPError, match="400") as refused:
         lecturer.post("contest", {"to": "task", "task": 5})
+    refused.value.close()
     assert lecturer.post("contest", {"to": "task", "task": 4}) == "Task 4 begins: attack."
     lecturer.post("contest", {"to": "finish"})
     page.until(lambda tables: tables["contest_totals"]["totals"]["finished"])

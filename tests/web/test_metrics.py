@@ -122,7 +122,8 @@ async def test_the_same_port_has_what_a_pool_knows_of_an_address() -> None:
             assert found["addresses"][0]["workers"][0]["worker"] == "garage"
         with pytest.raises(urllib.error.HTTPError, match="404") as refused:
             await asyncio.to_thread(page, f"{here}?address=nobody")
-        assert "address" in json.loads(refused.value.read())["error"]
+        with refused.value as answer:
+            assert "address" in json.load(answer)["error"]
     finally:
         await server.close()
 

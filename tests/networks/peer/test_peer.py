@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import hashlib
 import random
+import sys
 from collections.abc import Callable, Iterable
 from pathlib import Path
 from typing import TypeVar
@@ -814,7 +815,9 @@ def test_a_block_that_was_opened_takes_a_kilobyte() -> None:
         desk.handle(Started(tuple(map(records.decode_record, written))), 0.0)
         held, most = memory()
     assert desk.ledger.tip.height == 2000
-    assert held - before <= most - before <= 1024 * 2000
+    # Since Python 3.15 a bytearray takes 40 bytes more, and the index has up to 4,096 of them.
+    headers = 40 * 4096 if sys.version_info >= (3, 15) else 0
+    assert held - before <= most - before <= 1024 * 2000 + headers
 
 
 # Whatever they say.
