@@ -149,18 +149,18 @@ class _RelayPort:
 
     async def _pass_both_on(self, near: socket.socket, far: socket.socket) -> None:
         """Pass both directions on, until both have ended or one of the two nodes is gone."""
-        near_reader, near_writer = await asyncio.open_connection(sock=near, limit=READ_BYTES)
-        far_reader, far_writer = await asyncio.open_connection(sock=far, limit=READ_BYTES)
         there, back = (self._caller, self._listener), (self._listener, self._caller)
-        try:
-            async with asyncio.TaskGroup() as both:
-                both.create_task(self._pass_on(near_reader, far_writer, there))
-                both.create_task(self._pass_on(far_reader, near_writer, back))
-        except* OSError:
-            pass  # Closing its connection tells the other node.
-        finally:
-            near_writer.transport.abort()
-            far_writer.transport.abort()
+        with contextlib.ExitStack() as opened:  # The link may close while the second one opens.
+            near_reader, near_writer = await asyncio.open_connection(sock=near, limit=READ_BYTES)
+            opened.callback(near_writer.transport.abort)
+            far_reader, far_writer = await asyncio.open_connection(sock=far, limit=READ_BYTES)
+            opened.callback(far_writer.transport.abort)
+            try:
+                async with asyncio.TaskGroup() as both:
+                    both.create_task(self._pass_on(near_reader, far_writer, there))
+                    both.create_task(self._pass_on(far_reader, near_writer, back))
+            except* OSError:
+                pass  # Closing its connection tells the other node.
 
     async def _pass_on(
         self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter, way: tuple[str, str]
