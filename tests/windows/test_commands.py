@@ -95,10 +95,8 @@ def cloned(home: Path) -> Path:
     """A checkout whose path has a space, and a letter that the code page 1252 lacks."""
     folder = home / "Jiří Novák" / "nonsuch"
     shutil.copytree(ROOT / "src", folder / "src")
-    for name in ("dev.py", "pyproject.toml", "README.md", "LICENSE"):
+    for name in ("dev.py", "pyproject.toml", "constraints.txt", "README.md", "LICENSE"):
         shutil.copy(ROOT / name, folder)
-    for constraints in ROOT.glob("constraints*.txt"):
-        shutil.copy(constraints, folder)
     return folder
 
 
