@@ -104,6 +104,17 @@ def _last_collection() -> Iterator[None]:
     gc.collect()
 
 
+@pytest.fixture(scope="module", autouse=True)
+def _searches_end() -> Iterator[None]:
+    """A search that a test file leaves running would fail other tests, and only in some orders."""
+    before = set(threading.enumerate())
+    yield
+    for thread in set(threading.enumerate()) - before:
+        if thread.name.startswith(("nonsuch-node", "nonsuch-search")) and thread.is_alive():
+            thread.join(30)
+            assert not thread.is_alive(), f"a test of this file has left {thread.name} running"
+
+
 @pytest.fixture
 def _no_more_threads() -> Iterator[None]:
     """The system refuses every new thread: no memory has room for such a stack."""

@@ -112,6 +112,7 @@ async def test_a_core_whose_search_gets_no_thread_is_told_why() -> None:
     desk.searches.close()
 
 
+@pytest.mark.linux
 async def test_a_search_that_gets_no_thread_waits_for_another_one(
     request: pytest.FixtureRequest,
 ) -> None:
