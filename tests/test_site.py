@@ -190,7 +190,7 @@ def test_a_button_copies_code_without_prompts_and_output(built):
             tab.locator("textarea").press("ControlOrMeta+V")
             return tab.locator("textarea").input_value()
 
-        assert copied("index.html", "sh") == "nonsuch up --control"
+        assert copied("index.html", "sh") == "nonsuch up --demo\nnonsuch up --control"
         assert copied("howto/tokens.html", "console") == "nonsuch pool --host 0.0.0.0"
         code = copied("python.html", "python")
     assert code.startswith("import nonsuch\nfrom nonsuch import")
