@@ -430,7 +430,7 @@ class Reader(threading.Thread):
         return self.counts
 
 
-def plain(kind: str, path: Path) -> Callable[[], list[Entry]]:
+def plain(kind: str, path: Path, request: pytest.FixtureRequest) -> Callable[[], list[Entry]]:
     """A ledger as others read it."""
 
     def read() -> list[Entry]:
@@ -439,12 +439,16 @@ def plain(kind: str, path: Path) -> Callable[[], list[Entry]]:
         entries: list[Entry] = json.loads(text or "[]")
         return entries
 
-    return read if kind == "json" else SqliteLedger(path).read
+    if kind == "json":
+        return read
+    ledger = SqliteLedger(path)
+    request.addfinalizer(ledger.close)
+    return ledger.read
 
 
 @pytest.mark.slow
-def test_processes_that_append_at_once_lose_nothing(kind: str, path: Path) -> None:
-    reader = Reader(plain(kind, path))
+def test_processes_that_append_at_once_lose_nothing(kind: str, path: Path, request) -> None:
+    reader = Reader(plain(kind, path, request))
     reader.start()
     processes = [appending(kind, path, str(name), 40) for name in range(3)]
     for process in processes:
@@ -453,7 +457,7 @@ def test_processes_that_append_at_once_lose_nothing(kind: str, path: Path) -> No
         assert len(said.split()) == 40
     counts = reader.finished()
     assert counts == sorted(counts)
-    entries = plain(kind, path)()
+    entries = plain(kind, path, request)()
     for name in range(3):
         own = [each["number"] for each in entries if each["name"] == str(name)]
         assert own == list(range(40))
@@ -465,10 +469,10 @@ LIVES = 6
 
 @pytest.mark.slow
 def test_processes_that_are_killed_at_any_moment_lose_nothing_that_they_told(
-    kind: str, path: Path
+    kind: str, path: Path, request
 ) -> None:
     rng = random.Random(5)
-    reader = Reader(plain(kind, path))
+    reader = Reader(plain(kind, path, request))
     reader.start()
     told: set[int] = set()
     bystander = appending(kind, path, "bystander", 10**6)
@@ -487,7 +491,7 @@ def test_processes_that_are_killed_at_any_moment_lose_nothing_that_they_told(
     bystander.wait()
     counts = reader.finished()
     assert counts == sorted(counts), "no entry was ever gone again"
-    entries = plain(kind, path)()
+    entries = plain(kind, path, request)()
     assert told <= {each["total"] for each in entries}
     assert len(entries) - len(told) <= LIVES + 1, "each may have died before it could tell"
     if kind == "json":
