@@ -15,10 +15,10 @@ from playwright.sync_api import Browser, BrowserContext, Page, expect
 from nonsuch import Puzzle, solve
 from nonsuch.networks.pool import facts
 from nonsuch.networks.pool.web.mining import PoolMining
+from nonsuch.web.access import Access
 from nonsuch.web.api import Dashboard
 from nonsuch.web.feed import Feed
 from nonsuch.web.fleet import Fleet
-from nonsuch.web.guard import Access
 from nonsuch.web.listener import listen
 from nonsuch.web.mining import tabs
 from nonsuch.web.picture import Picture

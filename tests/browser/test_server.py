@@ -11,10 +11,10 @@ from pathlib import Path
 from playwright.sync_api import Browser, Page, expect
 
 from nonsuch.networks.pool import facts
+from nonsuch.web.access import Access
 from nonsuch.web.api import Dashboard
 from nonsuch.web.feed import Feed
 from nonsuch.web.fleet import Fleet, ProcessKilled, ProcessReady, ProcessStarted
-from nonsuch.web.guard import Access
 from nonsuch.web.listener import listen
 from nonsuch.web.observations import Observation, observed_fact
 from nonsuch.web.picture import Picture

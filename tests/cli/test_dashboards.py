@@ -19,9 +19,9 @@ from nonsuch.live.tcp import Address
 from nonsuch.networks.pool.web.mining import PoolMining
 from nonsuch.networks.pool.wire import PoolWire
 from nonsuch.system import quoting
+from nonsuch.web.access import Access
 from nonsuch.web.feed import Feed
 from nonsuch.web.fleet import Fleet
-from nonsuch.web.guard import Access
 from nonsuch.web.mining import Mining
 from nonsuch.web.picture import Picture
 from nonsuch.web.rows import About

@@ -11,10 +11,10 @@ from typing import NamedTuple
 
 import msgspec
 
+from nonsuch.web.access import Access
 from nonsuch.web.api import Dashboard
 from nonsuch.web.feed import Client, Feed
 from nonsuch.web.fleet import Fleet, UnknownNode
-from nonsuch.web.guard import Access
 from nonsuch.web.listener import listen
 from nonsuch.web.mining import Mining
 from nonsuch.web.picture import Picture

@@ -18,7 +18,7 @@ from nonsuch.networks.contest.identity import Person
 from nonsuch.networks.contest.lines import LineWire, PlayerWire
 from nonsuch.networks.contest.settings import ContestSettings
 from nonsuch.networks.contest.web.mining import ContestMining
-from nonsuch.web.guard import Access
+from nonsuch.web.access import Access
 from nonsuch.work.presets import plain
 from tests.web.mined import HAPPENS_SECONDS, HOST, MiningPage, candidates
 from tests.web.served import Stage, served

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from nonsuch.text.program import PROGRAM_VARIABLE
-from nonsuch.web.guard import Access
+from nonsuch.web.access import Access
 from nonsuch.web.static import PAGE
 from tests.web.served import served
 

@@ -12,8 +12,8 @@ import pytest
 from nonsuch import solve
 from nonsuch.networks.pool import facts
 from nonsuch.networks.pool.web.mining import PoolMining
+from nonsuch.web.access import Access
 from nonsuch.web.feed import Feed
-from nonsuch.web.guard import Access
 from nonsuch.web.mining import tabs
 from nonsuch.web.picture import Picture
 from nonsuch.work.presets import plain

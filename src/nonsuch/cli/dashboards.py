@@ -21,7 +21,7 @@ from nonsuch.cli.parameters import running
 from nonsuch.cli.terminal import errors, output, print_json, printable
 from nonsuch.live.sockets.interfaces import own_addresses, own_name_advice
 from nonsuch.text.addresses import ANY_ADDRESS, Place, is_loopback
-from nonsuch.web.guard import CONTROL, DASHBOARD_PORT, Access
+from nonsuch.web.access import CONTROL, DASHBOARD_PORT, Access
 from nonsuch.web.listener import listen
 
 if TYPE_CHECKING:

@@ -240,7 +240,7 @@ def _begun(about: About, role: str) -> Feed:
 
 def _dashboards(page: Page, port: int | None) -> Dashboards:
     from nonsuch.cli.dashboards import Dashboards
-    from nonsuch.web.guard import Access
+    from nonsuch.web.access import Access
 
     import_module("nonsuch.web.server")  # This takes a second, in which no node could answer.
     host = page.host if page.token or is_loopback(page.host) else THIS_MACHINE

@@ -15,15 +15,18 @@ import contextlib
 import socket
 from collections.abc import Callable, Generator
 from functools import partial
+from typing import TYPE_CHECKING
 
 import h11
 import uvicorn
-from starlette.types import ASGIApp
 from uvicorn.protocols.http.flow_control import FlowControl
 from uvicorn.protocols.http.h11_impl import H11Protocol
 from uvicorn.server import ServerState
 
 from nonsuch.live.sockets.listening import opened
+
+if TYPE_CHECKING:
+    from starlette.types import ASGIApp
 
 CONNECTIONS_MAX = 100
 """Programs for mining use one to ten, and a Prometheus one. If there are more, the server closes

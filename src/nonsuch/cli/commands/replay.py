@@ -25,7 +25,7 @@ from nonsuch.cli.dashboards import (
 from nonsuch.cli.options import argument, option
 from nonsuch.live.run import run_until_signal
 from nonsuch.text.words import format_count, format_duration
-from nonsuch.web.guard import Access
+from nonsuch.web.access import Access
 
 if TYPE_CHECKING:
     from nonsuch.web.feed import Feed

@@ -42,8 +42,8 @@ from nonsuch.search.machine import default_threads
 from nonsuch.system import quoting
 from nonsuch.text.program import program
 from nonsuch.text.words import format_rate
+from nonsuch.web.access import Access
 from nonsuch.web.fleet import ProcessEnded
-from nonsuch.web.guard import Access
 from nonsuch.web.observations import Observation, event_name
 
 if TYPE_CHECKING:

@@ -41,7 +41,7 @@ from nonsuch.system.storing import state_folder
 from nonsuch.text.bars import command_bar
 from nonsuch.text.program import program
 from nonsuch.text.words import plural
-from nonsuch.web.guard import Access
+from nonsuch.web.access import Access
 
 HISTORY_MAX = (SEED_MAX + 1) * SEED_STRIDE - 1
 

@@ -7,7 +7,7 @@ import io
 import msgspec
 
 from nonsuch.text.addresses import MINING_PAGE, is_loopback
-from nonsuch.web.guard import Access, host_name
+from nonsuch.web.access import Access, host_name
 
 BORDER_MODULES = 4
 """The light border that readers need (ISO/IEC 18004)."""

@@ -10,11 +10,10 @@ import hmac
 from base64 import b64encode
 from http import HTTPStatus
 from pathlib import Path
-from typing import Annotated
+from typing import TYPE_CHECKING, Annotated
 
 import msgspec
 from msgspec import UNSET, Meta, Raw, Struct, UnsetType
-from starlette.types import Receive, Scope, Send
 
 from nonsuch.errors import LocalError
 from nonsuch.live.httpserver import HttpServer
@@ -22,6 +21,9 @@ from nonsuch.networks.bitcoin.bitcoind.embedded import EmbeddedNode
 from nonsuch.networks.bitcoin.bitcoind.methods import NO_METHOD, Methods, RpcError
 from nonsuch.system.privacy import private_folder
 from nonsuch.system.storing import write_private
+
+if TYPE_CHECKING:
+    from starlette.types import Receive, Scope, Send
 
 PORT = 18443
 """Bitcoin Core's port for JSON-RPC on regtest."""
