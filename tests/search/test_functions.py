@@ -19,7 +19,7 @@ import pytest
 import nonsuch
 from nonsuch import First, Halt, LocalError, Lowest, Puzzle, Raw, Shares, Target, search
 from nonsuch.search import hashers as module
-from nonsuch.search import machine
+from nonsuch.search import machine, notices
 from nonsuch.search.hashers import hashers
 from nonsuch.search.searcher import Searcher
 from nonsuch.search.stock import Stock
@@ -209,7 +209,7 @@ def processes() -> list[psutil.Process]:
 @pytest.fixture
 def _no_hashers() -> Iterator[None]:
     hashers.close()
-    module._tell_once.cache_clear()
+    notices.given.clear()
     yield
     hashers.close()
 

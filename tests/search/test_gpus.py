@@ -35,6 +35,7 @@ from nonsuch import (
 )
 from nonsuch.cli.commands import run
 from nonsuch.errors import KernelUnavailable
+from nonsuch.search import notices
 from nonsuch.search.engines.opening import chosen_gpus, open_engine
 from nonsuch.search.generators.layout import Field, nonces_of
 from nonsuch.search.gpu import process as gpuprocess
@@ -44,7 +45,6 @@ from nonsuch.search.gpu.process import DriverFailed
 from nonsuch.search.gpus import Gpu, Gpus, GpuScanner, choose, chosen_adapters, gpus_of
 from nonsuch.search.ready import CodeLoader
 from nonsuch.search.searcher import Searcher, search
-from nonsuch.search.segments import notify_once
 from nonsuch.work.goals import Goal
 from tests.needs import lacks
 
@@ -160,7 +160,7 @@ def test_a_short_search_is_over_before_a_gpu_has_code(capsys: pytest.CaptureFixt
 def test_gpus_alone_say_that_processors_search_another_function(
     gpu: Gpu, caplog: pytest.LogCaptureFixture
 ) -> None:
-    notify_once.cache_clear()
+    notices.given.clear()
     gpus: Gpus = CodeLoader(lambda _key: (gpu,))
     searcher = Searcher(Puzzle("a", hash="sha512"), range(100), Lowest(), threads=0, gpus=gpus)
     assert not searcher.run().stopped

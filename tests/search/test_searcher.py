@@ -28,9 +28,9 @@ from nonsuch import (
     search,
     solve,
 )
+from nonsuch.search import notices
 from nonsuch.search.backends import NO_FEATURES
 from nonsuch.search.searcher import SHORT_NONCES, Searcher
-from nonsuch.search.segments import notify_once
 from nonsuch.work.goals import Goal
 from tests.search.conftest import VECTORS
 from tests.threads import finish_loading
@@ -374,8 +374,8 @@ def test_a_layout_without_a_kernel_is_searched_all_the_same(
         search(puzzle, range(10**5, 10**6), First(target))
     assert outcome.proof is not None
     assert outcome.proof.verify(target)
-    notices = [r.getMessage() for r in caplog.records if "551 bytes after" in r.getMessage()]
-    assert len(notices) == 1, "one line, once"
+    lines = [r.getMessage() for r in caplog.records if "551 bytes after" in r.getMessage()]
+    assert len(lines) == 1, "one line, once"
 
 
 @pytest.mark.without_llvmlite
@@ -393,7 +393,7 @@ def test_without_features_the_fallback_says_so(
 ) -> None:
     monkeypatch.setenv("NONSUCH_CPU_FEATURES", NO_FEATURES)
     with caplog.at_level(logging.WARNING, "nonsuch"):
-        notify_once.cache_clear()
+        notices.given.clear()
         Searcher(presets.plain(b"x"), range(2**30), Lowest(), threads=4)
     assert "searching with hashlib, which is slower" in caplog.text
 

@@ -9,7 +9,6 @@ format, kind, key and content: one that is damaged or was copied over another on
 from __future__ import annotations
 
 import contextlib
-import functools
 import hashlib
 import logging
 import os
@@ -18,6 +17,7 @@ from pathlib import Path
 
 import platformdirs
 
+from nonsuch.search.notices import log_once
 from nonsuch.system.files import MOMENT_SECONDS, remove, replace
 from nonsuch.system.privacy import create_private, only_we_write, private_folder
 
@@ -60,9 +60,10 @@ def cache_folder() -> Path | None:
     return None
 
 
-@functools.cache
 def _tell_once(reason: str) -> None:
-    _log.info("compiled code is not kept: %s; set %s to another folder", reason, CACHE_VARIABLE)
+    log_once(
+        _log.info, f"compiled code is not kept: {reason}; set {CACHE_VARIABLE} to another folder"
+    )
 
 
 def read_cache(kind: str, key: str) -> bytes | None:

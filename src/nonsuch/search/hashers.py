@@ -13,7 +13,6 @@ from __future__ import annotations
 
 import atexit
 import contextlib
-import functools
 import logging
 import subprocess
 import sys
@@ -24,6 +23,7 @@ from typing import cast
 
 from nonsuch.search.halt import Halt
 from nonsuch.search.machine import start_if_allowed
+from nonsuch.search.notices import log_once
 from nonsuch.search.scanners import HASHLIB_STEP_NONCES, HashlibScanner, Hit, hits_of
 from nonsuch.search.stock import Stock
 from nonsuch.search.workers import end_worker, leave_signals_to_parent, start_worker
@@ -196,18 +196,17 @@ class Hashers:
     def _pause(self, error: OSError | EOFError, halt: Halt) -> None:
         if not (halt or self._closing):
             self._pause_end = monotonic() + PAUSE_SECONDS
-            _tell_once(getattr(error, "strerror", None) or str(error) or "it has ended")
+            reason = getattr(error, "strerror", None) or str(error) or "it has ended"
+            log_once(
+                _log.warning,
+                f"searching with fewer processors, because a worker process failed: {reason}",
+            )
 
     def _leave_to_parent(self) -> None:
         """In a process that was forked: close the pipes whose end tells the hashers of our end."""
         for hasher in self._started:
             hasher.pipe.close()
         self._begin()
-
-
-@functools.cache
-def _tell_once(reason: str) -> None:
-    _log.warning("searching with fewer processors, because a worker process failed: %s", reason)
 
 
 hashers = Hashers()

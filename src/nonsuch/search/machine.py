@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-import functools
 import logging
 import math
 import threading
@@ -11,6 +10,7 @@ from collections.abc import Iterator
 
 from nonsuch.errors import LocalError
 from nonsuch.search.halt import Halt
+from nonsuch.search.notices import log_once
 from nonsuch.search.stock import Stock
 from nonsuch.system.limits import memory_limit, processor_count, processor_quota, thread_limits
 from nonsuch.system.workers import after_fork
@@ -79,12 +79,7 @@ def may_start(count: int) -> bool:
 def tell_of_fewer(reason: ThreadsRefused) -> None:
     """Say, once, why fewer threads or processes are at work."""
     with _telling:
-        _tell_once(str(reason))
-
-
-@functools.cache
-def _tell_once(reason: str) -> None:
-    _log.warning("going on with fewer: %s", reason)
+        log_once(_log.warning, f"going on with fewer: {reason}")
 
 
 # Processors.

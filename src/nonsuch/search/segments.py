@@ -6,7 +6,6 @@ segment is only made when a search comes near it.
 
 from __future__ import annotations
 
-import functools
 import itertools
 import logging
 from collections.abc import Iterator
@@ -17,6 +16,7 @@ from nonsuch.search.generators.general import GeneralCode
 from nonsuch.search.generators.hashes import algorithm_of
 from nonsuch.search.generators.layout import Field, width_at
 from nonsuch.search.generators.trace import Layout
+from nonsuch.search.notices import log_once
 from nonsuch.search.ready import CODE_WORTH_NONCES
 from nonsuch.work.puzzle import Puzzle
 
@@ -113,7 +113,6 @@ def _field(puzzle: Puzzle, width: int, count: int) -> Field | None:
         return None
 
 
-@functools.cache
 def notify_once(reason: str, way: str = "hashlib") -> None:
     """Say why the slow way is taken, however often that happens."""
-    _log.warning("searching with %s, which is slower: %s", way, reason)
+    log_once(_log.warning, f"searching with {way}, which is slower: {reason}")

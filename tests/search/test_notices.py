@@ -1,0 +1,22 @@
+"""A warning is given once, also if two threads meet its cause together."""
+
+import logging
+import threading
+
+from nonsuch.search.segments import notify_once
+
+
+def test_a_warning_is_not_repeated_while_another_thread_logs_it(caplog, monkeypatch):
+    second = threading.Thread(target=notify_once, args=["two threads"])
+
+    def let_the_second_overtake(_record):
+        if threading.current_thread() is not second:
+            second.start()
+            second.join()
+        return True
+
+    log = logging.getLogger(notify_once.__module__)
+    monkeypatch.setattr(log, "filters", [let_the_second_overtake])
+    notify_once("two threads")
+    assert second.ident is not None
+    assert caplog.text.count("two threads") == 1
