@@ -22,9 +22,6 @@ MEMORY_SHARE = 0.5
 _REFUSED = "can't start new thread"
 """How Python says that the system refused a thread; the type of that error is RuntimeError."""
 
-_telling = threading.Lock()
-"""So that threads that are refused at the same time say it once."""
-
 _log = logging.getLogger(__name__)
 
 
@@ -78,8 +75,7 @@ def may_start(count: int) -> bool:
 
 def tell_of_fewer(reason: ThreadsRefused) -> None:
     """Say, once, why fewer threads or processes are at work."""
-    with _telling:
-        log_once(_log.warning, f"going on with fewer: {reason}")
+    log_once(_log.warning, f"going on with fewer: {reason}")
 
 
 # Processors.
