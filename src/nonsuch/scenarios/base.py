@@ -33,6 +33,9 @@ SYNC_SECONDS = (0.004, 1.0)
 CRASH_DELAY_SECONDS_MAX = 1.0
 """Longest time from a decision to a planned crash: before, during or after the write."""
 
+WATCH_SECONDS = 0.25
+"""Time between two checks of a bound on progress. The bounds are several seconds."""
+
 
 class Broken(NonsuchError):
     """A check has failed. The notes say how to repeat it."""
@@ -137,6 +140,23 @@ class Scenario(ABC, Generic[S]):
         """Let time pass until the condition holds. Raises `Broken` if that takes too long."""
         if not self.world.run_until(condition, seconds):
             raise Broken(f"{failure}: {self.progress()}")
+
+    def bound_waits(self, waits: Callable[[], Iterable[str]], seconds: float) -> None:
+        """From now on, raise `Broken` if a wait lasts longer than `seconds`.
+
+        `waits` describes each wait that no fault excuses at present, such as "node-1 stays at
+        height 7". A wait ends when its text changes or is missing. The trace stays the same.
+        """
+
+        def check(began: Mapping[str, float]) -> None:
+            now = self.world.seconds
+            began = {wait: began.get(wait, now) for wait in waits()}
+            for wait, since in began.items():
+                if now - since > seconds:
+                    raise Broken(f"no progress from {since:g} s to {now:g} s: {wait}")
+            self.after(WATCH_SECONDS, partial(check, began))
+
+        self.after(WATCH_SECONDS, partial(check, {}))
 
     def progress(self) -> object:
         """How far the nodes are, for people who read about a failure."""
