@@ -357,3 +357,11 @@ def test_a_ledger_is_shown_and_drawn(run: Run, tmp_path: Path, ending: str) -> N
     assert len(content["entries"]) == 3
     begins = {"PNG": b"\x89PNG", "svg": b"<?xml", "pdf": b"%PDF"}
     assert picture.read_bytes().startswith(begins[ending])
+
+
+@pytest.mark.parametrize("text", [r"\[/x]", ":pizza:", "[red]a", "a\\"])
+def test_the_tables_of_a_ledger_show_a_text_as_it_was_sent(run, tmp_path, text):
+    file = tmp_path / "ledger.json"
+    file.write_text(json.dumps([{"node": text, "transaction_data": text, "nonce": 1, "hash": "0"}]))
+    _title, _, entry, _, node = run("race", "ledger", str(file)).output.splitlines()
+    assert (entry.split(), node.split()) == (["1", text, text, "1", "0"], [text, "1"])

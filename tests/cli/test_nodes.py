@@ -2,11 +2,9 @@
 
 from __future__ import annotations
 
-import io
 import json
 
 import pytest
-from rich.console import Console
 
 from nonsuch.cli.access import Place
 from nonsuch.networks.bitcoin.cli import miner as bitcoinminer
@@ -70,10 +68,9 @@ def test_a_coordinator_shows_its_chain_and_some_of_its_agents() -> None:
         *(13, 9, 9, 9, 1, 0, 0),
         agents_described=(agent,) * 13,
     )
-    written = io.StringIO()
     last = BlockAccepted("0123456789abcdef" * 4, 1499, 5, "127.0.0.1:4000", 1.5)
-    Console(file=written, width=100).print(coordinator._table(now, last))
-    title, _heading, *agents, more, caption = map(str.split, written.getvalue().splitlines())
+    written = coordinator._table(now, last)
+    title, _heading, *agents, more, caption = map(str.split, written.splitlines())
     assert " ".join(title) == "height 1,499 · 13 agents · about 30.5 MH/s · 1 stale answer"
     assert (
         agents == [["127.0.0.1:4000", "1,234", "1", "0", "2.3", "MH/s", "1", "min", "1", "s"]] * 12

@@ -133,7 +133,7 @@ def test_what_a_miner_calls_itself_cannot_move_the_cursor(
     core.handle(Received(1, Hello("miner", name="\x1bcRE\x9bSET\u202e")), 0.0)
     now = core.statistics(1.0)
     status._print_pool(PLACE, now)
-    assert "·cRE·SET·" in capsys.readouterr().out
+    assert r"\u001bcRE\u009bSET\u202e" in capsys.readouterr().out
     json = status._as_json(msgspec.json.encode(now))
     assert json.isascii()
     assert json.isprintable()

@@ -11,6 +11,7 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 import pytest
+from rich.cells import cell_len
 from rich.console import Console
 from rich.text import Text
 
@@ -41,6 +42,8 @@ from nonsuch.search.solve import lowest_question
 from nonsuch.system import quoting
 from nonsuch.text import words
 from nonsuch.text.bars import command_bar
+from nonsuch.text.rows import aligned
+from nonsuch.text.streams import Stream
 
 if TYPE_CHECKING:
     from tests.cli.conftest import Run
@@ -130,6 +133,22 @@ def test_without_a_terminal_the_last_picture_is_printed_whole(
         show("height 1")
         show("height 2\nheight 1")
     assert drawn.getvalue() == "height 2\nheight 1\n"
+
+
+@pytest.mark.parametrize("text", ["[/x]", r"\[red]", ":pizza:"])
+def test_our_console_reads_no_text_as_markup(monkeypatch, capsys, text):
+    monkeypatch.setattr(terminal, "errors", Stream(is_errors=True))
+    terminal.errors.console.print(text)
+    with terminal.live_picture() as show:
+        show(text)
+    assert capsys.readouterr().err.split() == [text, text]
+
+
+def test_no_name_moves_the_columns_of_a_table():
+    names = ["王小明", "Jose\u0301", "🍕", "two\nlines", "a\tb", "\x1b[2J"]
+    lines = aligned([("name", "wins"), *((name, "1") for name in names)]).split("\n")
+    assert [cell_len(line) for line in lines] == [len(lines[0])] * (1 + len(names))
+    assert all(map(str.isprintable, lines))
 
 
 def test_a_complaint_is_one_harmless_line(capsys: pytest.CaptureFixture[str]) -> None:

@@ -16,6 +16,7 @@ from nonsuch.system.console import (
     may_be_recoded,
 )
 from nonsuch.text.encodings import escape_controls, json_escapes
+from nonsuch.text.encodings import printable as printable
 from nonsuch.text.streams import errors as errors
 from nonsuch.text.streams import output as output
 
@@ -69,11 +70,6 @@ def _escaped(error: UnicodeError) -> tuple[str, int]:
     return json_escapes(error.object[error.start : error.end]), error.end
 
 
-def printable(text: str, keep: str = "") -> str:
-    """Replace control characters but those in `keep`: a peer's text must not move the cursor."""
-    return "".join(c if c.isprintable() or c in keep else "·" for c in text)
-
-
 @contextmanager
 def live_line() -> Iterator[Callable[[str], None]]:
     """A callback that replaces one line on standard error; it does nothing without a terminal."""
@@ -84,7 +80,7 @@ def live_line() -> Iterator[Callable[[str], None]]:
 
     spinner = "line" if has_few_symbols() else "dots"
     with errors.console.status("starting", spinner=spinner) as status:
-        # A `Text` holds no markup: the line can contain names that a peer chose.
+        # A spinner reads a `str` as markup, even if its console has markup switched off.
         yield lambda text: status.update(Text(printable(text)))
 
 

@@ -110,6 +110,11 @@ def _from_ansi(source: str, content: bytes) -> str | None:
     return text
 
 
+def printable(text: str, keep: str = "") -> str:
+    """Replace control characters but those in `keep`: a peer's text must not move the cursor."""
+    return "".join(c if c.isprintable() or c in keep else "·" for c in text)
+
+
 def escape_controls(text: str) -> str:
     r"""Write control characters but tabs and line feeds as JSON does: `\u001b`.
 

@@ -6,13 +6,14 @@ IPython and Jupyter find the methods `_repr_…_` by their names, so neither is 
 from __future__ import annotations
 
 import copy
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+import unicodedata
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from html import escape
 from importlib import import_module
 from typing import Generic, NamedTuple, Protocol, Self, SupportsIndex, TypeAlias, TypeVar, overload
 
 from nonsuch.errors import LocalError
-from nonsuch.text.encodings import escape_controls
+from nonsuch.text.encodings import escape_controls, printable
 from nonsuch.text.words import plural
 
 ROWS_SHOWN_MAX = 60
@@ -123,18 +124,35 @@ def table_text(table: Table) -> str:
     return escape_controls("\n".join([*table.head, "", aligned(table.lines), *table.notes]))
 
 
-def aligned(lines: Sequence[Sequence[str]]) -> str:
-    """The lines as a table, with each column as wide as it must be."""
-    columns = map(_column, zip(*lines, strict=True))
+def aligned(lines: Sequence[Sequence[str]], left: Collection[str] = ()) -> str:
+    """The lines as a table, with each column as wide as it must be. A cell may have any text.
+
+    Words begin at the left, and numbers end at the right. `left` has the titles of columns that
+    begin at the left in any case, such as names that may look like numbers.
+    """
+    columns = (
+        _column(cells, is_left=cells[0] in left or has_words(cells))
+        for cells in zip(*lines, strict=True)
+    )
     return "\n".join("  ".join(line).rstrip() for line in zip(*columns, strict=True))
 
 
-def _column(cells: Sequence[str]) -> list[str]:
-    """The cells with the same width: words begin at the left, numbers end at the right."""
-    cells = [escape_controls(cell) for cell in cells]
-    width = max(map(len, cells))
-    justify = str.ljust if has_words(cells) else str.rjust
-    return [justify(cell, width) for cell in cells]
+def _column(cells: Sequence[str], *, is_left: bool) -> Iterator[str]:
+    """The cells with the same width."""
+    # `escape_controls` keeps tabs and line feeds, which would move the other cells.
+    cells = [printable(escape_controls(cell)) for cell in cells]
+    width = max(map(_width, cells))
+    for cell in cells:
+        blanks = " " * (width - _width(cell))
+        yield cell + blanks if is_left else blanks + cell
+
+
+def _width(text: str) -> int:
+    """The width in a terminal: 2 for a Chinese character or an emoji, 0 for an accent (UAX #11)."""
+    if text.isascii():
+        return len(text)
+    spacing = (each for each in text if unicodedata.category(each) not in ("Mn", "Me"))
+    return sum(2 if unicodedata.east_asian_width(each) in ("W", "F") else 1 for each in spacing)
 
 
 def table_html(table: Table) -> str:

@@ -1,7 +1,7 @@
 """Standard output and standard error, for people.
 
-`rich` draws tables, colours and lines that change. Importing it takes a tenth of a second, so plain
-text is written without it.
+`rich` draws colours and lines that change. Importing it takes a tenth of a second, so plain text
+and tables (`rows.aligned`) are written without it.
 """
 
 from __future__ import annotations
@@ -30,13 +30,21 @@ class Stream:
 
     @cached_property
     def console(self) -> Console:
-        """The same stream as `rich` writes to it: for tables, colours and lines that change."""
+        """The same stream as `rich` writes to it: for colours and lines that change.
+
+        Texts come from users and peers, so `[/x]` is no markup here, and `:pizza:` no picture.
+        """
         from rich.console import Console
 
         # `rich` would decide that by standard output, also for standard error.
         is_old = needs_old_drawing(sys.stderr if self._is_errors else sys.stdout)
         return Console(
-            stderr=self._is_errors, soft_wrap=True, highlight=False, legacy_windows=is_old
+            stderr=self._is_errors,
+            soft_wrap=True,
+            markup=False,
+            emoji=False,
+            highlight=False,
+            legacy_windows=is_old,
         )
 
     @property
@@ -63,7 +71,7 @@ class Stream:
         """Print a text and a line ending. No part of the text is markup."""
         if (dim or "console" in vars(self)) and self.is_terminal:
             # A console keeps its changing line below the text.
-            self.console.print(text, style="dim" if dim else None, markup=False, emoji=False)
+            self.console.print(text, style="dim" if dim else None)
             return
         if (stream := self.file) is None:
             return

@@ -4,13 +4,12 @@ from __future__ import annotations
 
 from typing import Annotated
 
-from rich.table import Table
-
 from nonsuch import LocalError
 from nonsuch.cli import options
 from nonsuch.cli.options import option
-from nonsuch.cli.terminal import errors, output, print_result
+from nonsuch.cli.terminal import live_line, output, print_result
 from nonsuch.search.measure import CASES, Comparison, compare
+from nonsuch.text.rows import aligned
 from nonsuch.text.words import format_rate
 
 SECONDS_MAX = 3600.0
@@ -42,26 +41,18 @@ def bench(
     if not 0 < seconds <= SECONDS_MAX:
         raise LocalError(f"--seconds must be above 0 and at most {SECONDS_MAX:.0f}, not {seconds}")
     measured: dict[str, Comparison] = {}
-    with errors.console.status("measuring") as status:
+    with live_line() as show:
         for name in [preset] if preset else CASES:
-            status.update(f"measuring {name}")
+            show(f"measuring {name}")
             measured[name] = compare(CASES[name], seconds=seconds, rounds=rounds, threads=threads)
-    print_result(measured, lambda: output.console.print(_table(measured)), json=json)
+    print_result(measured, lambda: output.print(_table(measured)), json=json)
     return 0
 
 
-def _table(measured: dict[str, Comparison]) -> Table:
-    table = Table(box=None, pad_edge=False, header_style="bold")
-    table.add_column("preset")
-    for heading in ("search", "hashlib", "ratio", "copied midstate", "ratio "):
-        table.add_column(heading, justify="right")
+def _table(measured: dict[str, Comparison]) -> str:
+    lines = [["preset", "search", "hashlib", "ratio", "copied midstate", "ratio"]]
     for name, result in measured.items():
-        table.add_row(
-            name,
-            format_rate(result.search),
-            format_rate(result.hashlib),
-            f"{result.ratio:.1f}×",
-            format_rate(result.midstate),
-            f"{result.ratio_to_midstate:.1f}×",
-        )
-    return table
+        plain = format_rate(result.hashlib), f"{result.ratio:.1f}×"
+        midstate = format_rate(result.midstate), f"{result.ratio_to_midstate:.1f}×"
+        lines.append([name, format_rate(result.search), *plain, *midstate])
+    return aligned(lines)

@@ -16,6 +16,7 @@ from nonsuch.errors import os_errors_told
 from nonsuch.system import programs, quoting
 from nonsuch.system.storing import write_common
 from nonsuch.text.program import program
+from nonsuch.text.rows import aligned
 
 
 class Sample(NamedTuple):
@@ -82,9 +83,8 @@ def files(
 
 
 def _list() -> None:
-    width = max(map(len, SAMPLES))
-    lines = [f"{name:<{width}}  {each.summary}" for name, each in SAMPLES.items()]
-    output.print("\n".join([*lines, "", f"`{program()} files NAME` writes one into this folder."]))
+    output.print(aligned([(name, each.summary) for name, each in SAMPLES.items()]))
+    output.print(f"\n`{program()} files NAME` writes one into this folder.")
 
 
 def _sample(name: str) -> Sample:

@@ -27,6 +27,7 @@ from nonsuch.system.files import MOMENT_SECONDS, InUse, is_in_use
 from nonsuch.system.storing import write_common, write_result
 from nonsuch.text.lists.columns import Chosen
 from nonsuch.text.lists.reading import read_list
+from nonsuch.text.rows import aligned
 from nonsuch.text.tables import table_bytes
 from nonsuch.text.words import plural
 
@@ -143,9 +144,7 @@ def _line(marking: Marking, submission: Submission) -> str:
 
 def _summarise(marking: Marking, table: Path | None) -> None:
     if table is None:
-        rows = [[*map(printable, row[:-1])] for row in marking.table()]
-        widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
-        output.print("".join(f"\n{'  '.join(map(str.ljust, e, widths)).rstrip()}" for e in rows))
+        output.print(f"\n{aligned([row[:-1] for row in marking.table()])}")
     marks = marking.marks
     counts = Counter(each.verdict for each in marks.rows)
     told = ", ".join(f"{count} {verdict}" for verdict, count in counts.most_common())

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import socket
-from typing import TYPE_CHECKING, Annotated, cast
+from typing import Annotated, cast
 
 import msgspec
 
@@ -40,11 +40,9 @@ from nonsuch.networks.coordinator.statistics import CoordinatorStatistics
 from nonsuch.networks.coordinator.wire import HeaderWire
 from nonsuch.protocols import services
 from nonsuch.text.addresses import Place, host_of, own_host
+from nonsuch.text.rows import aligned
 from nonsuch.text.words import format_count, format_duration, format_rate, plural
 from nonsuch.web.reports import NodeSeen, NodesSeen
-
-if TYPE_CHECKING:
-    from rich.table import Table
 
 COORDINATOR_PORT = services.COORDINATOR.port
 """The default port of a coordinator, which published agents use too."""
@@ -205,24 +203,20 @@ def _seen(now: CoordinatorStatistics) -> NodesSeen:
     return NodesSeen.by(agents)
 
 
-def _table(now: CoordinatorStatistics, last: facts.BlockAccepted | None) -> Table:
+def _table(now: CoordinatorStatistics, last: facts.BlockAccepted | None) -> str:
     """The agents with their rates, and the height of the chain."""
-    from rich.table import Table  # Only a terminal shows it.
-
     rate = sum(each.rate_estimate for each in now.agents_described)
     title = [f"height {format_count(now.height)}" if now.height >= 0 else "no block yet"]
     title += [plural(now.agents, "agent"), f"about {format_rate(rate)}"]
     title.append(plural(now.stale, "stale answer"))
-    table = Table(title=" · ".join(title), title_justify="left", title_style="bold", box=None)
-    for column in ("agent", "accepted", "stale", "errors", "rate, about", "connected"):
-        table.add_column(column, justify="left" if column == "agent" else "right")
+    rows = [["agent", "accepted", "stale", "errors", "rate, about", "connected"]]
     for each in now.agents_described[:AGENTS_SHOWN]:
         counts = (format_count(count) for count in (each.accepted, each.stale, each.errors))
         rate_text = format_rate(each.rate_estimate)
-        table.add_row(each.agent, *counts, rate_text, format_duration(each.seconds))
+        rows.append([each.agent, *counts, rate_text, format_duration(each.seconds)])
+    lines = [" · ".join(title), aligned(rows, left=["agent"])]
     if now.agents > AGENTS_SHOWN:
-        table.add_row(f"and {now.agents - AGENTS_SHOWN} more")
+        lines.append(f"and {now.agents - AGENTS_SHOWN} more")
     if last is not None:
-        table.caption = f"last block {last.block[:16]}… by {last.agent}, after {last.seconds:.3f} s"
-        table.caption_justify = "left"
-    return table
+        lines.append(f"last block {last.block[:16]}… by {last.agent}, after {last.seconds:.3f} s")
+    return "\n".join(lines)

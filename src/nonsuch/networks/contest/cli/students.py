@@ -20,6 +20,7 @@ from nonsuch.system import quoting
 from nonsuch.system.storing import write_private
 from nonsuch.text.lists.columns import Chosen
 from nonsuch.text.program import as_typed
+from nonsuch.text.rows import aligned
 
 __all__ = ["Chosen", "Listed", "read_people"]
 
@@ -115,9 +116,7 @@ def _lines(listed: Listed) -> Iterator[str]:
     """The students first, so that the summary stays on the screen."""
     account = listed.account
     rows = [("row", "name", "ID", "mail"), *([*map(str, each)] for each in account.students)]
-    widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
-    for row in rows:
-        yield "  ".join(map(str.ljust, row, widths)).rstrip()
+    yield from aligned(rows, left=rows[0]).splitlines()
     yield ""
     yield f"students   {len(listed.people)}, of which {account.new_codes} had no code yet"
     yield f"name from  {account.name_columns}"

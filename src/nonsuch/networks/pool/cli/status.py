@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from functools import partial
 from json import dumps, loads
-from typing import TYPE_CHECKING, Annotated
+from typing import Annotated
 
 import msgspec
 from msgspec.structs import asdict
@@ -24,10 +24,8 @@ from nonsuch.networks.pool.messages import Ask, JobId, Watch, Withdraw
 from nonsuch.networks.pool.statistics import PoolStatistics
 from nonsuch.node import FIRST_CONTACT_SECONDS
 from nonsuch.text.addresses import Place
+from nonsuch.text.rows import aligned
 from nonsuch.text.words import format_count, format_duration, format_part, format_rate
-
-if TYPE_CHECKING:
-    from rich.table import Table
 
 JOB_CHARACTERS_SHOWN = 40
 
@@ -147,9 +145,9 @@ def _print_pool(place: Place, now: PoolStatistics) -> None:
     output.print(f"lost     {printable(lost) or 'nothing'}")
     output.print(f"audits   {lines['audits']}")
     if now.jobs_described:
-        output.console.print(_jobs_table(now))
+        output.print(_jobs_table(now))
     if now.miners_described:
-        output.console.print(_miners_table(now))
+        output.print(_miners_table(now))
 
 
 def _upstream(now: PoolStatistics) -> str:
@@ -159,36 +157,27 @@ def _upstream(now: PoolStatistics) -> str:
     return "is not reached" + (f", for {format_duration(silent)}" if silent else "")
 
 
-def _jobs_table(now: PoolStatistics) -> Table:
-    from rich.table import Table
-    from rich.text import Text
-
+def _jobs_table(now: PoolStatistics) -> str:
     named = any(job.function != "sha256" for job in now.jobs_described)
-    columns = ["job", "done", "nonces", "best nonce", *(["hash"] if named else [])]
-    table = Table(*columns, box=None, pad_edge=False)
+    lines = [["job", "done", "nonces", "best nonce", *(["hash"] if named else [])]]
     for job in now.jobs_described:
         best = "" if job.nonce is None else str(job.nonce)
         done, total = format_part(job.done, job.total), format_count(job.total)
-        function = [Text(printable(job.function))] if named else []
-        table.add_row(Text(printable(job.job)), done, total, best, *function)
-    return table
+        lines.append([job.job, done, total, best, *([job.function] if named else [])])
+    return aligned(lines, left=["job"])
 
 
-def _miners_table(now: PoolStatistics) -> Table:
-    from rich.table import Table
-    from rich.text import Text
-
+def _miners_table(now: PoolStatistics) -> str:
     many = any(each.slots != 1 or each.workers > 1 for each in now.miners_described)
     columns = ["rate", "leases", "shards", "shares", "expected"]
-    columns = ["miner", *(["slots"] if many else []), *columns]
-    table = Table(*columns, box=None, pad_edge=False)
+    lines = [["miner", *(["slots"] if many else []), *columns]]
     for each in now.miners_described:
         slots = [_slots(each.slots, each.workers)] if many else []
         row = (each.leases, each.results, each.shares, f"{each.expected:.0f}")
         silent = f"silent for {format_duration(each.heard_seconds)}"
         rate = silent if each.silent else format_rate(each.rate)
-        table.add_row(Text(printable(each.name)), *slots, rate, *map(str, row))
-    return table
+        lines.append([each.name, *slots, rate, *map(str, row)])
+    return aligned(lines, left=["miner"])
 
 
 def _slots(slots: int, workers: int) -> str:

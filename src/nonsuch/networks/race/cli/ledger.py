@@ -10,7 +10,6 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
 
 import msgspec
-from rich.table import Table
 
 from nonsuch import LocalError
 from nonsuch.cli import options
@@ -21,6 +20,7 @@ from nonsuch.networks.race.ledgers import open_ledger
 from nonsuch.networks.race.ledgers.entries import Entry
 from nonsuch.text.drawing import SUFFIXES, check_file, write_file
 from nonsuch.text.figures import check_library, file_of, new_figure
+from nonsuch.text.rows import aligned
 from nonsuch.text.words import plural
 
 if TYPE_CHECKING:
@@ -74,8 +74,9 @@ def ledger(
         # `json` keeps lone surrogates, which other programs may have written; msgspec refuses them.
         output.print(json_dumps({"entries": entries, "nodes": nodes, "changed": changed}))
         return 0
-    output.console.print(_entry_table(entries))
-    output.console.print(_node_table(times))
+    output.print(plural(len(entries), "race"))
+    output.print(_entry_table(entries))
+    output.print(_node_table(times))
     if changed:
         shown = ", ".join(map(str, changed[:CHANGED_SHOWN]))
         more = ", …" if len(changed) > CHANGED_SHOWN else ""
@@ -132,40 +133,30 @@ def _seconds(entry: Entry) -> float | None:
     return seconds if 0 <= seconds <= SECONDS_MAX else None
 
 
-def _entry_table(entries: Sequence[Entry]) -> Table:
-    table = Table(box=None, title=plural(len(entries), "race"), title_justify="left")
-    for column in ("#", "node", "transaction", "nonce", "hash", "seconds", "finished"):
-        table.add_column(column, justify="right" if column in "# nonce seconds" else "left")
+def _entry_table(entries: Sequence[Entry]) -> str:
+    lines = [["#", "node", "transaction", "nonce", "hash", "seconds", "finished"]]
     for number, entry in enumerate(entries, 1):
-        taken = _seconds(entry)
-        table.add_row(
-            str(number),
-            _shown(entry, "node", TEXT_CHARACTERS_SHOWN),
-            _shown(entry, "transaction_data", TEXT_CHARACTERS_SHOWN),
-            _shown(entry, "nonce", TEXT_CHARACTERS_SHOWN),
-            _shown(entry, "hash", HASH_DIGITS_SHOWN),
-            "" if taken is None else f"{taken:.6f}",
-            _shown(entry, "end_time", TEXT_CHARACTERS_SHOWN),
-        )
-    return table
+        texts = (_shown(entry, key) for key in ("node", "transaction_data", "nonce"))
+        times = _time_text(_seconds(entry)), _shown(entry, "end_time")
+        lines.append([str(number), *texts, _shown(entry, "hash", HASH_DIGITS_SHOWN), *times])
+    return aligned(lines, left=["node", "transaction", "hash", "finished"])
 
 
-def _shown(entry: Entry, key: str, limit: int) -> str:
+def _shown(entry: Entry, key: str, limit: int = TEXT_CHARACTERS_SHOWN) -> str:
     text = printable(str(entry.get(key, "")))
-    # Without the backslash, `rich` reads square brackets as markup.
-    return (text if len(text) <= limit else text[: limit - 1] + "…").replace("[", r"\[")
+    return text if len(text) <= limit else text[: limit - 1] + "…"
 
 
-def _node_table(times: Sequence[NodeTimes]) -> Table:
-    table = Table(box=None)
-    table.add_column("node")
-    for column in ("wins", "mean s", "median s", "least s", "most s"):
-        table.add_column(column, justify="right")
+def _time_text(seconds: float | None) -> str:
+    return "" if seconds is None else f"{seconds:.6f}"
+
+
+def _node_table(times: Sequence[NodeTimes]) -> str:
+    lines = [["node", "wins", "mean s", "median s", "least s", "most s"]]
     for each in times:
         seconds = each.seconds_mean, each.seconds_median, each.seconds_least, each.seconds_most
-        texts = ("" if value is None else f"{value:.6f}" for value in seconds)
-        table.add_row(printable(each.node).replace("[", r"\["), str(each.wins), *texts)
-    return table
+        lines.append([printable(each.node), str(each.wins), *map(_time_text, seconds)])
+    return aligned(lines, left=["node"])
 
 
 def _draw(figure: Figure, entries: Sequence[Entry], times: Sequence[NodeTimes]) -> None:
