@@ -6,8 +6,8 @@ import pytest
 
 from nonsuch.cli.watching import ChainView
 from nonsuch.networks.gossip import facts
-from nonsuch.networks.gossip.adoption import ADOPTED_SECONDS
 from nonsuch.networks.gossip.cli.blocktree import draw_tree
+from nonsuch.networks.gossip.gaps import ADOPTED_SECONDS
 from nonsuch.networks.gossip.messages import Block, Payload
 from nonsuch.node import LOCAL, STRANGER, Received
 from tests.networks.bench import told

@@ -1,4 +1,12 @@
-"""Gossip: miners that broadcast blocks over UDP, and agree on one chain among malicious ones."""
+"""Gossip: miners that broadcast blocks over UDP, and agree on one chain among malicious ones.
+
+Read first:
+
+1. `miner.py`: the longest-chain rule.
+2. `relay.py`: how blocks spread, and how a miner gets those that were lost.
+
+`published.py` and `gaps.py` have the exceptions for other people's miners.
+"""
 
 from nonsuch.registry import Command, Network
 

@@ -30,10 +30,13 @@ import math
 import msgspec
 
 from nonsuch.chain.budget import REPORTS_BURST, REPORTS_RATE, Budget
+from nonsuch.chain.tree import BlockTree
 from nonsuch.core import BaseCore
 from nonsuch.errors import LocalError
 from nonsuch.networks.gossip import facts
-from nonsuch.networks.gossip.relay import Peer, Relay
+from nonsuch.networks.gossip.messages import Block
+from nonsuch.networks.gossip.relay import Peer, Relay, is_heard
+from nonsuch.networks.gossip.statistics import NeighbourStatistics
 from nonsuch.networks.gossip.wire import GossipLines
 from nonsuch.node import Backoff, Connected, Dial, Disconnected
 from nonsuch.reporting import Fact
@@ -100,10 +103,12 @@ class Links:
         """The number of configured peers."""
         return len(self._configured)
 
-    def has_called(self, peer: Peer) -> bool:
-        """Whether this peer is not configured, and has called this miner."""
-        link = self._links.get(peer.number)
-        return link is not None and link.called is None
+    def described(self, peer: Peer, tree: BlockTree[Block], now: float) -> NeighbourStatistics:
+        """Another miner, as this one knows it."""
+        link, entry = self._links.get(peer.number), tree.entry(peer.said)
+        height = None if entry is None else entry.height
+        said, has_called = peer.said.hex(), link is not None and link.called is None
+        return NeighbourStatistics(peer.address, is_heard(peer, now), said, height, has_called)
 
     def connected(self, event: Connected) -> None:
         """A peer is there. Raises `LocalError` if too many are configured."""

@@ -3,8 +3,7 @@
 The protocol has no requests, so blocks serve as questions. A peer that sends a block which we have
 is sent the blocks that follow it. A peer that sends a block whose parent we lack is sent our tip
 and some of its ancestors, at doubling distances; it answers with the blocks that follow the highest
-one it knows. Such a list of blocks is what Bitcoin calls a *locator*. Programs without this rule
-just receive the blocks.
+one it knows. Such a list of blocks is what Bitcoin calls a *locator*.
 
 * **Relay.** A new block goes to all peers but its sender. If blocks come too fast, only the last
   one does.
@@ -13,22 +12,8 @@ just receive the blocks.
 * **Answer.** For a known block that is not our tip, and for a branch with less work than ours, the
   sender gets the blocks that follow on our best chain, one batch at a time.
 
-**Published programs** do none of this. The homework's miners send each of their own blocks once, to
-all others. At every valid block that they receive they end their search, even if they know the
-block, and they search again only when their longest branch has changed. So a known block stops such
-a miner until another one finds a block. Therefore these messages go only to peers that *repeat*:
-those that have sent an old block themselves, or were reached over TCP (`links.py`). All others get:
-
-* **Our own new blocks**, unless they may be ahead of us (`gaps.py`). The blocks that they have not
-  built on yet go first, and older ones from time to time. These cost little there, since the new
-  block begins another search. They replace lost datagrams: these programs cannot ask for a missing
-  block, and drop all that follow it. They also show other nodes of our kind that we repeat.
-* **An answer**, if they have built on a branch with less work than ours. That work is lost anyway.
-* **Our tip**, after each minute without a block of ours, if no published miner has sent a block for
-  ten minutes. Such a miner may have started, and waits for its first block.
-
-Some of these programs send from a temporary port. So a peer that has never sent anything may be one
-of them, and a stranger's block may come from any peer.
+These messages go only to peers that *repeat*: those that have sent an old block themselves, or were
+reached over TCP (`links.py`). Other programs would stop mining; `published.py` says what they get.
 
 **Silent peers.** A peer that repeats gets an echo each second while it is heard. Afterwards it gets
 echoes after pauses that double, up to a minute, and only while there is no new block to send. It
@@ -42,7 +27,6 @@ strangers: the answer to a stranger goes to all peers, from one small budget.
 from __future__ import annotations
 
 import math
-from collections import deque
 from collections.abc import Callable, Iterable
 from functools import partial
 
@@ -53,7 +37,8 @@ from nonsuch.chain.budget import Budget
 from nonsuch.chain.tree import BlockTree, Entry, branch
 from nonsuch.core import BaseCore
 from nonsuch.networks.gossip.messages import Block
-from nonsuch.node import DEADLINE_SECONDS_MAX, LOCAL, Send
+from nonsuch.networks.gossip.settings import GossipSettings
+from nonsuch.node import DEADLINE_SECONDS_MAX, STRANGER, Send
 
 BATCH_BLOCKS = 32
 BATCH_BYTES = 2**16
@@ -81,33 +66,6 @@ minute later."""
 REPEATED_SECONDS, RECENT_BLOCKS = 1.0, 1024
 """A block that a peer sends is an old one if we have had it for this long, or if as many have come
 since. Otherwise the peer may just have found it, and a copy from another peer was faster."""
-
-REMINDED_EVERY, REMINDED_BLOCKS = 4, 64
-"""Old blocks go before a block of ours if the chain has grown by four since the last time. At most
-64 are sent."""
-
-UNCONFIRMED_BLOCKS = 3
-"""Blocks that go before each block of ours, at most, if no published miner has built on them."""
-
-UNCONFIRMED_RATE, UNCONFIRMED_BURST = 5.0, 10
-"""How often in a second that is done. A published miner does not search while they come."""
-
-UNSURE_BLOCKS = 3
-"""A peer that has sent fewer blocks, all of them new, may still run this program."""
-
-GREETED_SECONDS = 60.0
-PUBLISHED_SECONDS = 600.0
-"""How often a peer that has sent nothing gets our tip, and how long no published miner may have
-sent a block before that."""
-
-PACE_SECONDS, LAST_PACE_SECONDS = 0.003, 0.008
-"""Time between two datagrams to a peer that does not repeat, and before the last one. Datagrams may
-overtake each other: a block that comes before its parent is dropped there, and an old one after a
-new one ends the search."""
-
-PACED_MAX = 4096
-"""Blocks that wait for their time: what a fast miner withholds in a minute. If there are more, the
-oldest are left out."""
 
 HEARD_SECONDS = 5.0
 """A peer that echoes sends something each second, so after this long it may be gone."""
@@ -162,41 +120,23 @@ class Peer(msgspec.Struct, eq=False):
 
 
 class Relay:
-    """Decides what to send of one tree, and when.
+    """Decides which blocks of one tree the peers that repeat get, and when."""
 
-    A peer that does not repeat gets no block of ours while `withholds` is true for it. `_withheld`
-    is the height of the first such block (1 for the genesis), or 0.
-    """
-
-    def __init__(
-        self,
-        core: BaseCore,
-        tree: BlockTree[Block],
-        echo_seconds: float,
-        withholds: Callable[[Peer], bool],
-        *,
-        uniform: bool = False,
-    ) -> None:
+    def __init__(self, core: BaseCore, tree: BlockTree[Block], settings: GossipSettings) -> None:
         self._core = core
         self._tree = tree
-        self._withholds = withholds
-        self._withheld = 0
-        self._unconfirmed_budget = Budget(UNCONFIRMED_RATE, UNCONFIRMED_BURST)
-        self._confirmed = self._stranger_built = b""
-        self._is_tip_relayed = False
-        self._uniform = uniform
-        self._echo_seconds = echo_seconds
+        self._uniform = settings.uniform
+        self._echo_seconds = self._pause = settings.echo_seconds
         self._budget = Budget(RELAY_RATE, RELAY_BURST)
         self.peers: dict[int, Peer] = {}
-        self._pause = echo_seconds
+        self.strangers = Peer(STRANGER, "strangers", answers=Budget(STRANGER_RATE, STRANGER_BURST))
         self._genesis_at = -math.inf
-        self._published_at = -math.inf
-        self._reminders = 0
-        self._reminded_to = 0
-        self._paced: deque[tuple[list[Peer], Block]] = deque(maxlen=PACED_MAX)
-        self._paced_at = -math.inf
         self._came_at: Recent[bytes, float] = Recent(RECENT_BLOCKS)
         self._last_came_at = -math.inf
+
+    def peer(self, number: int) -> Peer:
+        """The peer with this number of the driver, or else `strangers`."""
+        return self.peers.get(number, self.strangers)
 
     def _later(self, seconds: float, act: Callable[[], None]) -> None:
         if seconds <= DEADLINE_SECONDS_MAX:
@@ -207,13 +147,11 @@ class Relay:
         self.peers[peer.number] = peer
         peer.repeats = peer.repeats or peer.connected or self._uniform
         if self._core.planned_at(self._echo) == math.inf:
-            self._later(self._echo_seconds, self._echo)
-            self._later(self._pause, self._echo_rarely)
-            # In a study without echoes, this timer would wake each miner in vain every minute.
-            if not self._uniform or self._echo_seconds <= DEADLINE_SECONDS_MAX:
-                self._later(GREETED_SECONDS, self._introduce)
-            if self._withheld:
-                self._later(0.0, self.release)  # The other peers join in the same moment.
+            self._start()
+
+    def _start(self) -> None:
+        self._later(self._echo_seconds, self._echo)
+        self._later(self._pause, self._echo_rarely)
 
     def greet(self, peer: Peer) -> None:
         """Add a peer that has connected, and show it our tip.
@@ -240,17 +178,7 @@ class Relay:
         elif now >= peer.echoed_at + ECHO_SECONDS_MAX:
             peer.repeats = peer.connected or self._uniform
             peer.fresh += 1
-        if not peer.repeats:
-            self._published_at = now
-            self._note_built(peer, block)
         peer.heard_at, peer.said = now, block.id
-
-    def _note_built(self, peer: Peer, block: Block) -> None:
-        """Note how much of our tree a published miner has."""
-        if block.parent in self._tree or block.parent == self._tree.root:
-            self._confirmed = peer.built = block.id
-            if peer.number not in self.peers:
-                self._stranger_built = block.id
 
     def repeated(self, peer: Peer) -> None:
         """Note that a peer runs a program like this one. A silent peer still counts as such."""
@@ -264,13 +192,6 @@ class Relay:
 
     def _repeating(self) -> list[Peer]:
         return [peer for peer in self.peers.values() if peer.repeats]
-
-    def _others(self) -> list[Peer]:
-        return [peer for peer in self.peers.values() if not peer.repeats]
-
-    def has_others(self) -> bool:
-        """Whether a peer may be a published miner."""
-        return bool(self._others())
 
     def _relay_last(self) -> None:
         """Pass on the last block of a burst."""
@@ -291,13 +212,6 @@ class Relay:
                 self._send_echo(others)
         self._later(self._pause, self._echo_rarely)
 
-    def _introduce(self) -> None:
-        """Send it to peers that have never sent a block, if no published miner is heard."""
-        self._later(GREETED_SECONDS, self._introduce)
-        if self._core.now >= self._published_at + PUBLISHED_SECONDS:
-            silent = [each for each in self._others() if not (each.said or self._withholds(each))]
-            self._tell(silent, self._tip_blocks())
-
     def _send_echo(self, peers: list[Peer]) -> None:
         """Send our tip, and the genesis to peers that may have no chain."""
         self._tell(peers, self._tip_blocks())
@@ -313,16 +227,13 @@ class Relay:
         return self._tree.best(self._tree.lowest).block
 
     def relay(self, entry: Entry[Block], sender: Peer) -> None:
-        """Pass on a new block. The sender's number is `LOCAL` if the block is our own."""
+        """Pass on a new block."""
         now, block = self._core.now, entry.block
         if now >= self._last_came_at + REPEATED_SECONDS:
             self._came_at.clear()  # All are old now, and a simulation has hundreds of miners.
         self._came_at[block.id] = self._last_came_at = now
         if entry is self._tree.tip:
             self._later(self._pause, self._echo_rarely)
-            self._is_tip_relayed = sender.repeats and not sender.connected
-        if sender.number == LOCAL:
-            self._offer(entry)
         if self._budget.spend(now):
             peers = [each for each in self.peers.values() if each.repeats and each is not sender]
             self._tell(peers, [block])
@@ -331,90 +242,6 @@ class Relay:
                 self._begin(peers)
         elif self._core.planned_at(self._relay_last) == math.inf:
             self._later(RELAY_SECONDS, self._relay_last)
-
-    def release(self) -> None:
-        """Send the blocks that were withheld."""
-        if self._withheld and self._tree.tip is not None:
-            self._offer(self._tree.tip)
-
-    def _offer(self, entry: Entry[Block]) -> None:
-        """Send a new block to peers that do not repeat, after the old ones that they may lack."""
-        others = self._others()
-        ready = [peer for peer in others if not self._withholds(peer)]
-        if len(ready) < len(others) or not self.peers:  # The search begins before the port opens.
-            self._withheld = self._withheld or max(1, entry.height)
-        if not ready:
-            return
-        self._later(GREETED_SECONDS, self._introduce)
-        # A stranger's block may come from any peer that has sent nothing.
-        stranger = self._stranger_built if len(others) == 1 else b""
-        has = {peer: self._shared(peer.built or stranger) for peer in ready}
-        reminded = self._reminded(entry)
-        old = [*branch(entry.parent, max(reminded, self._unconfirmed(entry)))][::-1]
-        for each in old:
-            lacking = [peer for peer in ready if has[peer] < each.height]
-            self._queue(lacking, each.block)
-            if reminded and each is old[0] and each.parent is not None:
-                # Not first: a published miner that starts now takes the first one for the genesis.
-                self._queue([peer for peer in lacking if not peer.said], self._first())
-        self._tell_slowly(ready, [entry.block])
-        if len(ready) == len(others):
-            self._withheld = 0
-
-    def _reminded(self, entry: Entry[Block]) -> int:
-        """The number of old blocks that are due before this one, from time to time.
-
-        These are the blocks since the last such time; every second time also those before, every
-        fourth time twice as many, and so on: a datagram with an old block may be lost too.
-        """
-        # Heights may be lower than before, if a missing beginning was shorter than assumed.
-        grown = entry.height - min(entry.height, self._reminded_to) or REMINDED_BLOCKS
-        if grown < REMINDED_EVERY:
-            return 0
-        self._reminded_to = entry.height
-        self._reminders += 1
-        return min((self._reminders & -self._reminders) * grown, REMINDED_BLOCKS)
-
-    def _unconfirmed(self, entry: Entry[Block]) -> int:
-        """The number of old blocks that are due because no published miner has built on them."""
-        most = UNCONFIRMED_BLOCKS if self._unconfirmed_budget.spend(self._core.now) else 0
-        if self._withheld:
-            most = min(entry.height - self._withheld + REMINDED_BLOCKS, PACED_MAX - 2)
-        return min(entry.height - 1 - self._shared(self._confirmed), most)
-
-    def _shared(self, block_id: bytes) -> int:
-        """The height up to which a miner with this block has our chain; -1 if that is unknown."""
-        entry = self._tree.entry(block_id)
-        fork = None if entry is None else self._tree.fork(entry)
-        return -1 if fork is None else fork.height
-
-    def _queue(self, peers: list[Peer], block: Block) -> None:
-        if peers:
-            self._paced.append((peers, block))
-
-    def _tell_slowly(self, peers: list[Peer], blocks: list[Block]) -> None:
-        """Send blocks to peers that do not repeat, one after the other."""
-        for block in blocks:
-            self._queue(peers, block)
-        self._continue()
-
-    def _continue(self) -> None:
-        """Send the next of these blocks if it is time."""
-        if self._paced and self._core.now >= self._paced_at:
-            peers, block = self._paced.popleft()
-            pause = LAST_PACE_SECONDS if len(self._paced) == 1 else PACE_SECONDS
-            self._paced_at = self._core.now + pause
-            for peer in peers:
-                # Datagrams that wait for the disk would leave together.
-                self._core.send(peer.number, block.announcement, at_once=True)
-        if self._paced:
-            self._core.at(self._paced_at, self._continue)
-
-    def end(self) -> None:
-        """Send what still waits: this node stops."""
-        for peers, block in self._paced:
-            self._tell(peers, [block])
-        self._paced.clear()
 
     def progressed(self, peer: Peer, block: Block) -> None:
         """Note that a peer sent a missing block. After a whole batch, ask for more."""
@@ -462,28 +289,25 @@ class Relay:
                 self._sync(peer)
                 self._tell([peer], blocks)
 
-    def answer(self, peer: Peer, entry: Entry[Block], *, new: bool = False) -> None:
-        """Send a peer what follows a block that it sent and that we had.
+    def answer(self, peer: Peer, entry: Entry[Block]) -> None:
+        """Send a peer the blocks of our chain that follow its block, or the fork before it."""
+        if receivers := self._receivers(peer):
+            self._tell(receivers, self._next_batch(peer, entry))
 
-        If the block is `new`, the peer has built on another branch. It lacks the blocks of ours,
-        even if it does not repeat. It must get them only once: if a peer of our kind has sent us
-        the tip, that peer answers.
-        """
+    def _next_batch(self, peer: Peer, entry: Entry[Block]) -> list[Block]:
+        """The blocks of an answer, which are charged to the peer's budget; perhaps none."""
         now, tree = self._core.now, self._tree
-        receivers = self._receivers(peer)
-        tells_all = new and not self._is_tip_relayed
-        others = [each for each in self._among(peer) if tells_all and not each.repeats]
-        if entry is tree.tip or not (receivers or others):
-            return
+        if entry is tree.tip:
+            return []
         fork = entry if tree.on_best(entry) else tree.fork(entry)
         height = -1 if fork is None else fork.height
         if height < peer.answered_to and now < peer.answered_at + STEP_SECONDS:
-            return  # What follows is on its way: this is the same question again, or an echo.
+            return []  # What follows is on its way: this is the same question again, or an echo.
         blocks = _bounded(tree.successors(entry.block.id, BATCH_BLOCKS))
-        if peer.answers.spend(now, _bytes(blocks)):
-            peer.answered_at, peer.answered_to = now, height + len(blocks)
-            self._tell(receivers, blocks)
-            self._tell_slowly(others, blocks)
+        if not peer.answers.spend(now, _bytes(blocks)):
+            return []
+        peer.answered_at, peer.answered_to = now, height + len(blocks)
+        return blocks
 
     def _step(self, peer: Peer) -> None:
         """Tell a peer how far we are, so that it sends more. If it has no more, it stays silent."""
