@@ -13,7 +13,7 @@ from nonsuch.networks.peer import facts
 from nonsuch.networks.peer.dialects.messages import Transaction
 from nonsuch.networks.peer.dialects.peer import DialectPeer
 from nonsuch.networks.peer.dialects.proofs import Proofs
-from nonsuch.networks.peer.scenarios.mixed import WIRES, Broken, Play
+from nonsuch.networks.peer.scenarios.mixed import WIRES, Broken, Play, chances
 from nonsuch.networks.peer.scenarios.published import (
     PROGRAMS,
     PublishedClient,
@@ -24,7 +24,7 @@ from nonsuch.networks.peer.scenarios.published import (
 from nonsuch.networks.peer.settings import PeerSettings
 from nonsuch.node import LOCAL, Received
 from nonsuch.scenarios.cores import Plain
-from nonsuch.scenarios.shares import Share, chances, is_likely
+from nonsuch.scenarios.shares import Share, is_likely
 from nonsuch.sim.network import LAN
 from nonsuch.sim.world import World
 

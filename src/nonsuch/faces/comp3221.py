@@ -20,7 +20,7 @@ from nonsuch.networks.peer.block import BLOCK_TRANSACTIONS
 from nonsuch.networks.peer.dialects.messages import Entry
 from nonsuch.networks.peer.dialects.pickle import PICKLE
 from nonsuch.networks.peer.dialects.records import plain
-from nonsuch.networks.peer.original_chain import is_transaction
+from nonsuch.networks.peer.original import is_transaction
 
 __all__ = ["Block", "Blockchain"]
 

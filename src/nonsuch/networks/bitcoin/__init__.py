@@ -1,4 +1,11 @@
-"""Bitcoin: a pool for miners that speak Stratum v1, in front of a node, and a miner."""
+"""Bitcoin: a pool for miners that speak Stratum v1, in front of a node, and a miner.
+
+Read first:
+
+1. `pool/pool.py`: the way from the node's template to a job, a share and a block.
+2. `pool/shares.py`: when a share counts, and when it is a block.
+3. `miner/miner.py`: the miner.
+"""
 
 from nonsuch.registry import Command, Network
 

@@ -1,4 +1,11 @@
-"""A contest for a class: students find blocks with programs of their own, in any language."""
+"""A contest for a class: students find blocks with programs of their own, in any language.
+
+Read first:
+
+1. `tasks.py`: what each player must search in the four tasks.
+2. `judge.py`: when an answer counts.
+3. `marks.py`: the points that it gets.
+"""
 
 from nonsuch.registry import Command, Network
 

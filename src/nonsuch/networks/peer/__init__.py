@@ -1,4 +1,13 @@
-"""Peer: servers that pass transactions on, put five to a block, and agree on one chain."""
+"""Peer: servers that pass transactions on, put five to a block, and agree on one chain.
+
+There are two rules. Read first:
+
+1. `original.py`: the assignment's rule, which a peer follows with `--dialect text` or `pickle`.
+2. `rules.py`: ours, the committed rule: what makes a block valid.
+3. `ledger.py`: which chain wins under our rule, and what becomes of each transaction.
+
+`dialects/peer.py` is the core for the first rule, and `peer.py` for ours.
+"""
 
 from nonsuch.registry import Command, Network
 

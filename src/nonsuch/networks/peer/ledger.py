@@ -9,6 +9,9 @@ and those that a reorganisation takes out of the chain go back to the front of t
 one whose last block has the smaller id wins; which came first does not matter. So peers that know
 the same blocks have the same tip at once. They need not wait for the next block, which may take
 long because it needs five transactions.
+
+**Time goes forward.** A block's timestamp lies above the median of the eleven before it, and at
+most two hours ahead of our clock.
 """
 
 from __future__ import annotations
@@ -121,86 +124,20 @@ class Ledger:
             self._follow(change)
         return changes
 
-    def restore_blocks(self, kept: Iterable[BlockKept]) -> None:
-        """Add the blocks from our own disk; `records` says what is checked again.
-
-        Call this before any transaction waits. If it raises `LocalError`, the ledger is unusable.
-        """
-        tree, entries, bits = self.tree, self._entries, self.bits
-        tip, number = self.tip, 0
-        left: list[tuple[Block, ...]] = []
-        try:
-            for record in kept:
-                number += 1
-                header = read_header(record.data)
-                check_header(header, bits)
-                if header.parent == tip.block.id:
-                    tip = tree.append(self._restored(record, header, tip))
-                    entries.append(tip)
-                elif header.id not in tree:
-                    change = self._restore_beside(record, header)
-                    if isinstance(change, Reorged):
-                        left.append(change.disconnected)
-                    tip = self.tip
-        except (InvalidBlock, LocalError, msgspec.DecodeError) as error:
-            raise LocalError(f"block {number} of the journal is invalid: {error}") from None
-        self.reorgs += len(left)
-        self._wait_again(left)
-
-    def is_ahead_of(self, unix: float) -> bool:
-        """Whether the chain ends in blocks that are too new: our clock was set back since then."""
-        return max(_times(self.tip)) > unix + AHEAD_SECONDS_MAX + CORRECTED_SECONDS
-
-    def without_future(self, unix: float) -> Ledger:
-        """A ledger like this one, but without blocks that are too new, and all that follow them.
-
-        The transactions in these blocks wait again.
-        """
-        ledger, tree = Ledger(self._settings), self.tree
-        kept: list[BlockKept] = []
-        left: dict[bytes, Entry[Block]] = {}
-        for entry in islice(tree, 1, None):  # The first is the genesis.
-            block = entry.block
-            if block.timestamp > unix + AHEAD_SECONDS_MAX or block.parent in left:
-                left[block.id] = entry
-            else:
-                kept.append(BlockKept.of(block))
-        ledger.restore_blocks(kept)
-        ledger.reorgs = self.reorgs + 1
-        ledger.restore(self.waiting)
-        chain = [entry.block for entry in left.values() if tree.on_best(entry)]
-        ledger._wait_again([tuple(reversed(chain))])
-        return ledger
-
-    def _restored(self, record: BlockKept, header: Header, parent: Entry[Block]) -> Block:
-        """Decode a block and add it to the index."""
-        order = len(self._entries)
-        if record.keys:
-            self._index.add(keys_kept(record.keys), order)
-            return KeptBlock(record.data, header.id, self._work)
-        _, keys = read_body(record.data)
-        check_keys(keys, header.root)
-        self._check_new(self._index.candidates(keys), parent)
-        self._index.add(keys, order)
-        return Block(record.data, header.id, self._work)
-
-    def _restore_beside(self, record: BlockKept, header: Header) -> Change[Block]:
-        """Add a block that does not follow the tip."""
-        tree = self.tree
-        parent = tree.entry(header.parent)
+    def _validate(self, block: Block, parent: Entry[Block] | None) -> None:
+        """Check the rules that depend on the branch."""
         if parent is None:
-            raise LocalError("its parent is missing")
-        block = self._restored(record, header, parent)
-        change = tree.restore(block, parent, prefer=header.id < self.tip.block.id)
-        self._entries.append(tree.entry(header.id))
-        return change
+            check_genesis(block.id, self.genesis.id)
+            return
+        check_timestamp(block.timestamp, _times(parent), self._unix)
+        self._check_new(self._index.candidates(block.keys), parent)
 
-    def _wait_again(self, left: list[tuple[Block, ...]]) -> None:
-        """Transactions that reorganisations took out of the chain wait again."""
-        # In the order of separate reorganisations: the blocks that left last come first.
-        blocks = dict.fromkeys(block for each in reversed(left) for block in reversed(each))
-        self.waiting.restore(each for each in _said_in(blocks) if not self.is_confirmed(each[0]))
-        self._changed()
+    def _check_new(self, candidates: Candidates, parent: Entry[Block]) -> None:
+        """Raise `DoubleTransaction` if the branch that ends in `parent` has one of these."""
+        for holder in self._holders(candidates):
+            if self.tree.includes(parent, holder):
+                height = holder.height
+                raise DoubleTransaction(f"a transaction is already in block {height}")
 
     def _follow(self, change: Change[Block]) -> None:
         """Update the index and the pool after a change of the tree."""
@@ -251,21 +188,6 @@ class Ledger:
         """The keys of transactions that have moved from the pool to the chain, each once."""
         confirmed, self._confirmed = self._confirmed, []
         return confirmed
-
-    def _validate(self, block: Block, parent: Entry[Block] | None) -> None:
-        """Check the rules that depend on the branch."""
-        if parent is None:
-            check_genesis(block.id, self.genesis.id)
-            return
-        check_timestamp(block.timestamp, _times(parent), self._unix)
-        self._check_new(self._index.candidates(block.keys), parent)
-
-    def _check_new(self, candidates: Candidates, parent: Entry[Block]) -> None:
-        """Raise `DoubleTransaction` if the branch that ends in `parent` has one of these."""
-        for holder in self._holders(candidates):
-            if self.tree.includes(parent, holder):
-                height = holder.height
-                raise DoubleTransaction(f"a transaction is already in block {height}")
 
     # Transactions.
 
@@ -358,6 +280,89 @@ class Ledger:
     def _median(self) -> int:
         times = sorted(_times(self.tip))
         return times[len(times) // 2]
+
+    # After a restart, or after the clock was set back.
+
+    def restore_blocks(self, kept: Iterable[BlockKept]) -> None:
+        """Add the blocks from our own disk; `records` says what is checked again.
+
+        Call this before any transaction waits. If it raises `LocalError`, the ledger is unusable.
+        """
+        tree, entries, bits = self.tree, self._entries, self.bits
+        tip, number = self.tip, 0
+        left: list[tuple[Block, ...]] = []
+        try:
+            for record in kept:
+                number += 1
+                header = read_header(record.data)
+                check_header(header, bits)
+                if header.parent == tip.block.id:
+                    tip = tree.append(self._restored(record, header, tip))
+                    entries.append(tip)
+                elif header.id not in tree:
+                    change = self._restore_beside(record, header)
+                    if isinstance(change, Reorged):
+                        left.append(change.disconnected)
+                    tip = self.tip
+        except (InvalidBlock, LocalError, msgspec.DecodeError) as error:
+            raise LocalError(f"block {number} of the journal is invalid: {error}") from None
+        self.reorgs += len(left)
+        self._wait_again(left)
+
+    def is_ahead_of(self, unix: float) -> bool:
+        """Whether the chain ends in blocks that are too new: our clock was set back since then."""
+        return max(_times(self.tip)) > unix + AHEAD_SECONDS_MAX + CORRECTED_SECONDS
+
+    def without_future(self, unix: float) -> Ledger:
+        """A ledger like this one, but without blocks that are too new, and all that follow them.
+
+        The transactions in these blocks wait again.
+        """
+        ledger, tree = Ledger(self._settings), self.tree
+        kept: list[BlockKept] = []
+        left: dict[bytes, Entry[Block]] = {}
+        for entry in islice(tree, 1, None):  # The first is the genesis.
+            block = entry.block
+            if block.timestamp > unix + AHEAD_SECONDS_MAX or block.parent in left:
+                left[block.id] = entry
+            else:
+                kept.append(BlockKept.of(block))
+        ledger.restore_blocks(kept)
+        ledger.reorgs = self.reorgs + 1
+        ledger.restore(self.waiting)
+        chain = [entry.block for entry in left.values() if tree.on_best(entry)]
+        ledger._wait_again([tuple(reversed(chain))])
+        return ledger
+
+    def _restored(self, record: BlockKept, header: Header, parent: Entry[Block]) -> Block:
+        """Decode a block and add it to the index."""
+        order = len(self._entries)
+        if record.keys:
+            self._index.add(keys_kept(record.keys), order)
+            return KeptBlock(record.data, header.id, self._work)
+        _, keys = read_body(record.data)
+        check_keys(keys, header.root)
+        self._check_new(self._index.candidates(keys), parent)
+        self._index.add(keys, order)
+        return Block(record.data, header.id, self._work)
+
+    def _restore_beside(self, record: BlockKept, header: Header) -> Change[Block]:
+        """Add a block that does not follow the tip."""
+        tree = self.tree
+        parent = tree.entry(header.parent)
+        if parent is None:
+            raise LocalError("its parent is missing")
+        block = self._restored(record, header, parent)
+        change = tree.restore(block, parent, prefer=header.id < self.tip.block.id)
+        self._entries.append(tree.entry(header.id))
+        return change
+
+    def _wait_again(self, left: list[tuple[Block, ...]]) -> None:
+        """Transactions that reorganisations took out of the chain wait again."""
+        # In the order of separate reorganisations: the blocks that left last come first.
+        blocks = dict.fromkeys(block for each in reversed(left) for block in reversed(each))
+        self.waiting.restore(each for each in _said_in(blocks) if not self.is_confirmed(each[0]))
+        self._changed()
 
     def check(self) -> None:
         """Assert every invariant, unless nothing has changed since the last check."""

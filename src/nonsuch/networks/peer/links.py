@@ -1,4 +1,4 @@
-"""What the parts of a peer share: its settings, its connections, its chain and its records.
+"""What the parts of a peer share: its settings, its connections and its chain.
 
 `BasePeer` is the base of all peers: those with our own wire, and those that speak a dialect.
 `State` adds what the parts of a peer with our own wire need. Each part gets the core as its `peer`.
@@ -28,15 +28,8 @@ from nonsuch import core
 from nonsuch.chain.budget import Budget
 from nonsuch.core import Link, Server
 from nonsuch.networks.peer import facts, messages
-from nonsuch.networks.peer.block import Block, Transaction
 from nonsuch.networks.peer.dialects import messages as dialect
 from nonsuch.networks.peer.ledger import Ledger
-from nonsuch.networks.peer.records import (
-    CHAIN_SUBJECT,
-    BlockKept,
-    TransactionPooled,
-    transaction_subject,
-)
 from nonsuch.networks.peer.settings import PeerSettings
 from nonsuch.networks.peer.statistics import NeighbourStatistics, PeerStatistics, Standing
 from nonsuch.node import Connected
@@ -249,18 +242,6 @@ class State(BasePeer):
         super().__init__(settings, rng, origin_seconds)
         self.node = rng.randbytes(messages.NODE_BYTES)
         self.ledger = Ledger(settings)  # It is replaced if our clock is corrected.
-
-    def keep_block(self, block: Block) -> None:
-        """Write a block to disk."""
-        self.keep(CHAIN_SUBJECT, BlockKept.of(block))
-
-    def keep_transaction(self, key: bytes, transaction: Transaction) -> None:
-        """Write a transaction to disk; `forget_transaction` deletes it."""
-        self.replace(transaction_subject(key), TransactionPooled(transaction))
-
-    def forget_transaction(self, key: bytes) -> None:
-        """Delete a transaction from disk, because its block is there."""
-        self.replace(transaction_subject(key), None)
 
 
 def _identity(session: Session) -> tuple[str, str]:

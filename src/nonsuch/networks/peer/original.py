@@ -5,7 +5,19 @@ two zero digits. It does not depend on the block that contains it. From the gene
 proofs are 5, 33, 155, 389, 227, 81, 196, 375, 301, 82, 363, 24, 387, 183, and then 100 again, on
 every chain and without end. So anyone can write any history without work. A block's `current_hash`
 does not help: it is a hash of joined texts, and needs no search. Our own peers use the rule in
-`block.py`, whose proofs do commit to the block.
+`rules.py`, whose proofs do commit to the block.
+
+**Blocks.** When five transactions wait, a peer makes a block of them with the next proof. Two
+transactions with the same sender and content are the same transaction, whatever their times.
+
+**The longest valid chain wins** (`standing`, `check_block`). Every five seconds, a peer asks its
+neighbours for their whole chains (`dialects/peer.py`). Of two with the same length, the one whose
+last block has the earlier timestamp wins, compared as text. If these are equal too, our peers take
+the smaller last hash.
+
+**Blocks of published peers** are accepted as those peers make them. They may mine a transaction
+again that is already in the chain, so a chain may contain it twice; our peers never do that. In
+`text` they put all waiting transactions into one block, five or more, and hardly check their form.
 
 **Links.** A block names its parent by the parent's `current_hash`, as our blocks and those of
 published `pickle` peers do, or by `whole_hash`, as those of published `text` peers do. Both are
@@ -18,10 +30,13 @@ from __future__ import annotations
 
 import hashlib
 import json
-from collections.abc import Iterable
+import re
+from collections.abc import Iterable, Sequence
 
-from nonsuch.errors import LocalError
-from nonsuch.networks.peer.dialects.messages import Block, Entry
+from nonsuch.chain.validation import InvalidBlock
+from nonsuch.errors import LocalError, RemoteProtocolError
+from nonsuch.networks.peer.block import BLOCK_TRANSACTIONS
+from nonsuch.networks.peer.dialects.messages import Block, Entry, Transaction, parse_request
 from nonsuch.networks.peer.dialects.pickle import PICKLE
 from nonsuch.networks.peer.dialects.records import plain
 from nonsuch.networks.peer.dialects.text import TEXT
@@ -41,6 +56,15 @@ GENESIS_INDEX = 1
 PROOFS_MAX = 2**16
 """Numbers that are tried for a proof. One in 256 is valid, so all of them fail with a chance of
 e**-256."""
+
+_ANY_TRANSACTION = re.compile(r"tx\|[A-Za-z0-9]+\|.*", re.DOTALL)
+"""What a published `text` peer accepts as a transaction."""
+
+
+class WrongLink(InvalidBlock):
+    """A block that cannot follow the previous one."""
+
+    rule = "link"
 
 
 def proves(previous: int, proof: int) -> bool:
@@ -104,12 +128,39 @@ def is_genesis(block: Block) -> bool:
 
 def follows(parent: Block, block: Block) -> bool:
     """Whether a block may follow another: by index, by hash and by proof."""
+    named = block.previous_hash
     return (
         block.index == parent.index + 1
-        and _names(block.previous_hash, parent)
+        and (named == (parent.current_hash or None) or named == whole_hash(parent))
         and proves(parent.proof, block.proof)
     )
 
 
-def _names(previous_hash: str, parent: Block) -> bool:
-    return previous_hash == (parent.current_hash or None) or previous_hash == whole_hash(parent)
+def check_block(parent: Block, block: Block, dialect: str) -> None:
+    """Raise `WrongLink` if a block is invalid after this parent."""
+    texts = block.transactions
+    if not follows(parent, block):
+        raise WrongLink(f"block {block.index} does not follow block {parent.index}")
+    if block.times:
+        entries = zip(texts, block.times, strict=True)
+        if block.current_hash != current_hash(block.previous_hash, entries, block.proof):
+            raise WrongLink(f"block {block.index} does not match its own hash")
+    if len(texts) < BLOCK_TRANSACTIONS or (len(texts) > BLOCK_TRANSACTIONS and dialect != TEXT):
+        raise WrongLink(f"a block needs {BLOCK_TRANSACTIONS} transactions, not {len(texts)}")
+    if not all(is_transaction(text, dialect) for text in texts):
+        raise WrongLink("a block contains a text that is not a transaction")
+
+
+def is_transaction(text: str, dialect: str = PICKLE) -> bool:
+    """Whether the blocks of a dialect may contain a text. `pickle` has the task's strict form."""
+    if dialect == TEXT:
+        return _ANY_TRANSACTION.fullmatch(text) is not None
+    try:
+        return isinstance(parse_request(text), Transaction)
+    except RemoteProtocolError:
+        return False
+
+
+def standing(chain: Sequence[Block]) -> tuple[int, str, str]:
+    """A sort key; the smallest wins: the longest chain, then the earliest last block."""
+    return -len(chain), chain[-1].timestamp, chain[-1].current_hash

@@ -10,7 +10,8 @@
 This file receives the events of the core. `links` has what all parts share, `relay` passes on what
 is new, `sync` fetches what is missing, `mining` makes blocks, `commands` answers clients, `clocks`
 and `names` find mistakes that people must correct, and `ledger` is the chain itself, without any
-messages.
+messages. This peer follows the committed rule (`rules.py`); the one in `dialects/peer.py` follows
+the assignment's original rule (`original.py`).
 
 **What is on disk when.** A transaction is `Accepted` when it is on disk, and a proof is rewarded
 when its block is on disk. What comes from other peers is stored too, but no answer waits for it.
@@ -62,7 +63,7 @@ class Peer(State):
         ledger.take_confirmed()
         pooled = (each for each in kept if isinstance(each, records.TransactionPooled))
         for key in ledger.restore(_checked(each.transaction) for each in pooled):
-            self.forget_transaction(key)  # A block with it is on disk as well.
+            self.replace(records.transaction_subject(key), None)  # Its block is on disk as well.
         if kept:
             tip, waiting = ledger.tip, len(ledger.waiting)
             self.emit(facts.Restored(len(ledger.tree), tip.height, waiting, tip.block.id.hex()))
@@ -175,9 +176,7 @@ class Peer(State):
         if not isinstance(message, messages.Request):
             raise Unexpected(message, "from a client")
         if session.may_ask(self.now, self._commands.shown_bytes(message)):
-            self._answer(
-                session.number, message, session.address, may_stop=is_near(session.address)
-            )
+            self._answer(session.number, message, session.address)
         else:
             self.counts["refused"] += isinstance(message, messages.SubmitTransaction)
             self.send(session.number, refusal(message))
@@ -186,12 +185,10 @@ class Peer(State):
     def on_local(self, message: object) -> None:
         """Answer the node's own user."""
         if isinstance(message, messages.Request):
-            self._answer(LOCAL, message, "local", may_stop=True)
+            self._answer(LOCAL, message, "local")
 
-    def _answer(
-        self, number: int, request: messages.Request, address: str, *, may_stop: bool
-    ) -> None:
-        answer = self._commands.take(request, address, may_stop=may_stop)
+    def _answer(self, number: int, request: messages.Request, address: str) -> None:
+        answer = self._commands.take(request, address, may_stop=number == LOCAL or is_near(address))
         self.send(number, answer)
         if isinstance(answer, messages.Stopped) and not answer.reason:
             self.do(Finish())

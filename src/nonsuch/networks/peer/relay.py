@@ -19,7 +19,7 @@ from collections.abc import Iterable
 from nonsuch.chain.mempool import TransactionRefused
 from nonsuch.chain.tree import Change, Extended, Invalid, Reorged, SideBranch
 from nonsuch.chain.validation import TimestampTooNew
-from nonsuch.networks.peer import facts, messages
+from nonsuch.networks.peer import facts, messages, records
 from nonsuch.networks.peer.block import Block, Transaction
 from nonsuch.networks.peer.clocks import Clocks
 from nonsuch.networks.peer.links import Session, State
@@ -89,7 +89,7 @@ class Relay:
             name, parent, height = block.id.hex(), block.parent.hex(), peer.ledger.tip.height
             peer.emit(facts.BlockAccepted(name, parent, height, session.address))
         for key in peer.ledger.take_confirmed():
-            peer.forget_transaction(key)
+            peer.replace(records.transaction_subject(key), None)  # Its block is on disk.
         return changes
 
     def _follow(self, change: Change[Block]) -> None:
@@ -101,7 +101,7 @@ class Relay:
                     if isinstance(error, TimestampTooNew):
                         self._clocks.refused(offender, change.block.timestamp)
             case Extended() | Reorged() | SideBranch():
-                self._peer.keep_block(change.block)
+                self._peer.keep(records.CHAIN_SUBJECT, records.BlockKept.of(change.block))
                 if isinstance(change, Reorged):
                     self._tell_reorg(change)
             case _:
@@ -145,7 +145,7 @@ class Relay:
     def _accepted(self, key: bytes, transaction: Transaction, address: str) -> None:
         peer = self._peer
         peer.counts["accepted"] += 1
-        peer.keep_transaction(key, transaction)
+        peer.replace(records.transaction_subject(key), records.TransactionPooled(transaction))
         waiting = len(peer.ledger.waiting)
         peer.emit(
             facts.TransactionAccepted(transaction.sender, transaction.content, waiting, address)

@@ -1,7 +1,14 @@
-"""The rules for a transaction, a header and a body, each checked by itself.
+"""The committed rule, which our peers follow by default: what makes a block valid.
 
-Rules that need the chain are in `ledger.py`. A header is checked before its body is requested, and
-a body is checked against its header before the block joins the tree.
+Peers pass each transaction on. When five wait, each peer searches a block for the first five, and
+announces it. Its header has the parent's id, the Merkle root of the transactions, a time, the
+target and a nonce. SHA-256 of the header is the block's id, and must not be above the fixed target.
+So the proof *commits* to the block: any change costs the work of this block and of all later ones
+again. The proofs of the original rule (`original.py`) commit to nothing.
+
+Here a transaction, a header and a body are each checked alone. A header is checked before its body
+is requested, and a body against its header before the block joins the tree. `ledger.py` has the
+rules that need the chain, and says which chain wins.
 """
 
 from __future__ import annotations

@@ -16,7 +16,7 @@ from nonsuch.networks.peer.block import BLOCK_TRANSACTIONS
 from nonsuch.networks.peer.dialects import journal as records
 from nonsuch.networks.peer.dialects.messages import POOL_MAX, Block, Entry
 from nonsuch.networks.peer.links import BasePeer
-from nonsuch.networks.peer.original import GENESIS_INDEX
+from nonsuch.networks.peer.original import GENESIS_INDEX, is_transaction
 from nonsuch.networks.peer.original_chain import WAITING_BYTES_MAX, OriginalChain
 
 
@@ -84,7 +84,7 @@ class DialectLedger:
         return [
             entry[0]
             for entry in _entries_in(blocks)
-            if self.chain.is_transaction(entry[0]) and self.add(entry, address)
+            if is_transaction(entry[0], self._dialect) and self.add(entry, address)
         ]
 
     def _wait_again(self, entries: Iterable[Entry]) -> list[Entry]:

@@ -17,7 +17,7 @@ wait, the peer makes a block with a client's proof, or searches for one (`proofs
 * It forgets transactions that are older than its last block: see `dates.py`.
 * After a connection has ended, it repeats the last request for ever. A repeated `hb` makes it
   forget transactions. So our last request is `gp`, which does no harm.
-* A transaction that one of them gets may be mined twice: see `passing.py`.
+* They may mine a transaction twice, or lose it: see `published.py`.
 * All of them write and compare local times without a zone. So this peer needs to know their `zone`.
 
 The original rule makes it cheap to deceive such a network, and this peer cannot prevent that: see
@@ -43,13 +43,12 @@ from nonsuch.networks.peer.dialects import messages
 from nonsuch.networks.peer.dialects.dates import Dates
 from nonsuch.networks.peer.dialects.ledger import DialectLedger
 from nonsuch.networks.peer.dialects.mistakes import explained
-from nonsuch.networks.peer.dialects.passing import Passing
 from nonsuch.networks.peer.dialects.proofs import Proofs
-from nonsuch.networks.peer.dialects.reading import Reading
+from nonsuch.networks.peer.dialects.published import PublishedPeers
 from nonsuch.networks.peer.dialects.text import TEXT
 from nonsuch.networks.peer.links import REFUSAL_COST, BasePeer, Session
-from nonsuch.networks.peer.original import proves
-from nonsuch.networks.peer.original_chain import OriginalChain, is_transaction
+from nonsuch.networks.peer.original import is_transaction, proves
+from nonsuch.networks.peer.original_chain import OriginalChain
 from nonsuch.networks.peer.settings import PeerSettings
 from nonsuch.networks.peer.statistics import Standing
 from nonsuch.node import LOCAL, Disconnected, Finish, Searched, Started, Stopping
@@ -93,14 +92,11 @@ class DialectPeer(BasePeer):
         super().__init__(settings, rng, origin_seconds)
         self._dialect = dialect
         self._dates = Dates(self, zone, follows=dialect != TEXT)
-        self._passing = Passing()
-        self._reading = Reading(self)
+        self._published = PublishedPeers(self)
         self._ledger = DialectLedger(dialect, self)
         self._proofs = Proofs(self)
         self._alone: str | None = None  # The last block, if no published peer has seen it.
-        self._published: set[str] = set()  # Neighbours that have not shown the mark of ours.
         self._user = Session(LOCAL, "local", 0.0)
-        self._reorgs = 0
 
     @property
     def chain(self) -> OriginalChain:
@@ -116,7 +112,7 @@ class DialectPeer(BasePeer):
         """Restore the chain, and what waits for a block."""
         kept = event.records
         self._ledger.restore(kept, self._dates.written())
-        self._passing.tell(text for text, _ in self.waiting)
+        self._published.tell(text for text, _ in self.waiting)
         for proof in kept:
             if isinstance(proof, records.NextProof):
                 self._proofs.restore(proof)
@@ -137,7 +133,7 @@ class DialectPeer(BasePeer):
     def settle(self) -> None:
         """Make the next block if that is possible, and answer the heartbeats that have waited."""
         self._mine()
-        for session in self._reading.take_ready():
+        for session in self._published.take_ready():
             self.send(session.number, self._heartbeat(session))
 
     # Connections.
@@ -149,8 +145,7 @@ class DialectPeer(BasePeer):
         else:
             session.name = session.address
             self.reached(session)
-            self._passing.met(session.name)
-            self._published.add(session.name)
+            self._published.met(session.name)
             self._ask(session)
 
     def last_word(self, reason: str, *, final: bool) -> object:
@@ -161,13 +156,13 @@ class DialectPeer(BasePeer):
         """No answer waits for this connection any more."""
         super().left(session, why)
         self.cancel(session)
-        self._reading.release(session)
-        self._reading.lost(session.place)
+        self._published.release(session)
+        self._published.end_reading(session.place)
 
     def on_disconnected(self, event: Disconnected) -> None:
         """A connection has ended, or a neighbour did not answer."""
         super().on_disconnected(event)
-        self._reading.lost(event.address)
+        self._published.end_reading(event.address)
 
     def _beat(self) -> None:
         self.at(self.now + self.settings.heartbeat_seconds, self._beat)
@@ -236,14 +231,14 @@ class DialectPeer(BasePeer):
                 self._answer(session, message)
 
     def _answer(self, session: Session, message: object) -> None:
-        if self._reading.release(session):  # The answers must keep their order.
+        if self._published.release(session):  # The answers must keep their order.
             self.send(session.number, self._heartbeat(session))
         answer = self._reply(session, message)
         if answer is not None:
             self.send(session.number, answer)
-        typed = self._passing.typed(session, message)
+        typed = self._published.typed(session, message)
         if typed is not None and typed in self.waiting:
-            self._passing.tell([typed])
+            self._published.tell([typed])
 
     def _reply(self, session: Session, message: object) -> messages.Answer | None:
         """The answer to a request; None if it has no answer, or gets it later."""
@@ -281,9 +276,9 @@ class DialectPeer(BasePeer):
         """Whether neighbours must be read before this caller sees the chain."""
         if session is self._user or session.told == self.chain.tip.current_hash:
             return False
-        for neighbour in self._reading.begin(self.chain.tip, is_new=session.told is None):
+        for neighbour in self._published.read(self.chain.tip, is_new=session.told is None):
             self._ask(neighbour)
-        return self._reading.postpone(session)
+        return self._published.postpone(session)
 
     def _heartbeat(self, session: Session) -> messages.HeartbeatAnswer:
         """What waits, and the chain if this connection has not been sent it yet.
@@ -303,7 +298,7 @@ class DialectPeer(BasePeer):
     def _pool(self, session: Session) -> tuple[messages.Entry, ...] | None:
         first = tuple(self.waiting.first(BLOCK_TRANSACTIONS))
         if self._makes_blocks():
-            return (first or None) if session.is_client or not self._published else None
+            return (first or None) if session.is_client or not self._published.names else None
         since = self.chain.tip.timestamp
         pool = tuple((text, max(when, since)) for text, when in first)
         self._dates.show(pool)
@@ -326,11 +321,11 @@ class DialectPeer(BasePeer):
             case messages.HeartbeatAnswer(pool=pool, chain=chain, nonsuch=nonsuch):
                 session.nonsuch = nonsuch
                 if nonsuch:
-                    self._published.discard(session.name)
+                    self._published.names.discard(session.name)
                 self._on_chain(session, chain)
                 if pool is not None:
                     self._on_pool(session, pool)
-                if self.now >= session.asks_at or self._reading.is_unread(session):
+                if self.now >= session.asks_at or self._published.is_unread(session):
                     request = messages.GetChain()
             case messages.Chain(blocks=chain):
                 self._on_chain(session, chain)
@@ -339,8 +334,7 @@ class DialectPeer(BasePeer):
             case _:
                 raise RemoteProtocolError(f"{type(message).__name__} was not asked for")
         if request is None and (session.nonsuch or self._hands_over()):
-            waiting, nonsuch = self.waiting, session.nonsuch
-            request = self._passing.next_for(session.name, waiting, nonsuch=nonsuch)
+            request = self._published.next_for(session, self.waiting)
         if request is None:
             session.asked = False
         else:
@@ -368,12 +362,13 @@ class DialectPeer(BasePeer):
         if blocks is not None:
             session.asks_at = self.now + CHAIN_HEARTBEATS * self.settings.heartbeat_seconds
         if blocks:
-            self._reading.shown(session, blocks[-1])
+            session.tip = blocks[-1]
+            self._published.end_reading(session.place)
             self._on_dates(session, blocks)
         if blocks and self.chain.is_better(blocks):
             self._adopt(session, blocks)
         elif blocks:
-            self._passing.tell(self._ledger.rescue(blocks, session.address))
+            self._published.tell(self._ledger.rescue(blocks, session.address))
 
     def _on_dates(self, session: Session, blocks: tuple[messages.Block, ...]) -> None:
         """Learn the time at a neighbour from the dates of blocks that are new to us."""
@@ -404,10 +399,10 @@ class DialectPeer(BasePeer):
             self.emit(facts.ChainRefused(reason, session.address))
             self.charge(session, CHAIN_COST, str(error))
             return
-        self._passing.tell(returned)
+        self._published.tell(returned)
         height, tip = self.chain.height, self.chain.tip.current_hash
         if left:
-            self._reorgs += 1
+            self.counts["reorgs"] += 1
             fork = height - len(joined)
             self.emit(facts.Reorganised(len(left), len(joined), fork, tip, height))
         else:
@@ -465,7 +460,7 @@ class DialectPeer(BasePeer):
             work=float(len(self.chain.blocks)),
             blocks=len(self.chain.blocks),
             waiting=len(self.waiting),
-            reorgs=self._reorgs,
+            reorgs=self.counts["reorgs"],
             syncing=False,
             mining=self._proofs.is_searching,
         )

@@ -7,16 +7,26 @@ keep coming for a while, and these must hold:
 * all peers end on one chain;
 * each transaction that one of our peers has accepted is in the chain, once;
 * no block of ours repeats a transaction;
-* the miners of one of the peers share its next blocks as their speeds say (`scenarios/shares.py`).
+* the miners of one of the peers share its next blocks as their speeds say.
 
 All connections carry the bytes of the dialect.
+
+Proofs do not depend on blocks, and repeat in a cycle. All miners search for the same number n, from
+0 or 1 up, and n is below 400. So a faster processor saves less than a second, and no miner is ahead
+by luck. **The speed of a miner is how soon after a new block it offers the next proof:**
+
+* A miner program asks for the last proof once a second. It needs the rest of that second, which is
+  random, and n / (hashes per second).
+* Our own search begins when five transactions wait, and needs n / (hashes per second).
+
+The first one gets the next block. `chances` computes how often each is first.
 """
 
 from __future__ import annotations
 
 import math
 from collections import Counter
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 
 from nonsuch.networks.peer import facts
@@ -38,7 +48,7 @@ from nonsuch.node import LOCAL, Core, Received, Wire
 from nonsuch.scenarios.base import BaseStory, Broken, Scenario
 from nonsuch.scenarios.cores import Plain
 from nonsuch.scenarios.plans import ORIGIN_SECONDS
-from nonsuch.scenarios.shares import Share, chances, is_likely
+from nonsuch.scenarios.shares import Share, is_likely
 from nonsuch.sim.connection import Wires
 from nonsuch.sim.network import LAN
 
@@ -57,6 +67,9 @@ SETTLED_SECONDS = 2.5
 
 REWARDED_SECONDS = 0.1
 """After this time, the answer to a proof has arrived."""
+
+STEPS = 100
+"""Parts of a second for which the chances are computed."""
 
 ROUND_SECONDS = 12.0
 ROUNDS_MAX = 30
@@ -356,3 +369,20 @@ class Play(Scenario[Story]):
             if block.current_hash in ours and not said.isdisjoint(block.transactions):
                 raise Broken(f"block {block.index} of ours repeats a transaction")
             said.update(block.transactions)
+
+
+def chances(programs: Sequence[float], own_seconds: float) -> tuple[float, ...]:
+    """The chance of each miner program to be first, and in the end that of our own search.
+
+    `programs` are the seconds that the programs search. `own_seconds` is when our search ends.
+    """
+    found = [0.0] * len(programs)
+    for step in range(STEPS):
+        for number, searches in enumerate(programs):
+            at = (step + 0.5) / STEPS + searches
+            if at < own_seconds:
+                chance = 1.0 / STEPS
+                for other in (*programs[:number], *programs[number + 1 :]):
+                    chance *= min(1.0, max(0.0, 1.0 - (at - other)))
+                found[number] += chance
+    return (*found, max(0.0, 1.0 - sum(found)))
