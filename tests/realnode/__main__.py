@@ -3,8 +3,7 @@
     python3 dev.py realnode [--long] [ARGS]
 
 `--long` adds cases that take minutes, and a full block; ARGS go to pytest. The node is the
-`networks/bitcoin/bitcoind` on the PATH. Without one, Debian's package is unpacked into the
-environment.
+`bitcoind` on the PATH. Without one, Debian's package is unpacked into the environment.
 
 The exit status is 1 if a test has failed, and 69 if there is no node.
 """

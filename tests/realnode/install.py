@@ -29,7 +29,7 @@ MIRROR = re.compile(r"^(?:deb|URIs:)\s.*?(https?://\S+/debian/?)(?=\s)", re.MULT
 UNUSED = ("debconf", "systemd")
 """What the package needs only if it is installed."""
 
-OWN_NODE = "or put your own `networks/bitcoin/bitcoind` on the PATH"
+OWN_NODE = "or put your own `bitcoind` on the PATH"
 
 
 class NoNode(Exception):

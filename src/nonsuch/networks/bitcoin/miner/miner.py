@@ -15,7 +15,7 @@ changes to it at once. A cluster would lose the work of all its slots, so there 
 a while, unless the difficulty has changed.
 
 **Version rolling.** A new mask counts at once. If the pool does not understand such shares, the
-miner connects again without asking for a mask (`miner_rolling`).
+miner connects again without asking for a mask (`rolling.py`).
 
 **Back pressure.** If too many shares wait for an answer, the miner starts no new search.
 """

@@ -5,7 +5,7 @@
                                                                └──▶ a share ──▶ disk ──▶ counted
 
 Shares earn nothing, unless the miners share their blocks (`share_window`). They show that a miner
-works, and how fast: its difficulty follows its speed (`miners`). Each share is judged by the
+works, and how fast: its difficulty follows its speed (`vardiff`). Each share is judged by the
 difficulty of its own job, because a new one counts from the next job on.
 
 **Versions.** `requests` answers the first messages of Stratum v1, and `stratum2.channels` those of

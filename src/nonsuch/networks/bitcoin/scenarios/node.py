@@ -4,8 +4,7 @@ The chain of the node grows, loses its last block to a longer branch, and cannot
 while. Blocks of other miners are random hashes. Blocks of the pool must be valid: the node reads
 their bytes with none of the pool's code.
 
-`Follower` is what `networks/bitcoin/bitcoind.following` is for a real node, and ends with the
-pool's process.
+`Follower` is what `bitcoind/following.py` is for a real node, and ends with the pool's process.
 """
 
 from __future__ import annotations
