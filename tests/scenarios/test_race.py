@@ -7,13 +7,14 @@ import functools
 import pytest
 
 from nonsuch.networks.race.keeper import Keeper
-from nonsuch.networks.race.ledger import Entry, LedgerIndex
-from nonsuch.networks.race.messages import Claim, Enter
+from nonsuch.networks.race.ledger import Entry, Ledger
+from nonsuch.networks.race.messages import Enter
 from nonsuch.networks.race.node import RaceNode
+from nonsuch.networks.race.places import History, LedgerIndex
 from nonsuch.networks.race.races import Races
 from nonsuch.networks.race.scenarios.cheats import CHEATS
 from nonsuch.networks.race.scenarios.race import Broken, Play
-from nonsuch.networks.race.serving import Served, Watches
+from nonsuch.networks.race.serving import Watches
 from tests.scenarios.histories import hashes_elsewhere
 
 SEEDS = 60
@@ -67,21 +68,23 @@ def _first_failure(first: int = 0) -> str:
 def test_a_transaction_that_is_taken_before_it_is_on_disk_is_found(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    monkeypatch.setattr(Races, "_keep", lambda *_: None)
+    replace = RaceNode.replace
+
+    def forgetful(node: RaceNode, subject: str, record: object) -> None:
+        if subject == "ledger":
+            replace(node, subject, record)
+
+    monkeypatch.setattr(RaceNode, "replace", forgetful)
     assert "an arrival is lost" in _first_failure(4)
 
 
 def test_a_ledger_that_writes_every_claim_is_found(monkeypatch: pytest.MonkeyPatch) -> None:
-    answer = Watches._answer
+    decide = Ledger.decide
 
-    def gullible(
-        watches: Watches, connection: int, question: Enter | Claim, index: LedgerIndex
-    ) -> Served:
-        if isinstance(question, Claim):
-            return watches._write(connection, question, index)
-        return answer(watches, connection, question, index)
+    def gullible(ledger, text, place, claim):
+        return decide(ledger, text, ledger.count(text) + 1 if claim else place, claim)
 
-    monkeypatch.setattr(Watches, "_answer", gullible)
+    monkeypatch.setattr(Ledger, "decide", gullible)
     assert "not one winner a race" in _first_failure()
 
 
@@ -103,19 +106,19 @@ def test_a_node_that_counts_from_the_wrong_place_is_found(monkeypatch: pytest.Mo
 def test_a_node_that_counts_races_which_the_ledger_has_lost_is_found(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    monkeypatch.setattr(Races, "_seen", lambda *_: b"")
+    monkeypatch.setattr(History, "_seen", lambda *_: b"")
     assert " winners of " in _first_failure(20)
 
 
 def test_a_claim_that_is_not_sent_again_is_found(monkeypatch: pytest.MonkeyPatch) -> None:
-    reached = Races.reached
+    ask_again = Races.ask_again
 
-    def forgetful(races: Races) -> None:
-        if not races.texts.claims:
-            reached(races)
+    def forgetful(races: Races, **options: bool) -> None:
+        if not races.claims:
+            ask_again(races, **options)
 
-    monkeypatch.setattr(Races, "reached", forgetful)
-    monkeypatch.setattr(Races, "_expect_answer", lambda _: None)  # Or it would call for ever.
+    monkeypatch.setattr(Races, "ask_again", forgetful)
+    monkeypatch.setattr(RaceNode, "settle", lambda node: node.races.settle())  # It never hangs up.
     monkeypatch.setattr(RaceNode, "check_invariants", lambda _: None)
     assert "races that do not end" in _first_failure()
 

@@ -10,13 +10,13 @@ import pytest
 
 from nonsuch.errors import RemoteProtocolError
 from nonsuch.networks.race import facts, messages, races
-from nonsuch.networks.race.keeper import DIAGNOSED_BYTES_MAX, Keeper
+from nonsuch.networks.race.keeper import DIAGNOSED_BYTES_MAX, Keeper, KeeperStatistics
 from nonsuch.networks.race.ledger import Entry
 from nonsuch.networks.race.link import KEEPER, WELCOME_SECONDS
 from nonsuch.networks.race.messages import ACCEPTED, RACES_MAX, TRANSACTION_BYTES_MAX
+from nonsuch.networks.race.node import ANSWER_SECONDS
 from nonsuch.networks.race.serving import Overfull
 from nonsuch.networks.race.settings import KeeperSettings
-from nonsuch.networks.race.statistics import KeeperStatistics
 from nonsuch.networks.race.wire import KeeperWire
 from nonsuch.node import LOCAL, Connected, Disconnected, Erred, Finish, Received, Stopping
 from tests.networks.race.track import Machine, Track, node
@@ -207,7 +207,7 @@ def test_a_keeper_that_does_not_answer_is_called_anew() -> None:
     first.finds()
     first.sent = []
     link = next(number for number, machine in away.numbers.items() if machine is first)
-    first.waits(races.ANSWER_SECONDS - 0.1)
+    first.waits(ANSWER_SECONDS - 0.1)
     assert link not in first.closed
     first.waits(0.2)
     assert first.closed[link] == "no answer"

@@ -12,8 +12,9 @@ from hypothesis import strategies as st
 
 from nonsuch.errors import LocalError
 from nonsuch.networks.race import serving
-from nonsuch.networks.race.ledger import MARKS_MAX, Entry, LedgerIndex, newest_marks, time_text
+from nonsuch.networks.race.ledger import Entry, key_of, time_text
 from nonsuch.networks.race.messages import (
+    MARKS_MAX,
     NAME_MAX,
     RACES_MAX,
     TRANSACTION_BYTES_MAX,
@@ -30,7 +31,8 @@ from nonsuch.networks.race.messages import (
     Told,
     Won,
 )
-from nonsuch.networks.race.serving import RaceLedger, WaitingQuestions, Watches, key_of
+from nonsuch.networks.race.places import LedgerIndex, newest_marks
+from nonsuch.networks.race.serving import RaceLedger, WaitingQuestions, Watches
 
 T = "Your transaction data"
 STARTED, ENDED = "2025-02-13 19:16:07.045130", "2025-02-13 19:16:08.000001"

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from nonsuch.errors import LocalError
-from nonsuch.networks.race import clients, facts, races
+from nonsuch.networks.race import clients, facts, places, races
 from nonsuch.networks.race.ledger import TIME_FORMAT
 from nonsuch.networks.race.messages import (
     ACCEPTED,
@@ -570,7 +570,7 @@ def test_a_journal_of_another_node_is_refused() -> None:
 
 
 def test_what_is_forgotten_never_makes_a_second_winner(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(races, "TEXTS_MAX", 3)
+    monkeypatch.setattr(places, "TEXTS_MAX", 3)
     machine = alone()
     for number in range(5):
         machine.is_fed(f"text {number}")

@@ -13,10 +13,13 @@ from hypothesis import strategies as st
 
 from fuzz.race import fuzz_one, inputs
 from nonsuch.errors import RemoteProtocolError
-from nonsuch.networks.race.ledger import JOINED_MARKS_MAX, MARK_BYTES, MARKS_MAX, Entry
+from nonsuch.networks.race.ledger import Entry
 from nonsuch.networks.race.messages import (
     ACCEPTED,
+    JOINED_MARKS_MAX,
     KEY_BYTES,
+    MARK_BYTES,
+    MARKS_MAX,
     NAME_MAX,
     TRANSACTION_BYTES_MAX,
     Claim,

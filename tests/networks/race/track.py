@@ -12,10 +12,9 @@ from collections import deque
 from datetime import UTC
 
 from nonsuch.networks.race.messages import Asked, End, Fragment, Question, Reply
-from nonsuch.networks.race.node import RaceNode
+from nonsuch.networks.race.node import RaceNode, RaceStatistics
 from nonsuch.networks.race.serving import RaceLedger
 from nonsuch.networks.race.settings import RaceSettings
-from nonsuch.networks.race.statistics import RaceStatistics
 from nonsuch.node import (
     LOCAL,
     Connected,

@@ -173,7 +173,7 @@ class Clients:
             self._refuse(client, "The transaction is empty.")
         elif len(text.encode()) > TRANSACTION_BYTES_MAX:  # It was shorter in UTF-16.
             self._refuse(client, _TOO_LONG)
-        elif self._races.ledger_read or len(self._held) >= HELD_MAX:
+        elif self._races.history.known or len(self._held) >= HELD_MAX:
             self._take(client, text)
         else:
             client.done = True
@@ -181,15 +181,17 @@ class Clients:
             self._node.at(self._node.now + HELD_SECONDS, partial(self._take_held, client), client)
 
     def _take(self, client: _Client, text: str) -> None:
-        if objection := self._races.objection():
-            self._refuse(client, objection)
-            return
-        # The transaction is on disk before its client gets the reply.
-        self._races.arrived(text)
-        self._say(client, ACCEPTED, "taken")
-        self._node.counts["accepted"] += 1
-        waiting = self._races.texts.waiting
-        self._node.emit(facts.TransactionReceived(text, client.address, waiting))
+        waiting, most = self._races.waiting.total(), self._node.settings.open_max
+        if not self._races.history.known:
+            # A race for what arrives now might be in the ledger before the node has read it.
+            self._refuse(client, "This node has not read the ledger yet. Try again soon.")
+        elif waiting >= most:
+            self._refuse(client, f"{most} transactions are already waiting. Try again later.")
+        else:
+            self._races.arrived(text)  # It is on disk before its client gets the reply.
+            self._say(client, ACCEPTED, "taken")
+            self._node.counts["accepted"] += 1
+            self._node.emit(facts.TransactionReceived(text, client.address, waiting + 1))
 
     def _refuse(self, client: _Client, reason: str) -> None:
         self._say(client, reason, reason)
@@ -216,7 +218,7 @@ class Clients:
         """Assert every invariant."""
         assert len(self._clients) <= self._node.settings.connections_max
         assert len(self._held) <= HELD_MAX
-        assert not self._held or not self._races.ledger_read, "held although the ledger was read"
+        assert not self._held or not self._races.history.known, "held after the ledger was read"
         for client in self._clients.values():
             assert client.done or self._node.planned_at(client) < math.inf, "never checked"
             assert len(client.data) <= TRANSACTION_BYTES_MAX

@@ -71,17 +71,13 @@ class KeeperLink(Link):
         self.send(hello)
 
     def accepted(self, welcome: messages.Welcome) -> None:
-        """The keeper accepts this node, perhaps with another name."""
+        """The keeper accepts this node, perhaps with another name, and answers its questions."""
         self.welcomed()
+        self._node.ledger = self.peer
+        self._node.cancel(self)
         if welcome.known_as not in ("", self._known_as):
             self._node.emit(facts.Renamed(welcome.known_as))
         self._known_as = welcome.known_as
-
-    def welcomed(self) -> None:
-        """The keeper answers this node's questions from now on."""
-        super().welcomed()
-        self._node.ledger = self.peer
-        self._node.cancel(self)
 
     def refused(self, refused: messages.Refused) -> None:
         """The keeper refuses this node, and ends the connection."""

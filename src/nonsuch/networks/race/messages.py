@@ -12,7 +12,7 @@ answer has that number too.
 
 A node identifies a ledger by its `generation` and by the number of entries it had when the node
 joined (`since`). Each question contains both, and the marks of the entries that the node has `seen`
-(see `ledger.py`). `epoch` counts how often the node had to begin again, and each answer repeats it:
+(see `places.py`). `epoch` counts how often the node had to begin again, and each answer repeats it:
 an answer with an older epoch is about races that have other numbers now.
 """
 
@@ -23,7 +23,7 @@ from typing import Annotated
 import msgspec
 from msgspec import Meta
 
-from nonsuch.networks.race.ledger import JOINED_MARKS_MAX, MARK_BYTES, MARKS_MAX, Entry
+from nonsuch.networks.race.ledger import Entry
 
 PROTOCOL = "nonsuch-race"
 VERSION = 1
@@ -36,6 +36,14 @@ TRANSACTION_BYTES_MAX = 65_536
 
 RACES_MAX = 16
 """Undecided races that one node may have entered or claimed at a keeper."""
+
+MARK_BYTES = 8
+
+MARKS_MAX = 256
+"""Entries of one text that a node remembers by their marks."""
+
+JOINED_MARKS_MAX = 32
+"""Entries from before a node joined that it remembers by their marks."""
 
 NAME_MAX = 128
 REASON_MAX = 512

@@ -16,13 +16,16 @@ also answers all questions to the ledger (`serving.py`).
 from __future__ import annotations
 
 import random
+from typing import Annotated, ClassVar
 
+import msgspec
+
+from nonsuch.networks.race import facts
 from nonsuch.networks.race.clients import Clients
 from nonsuch.networks.race.link import KEEPER, KeeperLink, State
-from nonsuch.networks.race.messages import Answer, End, Fragment, Refused, Welcome
+from nonsuch.networks.race.messages import Answer, End, Fragment, Joined, Refused, Replaced, Welcome
 from nonsuch.networks.race.races import Races
 from nonsuch.networks.race.settings import RaceSettings
-from nonsuch.networks.race.statistics import RaceStatistics
 from nonsuch.node import (
     LOCAL,
     Connected,
@@ -33,6 +36,40 @@ from nonsuch.node import (
     Started,
     Stopping,
 )
+from nonsuch.reporting import Counter, Gauge
+
+ANSWER_SECONDS = 15.0
+"""If a keeper does not answer within this time, the node connects again."""
+
+
+class RaceStatistics(msgspec.Struct, frozen=True):
+    """The state of a node. Counts begin with its start."""
+
+    metrics_prefix: ClassVar = "nonsuch_race"
+
+    name: str
+    seconds: float
+    """Time since the start."""
+
+    waiting: Annotated[int, Gauge("Races waiting or running")]
+    searching: Annotated[int, Gauge("Races being searched")]
+    claims: Annotated[int, Gauge("Races that wait for the ledger's decision")]
+    accepted: Annotated[int, Counter("Transactions accepted")]
+    refused: Annotated[int, Counter("Transactions refused")]
+    won: Annotated[int, Counter("Races won")]
+    lost: Annotated[int, Counter("Races lost although the nonce was found")]
+    stopped: Annotated[int, Counter("Races stopped because another node won")]
+    replaced: Annotated[int, Counter("How often the ledger was replaced by another")]
+    connections: Annotated[int, Gauge("Clients connected")]
+    texts: int
+    """Texts whose races are counted."""
+
+    hashes: int
+    """Hashes of all searches that have found their nonce."""
+
+    rate: Annotated[float, Gauge("Hashes a second of one search")]
+    reached: bool
+    """Whether the node is connected to the ledger."""
 
 
 class RaceNode(State):
@@ -46,9 +83,9 @@ class RaceNode(State):
     ) -> None:
         super().__init__(settings, rng, origin_seconds)
         self._link = KeeperLink(self)
-        self.races = Races(self, self._link)
+        self.races = Races(self)
         self._clients = Clients(self, self.races)
-        self._began = 0.0
+        self._began = self._reached_at = 0.0
 
     @property
     def failure(self) -> str | None:
@@ -61,7 +98,7 @@ class RaceNode(State):
         self.races.restore(event.records)
         self._link.start()
         if self.ledger is not None:
-            self.races.reached()
+            self._reached()
 
     def on_stopping(self, event: Stopping) -> None:
         """Stop all searches."""
@@ -69,8 +106,14 @@ class RaceNode(State):
         self.end()
 
     def settle(self) -> None:
-        """Begin searches and send claims."""
+        """Begin searches and send claims. A keeper must answer the first open question in time."""
         self.races.settle()
+        if self.ledger in (None, LOCAL):
+            return
+        if times := self.races.sent_at.values() if self.races.history.known else [self._reached_at]:
+            self._link.expect(min(times) + ANSWER_SECONDS - self.now, "no answer")
+        else:
+            self.cancel(self._link)
 
     def on_searched(self, event: Searched) -> None:
         """Claim a race."""
@@ -98,7 +141,9 @@ class RaceNode(State):
     def on_received(self, event: Received) -> None:
         """Take a message of the keeper or of a client."""
         message = event.message
-        if event.peer == self.ledger:
+        if event.peer == self._link.peer and isinstance(message, Refused):
+            self._link.refused(message)
+        elif event.peer == self.ledger:
             self._from_ledger(message)
         elif event.peer == self._link.peer:
             self._before_welcome(message)
@@ -112,21 +157,34 @@ class RaceNode(State):
         if self.ledger == LOCAL:
             self._from_ledger(message)
 
+    def _reached(self) -> None:
+        """The ledger can be asked. A new node first joins it."""
+        self._reached_at = self.now
+        if self.races.history.known:
+            self.races.ask_again()
+        else:
+            self.ask(self.races.history.join())
+
     def _from_ledger(self, message: object) -> None:
-        if isinstance(message, Answer):
-            self._link.settled()
-            self.races.answered(message)
-            if self.races.ledger_read:
-                self._clients.ledger_read()
-        elif isinstance(message, Refused):
-            self._link.refused(message)
+        if not isinstance(message, Answer):
+            return
+        self._link.settled()
+        if not self.races.history.take(message):
+            return
+        if isinstance(message, Joined):
+            self.emit(facts.LedgerJoined(message.entries))
+            self._clients.ledger_read()
+        elif isinstance(message, Replaced):
+            self.counts["replaced"] += 1
+            self.emit(facts.LedgerReplaced(self.races.waiting.total()))
+            self.races.ask_again(is_new_ledger=True)
+        else:
+            self.races.decided(message)
 
     def _before_welcome(self, message: object) -> None:
         if isinstance(message, Welcome):
             self._link.accepted(message)
-            self.races.reached()
-        elif isinstance(message, Refused):
-            self._link.refused(message)
+            self._reached()
         else:
             self._link.close(f"unexpected message before a welcome: {type(message).__name__}")
 
@@ -138,9 +196,9 @@ class RaceNode(State):
         return RaceStatistics(
             name=self.settings.name,
             seconds=now - self._began,
-            waiting=races.texts.waiting,
-            searching=len(races.texts.searches),
-            claims=len(races.texts.claims),
+            waiting=races.waiting.total(),
+            searching=len(races.searches),
+            claims=len(races.claims),
             accepted=counts["accepted"],
             refused=counts["refused"],
             won=counts["won"],
@@ -148,9 +206,9 @@ class RaceNode(State):
             stopped=counts["stopped"],
             replaced=counts["replaced"],
             connections=len(self._clients),
-            texts=len(races.texts),
+            texts=len(races.history),
             hashes=races.hashes,
-            rate=races.rate,
+            rate=races.hashes / races.seconds if races.seconds else 0.0,
             reached=self.ledger is not None,
         )
 

@@ -1,6 +1,6 @@
 """A ledger as one process serves it: the waiting questions, the watched races, and the answers.
 
-`RaceLedger` makes every decision. The process that has the file open does everything that blocks:
+`RaceLedger` applies the rule of `ledger.py`. The process with the open file does all that blocks:
 
     ledger.begin(QUESTIONS_MAX)
     lock the file; append ledger.serve(the entries in the file), durably; unlock
@@ -14,28 +14,24 @@ without questions tells them.
 
 from __future__ import annotations
 
-import hashlib
 from collections.abc import Mapping, Sequence
 from itertools import islice
-from typing import NamedTuple
 
 import msgspec
 
 from nonsuch.networks.race import messages
-from nonsuch.networks.race.ledger import LedgerIndex
+from nonsuch.networks.race.ledger import key_of
 from nonsuch.networks.race.messages import Answer, Asked, Claim, Enter, Leave, Question, Told
+from nonsuch.networks.race.places import LedgerIndex
 from nonsuch.node import LOCAL
+
+Answers = list[Answer | Told]
 
 QUESTIONS_BYTES_MAX = 2**26
 """Most bytes that a keeper's waiting questions may take: a thousand of the longest texts."""
 
 QUESTION_BYTES = 2**12
 """What a question counts in addition to its text: more than its marks and its other fields need."""
-
-
-def key_of(text: str) -> bytes:
-    """The key of a text, for messages and records without the text itself: its SHA-256."""
-    return hashlib.sha256(text.encode(errors="surrogatepass")).digest()
 
 
 class RaceLedger:
@@ -47,7 +43,7 @@ class RaceLedger:
         self._index = LedgerIndex()
         self._serving: list[Question | Asked] | None = None
         self._has_failed = False
-        self._answers: list[Answer | Told] = []
+        self._answers: Answers = []
 
     @property
     def questions(self) -> int:
@@ -77,25 +73,15 @@ class RaceLedger:
         assert self._serving is not None, "no turn has begun"
         is_news = self._index.update(entries) or self._has_failed
         self._answers = self._next_watches.look(self._index) if is_news else []
-        added = []
         for question in self._serving:
-            served = self._next_watches.handle(question, self._index)
-            added += served.entries
-            self._answers += served.answers
-        return added
+            self._answers += self._next_watches.handle(question, self._index)
+        return [dict(entry) for entry in self._index.entries[len(entries) :]]
 
-    def finish(self) -> list[Answer | Told]:
+    def finish(self) -> Answers:
         """End a turn after its entries are on disk. Returns the answers, which are now true."""
         self._watches, self._serving = self._next_watches, None
         self._questions.served()
         return self._answers
-
-
-class Served(NamedTuple):
-    """Entries to append to the file, and the answers to give after that."""
-
-    entries: list[dict[str, object]]
-    answers: list[Answer | Told]
 
 
 class Watches:
@@ -122,21 +108,19 @@ class Watches:
         watches._races = self._races.copy()  # The races of a node are replaced, never changed.
         return watches
 
-    def look(self, index: LedgerIndex) -> list[Answer | Told]:
+    def look(self, index: LedgerIndex) -> Answers:
         """The file has changed: the answers for the nodes that watch."""
-        answers: list[Answer | Told] = []
+        answers: Answers = []
         for connection, races in list(self._races.items()):
             for enter in races.values():
                 # An earlier answer in this loop may have ended the node's watches.
                 if (enter.text, enter.number) in self._races.get(connection, ()):
-                    answers += self._answer(connection, enter, index).answers
+                    answers += self._answer(connection, enter, index)
         return answers
 
-    def handle(self, request: Question | Asked, index: LedgerIndex) -> Served:
+    def handle(self, request: Question | Asked, index: LedgerIndex) -> Answers:
         """Serve a question of this node, or one that a keeper passes on (`Asked`)."""
-        connection, question = LOCAL, request
-        if isinstance(request, Asked):
-            connection, question = request.connection, request.question
+        connection, question = asker_of(request)
         match question:
             case messages.Join(epoch=epoch):
                 joined = messages.Joined(epoch, index.generation, len(index), index.last_marks())
@@ -145,31 +129,24 @@ class Watches:
                 return self._answer(connection, question, index)
             case _:
                 self._races.pop(connection, None)
-                return Served([], [])
+                return []
 
-    def _answer(self, connection: int, question: Enter | Claim, index: LedgerIndex) -> Served:
-        """Decide a race, or turn a claim into an entry. No other function does that."""
+    def _answer(self, connection: int, question: Enter | Claim, index: LedgerIndex) -> Answers:
+        """Answer with the result of a race, or watch the race until it has one."""
         if not index.is_known(question.generation, question.since):
             return self._replaced(connection, question, index)
-        text, number = question.text, question.number
+        text, number, length = question.text, question.number, len(index)
         place = index.place(text, number, question.since, question.seen)
-        if index.count(text) >= place:
-            self._forget(connection, text, number)
-            return _told(connection, _decided(question, index, place))
-        if isinstance(question, Claim):
-            self._forget(connection, text, number)
-            return self._write(connection, question, index)
-        self._watch(connection, question)
-        return Served([], [])
+        entry = index.decide(text, place, question.entry if isinstance(question, Claim) else None)
+        if entry is None:
+            assert isinstance(question, Enter)
+            self._watch(connection, question)
+            return []
+        self._forget(connection, text, number)
+        answers = _told(connection, _decided(question, index, entry, place))
+        return answers + self.look(index) if len(index) > length else answers
 
-    def _write(self, connection: int, claim: Claim, index: LedgerIndex) -> Served:
-        """The claim is the first: add its entry, and tell all other nodes in this race."""
-        entry = claim.entry.plain()
-        index.append(entry)
-        won = _decided(claim, index, index.count(claim.text))
-        return Served([entry], [*_told(connection, won).answers, *self.look(index)])
-
-    def _replaced(self, connection: int, question: Enter | Claim, index: LedgerIndex) -> Served:
+    def _replaced(self, connection: int, question: Enter | Claim, index: LedgerIndex) -> Answers:
         """Tell a node that the ledger was replaced. The races that it watches have new numbers."""
         for enter in self._races.get(connection, {}).values():
             if enter.epoch <= question.epoch:
@@ -186,13 +163,22 @@ class Watches:
             self._races[connection] = left
 
 
-def _told(connection: int, answer: Answer) -> Served:
-    return Served([], [answer if connection == LOCAL else Told(connection, answer)])
+def asker_of(request: Question | Asked) -> tuple[int, Question]:
+    """The connection of the node that asks, and its question."""
+    if isinstance(request, Asked):
+        return request.connection, request.question
+    return LOCAL, request
 
 
-def _decided(question: Enter | Claim, index: LedgerIndex, place: int) -> Answer:
+def _told(connection: int, answer: Answer) -> Answers:
+    return [answer if connection == LOCAL else Told(connection, answer)]
+
+
+def _decided(
+    question: Enter | Claim, index: LedgerIndex, entry: Mapping[str, object], place: int
+) -> Answer:
     """The result of a race that ended with the entry at this place: won if it is this claim's."""
-    entry, mark = index.winner(question.text, place), index.mark(question.text, place)
+    mark = index.mark(question.text, place)
     race = question.epoch, index.generation, question.number, key_of(question.text)
     if isinstance(question, Claim) and question.entry.is_same(entry):
         return messages.Won(*race, mark)
@@ -258,11 +244,9 @@ class WaitingQuestions:
         """Keep this `Leave` if the node may watch a race, so at most once for each such node."""
         node = leave.connection
         for number, each in list(self._questions.items()):
-            match each:
-                case Asked(connection=leave.connection, question=Enter() | messages.Join()):
-                    self._drop(number)
-                case _:
-                    pass
+            asker, question = asker_of(each)
+            if asker == node and isinstance(question, Enter | messages.Join):
+                self._drop(number)
         serving = (each.connection for each in self._serving.values() if isinstance(each, Asked))
         if watches.knows(node) or node in serving:
             self._keep(leave)

@@ -15,9 +15,10 @@ from nonsuch import LocalError
 from nonsuch.cli import options
 from nonsuch.cli.options import argument, option
 from nonsuch.cli.terminal import errors, output, printable
-from nonsuch.networks.race.ledger import LedgerIndex, has_own_hash
+from nonsuch.networks.race.ledger import has_own_hash
 from nonsuch.networks.race.ledgers import open_ledger
 from nonsuch.networks.race.ledgers.entries import Entry
+from nonsuch.networks.race.places import LedgerIndex
 from nonsuch.text.drawing import SUFFIXES, check_file, write_file
 from nonsuch.text.figures import check_library, file_of, new_figure
 from nonsuch.text.rows import aligned

@@ -165,7 +165,7 @@ def node(
     log = fact_logger(json=True) if json else _line_logger(name)
     core = RaceNode(settings, new_rng(), origin_seconds())
     page = Page("race", name, "race", f"Race node {name}", host, token, json=json)
-    start = _Start(log, name, lambda: keeper is not None or core.races.ledger_read)
+    start = _Start(log, name, lambda: keeper is not None or bool(core.races.history.known))
     jobs: list[Job] = [tell_time, serve_metrics(metrics, core.statistics, log)]
     local = None
     if keeper is None:

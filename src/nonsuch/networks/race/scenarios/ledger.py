@@ -10,9 +10,10 @@ from collections.abc import Callable, Sequence
 from functools import partial
 
 from nonsuch.networks.race import messages
-from nonsuch.networks.race.ledger import LedgerIndex
-from nonsuch.networks.race.messages import Answer, Asked, Enter, Leave, Question, Told
-from nonsuch.networks.race.serving import RaceLedger, Watches, key_of
+from nonsuch.networks.race.ledger import key_of
+from nonsuch.networks.race.messages import Asked, Enter, Leave, Question, Told
+from nonsuch.networks.race.places import LedgerIndex
+from nonsuch.networks.race.serving import Answers, RaceLedger, Watches, asker_of
 from nonsuch.node import LOCAL, Core, Received
 from nonsuch.scenarios.base import Broken
 from nonsuch.sim.world import World
@@ -65,14 +66,9 @@ class _Watched:
         self._open: dict[tuple[int, bytes, int], Enter] = {}
         self._index = LedgerIndex()
 
-    def served(
-        self, questions: Sequence[Question | Asked], answers: Sequence[Answer | Told]
-    ) -> None:
+    def served(self, questions: Sequence[Question | Asked], answers: Answers) -> None:
         """These questions are answered, or wait for an answer."""
-        for request in questions:
-            node, question = LOCAL, request
-            if isinstance(request, Asked):
-                node, question = request.connection, request.question
+        for node, question in map(asker_of, questions):
             if isinstance(question, Enter):
                 self._open[node, key_of(question.text), question.number] = question
             elif isinstance(question, Leave):
@@ -97,7 +93,7 @@ class _Watched:
         """One that is decided, and whose node was not told."""
         self._index.update(entries)
         enters = self._open.values()
-        return next((each for each in enters if Watches().handle(each, self._index).answers), None)
+        return next((each for each in enters if Watches().handle(each, self._index)), None)
 
 
 class Owner:

@@ -27,17 +27,16 @@ from functools import partial
 
 from nonsuch.networks.race import facts
 from nonsuch.networks.race.keeper import Keeper
-from nonsuch.networks.race.ledger import Entry
+from nonsuch.networks.race.ledger import Entry, key_of
 from nonsuch.networks.race.link import KEEPER
 from nonsuch.networks.race.messages import End, Fragment
 from nonsuch.networks.race.node import RaceNode
+from nonsuch.networks.race.places import Past
 from nonsuch.networks.race.plan import PLAN
 from nonsuch.networks.race.scenarios.cheats import CHEATS, Cheat, solved
 from nonsuch.networks.race.scenarios.client import Client
 from nonsuch.networks.race.scenarios.ledger import LedgerFile
-from nonsuch.networks.race.serving import key_of
 from nonsuch.networks.race.settings import KeeperSettings, RaceSettings
-from nonsuch.networks.race.texts import Past
 from nonsuch.node import Core
 from nonsuch.scenarios.base import BaseStory, Broken, Scenario, some_clock
 from nonsuch.scenarios.plans import ORIGIN_SECONDS
@@ -243,7 +242,7 @@ class Play(Scenario[Story]):
         return {name: self._core(name).statistics(0.0) for name in NODES}
 
     def _all_done(self) -> bool:
-        return all(self._core(name).races.texts.waiting == 0 for name in NODES)
+        return not any(self._core(name).races.waiting for name in NODES)
 
     def _arrivals(self) -> Counter[tuple[str, str]]:
         """How often each node has said that it received each text."""
@@ -287,7 +286,7 @@ class Play(Scenario[Story]):
         A node may have taken one more: it crashed behind the disk and before the reply.
         """
         wins = self._entered(text) - self._olds(text)
-        pasts = (self._core(name).races.texts.past for name in NODES)
+        pasts = (self._core(name).races.history.closed for name in NODES)
         finished = [past.get(key_of(text), Past()).finished for past in pasts]
         stands = f"{text[:40]!r}: taken {arrived}, finished {finished}, {wins} won"
         if self._by_hand:
