@@ -69,7 +69,8 @@ class Connection:
         """Write a part of the body, as a chunk if possible (RFC 9112, section 7.1)."""
         if self.has_chunks:
             message = b"%x\r\n%b\r\n" % (len(message), message)
-        self._transport.write(message)
+        if not self._transport.is_closing():  # uvloop would raise, if the client has just left.
+            self._transport.write(message)
 
 
 class _Connections(ServerState):
