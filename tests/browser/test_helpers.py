@@ -8,6 +8,7 @@ import pytest
 from playwright.sync_api import Page
 
 from tests.browser.conftest import Visit
+from tests.rates import RATES
 
 
 @pytest.fixture
@@ -34,8 +35,7 @@ READ: Mapping[str, object] = {
     "short(999)": "999",
     "short(12345678)": "12.3 M",
     "short(999999)": "1.00 M",
-    "rate(0)": "0 H/s",
-    "rate(2.5e9)": "2.50 GH/s",
+    **{f"rate({rate})": text for rate, text in RATES.items()},
     "rate(null)": "–",
     "percent(0.0643)": "6.4 %",
     "wholeOf('1e7')": 10_000_000,

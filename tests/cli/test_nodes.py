@@ -73,7 +73,7 @@ def test_a_coordinator_shows_its_chain_and_some_of_its_agents() -> None:
     title, _heading, *agents, more, caption = map(str.split, written.splitlines())
     assert " ".join(title) == "height 1,499 · 13 agents · about 30.5 MH/s · 1 stale answer"
     assert (
-        agents == [["127.0.0.1:4000", "1,234", "1", "0", "2.3", "MH/s", "1", "min", "1", "s"]] * 12
+        agents == [["127.0.0.1:4000", "1,234", "1", "0", "2.35", "MH/s", "1", "min", "1", "s"]] * 12
     )
     assert " ".join(more) == "and 1 more"
     assert " ".join(caption) == "last block 0123456789abcdef… by 127.0.0.1:4000, after 1.500 s"
@@ -90,7 +90,7 @@ def test_a_coordinator_shows_its_chain_and_some_of_its_agents() -> None:
         (
             "127.0.0.1:3333",
             0.5,
-            "2.0 kH/s · 1,000 accepted · 3 refused · difficulty 0.5 · best 12,345",
+            "2.00 kH/s · 1,000 accepted · 3 refused · difficulty 0.5 · best 12,345",
         ),
     ],
 )

@@ -44,6 +44,7 @@ from nonsuch.text import words
 from nonsuch.text.bars import command_bar
 from nonsuch.text.rows import aligned
 from nonsuch.text.streams import Stream
+from tests.rates import RATES
 
 if TYPE_CHECKING:
     from tests.cli.conftest import Run
@@ -227,9 +228,8 @@ def test_a_duration_has_no_sixty_seconds(seconds: float, text: str) -> None:
     assert words.format_duration(seconds) == text
 
 
-def test_a_slow_rate_is_not_rounded_to_nothing() -> None:
-    shown = [words.format_rate(rate) for rate in (20.4, 9.97, 2.46, 0.346, 0.02, 1e-9)]
-    assert shown == ["20 H/s", "10 H/s", "2.5 H/s", "0.35 H/s", "0.02 H/s", "0 H/s"]
+def test_rates_read_as_on_the_page() -> None:
+    assert {rate: words.format_rate(rate) for rate in RATES} == RATES
 
 
 def test_a_narrow_terminal_shows_what_matters_first(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -1,6 +1,6 @@
 """Numbers as people read them: with a noun, a unit, or commas between thousands."""
 
-_RATE_UNITS = ((1e9, "GH/s"), (1e6, "MH/s"), (1e3, "kH/s"))
+_PREFIXES = ("", "k", "M", "G", "T", "P", "E")
 
 
 def plural(count: int, noun: str) -> str:
@@ -9,13 +9,16 @@ def plural(count: int, noun: str) -> str:
 
 
 def format_rate(hashes_per_second: float) -> str:
-    """A hash rate with its unit: `53.1 MH/s`, `20 H/s`, `0.35 H/s`."""
-    for size, unit in _RATE_UNITS:
-        if hashes_per_second >= size:
-            return f"{hashes_per_second / size:.1f} {unit}"
-    if hashes_per_second < 10:
-        return f"{round(hashes_per_second, 2):.2g} H/s"
-    return f"{hashes_per_second:.0f} H/s"
+    """A hash rate with three digits and its unit: `53.1 MH/s`, `1.20 TH/s`, `20 H/s`.
+
+    The page shows these texts beside its own, so `web/page/format.js` has the same rule.
+    """
+    value, step = hashes_per_second, 0
+    while value >= 999.5 and step < len(_PREFIXES) - 1:
+        value, step = value / 1000, step + 1
+    is_whole = step == 0 and value % 1 == 0
+    decimals = 0 if is_whole or value >= 99.95 else 1 if value >= 9.995 else 2
+    return f"{value:.{decimals}f} {_PREFIXES[step]}H/s"
 
 
 def format_count(count: int) -> str:
