@@ -224,18 +224,12 @@ async def test_another_picture_is_a_reset(feed: Feed) -> None:
 
 
 async def test_a_recording_hears_everything(feed: Feed) -> None:
-    class Heard:
-        def __init__(self) -> None:
-            self.all: list[Observation] = []
-
-        def add(self, observation: Observation) -> None:
-            self.all.append(observation)
-
-    feed.listener = heard = Heard()
+    heard: list[Observation] = []
+    feed.listener = heard.append
     some = [asked(number) for number in range(5)]
     for observation in some:
         feed.observe(observation)
-    assert heard.all == some
+    assert heard == some
     feed.close()
 
 

@@ -1,17 +1,15 @@
-"""What all fleets share: the state of each node, actions on nodes, and recordings.
+"""What all fleets share: the state of each node, and actions on nodes.
 
 Each action is checked against the known state, carried out by the fleet's own `_do_…` method, and
 reported. Actions run one at a time, in the order in which they were requested.
 
 All observations, of nodes and of the fleet itself, go through `observe`: to the feed and its
-picture, to other listeners, and to a recording if there is one. A recording that begins later
-starts with the state of all nodes, so that a replay is complete.
+picture, and to other listeners. `recordings.py` records what the feed gets.
 """
 
 from __future__ import annotations
 
 import asyncio
-import time
 from abc import ABC, abstractmethod
 from collections.abc import Awaitable, Callable, Iterator
 from contextlib import contextmanager
@@ -23,6 +21,7 @@ import msgspec
 from nonsuch.errors import LocalError
 from nonsuch.fleets.message_counts import REPORT_SECONDS, Passed
 from nonsuch.fleets.payments import SENDER, Payment
+from nonsuch.fleets.recordings import Recordings
 from nonsuch.scenarios.plans import Member, Members, Plan
 from nonsuch.text.words import plural
 from nonsuch.web import fleet
@@ -34,7 +33,6 @@ from nonsuch.web.rows import About
 
 if TYPE_CHECKING:
     from nonsuch.web.mining import Mining
-    from nonsuch.web.recording import Recorder
 
 NAMES_SHOWN = 12
 
@@ -88,12 +86,11 @@ class Controlled(Fleet, ABC):
         if about.virtual:
             self.kind = self.kind.replace("a ", "a simulated ", 1)
         self.feed = Feed(Picture(about), clock=clock)
-        self.recordings: list[Path] = []
+        self.recordings = Recordings(
+            self.feed, folder, self._present, self.tell, lambda on: self._describe(recording=on)
+        )
         self._clock = clock
-        self._folder = folder
         self._hear = hear
-        self._recorder: Recorder | None = None
-        self._closing: asyncio.Future[None] | None = None
         self._acting = asyncio.Lock()
         self._coming = coming
         self._passed = passed
@@ -392,46 +389,15 @@ class Controlled(Fleet, ABC):
         if self._living(name) == "frozen":
             raise LocalError(f"{name} is frozen: thaw it first")
 
-    # Recordings.
-
     async def record(self, *, on: bool) -> str:
         """See `Fleet`."""
-        if on:
-            now = time.strftime("%Y-%m-%d-%H%M%S")
-            self.record_to(self._folder / f"nonsuch-{self._about.network}-{now}.recording")
-            return f"Everything is recorded from now on, to {self.recordings[-1]}."
-        if self._recorder is None:
-            raise LocalError("nothing is being recorded")
-        return await self._end_recording()
+        return self.recordings.begin() if on else await self.recordings.end()
 
-    def record_to(self, path: Path) -> None:
-        """Record to this file from now on. Raises `LocalError` if that is impossible."""
-        from nonsuch.web.recording import Recorder  # A browser's tab starts sooner without it.
+    def recording(self) -> Path | None:
+        """See `Fleet`."""
+        return self.recordings.paths[-1] if self.recordings.paths else None
 
-        if self._recorder is not None:
-            raise LocalError(f"a recording to {self._recorder.path} is running already")
-        about = self._about
-        recorder = Recorder(
-            path.absolute(),
-            about.network,
-            about.title,
-            self._clock(),
-            virtual=about.virtual,
-            failed=self._recording_failed,
-        )
-        for fact in self._present():
-            recorder.add(observed_fact(fact, "", self._clock()))
-        self._recorder = self.feed.listener = recorder
-        self.recordings.append(recorder.path)
-        self._describe(recording=True)
-
-    def _recording_failed(self, text: str) -> None:
-        """Stop a recording that cannot be written, and say so."""
-        if self._recorder is not None:  # Otherwise it is being closed.
-            self._closing = asyncio.ensure_future(self._recorder.close())
-        self._recorder = self.feed.listener = None
-        self.tell(fleet.Asked(f"{text[:1].upper()}{text[1:]}. What was written can be read."))
-        self._describe(recording=False)
+    # Reports.
 
     def _present(self) -> Iterator[object]:
         """Facts that describe the present state of each node."""
@@ -447,22 +413,11 @@ class Controlled(Fleet, ABC):
         if self._loss:
             yield fleet.LossSet(self._loss)
 
-    async def _end_recording(self) -> str:
-        recorder, self._recorder, self.feed.listener = self._recorder, None, None
-        assert recorder is not None
-        await recorder.close()
-        self._describe(recording=False)
-        return f"{recorder.observations:,} observations were recorded to {recorder.path}."
-
-    def recording(self) -> Path | None:
-        """See `Fleet`."""
-        return self.recordings[-1] if self.recordings else None
-
     async def _report_passed(self) -> None:
         """Report the messages between nodes from now on, while they are shown or recorded."""
         while True:
             fact = self._passed.report(self._clock())
-            if fact is not None and fact.seconds > 0 and (self.feed.clients or self._recorder):
+            if fact is not None and fact.seconds > 0 and (self.feed.clients or self.feed.listener):
                 self.tell(fact)
             await asyncio.sleep(REPORT_SECONDS)
 
@@ -474,10 +429,7 @@ class Controlled(Fleet, ABC):
     async def close(self) -> None:
         """End all nodes, and write the recording to disk."""
         self._over = True
-        if self._recorder is not None:
-            await self._end_recording()
-        if self._closing is not None:
-            await self._closing
+        await self.recordings.close()
 
 
 def _started(member: Member, *, lies: bool, again: bool = False) -> fleet.ProcessStarted:

@@ -60,13 +60,6 @@ class _Message(msgspec.Struct, frozen=True, omit_defaults=True):
     drop: Mapping[str, list[str]] = {}
 
 
-class Listener(Protocol):
-    """A listener that gets every observation, such as a recording."""
-
-    def add(self, observation: Observation) -> None:
-        """Take one observation. They come in their order."""
-
-
 class Writable(Protocol):
     """A connection to write messages to."""
 
@@ -148,7 +141,8 @@ class Feed:
 
     `clock` gives the time for patches; without it, that is the time of the latest observation.
     `watched` is set when the first client asks for the picture. If a feed has a `public` one,
-    readers without the token get only that.
+    readers without the token get only that. A `listener`, such as a recording, gets all
+    observations in their order.
     """
 
     def __init__(
@@ -160,7 +154,7 @@ class Feed:
     ) -> None:
         self.picture = picture
         self.watched = asyncio.Event()
-        self.listener: Listener | None = None
+        self.listener: Callable[[Observation], None] | None = None
         self.public: Feed | None = None
         self.dropped = 0
         self._clock = clock
@@ -189,7 +183,7 @@ class Feed:
     def observe(self, observation: Observation) -> None:
         """Add an observation to the picture."""
         if self.listener is not None:
-            self.listener.add(observation)
+            self.listener(observation)
         self.picture.fold(observation)
         self._changed()
 

@@ -311,7 +311,7 @@ async def _watch(
 
     try:
         if record is not None:
-            fleet.record_to(record)
+            fleet.recordings.begin(record)
         say(fleet.about().title)
         await fleet.start(open_dashboard)  # This can take seconds.
         _tell_nodes(fleet, say)
@@ -322,7 +322,7 @@ async def _watch(
     finally:
         closing = [fleet.close()] + ([] if served is None else [served.close()])
         await asyncio.gather(*closing)
-        for path in fleet.recordings:
+        for path in fleet.recordings.paths:
             say(f"recorded   {path}: {program()} replay {quoting.quote(str(path))}")
 
 
