@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import secrets
 import socket
 from collections.abc import Callable, Iterator
@@ -14,7 +15,7 @@ import msgspec
 from nonsuch import registry
 from nonsuch.cli import options
 from nonsuch.cli.access import parse_address
-from nonsuch.cli.joining import address_remarks
+from nonsuch.cli.joining import address_remarks, opened
 from nonsuch.cli.logs import add_nonce_text
 from nonsuch.cli.options import flag, option
 from nonsuch.cli.parameters import running
@@ -27,8 +28,8 @@ from nonsuch.web.listener import listen
 if TYPE_CHECKING:
     from nonsuch.web.feed import Feed
     from nonsuch.web.fleet import Fleet
+    from nonsuch.web.linking import Invitation
     from nonsuch.web.mining import Mining
-    from nonsuch.web.mining.invitation import Invitation
     from nonsuch.web.observations import Observation
     from nonsuch.web.server import Serving
 
@@ -48,6 +49,12 @@ HEADLESS_USELESS = dict.fromkeys(
 
 TOKEN_BYTES = 8
 """Random bytes of a new token. Guessing it would take longer than any run of a command."""
+
+SUMMARY_SECONDS_FIRST = 4.0
+"""When the first summary comes: people wait some five seconds before they suspect a fault."""
+
+SUMMARY_SECONDS_MAX = 60.0
+"""The pause between summaries doubles up to this."""
 
 
 def new_token(host: str) -> str:
@@ -82,21 +89,41 @@ def observed(
             print_json(encoder.encode(observation).decode())
 
         return print_line
-    from nonsuch.cli.summaries import Summaries
-    from nonsuch.web.picture import Picture
-    from nonsuch.web.rows import About
+    return _Lines(network, block_seconds).hear
 
-    picture = Picture(About(network, block_seconds=block_seconds))
-    summaries = Summaries(picture, lambda text: output.print(printable(text)))
 
-    def print_told(observation: Observation) -> None:
-        picture.fold(observation)
-        lines = picture.board.sentences.lines
+class _Lines:
+    """Prints a sentence for each event, and from time to time a summary if it has changed.
+
+    Sentences about events say nothing while all goes well: a chain grows without one. So a summary
+    comes a few seconds after the start, and later less and less often.
+    """
+
+    def __init__(self, network: str, block_seconds: float) -> None:
+        from nonsuch.web.picture import Picture
+        from nonsuch.web.rows import About
+
+        self._picture = Picture(About(network, block_seconds=block_seconds))
+        self._pause = SUMMARY_SECONDS_FIRST
+        self._last = ""
+        self._timer: asyncio.TimerHandle | None = None
+
+    def hear(self, observation: Observation) -> None:
+        self._picture.fold(observation)
+        lines = self._picture.board.sentences.lines
         while lines:
             output.print(printable(lines.popleft()))
-        summaries.wake()
+        if self._timer is None:
+            self._timer = asyncio.get_running_loop().call_later(self._pause, self._summarise)
 
-    return print_told
+    def _summarise(self) -> None:
+        self._timer = None
+        self._pause = min(2 * self._pause, SUMMARY_SECONDS_MAX)
+        self._picture.take()  # Its changes have no reader, and would take more and more memory.
+        text = self._picture.part.summary()
+        if text != self._last:
+            self._last = text
+            output.print(printable(text))
 
 
 class Dashboards:
@@ -185,8 +212,7 @@ class Dashboards:
 
     def _invitation(self, served: Serving, page: str) -> Invitation:
         """The invitation to the page of this name."""
-        from nonsuch.cli.joining import opened
-        from nonsuch.web.mining.invitation import link_to
+        from nonsuch.web.linking import link_to
 
         context = running.get(None)
         if not is_loopback(self._access.host) or self._access.names or context is None:

@@ -1,13 +1,14 @@
-"""A node's statistics for Prometheus, over HTTP.
+"""Metrics for Prometheus: the statistics of a node, and the numbers of a dashboard's picture.
 
-The server runs in the event loop of the node, because only there its core may be used.
+A node's server runs in the event loop of the node, because only there its core may be used.
 """
 
 from __future__ import annotations
 
+import collections
 from collections.abc import Callable, Iterator, Mapping
 from http import HTTPStatus
-from typing import get_type_hints
+from typing import TYPE_CHECKING, Annotated, ClassVar, get_type_hints
 
 import msgspec
 import prometheus_client
@@ -23,6 +24,9 @@ from nonsuch.errors import LocalError
 from nonsuch.live.httpserver import HttpServer
 from nonsuch.reporting import Counter, Gauge, Measured
 from nonsuch.text.encodings import escape_controls
+
+if TYPE_CHECKING:
+    from nonsuch.web.feed import Feed
 
 Labels = str | tuple[str, ...]
 
@@ -68,6 +72,15 @@ def _shown(labels: Labels) -> tuple[str, ...]:
     return tuple(map(escape_controls, [labels] if isinstance(labels, str) else labels))
 
 
+def _registry(statistics: Callable[[], Measured]) -> prometheus_client.CollectorRegistry:
+    registry = prometheus_client.CollectorRegistry()
+    registry.register(Statistics(statistics))
+    return registry
+
+
+# A node.
+
+
 def _with_report(metrics: ASGIApp, report: Report) -> ASGIApp:
     # Starlette calls it in the event loop because it is `async`. Only there the core may be read.
     async def answer(request: Request) -> Response:
@@ -88,9 +101,53 @@ async def served(
 
     With `report`, the server also has JSON at `REPORT_PATH`.
     """
-    registry = prometheus_client.CollectorRegistry()
-    registry.register(Statistics(statistics))
-    app = prometheus_client.make_asgi_app(registry)
+    app = prometheus_client.make_asgi_app(_registry(statistics))
     server = HttpServer(app if report is None else _with_report(app, report))
     await server.listen(host, port)
     return server
+
+
+# A dashboard.
+
+_EACH = ("node",)
+
+
+class _Counts(msgspec.Struct, frozen=True):
+    """The numbers of a picture, and of the feed that shows it."""
+
+    metrics_prefix: ClassVar = "nonsuch"
+
+    dashboard_clients: Annotated[int, Gauge("Streams")]
+    dashboard_clients_dropped: Annotated[
+        int, Counter("Streams ended because the client was too slow")
+    ]
+    observations_unreadable: Annotated[int, Counter("Facts with invalid values")]
+    facts: Annotated[Mapping[str, int], Counter("Facts observed", ("fact",))]
+    nodes: Annotated[Mapping[tuple[str, str], int], Gauge("Nodes, by state", ("role", "state"))]
+    node_rate: Annotated[Mapping[str, float], Gauge("Hashes a second", _EACH)]
+    node_height: Annotated[Mapping[str, int], Gauge("Height of the tip", _EACH)]
+    node_mined: Annotated[Mapping[str, int], Gauge("Blocks found", _EACH)]
+    node_kept: Annotated[Mapping[str, int], Gauge("Blocks found that are on the best chain", _EACH)]
+    rows: Annotated[Mapping[str, int], Gauge("Rows of each table", ("table",))]
+
+
+def _counted(feed: Feed) -> _Counts:
+    picture = feed.picture
+    nodes = picture.board.nodes.rows
+    return _Counts(
+        dashboard_clients=feed.clients,
+        dashboard_clients_dropped=feed.dropped,
+        observations_unreadable=picture.unreadable,
+        facts=picture.facts,
+        nodes=collections.Counter((row.role, row.state) for row in nodes.values()),
+        node_rate={name: row.rate for name, row in nodes.items() if row.rate is not None},
+        node_height={name: row.height for name, row in nodes.items() if row.height is not None},
+        node_mined={name: row.mined for name, row in nodes.items()},
+        node_kept={name: row.kept for name, row in nodes.items()},
+        rows={table.name: len(table.whole()) for table in picture.tables},
+    )
+
+
+def metrics_text(feed: Feed) -> bytes:
+    """The metrics of the picture, in the format `CONTENT_TYPE_LATEST`."""
+    return prometheus_client.generate_latest(_registry(lambda: _counted(feed)))
