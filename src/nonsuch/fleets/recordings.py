@@ -61,7 +61,7 @@ class Recordings:
         return f"Everything is recorded from now on, to {path}."
 
     async def end(self) -> str:
-        """Write the rest of the running recording. Raises `LocalError` if there is none."""
+        """Write the rest of the recording. Raises `LocalError` if nothing is being recorded."""
         if (recorder := self._recorder) is None:
             raise LocalError("nothing is being recorded")
         self._recorder = self._feed.listener = None
