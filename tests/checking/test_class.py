@@ -139,7 +139,7 @@ def test_programs_with_a_fixed_port_take_turns(tmp_path):
         output, errors = process.communicate(timeout=100)
     assert process.returncode == 0
     assert f"one after the other, because each program uses port {port}" in errors
-    assert "\nc       right    3       2        1         right     c\n" in output
+    assert "\nc       right         3        2         1  right     c\n" in output
 
 
 @pytest.mark.skipif(sys.platform != "win32", reason="the next test has more for other systems")
