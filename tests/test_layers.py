@@ -349,8 +349,8 @@ def test_a_forbidden_import_is_found(module: str, source: str, reason: str) -> N
     ],
 )
 def test_an_import_cannot_hide(source: str) -> None:
-    (found,) = violations("nonsuch.work.leases", source)
-    assert "nonsuch.work.leases imports threading" in found
+    (found,) = violations("nonsuch.work.ranges", source)
+    assert "nonsuch.work.ranges imports threading" in found
 
 
 def test_a_relative_import_in_a_package_starts_at_the_package() -> None:

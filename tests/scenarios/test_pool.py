@@ -224,7 +224,7 @@ class Forgetful(Pool):
     def remove_miner(self, miner: MinerRecord, cause: str) -> None:
         for lease in list(miner.leases.values()):
             if not lease.is_audit:
-                self._leases.close(lease)
+                self.close_lease(lease)
                 lease.job.book.open.pop(lease.number).leases.remove(lease.number)
         super().remove_miner(miner, cause)
 

@@ -11,12 +11,12 @@ from nonsuch.networks.pool.client import Client
 from nonsuch.networks.pool.messages import Hello, PuzzleForm, Submit
 from nonsuch.networks.pool.miner import Miner
 from nonsuch.networks.pool.pool import Pool
-from nonsuch.networks.pool.relay import Relay
+from nonsuch.networks.pool.relay import Gather, Relay
 from nonsuch.networks.pool.scenarios import relay as scenario
 from nonsuch.networks.pool.scenarios.cheats import CHEATS, Cheat
 from nonsuch.networks.pool.scenarios.pool import Broken, Story
 from nonsuch.networks.pool.scenarios.relay import Play
-from nonsuch.networks.pool.server.job import Gather
+from nonsuch.networks.pool.server.job import Job
 from nonsuch.networks.pool.settings import PoolSettings
 from nonsuch.node import Core, Disconnected, Effect, Event, Searched
 from nonsuch.sim.network import HOSTILE, LAN, PERFECT, Conditions
@@ -233,6 +233,6 @@ def test_a_relay_with_a_mistake_is_found(
 
 
 def test_shares_that_are_not_gathered_are_found(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(Gather, "take", lambda *_: None)
+    monkeypatch.setattr(Gather, "merge", Job.merge)
     # In the first seed clients wait for minutes; the second breaks at once.
     assert isinstance(first_failure(1), Broken)

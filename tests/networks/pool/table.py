@@ -20,6 +20,7 @@ from nonsuch.networks.pool.messages import (
 )
 from nonsuch.networks.pool.miner import Miner
 from nonsuch.networks.pool.pool import Pool
+from nonsuch.networks.pool.relay import GatheringPool
 from nonsuch.networks.pool.scenarios.cheats import Cheat
 from nonsuch.networks.pool.settings import PoolSettings
 from nonsuch.networks.pool.statistics import PoolStatistics
@@ -126,8 +127,9 @@ class Table(Bench[Pool]):
         begin: float = 0.0,
         seed: int = 0,
         rehash: Rehash = hashed_extremes,
+        kind: type[Pool] = Pool,
     ) -> None:
-        super().__init__(Pool(chosen, random.Random(seed), rehash), begin)
+        super().__init__(kind(chosen, random.Random(seed), rehash), begin)
         self.pool = self.core
         self.seats: dict[int, Seat] = {}
         self.persisted: list[Persist] = []
@@ -190,6 +192,9 @@ class Table(Bench[Pool]):
                     miner.works()
             self.passes(self.now + 0.25)
             self.searches_itself()
+
+
+RelayTable = functools.partial(Table, kind=GatheringPool)
 
 
 class Seat:

@@ -209,7 +209,7 @@ def test_a_slow_job_continues_with_its_best_nonce_and_without_hashing() -> None:
     again = Table(records=stored(table))
     assert (again.pool.jobs["job"].best.digest, again.searches) == (best.digest, {})
     finish(again, up_to_date(again, "miner"))
-    assert again.pool.finished["job"].nonce == lowest(SLOW, 0, 700)
+    assert again.pool.clients.finished["job"].nonce == lowest(SLOW, 0, 700)
 
 
 def test_a_job_whose_function_is_missing_stays_in_the_journal(without_argon2) -> None:

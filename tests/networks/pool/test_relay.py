@@ -32,7 +32,7 @@ from nonsuch.networks.pool.relay import Relay
 from nonsuch.networks.pool.server import jobs
 from nonsuch.networks.pool.server.audits import Audit, AuditDesk
 from nonsuch.networks.pool.server.evidence import Scan, quota_for
-from nonsuch.networks.pool.server.job import Job
+from nonsuch.networks.pool.server.job import Job, Shard
 from nonsuch.networks.pool.server.profiles import LeaseRecord, MinerRecord, Unaudited
 from nonsuch.networks.pool.server.roster import Peer, Roster
 from nonsuch.networks.pool.settings import PoolSettings
@@ -59,7 +59,6 @@ from nonsuch.node import (
     Tick,
 )
 from nonsuch.work.goals import First, Goal, Lowest, Shares
-from nonsuch.work.leases import Shard
 from nonsuch.work.nonce import Decimal
 from nonsuch.work.presets import liteminer, plain
 from nonsuch.work.puzzle import Puzzle
@@ -71,6 +70,7 @@ from tests.networks.pool.table import (
     PUZZLE,
     THOROUGH,
     TRUSTING,
+    RelayTable,
     Seat,
     Table,
     cheats,
@@ -136,7 +136,7 @@ def test_what_is_gathered_is_what_a_plain_search_finds(
 ) -> None:
     rng = random.Random(seed)
     settings = PoolSettings(audit_fraction=rng.choice([0, 0.5, 1]), shard_nonces=shard)
-    table = Table(settings, seed=seed)
+    table = RelayTable(settings, seed=seed)
     owner = own(table)
     seats = [table.miner() for _ in range(miners)]
     search = asked(range(first, first + count), goal)
@@ -151,7 +151,7 @@ def test_what_is_gathered_is_what_a_plain_search_finds(
 
 
 def test_shares_of_a_liar_are_searched_again_and_true_ones_are_kept() -> None:
-    table = Table(THOROUGH)
+    table = RelayTable(THOROUGH)
     owner = own(table)
     search = asked(range(4000), Shares(share_limit(4000)))
     honest, another, liar = table.miner(), table.miner(), table.miner("liar")
@@ -163,7 +163,7 @@ def test_shares_of_a_liar_are_searched_again_and_true_ones_are_kept() -> None:
 
 
 def test_nothing_that_is_gathered_is_on_disk_and_no_fact_tells_of_it() -> None:
-    table = Table(SMALL)
+    table = RelayTable(SMALL)
     owner, miner = own(table), table.miner()
     before = list(table.persisted), list(table.facts)
     owner.says(asked(range(1000), Shares(share_limit(1000))))
@@ -173,7 +173,7 @@ def test_nothing_that_is_gathered_is_on_disk_and_no_fact_tells_of_it() -> None:
 
 
 def test_searches_are_served_in_their_order_and_the_next_fills_the_end_of_the_last() -> None:
-    table = Table(SMALL)
+    table = RelayTable(SMALL)
     owner, one, another = own(table), table.miner(), table.miner()
     searches = [
         asked(range(start, start + 1001), Shares(share_limit(1001)), task=task)
@@ -193,7 +193,7 @@ def test_searches_are_served_in_their_order_and_the_next_fills_the_end_of_the_la
 
 
 def test_its_own_node_hears_how_far_it_is() -> None:
-    table = Table(SMALL)
+    table = RelayTable(SMALL)
     owner, miner = own(table), table.miner()
     owner.says(asked(range(1000), Shares(share_limit(1000)), task=7))
     miner.works()
@@ -205,7 +205,7 @@ def test_its_own_node_hears_how_far_it_is() -> None:
 
 
 def test_a_search_that_is_cancelled_takes_its_leases_along() -> None:
-    table = Table(SMALL)
+    table = RelayTable(SMALL)
     owner, miner = own(table), table.miner()
     owner.says(asked(range(1000), Lowest(), task=7))
     lease = miner.lease
@@ -218,7 +218,7 @@ def test_a_search_that_is_cancelled_takes_its_leases_along() -> None:
 
 
 def test_miners_without_evidence_have_no_part_in_shares() -> None:
-    table = Table(SMALL)
+    table = RelayTable(SMALL)
     owner, blind = own(table), table.miner(wire="liteminer")
     puzzle = liteminer(b"no evidence")
     owner.says(asked(range(1000), Shares(share_limit(1000)), puzzle=puzzle))
@@ -229,7 +229,7 @@ def test_miners_without_evidence_have_no_part_in_shares() -> None:
 
 
 def test_clients_do_not_see_what_is_gathered() -> None:
-    table = Table(SMALL)
+    table = RelayTable(SMALL)
     owner, client = own(table), table.client()
     owner.says(asked(range(1000), Lowest()))
     (job,) = table.statistics.jobs_described
@@ -249,7 +249,7 @@ def test_clients_do_not_see_what_is_gathered() -> None:
     ids=["no nonces", "few bits", "too long to travel"],
 )
 def test_a_search_that_no_pool_can_do(search: Search) -> None:
-    table = Table()
+    table = RelayTable()
     owner = own(table)
     with pytest.raises(LocalError):
         owner.says(search)
@@ -616,7 +616,7 @@ def seated(roster: Roster, number: int, rate: float) -> MinerRecord:
     """A miner that has shown how fast it is."""
     peer = Peer(number, f"host-{number}:1", 0.0, wire="nonsuch")
     miner = roster.add_miner(peer, Hello("miner", name=f"miner-{number}"), 0.0)
-    job = Job(JobOpened("job", FORM, 0, 10**6, None), 0, 0.0)
+    job = Job(JobOpened("job", FORM, 0, 10**6, None), 0.0)
     shard = Shard(0, int(rate), [1])
     lease = LeaseRecord(1, job, shard, miner, None, 0.0, 0, shard.stop, 1.0)
     roster.returned(lease, shard.count, 1.0)
@@ -624,7 +624,7 @@ def seated(roster: Roster, number: int, rate: float) -> MinerRecord:
 
 
 def audit_of(suspect: MinerRecord, count: int) -> Audit:
-    entry = Unaudited(Job(JobOpened("job", FORM, 0, 10**6, None), 0, 0.0), 0, count)
+    entry = Unaudited(Job(JobOpened("job", FORM, 0, 10**6, None), 0.0), 0, count)
     return Audit(entry, suspect, Scan(count, (), None), quota_for(count), 0, count, 0.0)
 
 
@@ -703,7 +703,7 @@ def test_pieces_are_cut_for_those_who_audit(count: int, rate: int, fraction: flo
     suspect = seated(roster, 1, 1000)
     seated(roster, 2, rate)
     pieces = desk.pieces(
-        suspect, Job(JobOpened("job", FORM, 0, 10**15, None), 0, 0.0), count, fraction
+        suspect, Job(JobOpened("job", FORM, 0, 10**15, None), 0.0), count, fraction
     )
     assert 1 <= pieces <= count
     if fraction == 1 or count < 2 * rate:

@@ -21,8 +21,8 @@ from nonsuch.networks.pool.messages import (
     Withdraw,
 )
 from nonsuch.networks.pool.pool import Pool
+from nonsuch.networks.pool.server.profiles import KINDS_MAX, Speed
 from nonsuch.networks.pool.server.roster import WORDS_MAX
-from nonsuch.networks.pool.server.speed import KINDS_MAX, Speed
 from nonsuch.networks.pool.settings import PoolSettings
 from nonsuch.node import (
     Advanced,

@@ -10,7 +10,7 @@ from nonsuch.networks.pool.server import lease_reports as watched
 from nonsuch.node import LOCAL, Received, Search
 from nonsuch.work.goals import Lowest
 from tests.networks.bench import Disk
-from tests.networks.pool.table import PUZZLE, TRUSTING, Seat, Table, submit
+from tests.networks.pool.table import PUZZLE, TRUSTING, RelayTable, Seat, Table, submit
 
 WATCHED = msgspec.structs.replace(TRUSTING, watched=True, shard_nonces=400)
 NEW = (facts.ShardLeased, facts.ShardSearched, facts.JobContinued)
@@ -102,7 +102,7 @@ def test_a_watched_pool_says_what_its_journal_has() -> None:
 
 
 def test_a_watched_relay_reports_its_leases_as_jobs() -> None:
-    table = Table(WATCHED)
+    table = RelayTable(WATCHED)
     table.seats[LOCAL] = Seat(table, LOCAL, "")
     miner = table.miner("lab")
     table.happens(Received(LOCAL, Search(1, PUZZLE, range(5000, 6000), Lowest())))

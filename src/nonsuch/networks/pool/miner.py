@@ -30,9 +30,9 @@ from nonsuch.basics.recent import Recent
 from nonsuch.core import Caller, Unexpected
 from nonsuch.errors import LocalError, RemoteProtocolError
 from nonsuch.networks.pool import facts, messages
-from nonsuch.networks.pool.limits import HashLimits
 from nonsuch.networks.pool.link import Link
 from nonsuch.networks.pool.liteminer import LITEMINER
+from nonsuch.networks.pool.settings import HashLimits
 from nonsuch.networks.pool.silence import ANSWER_SECONDS_MIN, IDLE_BEAT_SECONDS, idle_beat_seconds
 from nonsuch.node import Advanced, Cancel, Capacity, Connected, Finish, Search, Searched
 from nonsuch.work.goals import Goal, Lowest, Shares
@@ -60,7 +60,7 @@ FUNCTIONS_MAX = 8
 
 GIVE_UP_FACTOR = 4.0
 """A search is given up if it takes this many times as long as the slowest recent one. The pool
-would wait about twice as long (`leases.OVERDUE_FACTOR`)."""
+would wait about twice as long (`state.OVERDUE_FACTOR`)."""
 
 GIVE_UP_SECONDS_MIN = 10.0
 """No search is given up earlier: a worker may be busy with something else for a while."""

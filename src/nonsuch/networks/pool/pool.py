@@ -1,29 +1,13 @@
-"""The pool: clients submit jobs, miners search them in shards, and the client gets one answer.
+"""The core of a pool: its connections, and which part handles each event.
 
-    client ──Submit──▶ job ──cut──▶ shard ──Lease──▶ miner ──Result──▶ rehashed ──▶ done, best
-                        ▲                     │                            │
-                        └──── returned ◀── silent, gone, caught            └──▶ journal
+`server/state.py` has the life of a job; read it first. Here `jobs` gets the requests of clients,
+and `trust` the results of miners. At the end of each event, `serving` gives work to the miner of
+this event and to idle miners. Only then does the pool write records and answer clients, so no lease
+waits for the disk.
 
-This file is the interface of the core. Each event is first recorded by one part: `leases` or
-`jobs`. Then the pool does what follows from it, once and in this order:
-
-1. `trust` believes the results, has them audited, or catches a miner;
-2. `serving` gives work to the miner of this event, and then to idle miners;
-3. `jobs` writes records and answers clients.
-
-So no lease waits for the disk, and no part depends on another part's decisions. Twice a second
-there is a *round*: idle miners may take over work from slow ones, and watchers get progress
-reports.
-
-**What is lost when.** If a miner disconnects, its shards go back into the queue at once. If it
-holds leases and is silent for `lease_seconds`, it loses them, and gets no others until the pool
-hears it again (`presence`). If its beat omits a lease that it should hold, because a message was
-lost, it loses that lease. A result for a lease that has ended is ignored, because another miner has
-the nonces by now. A client may disconnect and ask for its job again by id. Only a LiteMiner client,
-whose wire has no ids, ends its job by leaving.
-
-**What is on disk when.** A job is accepted once its record is on disk, and answered once its answer
-is. A finished shard need not be on disk: if its record is lost, the shard is searched again.
+`silence` says how long each kind of peer may be silent. A miner that is silent for longer loses its
+leases and gets no others, and its rate does not count. It stays connected: it may come back, and
+people can see that it is missing. A peer that is silent for `idle_seconds` is disconnected.
 """
 
 from __future__ import annotations
@@ -37,22 +21,25 @@ import msgspec
 
 from nonsuch.core import Unexpected
 from nonsuch.networks.pool import facts, messages, records
-from nonsuch.networks.pool.liteminer import LITEMINER
-from nonsuch.networks.pool.miner import Miner
+from nonsuch.networks.pool.liteminer.adapter import adapt_peer
 from nonsuch.networks.pool.server.checks import OWN
 from nonsuch.networks.pool.server.jobs import Jobs, NotNow
-from nonsuch.networks.pool.server.leases import Leases, Results
-from nonsuch.networks.pool.server.presence import Presence
 from nonsuch.networks.pool.server.profiles import MinerRecord
 from nonsuch.networks.pool.server.roster import WORDS_MAX, Peer
 from nonsuch.networks.pool.server.serving import Serving
 from nonsuch.networks.pool.server.state import State
 from nonsuch.networks.pool.server.trust import Trust
 from nonsuch.networks.pool.settings import PoolSettings
-from nonsuch.networks.pool.silence import BEATS_A_LEASE, answer_pause_seconds, answers_within
+from nonsuch.networks.pool.silence import (
+    BEATS_A_LEASE,
+    LATE_SECONDS,
+    answer_pause_seconds,
+    answers_within,
+    idle_beat_seconds,
+)
 from nonsuch.networks.pool.statistics import MinerStatistics, PoolStatistics
 from nonsuch.networks.pool.wire import FRAME_BYTES_MAX
-from nonsuch.node import Cancel, Connected, Search, Searched, Started
+from nonsuch.node import Connected, Searched, Started
 from nonsuch.protocols.tokens import right_of
 from nonsuch.work.shares import Rehash, hashed_extremes
 
@@ -92,16 +79,11 @@ class Pool(State):
         self, settings: PoolSettings, rng: random.Random, rehash: Rehash = hashed_extremes
     ) -> None:
         super().__init__(settings, rng)
-        self._leases = Leases(self)
-        self._presence = Presence(self, self._leases)
-        self._results = Results(self, self._leases, rehash)
-        self._trust = Trust(self)
-        self._serving = Serving(self, self._leases)
-        self._jobs = Jobs(self, self._leases)
+        self._trust = Trust(self, rehash)
+        self._serving = Serving(self)
+        self.clients = Jobs(self)
         self._answer_pause_seconds = answer_pause_seconds(settings.lease_seconds)
         self._began = 0.0
-        self.upstream: Miner | None = None
-        """The miner by which a relay works for the pool above it; None if this is no relay."""
         self.relays: tuple[int, ...] = ()
         """The numbers of this relay and of those above it; see `messages.Welcome`."""
 
@@ -110,53 +92,43 @@ class Pool(State):
         replay = records.Replay(event.records)
         self._began = self.now
         self.number = replay.life + 1 << LIFE_BITS
-        self._jobs.restore(replay)
+        self.clients.restore(replay)
 
     def on_searched(self, event: Searched) -> None:
         """The pool has hashed a nonce of a result, or has done an audit itself."""
         self.checks.take(event, self.now)
-        self._results.take_own(event)
-
-    def on_local(self, message: object) -> None:
-        """A search, or its end, for the pool's own node. Raises `LocalError` if it is invalid."""
-        if isinstance(message, Search):
-            self._jobs.gather(message)
-        elif isinstance(message, Cancel):
-            self._jobs.cancel(message.task)
+        self._trust.take_own(event)
 
     def settle(self) -> None:
         """Do what follows from the event."""
-        if self.searched or self.audited or self.accused:
-            self._trust.settle()
-        while self.gone:
-            miner, cause = self.gone.popleft()
-            self._leases.lose_all((*miner.leases.values(), *miner.returned.values()), cause)
+        if self.gone:
+            self.settle_gone()
         if self.asks is not None or self.changed or self.is_round:
             self._serving.settle()
         if self.checks.waiting:
             self.checks.go_on(self.now)
         if self.news or self.is_round:
-            self._jobs.settle()
+            self.settle_jobs()
         self.is_round = False
 
     # Connections.
 
     def on_connected(self, event: Connected) -> None:
         """Wait for a hello."""
-        self.admit(Peer(event.peer, event.address, self.now, wire=event.wire))
+        self.admit(adapt_peer(Peer(event.peer, event.address, self.now, wire=event.wire)))
 
     def check_on(self, session: Peer) -> None:
         """End a connection that is silent for too long, or take its leases away."""
         if not session.role:
             super().check_on(session)
             return
-        again = max(self._presence.look(session), self.now + LOOK_AGAIN_SECONDS)
+        again = max(self._look(session), self.now + LOOK_AGAIN_SECONDS)
         if session.number in self.sessions:
             self.look_at(session, again)
 
     def left(self, session: Peer, why: str) -> None:
         """A peer is gone, and perhaps its jobs or its leases."""
-        self._jobs.left(session)
+        self.clients.left(session)
         miner = session.miner
         if miner is not None and miner.state != "gone":
             self.remove_miner(miner, "left")
@@ -176,18 +148,18 @@ class Pool(State):
 
     def _from_miner(self, peer: Peer, miner: MinerRecord, message: object) -> None:
         if miner.state == "silent":
-            self._presence.hear_again(miner)
+            self._hear_again(miner)
         self.asks = miner
         match message:
             case messages.Result():
                 miner.has_read(message.lease)
-                if not self._results.take(miner, message):
+                if not self._trust.take(miner, message):
                     peer.count_word(self.now)
             case messages.Beat():
                 peer.count_word(self.now)
                 self._beat(miner, message)
             case messages.Decline():
-                if not self._leases.take_back(miner, message):
+                if not self.take_decline(miner, message):
                     peer.count_word(self.now)
             case messages.Capacity():
                 peer.count_word(self.now)
@@ -201,14 +173,14 @@ class Pool(State):
         if not isinstance(message, messages.Request):
             raise Unexpected(message, "from a client")
         if not peer.words.spend(self.now, ASK_WORDS if isinstance(message, messages.Ask) else 1):
-            raise self._jobs.refusal(peer, message, TOO_FAST, NotNow)
+            raise self.clients.refusal(peer, message, TOO_FAST, NotNow)
         match message:
             case messages.Submit():
-                self._jobs.submit(peer, message)
+                self.clients.submit(peer, message)
             case messages.Watch():
-                self._jobs.watch(peer, message)
+                self.clients.watch(peer, message)
             case messages.Withdraw():
-                self._jobs.withdraw(peer, message)
+                self.clients.withdraw(peer, message)
             case messages.Ask():
                 self.send(peer.number, report_of(self.statistics(self.now)))
 
@@ -219,9 +191,7 @@ class Pool(State):
             reason = f"this pool speaks {ours}, not {hello.protocol} {theirs}"
             self.drop(peer, reason, final=True)
             return
-        # LiteMiner has no tokens: a port for it is open to everyone who can reach it.
-        is_open = peer.wire == LITEMINER
-        peer.right = "all" if is_open else right_of(hello.token, self.settings.token)
+        peer.right = peer.right or right_of(hello.token, self.settings.token)
         if not peer.right:
             reason = "the token is wrong" if hello.token else "this pool wants a token"
             self.drop(peer, reason, final=True)
@@ -289,7 +259,7 @@ class Pool(State):
             held, sent_before = set(beat.leases), self.now - self.settings.lease_seconds
             for lease in list(miner.leases.values()):
                 if lease.number not in held and lease.given_at < sent_before:
-                    self._leases.lose(lease, "missed")
+                    self.give_back(lease, "missed")
 
     def _tell_changed(self, miner: MinerRecord) -> None:
         """Report its slots, but not too often: a later beat reports what changes meanwhile."""
@@ -298,12 +268,63 @@ class Pool(State):
             miner.told, miner.told_at = slots, self.now
             self.emit(facts.MinerChanged(miner.name, *slots, self.roster.slots))
 
+    # Silence.
+
+    def _look(self, peer: Peer) -> float:
+        """Act if this peer is silent for too long. Returns when to check again."""
+        settings, miner = self.settings, peer.miner
+        now, heard_at = self.now, peer.heard_at
+        if miner is not None and miner.leases:
+            frozen_at = max(heard_at, miner.busy_since) + settings.lease_seconds
+            if now < frozen_at:
+                self.take_overdue(miner)
+                return frozen_at
+            self._take_from_silent(miner, now - heard_at)
+            return heard_at + settings.idle_seconds
+        late_at = (now if self._may_be_silent(peer) else heard_at) + settings.idle_seconds
+        if now >= late_at:
+            self.drop(peer, f"silent for {settings.idle_seconds:g} s")
+        elif miner is not None and miner.evidence and miner.state != "silent":
+            silent_at = heard_at + (idle_beat_seconds(miner.answer_seconds) + LATE_SECONDS)
+            if now < silent_at:
+                return min(late_at, silent_at)
+            self._call_silent(miner, now - heard_at)
+        return late_at
+
+    def _may_be_silent(self, peer: Peer) -> bool:
+        """Whether it waits for an answer, or is an idle miner whose wire has no beats then.
+
+        The operating system finds out whether such a peer is still connected.
+        """
+        if peer.miner is not None:
+            return not peer.miner.evidence and not peer.miner.leases
+        return any(peer.number in job.watchers for job in self.clients.open.values())
+
+    def _take_from_silent(self, miner: MinerRecord, seconds: float) -> None:
+        """Take all leases from a silent miner. One that cannot stop them is disconnected."""
+        if miner.can_stop:
+            self._call_silent(miner, seconds)
+        allowed = f"{self.settings.lease_seconds:g} s"
+        self.take_away(miner, "frozen", f"silent for {allowed} while it held leases")
+
+    def _call_silent(self, miner: MinerRecord, seconds: float) -> None:
+        roster = self.roster
+        roster.set_silent(miner, silent=True)
+        miner.silent_since = self.now - seconds
+        self.emit(facts.MinerSilent(miner.name, seconds, roster.silent, len(roster.miners)))
+
+    def _hear_again(self, miner: MinerRecord) -> None:
+        """A silent miner has sent something."""
+        roster, seconds = self.roster, self.now - miner.silent_since
+        roster.set_silent(miner, silent=False)
+        self.emit(facts.MinerBack(miner.name, seconds, roster.silent, len(roster.miners)))
+
     # For users of the pool.
 
     def statistics(self, now: float) -> PoolStatistics:
         """The state of the pool at this moment."""
-        roster, upstream, counts = self.roster, self.upstream, self.counts
-        upstream_silent_seconds = upstream.silent_seconds(now) if upstream is not None else 0.0
+        roster, counts = self.roster, self.counts
+        watchers = Counter({job.id: len(job.watchers) for job in self.clients.open.values()})
         jobs = islice(self.jobs.values(), DESCRIBED_MAX)
         miners = islice(roster.miners.values(), DESCRIBED_MAX)
         return PoolStatistics(
@@ -319,7 +340,7 @@ class Pool(State):
             jobs=len(self.jobs),
             jobs_accepted=counts["jobs"],
             jobs_finished=counts["finished"],
-            answers_kept=len(self.finished),
+            answers_kept=len(self.clients.finished),
             queue=sum(job.book.returned for job in self.jobs.values()),
             results=counts["results"],
             late_results=counts["late"],
@@ -331,16 +352,15 @@ class Pool(State):
             cheats=counts["cheats"],
             errors=counts["errors"],
             dropped=counts["dropped"],
-            jobs_described=tuple(self._jobs.described(job, now) for job in jobs),
+            jobs_described=tuple(
+                self.reports.statistics(job, watchers[job.id], now) for job in jobs
+            ),
             miners_described=tuple(
                 _described(miner, now - self.sessions[miner.peer].heard_at) for miner in miners
             ),
-            is_relay=upstream is not None,
-            upstream_reached=upstream is not None and upstream.hears_the_pool(now),
-            upstream_silent_seconds=upstream_silent_seconds,
             miners_silent=roster.silent,
             results_unchecked=len(self.checks.waiting),
-            jobs_set_aside=len(self._jobs.aside),
+            jobs_set_aside=len(self.clients.aside),
         )
 
     def check_invariants(self) -> None:
@@ -371,9 +391,8 @@ class Pool(State):
             assert all(number in self.leases for number in job.book.open)
             assert job.queued or not job.book.free, "free nonces in a job that is not queued"
             assert not job.complete, "a complete job without an answer"
-        own = {job.gather.task: job for job in self.jobs.values() if job.gather is not None}
-        assert self.gathers == own, "a search of the node and its job do not match"
-        assert self.heard.keys() <= self.finished.keys()
+        assert self.clients.open.items() <= self.jobs.items()
+        assert self.clients.heard.keys() <= self.clients.finished.keys()
         assert all(self.planned_at(number) < math.inf for number in self.sessions)
         for miner in self.roster.miners.values():
             assert self.sessions[miner.peer].miner is miner

@@ -34,6 +34,7 @@ from __future__ import annotations
 import math
 import random
 from collections import deque
+from collections.abc import Sequence
 from functools import partial
 
 import msgspec
@@ -44,8 +45,16 @@ from nonsuch.errors import LocalError
 from nonsuch.networks.pool import facts, messages
 from nonsuch.networks.pool.miner import Miner, Reconsider, Unable
 from nonsuch.networks.pool.pool import Pool
+from nonsuch.networks.pool.records import JobOpened
+from nonsuch.networks.pool.server.dispatch import Dispatcher
+from nonsuch.networks.pool.server.job import Job
+from nonsuch.networks.pool.server.jobs import check_job, prepare
+from nonsuch.networks.pool.server.lease_reports import described
+from nonsuch.networks.pool.server.profiles import MinerRecord
 from nonsuch.networks.pool.settings import PoolSettings
 from nonsuch.networks.pool.statistics import PoolStatistics
+from nonsuch.work.goals import First, Shares
+from nonsuch.work.puzzle import Merit
 from nonsuch.work.shares import Rehash, hashed_extremes
 
 SHARDS_A_LEASE = 10
@@ -57,6 +66,9 @@ TELL_SECONDS = 1.0
 
 ID_BITS = 63
 """Random bits of a relay's number."""
+
+GATHER_BYTES = 16
+"""Random bytes in the id of a gathering job, so that no other job has the same."""
 
 IN_A_CIRCLE = (
     "the relays are in a circle, so no job can come: each has another one above it. Start one of"
@@ -83,7 +95,7 @@ class Relay(BaseCore):
         super().__init__()
         settings = msgspec.structs.replace(settings, refuses_jobs=REFUSES_JOBS)
         self._lease_seconds = settings.lease_seconds
-        self._pool = Pool(settings, random.Random(rng.getrandbits(64)), rehash)
+        self._pool = GatheringPool(settings, random.Random(rng.getrandbits(64)), rehash)
         self._miner = Miner(
             hello,
             random.Random(rng.getrandbits(64)),
@@ -234,3 +246,106 @@ class Relay(BaseCore):
         assert not self._inside, "an event between the cores was not handled"
         assert self._miner.link.number or not self._pool.gathers, "a search without a pool above"
         assert self._told.slots == self._capacity.slots, "wrong capacity reported"
+
+
+class GatheringPool(Pool):
+    """The pool of a relay, which the miner `upstream` uses as one large processor.
+
+    It gets `Search` and `Cancel` from `LOCAL`, and sends back `Advanced` and `Searched`.
+    """
+
+    def __init__(self, settings: PoolSettings, rng: random.Random, rehash: Rehash) -> None:
+        super().__init__(settings, rng, rehash)
+        self.dispatcher = InOrder(settings, self.roster)
+        self.gathers: dict[int, Gather] = {}
+        self.upstream: Miner | None = None
+
+    def on_local(self, message: object) -> None:
+        """Begin or end a search. Raises `LocalError` if no pool could do it."""
+        if isinstance(message, node.Search):
+            job = self.gathers[message.task] = Gather(self, message)
+            first, last, text = job.opened.first, job.opened.last, described(job)[0]
+            self.reports.emit(facts.RelayLeased(job.id, first, last, text, job.function))
+            self.open_job(job)
+            self.wake()
+        elif isinstance(message, node.Cancel) and message.task in self.gathers:
+            self.end_job(self.gathers[message.task], "cancelled")
+
+    def statistics(self, now: float) -> PoolStatistics:
+        """They also say whether the pool above answers."""
+        above = self.upstream
+        return msgspec.structs.replace(
+            super().statistics(now),
+            is_relay=True,
+            upstream_reached=above is not None and above.hears_the_pool(now),
+            upstream_silent_seconds=0.0 if above is None else above.silent_seconds(now),
+        )
+
+    def check_invariants(self) -> None:
+        """Assert every invariant."""
+        super().check_invariants()
+        own = {job for job in self.jobs.values() if isinstance(job, Gather)}
+        assert {*self.gathers.values()} == own, "a search and its job do not match"
+
+
+class InOrder(Dispatcher):
+    """Serves a relay's jobs one after the other: the next one fills the end of the current one."""
+
+    def charge(self, job: Job, miner: MinerRecord, count: int) -> None:
+        """The pool above has decided whose turn it is."""
+
+    def _free(self, job: Job) -> int:
+        return sum(other.book.free for _, _, other in self._heap)
+
+
+class Gather(Job):
+    """A lease of the pool above, as a job. Clients do not see it, and it is not written to disk.
+
+    It is larger than its shards, so its `share_limit` is stricter than theirs: the shares that it
+    wants are among those that miners must name. The relay has hashed every share itself. If a miner
+    is caught cheating later, its shares stay valid, and its shards are searched again.
+    """
+
+    def __init__(self, pool: GatheringPool, search: node.Search) -> None:
+        goal, nonces = search.goal, search.nonces
+        target = goal.target if isinstance(goal, First) else None
+        if isinstance(goal, Shares):
+            self.share_limit, target = goal.limit, goal.until
+        name = pool.rng.getrandbits(8 * GATHER_BYTES).to_bytes(GATHER_BYTES).hex()
+        form = messages.PuzzleForm.of(search.puzzle)
+        data = None if target is None else messages.target_bytes(target)
+        opened = JobOpened(name, form, nonces.start, nonces.stop - 1, data, stays=False)
+        check_job(opened, pool.settings)
+        super().__init__(opened, pool.now)
+        self._pool, self.search = pool, search
+        self._shares: set[int] = set()
+        prepare(self, {})
+
+    def merge(self, shares: Sequence[int], best: Merit | None) -> list[int]:
+        """Also keep the shares that the pool above wants."""
+        if self.share_limit is not None:
+            for nonce, digest in zip(shares, self.hasher.digests(shares), strict=True):
+                if self.share_limit.admits(self.puzzle.rank(digest)):
+                    self._shares.add(nonce)
+        return super().merge(shares, best)
+
+    def report_progress(self) -> None:
+        """See `Job`."""
+        self.measure(self.tried, self._pool.now)
+        self._pool.send(node.LOCAL, node.Advanced(self.search.task, self.tried))
+        self._pool.wake()
+
+    def report_end(self) -> None:
+        """See `Job`."""
+        del self._pool.gathers[self.search.task]
+        if not self.ended:
+            self._pool.send(node.LOCAL, self._searched())
+        self._pool.reports.emit(facts.RelayReturned(self.id, self.ended))
+
+    def _searched(self) -> node.Searched:
+        """With a target, the search has ended at the first nonce that meets it."""
+        stop = self.search.nonces.stop if self.found is None else self.found + 1
+        named = {nonce for nonce in self._shares if nonce < stop}
+        if self.so_far is not None and (self.share_limit is None or self.found is not None):
+            named.add(self.so_far)
+        return node.Searched(self.search.task, stop, tuple(sorted(named)))

@@ -19,10 +19,6 @@ doubles its pauses. The pool keeps the connection, gives the miner no work, and 
 
 from __future__ import annotations
 
-import math
-
-from nonsuch.networks.pool.server.profiles import MinerRecord
-
 BEATS_A_LEASE = 3
 """Beats of a miner in `lease_seconds`: two may be late before it counts as silent."""
 
@@ -63,8 +59,3 @@ def idle_beat_seconds(answer_seconds: float) -> float:
     if not answer_seconds:
         return IDLE_BEAT_SECONDS
     return min(IDLE_BEAT_SECONDS, IDLE_BEAT_PART * answer_seconds)
-
-
-def idle_silence_seconds(miner: MinerRecord) -> float:
-    """How long a miner without work may be silent: without limit on LiteMiner's wire."""
-    return idle_beat_seconds(miner.answer_seconds) + LATE_SECONDS if miner.evidence else math.inf

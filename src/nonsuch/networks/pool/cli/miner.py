@@ -31,10 +31,10 @@ from nonsuch.networks.contest.cli.player import play_contest
 from nonsuch.networks.pool import facts
 from nonsuch.networks.pool.cli.options import LiteMiner, PoolAddress, Verbose, mebibytes_possible
 from nonsuch.networks.pool.cli.progress import format_silence
-from nonsuch.networks.pool.limits import HashLimits
 from nonsuch.networks.pool.liteminer import LiteMinerMinerWire
 from nonsuch.networks.pool.messages import WORKERS_MAX, Hello
 from nonsuch.networks.pool.miner import Miner
+from nonsuch.networks.pool.settings import HashLimits
 from nonsuch.networks.pool.wire import PoolWire
 from nonsuch.protocols import services
 from nonsuch.search.backends import calibration

@@ -30,9 +30,8 @@ import msgspec
 from nonsuch.basics.recent import Recent
 from nonsuch.networks.pool.server.evidence import Quota, Scan
 from nonsuch.networks.pool.server.job import Job
-from nonsuch.networks.pool.server.profiles import MinerRecord, Unaudited
+from nonsuch.networks.pool.server.profiles import KINDS_MAX, MinerRecord, Unaudited
 from nonsuch.networks.pool.server.roster import Roster
-from nonsuch.networks.pool.server.speed import KINDS_MAX
 from nonsuch.networks.pool.settings import PoolSettings
 from nonsuch.work.puzzle import Merit
 from nonsuch.work.shares import expected_shares

@@ -19,11 +19,13 @@ a job while too many of its results for that job wait (`MinerRecord.can_search`)
 from __future__ import annotations
 
 import math
-from collections.abc import Callable
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass, field, fields
 from operator import lt
 
 import msgspec
 
+from nonsuch.networks.pool.server.evidence import Quota, quota_for
 from nonsuch.networks.pool.server.job import Job
 from nonsuch.networks.pool.server.profiles import MinerRecord
 from nonsuch.networks.pool.server.roster import Roster
@@ -56,6 +58,30 @@ no evidence of speed, so a miner that searches nothing must not get ever larger 
 
 OWN = 0
 """The key for the check of the pool's own audit. Other keys are numbers of leases."""
+
+
+@dataclass(frozen=True, slots=True)
+class _Hashed(Puzzle):
+    """A puzzle that never hashes: it looks up what the driver has hashed, or raises `KeyError`."""
+
+    table: dict[int, bytes] = field(default_factory=dict, compare=False)
+
+    def digests(self, nonces: Sequence[int]) -> list[bytes]:
+        """See `Puzzle`."""
+        return [self.table[nonce] for nonce in nonces]
+
+
+def learn(job: Job, digests: Mapping[int, bytes]) -> None:
+    """Let the job's `hasher` know only these digests, and those of the answer so far."""
+    kept = job.best_nonce, job.found
+    table = {nonce: job.hasher.digest(nonce) for nonce in kept if nonce is not None}
+    parts = {each.name: getattr(job.puzzle, each.name) for each in fields(Puzzle)}
+    job.hasher = _Hashed(**parts, table={**table, **digests})
+
+
+def kept_digest(job: Job) -> bytes:
+    """What the journal keeps beside the answer so far, so that a start needs no slow hash."""
+    return job.hasher.digest(job.so_far) if job.is_slow and job.so_far is not None else b""
 
 
 class Check(msgspec.Struct, eq=False):
@@ -104,14 +130,18 @@ class Checks:
         behind = min(BACKLOG_FACTOR_MAX, self._backlog_seconds / BACKLOG_SECONDS)
         return int(usual * max(1.0, behind))
 
-    def among(self, job: Job) -> int:
-        """How many nonces of this job should have `SHARES_EXPECTED` shares."""
-        nonces = SHARES_EXPECTED * self.spacing
-        return nonces if job.share_limit is not None else min(nonces, job.total)
+    def quota(self, job: Job, count: int) -> Quota:
+        """The shares that a shard of `count` nonces of any job must name."""
+        among = SHARES_EXPECTED * self.spacing if job.is_slow else 0
+        if among > job.total and job.share_limit is None:
+            among = job.total
+        return quota_for(count, job.share_limit, among)
 
-    def nonces_max(self, miner: MinerRecord) -> int:
-        """The largest shard for this miner."""
-        return self.spacing * (miner.standing.slow_drift.observed + CREDIT_SHARES)
+    def checkable(self, job: Job, miner: MinerRecord, count: int) -> int:
+        """How many of `count` nonces this miner may get in one shard."""
+        if not job.is_slow:
+            return count
+        return min(count, self.spacing * (miner.standing.slow_drift.observed + CREDIT_SHARES))
 
     # The queues.
 
@@ -166,7 +196,7 @@ class Checks:
         if lie or len(check.digests) == len(check.named):
             self.remove(key)
             self._used = self._used if check.queue in self._queues else 0.0
-            job.learn(check.digests)
+            learn(job, check.digests)
             check.then(lie)
 
     def _count_work(self, seconds: float, now: float) -> None:

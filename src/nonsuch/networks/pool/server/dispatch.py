@@ -8,18 +8,17 @@ served. So a huge job cannot starve it, and it gets no extra share for the time 
 **Size.** A shard should take its miner `shard_seconds`. Toward the end of a job shards shrink: a
 miner then gets its part of half of what is left, down to `TAIL_SECONDS`, so that all miners finish
 together. A miner without a measured rate gets at most that part, whatever rate it claims. A miner
-gets leases ahead of its free slots only while many nonces are left. Jobs of the pool's own node
-(`Gather`) are served one after the other; the next one fills the end of the current one.
+gets leases ahead of its free slots only while many nonces are left.
 """
 
 from __future__ import annotations
 
 import heapq
+from collections import Counter
 
 from nonsuch.networks.pool.server.job import Job
-from nonsuch.networks.pool.server.profiles import MinerRecord
+from nonsuch.networks.pool.server.profiles import MinerRecord, Speed
 from nonsuch.networks.pool.server.roster import Roster
-from nonsuch.networks.pool.server.speed import Speed
 from nonsuch.networks.pool.settings import PoolSettings
 
 FIRST_NONCES = 2**10
@@ -59,13 +58,13 @@ class Dispatcher:
         self._roster = roster
         self._heap: list[tuple[int, int, Job]] = []
         self._served = 0
-        self._liteminers = 0
+        self.versions = Counter[int]()
 
     def offer(self, job: Job) -> None:
         """Queue a job that has free nonces. It stays in the heap until it has none."""
         if not job.queued and job.book.free:
             job.queued = True
-            self._liteminers += job.is_liteminer
+            self.versions[job.puzzle_version] += 1
             job.served = max(job.served, self._served)
             heapq.heappush(self._heap, (job.served, job.order, job))
 
@@ -74,10 +73,9 @@ class Dispatcher:
         """Whether a job may have nonces to lease; `next_job` finds out."""
         return bool(self._heap)
 
-    @property
-    def has_liteminer_work(self) -> bool:
-        """Whether one of these jobs can be searched by LiteMiner miners."""
-        return self._liteminers > 0
+    def charge(self, job: Job, miner: MinerRecord, count: int) -> None:
+        """The miner has got `count` nonces of the job."""
+        job.served += miner.speed.cost(job, count)
 
     def next_job(self, miner: MinerRecord) -> Job | None:
         """The next job to serve among those that this miner can search."""
@@ -88,7 +86,7 @@ class Dispatcher:
             served, _, job = heap[0]
             if not job.book.free:
                 job.queued = False
-                self._liteminers -= job.is_liteminer
+                self.versions[job.puzzle_version] -= 1
                 heapq.heappop(heap)
             elif served < job.served:
                 # The job was served since it was queued: move it to its new place.
@@ -107,7 +105,7 @@ class Dispatcher:
         fixed = self._settings.shard_nonces
         if fixed is None:
             return self._by_rate(job, speed)
-        # A size that suits SHA-256 would keep a miner from all other jobs for days.
+        # A size that suits a cheap hash would keep a miner from all other jobs for days.
         return min(fixed, self._by_rate(job, speed)) if job.is_slow else fixed
 
     def _by_rate(self, job: Job, speed: Speed) -> int:
@@ -150,11 +148,8 @@ class Dispatcher:
         return max(TAIL_SECONDS * longer, speed.slots / TASKS_A_SECOND_MAX)
 
     def _free(self, job: Job) -> int:
-        """How many nonces are left to lease before miners run idle; O(1) except in a relay."""
-        if job.gather is None:
-            return job.book.free
-        gathers = (other for _, _, other in self._heap if other.gather is not None)
-        return sum(other.book.free for other in gathers)
+        """How many nonces are left to lease before miners run idle."""
+        return job.book.free
 
     def is_plenty(self, job: Job, speed: Speed, count: int) -> bool:
         """Whether a miner whose slots are all busy may have a further lease of `count` nonces."""
@@ -162,7 +157,7 @@ class Dispatcher:
             return self._free(job) > PLENTY * count * self._roster.slots
         if speed.measured and not speed.pace(job):
             return False  # Its first shard of this kind must show how long one takes.
-        # Not its own long leases: between the last ones, the miners of a relay would be idle.
+        # Not its own long leases: between the last ones, its workers would be idle.
         return self._free(job) > PLENTY * self._shard_seconds(speed) * self._everyone(job, speed)
 
 

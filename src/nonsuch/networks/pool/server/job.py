@@ -1,35 +1,26 @@
-"""One job of a pool: its puzzle, which nonces are searched, and the best nonce so far.
+"""One job of a pool: which of its nonces are free, leased or done, and its answer so far.
 
-The pool hashes the last nonce of a job itself, when the job arrives. Some LiteMiner miners search
-one nonce past the end of their range. No range that the pool hands out includes the last nonce, so
-whatever such a miner reports is still a nonce of the job. With a slow function the last
-nonce is leased like all others, so a job has no best nonce before its first share.
+A job asks for the nonce with the lowest hash in a range; of equal hashes, the smallest nonce wins.
+With a target, it asks for the first nonce that meets the target.
 
-**Gathering.** The pool's own node may use its pool as if it were one large processor. It sends a
-`Search` as `LOCAL`, receives `Advanced` and finally `Searched`, and ends the search early with
-`Cancel`. A relay (`relay`) works for the pool above it in this way. Such a job gathers the results
-of all miners in one answer.
+A *shard* is a range of nonces that is cut for one *lease*. A result makes its nonces done. If the
+lease is lost, they are free again, and are leased before anything new is cut. Near the end of a job
+a shard may have several leases, and the first result counts.
 
-A gathering job is larger than the shards it is cut into, so its limit is stricter than theirs: the
-shares that it wants are among those that miners must name, and the others are ignored. The pool has
-hashed every share itself. If a miner is caught cheating later, its shares stay valid, and its
-shards are searched again for those that it left out.
+A result names its *shares*: all nonces of the shard whose hash is below a limit, about 32. So the
+lowest share of all results is the lowest hash of the job.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass, field, fields
+from collections import deque
+from collections.abc import Iterable, Sequence
 
-from nonsuch.networks.pool.facts import BestImproved
-from nonsuch.networks.pool.limits import hash_seconds
-from nonsuch.networks.pool.messages import COUNT_MAX, target_of, version_for
-from nonsuch.networks.pool.records import JobClosed, JobOpened, JobSnapshot
-from nonsuch.node import Search, Searched
-from nonsuch.work.goals import First, Shares
-from nonsuch.work.leases import LeaseBook
-from nonsuch.work.nonce import Hex
-from nonsuch.work.presets import liteminer, plain
+import msgspec
+
+from nonsuch.networks.pool.messages import target_of, version_for
+from nonsuch.networks.pool.records import JobOpened, Record
+from nonsuch.networks.pool.settings import hash_seconds
 from nonsuch.work.puzzle import Merit, Proof, Puzzle
 from nonsuch.work.ranges import RangeSet
 from nonsuch.work.target import Target
@@ -40,202 +31,81 @@ RATE_MEMORY_SECONDS = 5.0
 RATE_MIN = 0.01
 """A lower rate, in hashes a second, counts as 0."""
 
-MESSAGE_CHARACTERS_MAX = 200
-"""How much of a job's message is shown to people."""
-
 SHARD_HASHES_MIN = 4
 """A shard takes at least as long as this many hashes, or its miner could not use all threads."""
 
 
-@dataclass(frozen=True, slots=True)
-class _Hashed(Puzzle):
-    """A puzzle that never hashes: it looks up what the driver has hashed, or raises `KeyError`."""
-
-    table: dict[int, bytes] = field(default_factory=dict, compare=False)
-
-    def digests(self, nonces: Sequence[int]) -> list[bytes]:
-        """See `Puzzle`."""
-        return [self.table[nonce] for nonce in nonces]
-
-
-class Gather:
-    """What a job must collect, and what it has collected so far.
-
-    `limit` says which nonces are wanted; without it, only the job's answer is. The caller
-    chooses a limit that few enough nonces meet, as a miner does for its leases.
-    """
-
-    def __init__(self, search: Search) -> None:
-        goal = search.goal
-        self.task = search.task
-        self.nonces = search.nonces
-        self.limit: Target | None = None
-        self.target: Target | None = None
-        if isinstance(goal, Shares):
-            self.limit, self.target = goal.limit, goal.until
-        elif isinstance(goal, First):
-            self.target = goal.target
-        self._shares: set[int] = set()
-
-    def take(self, puzzle: Puzzle, shares: Iterable[int]) -> None:
-        """Keep those of the job's nonces that meet the limit."""
-        if self.limit is None:
-            return
-        shares = tuple(shares)
-        for nonce, digest in zip(shares, puzzle.digests(shares), strict=True):
-            if self.limit.admits(puzzle.rank(digest)):
-                self._shares.add(nonce)
-
-    def searched(self, answer: int | None) -> Searched:
-        """The result of the whole job, whose answer is `answer`.
-
-        If there is a target, the search ended at the first nonce that meets it. It comes last.
-        """
-        hit = None if self.target is None else answer
-        stop = self.nonces.stop if hit is None else hit + 1
-        named = {nonce for nonce in self._shares if nonce < stop}
-        if answer is not None and (self.limit is None or hit is not None):
-            named.add(answer)
-        return Searched(self.task, stop, tuple(sorted(named)))
-
-
 class Job:
-    """A job that runs or waits. `now` is when it arrived, or was read back from disk.
+    """A job that runs or waits. The ranges `done` were searched before a restart."""
 
-    A job with a `gather` belongs to the pool's own node (`Gather`): clients do not see it, and it
-    is not written to disk. `ended` is the reason why a job ended early.
+    share_limit: Target | None = None
+    """Results must also name all nonces that meet this limit, however small the shard is."""
 
-    `function` is the name of its hash function; it is empty for SHA-256, once or twice. The core
-    hashes only with `hasher`. If the function `is_slow`, that knows only what `learn` gave it.
-    `cause` is that of the latest `Decline`.
-    """
-
-    def __init__(
-        self,
-        opened: JobOpened,
-        order: int,
-        now: float,
-        *,
-        done: Iterable[range] = (),
-        gather: Gather | None = None,
-    ) -> None:
+    def __init__(self, opened: JobOpened, now: float, done: Iterable[range] = ()) -> None:
         self.opened = opened
-        self.gather = gather
         self.id = opened.job
-        self.order = order
-        self.now = now
+        self.total = opened.last + 1 - opened.first
         self.puzzle: Puzzle = opened.puzzle.puzzle()
+        target = opened.target
+        self.target = None if target is None else target_of(target, self.puzzle.origin)
+
+        # What a miner must be able to do, and what a hash costs.
+        self.puzzle_version = version_for(self.puzzle)
         self.puzzle_bytes = len(self.puzzle.prefix) + len(self.puzzle.suffix)
         self.kind = self.puzzle.kind
         self.function = self.puzzle.function.name if opened.puzzle.function else ""
-        self.is_slow = self.puzzle.function.is_slow
         self.hash_seconds = hash_seconds(self.puzzle)
         self.shard_seconds_min = SHARD_HASHES_MIN * self.hash_seconds
+        self.is_slow = self.puzzle.function.is_slow
         self.hasher = self.puzzle
+        """Gives the pool the hash of a nonce that a result names."""
         self.cause = ""
-        self.puzzle_version = version_for(self.puzzle)
-        target = opened.target
-        self.target = None if target is None else target_of(target, self.puzzle.origin)
-        self.book = LeaseBook(opened.first, opened.last + self.is_slow, done)
+        """Why a miner has last declined the job."""
+
+        # The search.
+        self.book = LeaseBook(opened.first, opened.last + 1, done)
+        self.best: Proof | None = None
         self.found: int | None = None
-        self.is_liteminer = (
-            self.target is None and self.share_limit is None and _is_liteminer(self.puzzle)
-        )
-        # When a part of it was last done, or when it was first leased.
-        self.progressed_at = now
-        self.served = 0
-        self.queued = False
+        """The first known nonce that meets the target."""
         self.audits = 0
+        """Open audits of its shards. The answer waits for them."""
         self.ended = ""
-        self.ended_by = ("", "")
-        self.owner = 0
-        self.records = 0
-        self.watchers: dict[int, None] = {}
-        # Nonces of open leases that miners say they have tried. Each beat updates the number,
-        # because a large pool has no time to add up all leases twice a second.
+        """Why the job has ended without an answer."""
+        self.order = self.served = 0
+        self.queued = False
+
+        # Its progress.
+        self.began_at = self.progressed_at = now
+        self.unleased = 0
+        """Nonces that the pool has hashed itself, outside the book."""
         self.under_way = 0
+        """Nonces of open leases that miners say they have tried."""
         self.rate = 0.0
         self._measured = (now, self.book.done.total)
-        self.best: Proof | None = None
-        self.best_nonce: int | None = None
-        if self.is_slow:
-            self.learn({})
-            return
-        self.best, self.best_nonce = self.puzzle.prove(opened.last), opened.last
-        self.gathered([opened.last])
-        if self.target is not None and self.target.admits(self.best.rank):
-            self.found = opened.last
 
-    def learn(self, digests: Mapping[int, bytes]) -> None:
-        """Take digests of a slow function. Of earlier ones, only those of an answer are kept."""
-        kept = self.best_nonce, self.found
-        table = {nonce: self.hasher.digest(nonce) for nonce in kept if nonce is not None}
-        parts = {each.name: getattr(self.puzzle, each.name) for each in fields(Puzzle)}
-        self.hasher = _Hashed(**parts, table={**table, **digests})
+    # The answer.
 
-    def slow_digest(self, nonce: int | None) -> bytes:
-        """What the journal keeps beside the best answer so far."""
-        return self.hasher.digest(nonce) if self.is_slow and nonce is not None else b""
+    def merge(self, shares: Sequence[int], best: Merit | None) -> list[int]:
+        """Take checked shares; `best` is the rank and the nonce of the lowest.
 
-    @property
-    def total(self) -> int:
-        """How many nonces it has."""
-        return self.opened.last + 1 - self.opened.first
-
-    @property
-    def share_limit(self) -> Target | None:
-        """Nonces that meet it must be named, however small the shard; None if there is no limit."""
-        return None if self.gather is None else self.gather.limit
-
-    def gathered(self, shares: Iterable[int]) -> None:
-        """Collect shares of this job, which the pool has hashed."""
-        if self.gather is not None:
-            self.gather.take(self.hasher, shares)
-
-    @property
-    def described(self) -> tuple[str, str]:
-        """The text that people know the job by, and the preset that makes the puzzle from it.
-
-        A long text is shortened. The preset is empty if text and preset do not give the puzzle.
+        Nonces behind one that meets the target are not needed. Returns the leases that have them.
         """
-        prefix = self.puzzle.prefix
-        for preset, message in ((liteminer, prefix[:-1]), (plain, prefix)):
-            if preset(message) == self.puzzle:
-                text = message.decode(errors="replace")[:MESSAGE_CHARACTERS_MAX]
-                return text, preset.__name__ if text.encode() == message else ""
-        nonce, suffix = self.puzzle.nonce, self.puzzle.suffix
-        place = b"{nonce:0%dx}" % nonce.width if isinstance(nonce, Hex) else b"{nonce}"
-        template = prefix + place + suffix if suffix else prefix
-        return template.decode(errors="replace")[:MESSAGE_CHARACTERS_MAX], ""
-
-    @property
-    def best_so_far(self) -> BestImproved:
-        """The fact that tells people of its best nonce, which it must have."""
-        assert self.best is not None
-        rank = f"{self.best.rank:064x}" if self.puzzle.origin else ""
-        return BestImproved(self.id, self.best.nonce, self.best.hexdigest, rank)
-
-    @property
-    def complete(self) -> bool:
-        """Whether nothing is left to search or to audit."""
-        return not self.audits and self.book.finished
-
-    def offer(self, merit: Merit) -> bool:
-        """Whether this nonce, with this claimed merit, is the best so far. If so, it is kept."""
-        if self.best is not None and merit >= self.best.merit:
-            return False
-        proof = self.hasher.prove(merit[1])
-        if self.best is not None and proof.merit >= self.best.merit:
-            return False
-        self.best, self.best_nonce = proof, proof.nonce
-        return True
-
-    def meet(self, nonce: int) -> list[int]:
-        """Note a nonce that meets the target. Returns the leases behind the first such nonce."""
-        if self.found is not None and self.found <= nonce:
+        if best is None:
             return []
-        self.found = nonce
-        return self.book.truncate(nonce + 1)
+        rank, nonce = best
+        if self.best is None or best < self.best.merit:
+            proof = self.hasher.prove(nonce)
+            if self.best is None or proof.merit < self.best.merit:
+                self.best = proof
+        if self.target is None or not self.target.admits(rank):
+            return []
+        self.found = nonce if self.found is None else min(nonce, self.found)
+        return self.book.truncate(self.found + 1)
+
+    @property
+    def best_nonce(self) -> int | None:
+        """The nonce with the lowest hash so far."""
+        return None if self.best is None else self.best.nonce
 
     @property
     def so_far(self) -> int | None:
@@ -243,9 +113,16 @@ class Job:
         return self.best_nonce if self.target is None else self.found
 
     @property
+    def complete(self) -> bool:
+        """Whether nothing is left to search or to audit: `so_far` is then the answer."""
+        return not self.audits and self.book.finished
+
+    # Progress.
+
+    @property
     def done(self) -> int:
-        """How many nonces are done, with the last one if the pool has hashed it."""
-        return self.book.done.total + (not self.is_slow)
+        """How many nonces are done."""
+        return self.book.done.total + self.unleased
 
     @property
     def tried(self) -> int:
@@ -265,26 +142,195 @@ class Job:
             self.rate = 0.0
         self._measured = (now, hashes)
 
-    def snapshot(self, waiting: RangeSet) -> JobSnapshot:
-        """What a restart needs. Shards that wait for an audit are left out and searched again."""
-        done = RangeSet(self.book.done)
-        for part in waiting:
-            done.remove(part.start, part.stop)
-        parts = tuple((part.start, part.stop - part.start) for part in done)
-        return JobSnapshot(self.opened, parts, self.so_far, self.slow_digest(self.so_far))
+    # What the owner of the job hears. Each kind of owner has a subclass.
 
-    def closed(self, now: float) -> JobClosed:
-        """What is kept of the job when it is done."""
-        return JobClosed(self.opened, self.so_far, min(COUNT_MAX, self.done), now - self.now)
+    def keep(self, record: Record) -> None:
+        """Write a record of the job to the journal."""
+
+    def report_best(self) -> None:
+        """The job has a new `best`."""
+
+    def report_progress(self) -> None:
+        """A round has passed."""
+
+    def report_end(self) -> None:
+        """The job is complete, or has `ended` early."""
 
 
-def _is_liteminer(puzzle: Puzzle) -> bool:
-    """Whether the LiteMiner wire can express this puzzle."""
-    message = puzzle.prefix[:-1]
-    if puzzle != liteminer(message):
-        return False
-    try:
-        message.decode()
-    except UnicodeDecodeError:
-        return False
-    return True
+class Shard(msgspec.Struct, eq=False):
+    """A range of nonces that is leased, and the numbers of its open leases."""
+
+    start: int
+    stop: int
+    leases: list[int]
+
+    @property
+    def count(self) -> int:
+        """How many nonces it has."""
+        return self.stop - self.start
+
+
+class LeaseBook:
+    """The nonces of one job, [start, stop), of which the ranges `done` are searched already.
+
+    Do not change its attributes. `free` is the number of nonces that wait to be leased, and
+    `frontier` the first one that was never leased. `open` has the shard of each open lease by its
+    number, oldest first. `truncate` lowers `stop`.
+    """
+
+    __slots__ = ("_copied", "_returned", "done", "free", "frontier", "open", "start", "stop")
+
+    def __init__(self, start: int, stop: int, done: Iterable[range] = ()) -> None:
+        self.start = start
+        self.stop = max(start, stop)
+        self.done = RangeSet(done)
+        gaps = list(self.done.gaps(self.start, self.stop))
+        self.frontier = gaps.pop().start if gaps and gaps[-1].stop == self.stop else self.stop
+        self._returned = deque((gap.start, gap.stop) for gap in gaps)
+        self.free = self.stop - self.frontier + sum(gap.stop - gap.start for gap in gaps)
+        self.open: dict[int, Shard] = {}
+        # Shards that are out and had a second lease at some time: no others can be done in part.
+        self._copied: dict[Shard, None] = {}
+
+    @property
+    def returned(self) -> int:
+        """How many shards were given back, and wait to be leased again."""
+        return len(self._returned)
+
+    @property
+    def finished(self) -> bool:
+        """Whether every nonce is done. O(log n)."""
+        return not self.free and not self.open and self.done.covers(self.start, self.stop)
+
+    def lease(self, number: int, count: int) -> Shard | None:
+        """Cut a shard of at most `count` (1 or more) free nonces. None if no nonce is free."""
+        if not self.free:
+            return None
+        if self._returned:
+            start, end = self._returned.popleft()
+            stop = min(end, start + count)
+            if stop < end:
+                self._returned.appendleft((stop, end))
+        else:
+            start, stop = self.frontier, min(self.stop, self.frontier + count)
+            self.frontier = stop
+        self.free -= stop - start
+        shard = Shard(start, stop, [number])
+        self.open[number] = shard
+        return shard
+
+    def copy(self, number: int, of: int) -> Shard:
+        """One more lease on the shard of the open lease `of`."""
+        shard = self.open[of]
+        shard.leases.append(number)
+        self.open[number] = shard
+        self._copied[shard] = None
+        return shard
+
+    def finish(self, number: int, stop: int) -> list[int]:
+        """The holder searched its shard up to `stop`. Returns the leases that this makes void.
+
+        What the holder left undone is free again, unless a copy of the shard is still out. Raises
+        `KeyError` if the lease is not open: the result is late and must not count.
+        """
+        shard = self._close(number)
+        stop = min(stop, shard.stop)
+        if shard.start < stop:
+            self.done.add(shard.start, stop)
+        if stop < shard.stop:
+            self._free_rest(shard)
+            return []
+        rivals = list(shard.leases)
+        for rival in rivals:
+            self._close(rival)
+        return rivals
+
+    def give_back(self, number: int) -> None:
+        """The lease is lost: what is not done of its shard goes to the end of the queue."""
+        self._free_rest(self._close(number))
+
+    def redo(self, start: int, stop: int) -> int:
+        """Take back that [start, stop) is done; it must be searched again. Returns how many."""
+        stop = min(stop, self.stop)
+        if start >= stop:
+            return 0
+        taken = RangeSet(self.done.gaps(start, stop))
+        redone = stop - start - taken.total
+        self.done.remove(start, stop)
+        # Neither what was not done, nor what a copy of a shard is out for, is free now.
+        for shard in self._copied:
+            taken.add(shard.start, shard.stop)
+        for part in taken.gaps(start, stop):
+            self._return(part)
+        return redone
+
+    def truncate(self, stop: int) -> list[int]:
+        """Nothing from `stop` on matters any more. Returns the leases that this makes void."""
+        if stop >= self.stop:
+            return []
+        self.stop = max(self.start, stop)
+        self.frontier = min(self.frontier, self.stop)
+        for shard in self.open.values():
+            shard.stop = max(shard.start, min(shard.stop, self.stop))
+        # What is left of a shard may be done: a rival of this lease came as far as the new stop.
+        void = [n for n, shard in self.open.items() if self.done.covers(shard.start, shard.stop)]
+        for number in void:
+            self._close(number)
+        cut = ((start, min(end, self.stop)) for start, end in self._returned)
+        self._returned = deque((start, end) for start, end in cut if start < end)
+        returned = sum(end - start for start, end in self._returned)
+        self.free = self.stop - self.frontier + returned
+        if self.done:
+            self.done.remove(self.stop, max(self.stop, next(reversed(list(self.done))).stop))
+        return void
+
+    def _close(self, number: int) -> Shard:
+        """End a lease. Returns its shard."""
+        shard = self.open.pop(number)
+        shard.leases.remove(number)
+        if not shard.leases:
+            self._copied.pop(shard, None)
+        return shard
+
+    def _free_rest(self, shard: Shard) -> None:
+        if shard.leases:
+            return
+        for gap in self.done.gaps(shard.start, shard.stop):
+            self._return(gap)
+
+    def _return(self, part: range) -> None:
+        """Queue nonces to be leased again; as one shard with those before them, if they touch.
+
+        Otherwise a shard that is lost again and again would be cut into ever smaller ones.
+        """
+        self.free += part.stop - part.start
+        start = part.start
+        if self._returned and self._returned[-1][1] == start:
+            start, _ = self._returned.pop()
+        self._returned.append((start, part.stop))
+
+    def check_invariants(self) -> None:
+        """Every nonce is free, leased or done, and only one of them."""
+        shards = {id(shard): shard for shard in self.open.values()}.values()
+        parts = RangeSet(self.done)
+        total = parts.total
+        leased: list[range] = []
+        for shard in shards:
+            assert shard.leases, f"{shard} is open without a lease"
+            leased += self.done.gaps(shard.start, shard.stop)
+        free = [range(a, b) for a, b in self._returned]
+        if self.frontier < self.stop:
+            free.append(range(self.frontier, self.stop))
+        for part in (*leased, *free):
+            assert part.start < part.stop, f"an empty part {part}"
+            parts.add(part.start, part.stop)
+            total += part.stop - part.start
+        assert parts.total == total, "a nonce is in two places"
+        assert parts.covers(self.start, self.stop), "a nonce is nowhere"
+        assert total == self.stop - self.start, "a nonce from outside the job"
+        assert self.free == sum(part.stop - part.start for part in free), "free is miscounted"
+        for number, shard in self.open.items():
+            assert number in shard.leases, f"lease {number} does not know its shard"
+            rest = sum(gap.stop - gap.start for gap in self.done.gaps(shard.start, shard.stop))
+            assert rest == shard.count or shard in self._copied, f"{shard} was not copied"
+        assert all(shard.leases for shard in self._copied), "what is not out is done, or free"

@@ -1,4 +1,4 @@
-"""What a pool reports of its leases when it has a dashboard (`PoolSettings.watched`).
+"""What a pool tells people of its jobs and, if it has a dashboard, of their leases.
 
 Each lease and each result is one fact, up to a limit: the picture needs more processor time for
 them than the pool itself. A pool of a thousand miners stays below the limit. Of a job with more
@@ -7,15 +7,19 @@ leases, the pool also reports from time to time which of its nonces are done, wi
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Iterable, Mapping
 
 from nonsuch.chain.budget import Budget
+from nonsuch.core import BaseCore
 from nonsuch.networks.pool import facts
-from nonsuch.networks.pool.messages import Status
+from nonsuch.networks.pool.messages import CAUSES, COUNT_MAX, Status
 from nonsuch.networks.pool.server.job import Job
 from nonsuch.networks.pool.server.profiles import LeaseRecord
-from nonsuch.networks.pool.server.state import State
+from nonsuch.networks.pool.server.roster import Roster
+from nonsuch.networks.pool.statistics import JobStatistics
 from nonsuch.reporting import Fact
+from nonsuch.work.nonce import Hex
+from nonsuch.work.presets import liteminer, plain
 
 LEASES_A_SECOND_MAX = 1_000
 LEASES_AT_ONCE_MAX = 4_000
@@ -32,26 +36,55 @@ RANGES_MAX = 10_000
 """Separate ranges of done nonces in the report about a job from the journal: one for each shard
 that was open when the pool stopped."""
 
+MESSAGE_CHARACTERS_MAX = 200
+"""How much of a job's message is shown to people."""
+
+
+def described(job: Job) -> tuple[str, str]:
+    """The text that people know the job by, and the preset that makes the puzzle from it.
+
+    A long text is shortened. The preset is empty if text and preset do not give the puzzle.
+    """
+    prefix = job.puzzle.prefix
+    for preset, message in ((liteminer, prefix[:-1]), (plain, prefix)):
+        if preset(message) == job.puzzle:
+            text = message.decode(errors="replace")[:MESSAGE_CHARACTERS_MAX]
+            return text, preset.__name__ if text.encode() == message else ""
+    nonce, suffix = job.puzzle.nonce, job.puzzle.suffix
+    place = b"{nonce:0%dx}" % nonce.width if isinstance(nonce, Hex) else b"{nonce}"
+    template = prefix + place + suffix if suffix else prefix
+    return template.decode(errors="replace")[:MESSAGE_CHARACTERS_MAX], ""
+
+
+def best_so_far(job: Job) -> facts.BestImproved:
+    """The fact that tells people of the best nonce, which it must have."""
+    assert job.best is not None
+    rank = f"{job.best.rank:064x}" if job.puzzle.origin else ""
+    return facts.BestImproved(job.id, job.best.nonce, job.best.hexdigest, rank)
+
 
 class Reports:
-    """Emits the facts for a dashboard, if the pool has one."""
+    """Emits the facts for a dashboard, if the pool `is_watched`."""
 
-    def __init__(self, pool: State) -> None:
+    def __init__(self, pool: BaseCore, roster: Roster, *, is_watched: bool) -> None:
         self._pool = pool
+        self._roster = roster
+        self._is_watched = is_watched
         self._budget = Budget(LEASES_A_SECOND_MAX, LEASES_AT_ONCE_MAX)
         # Jobs with leases that are not reported.
         self._outlined: dict[str, None] = {}
         self._outline_at = 0.0
 
-    def _emit(self, fact: Fact) -> None:
-        if self._pool.settings.watched:
+    def emit(self, fact: Fact) -> None:
+        """Emit a fact that only a dashboard needs."""
+        if self._is_watched:
             self._pool.emit(fact)
 
     # Leases.
 
     def leased(self, lease: LeaseRecord) -> None:
         """A miner has got a lease."""
-        if lease.is_audit or not self._pool.settings.watched:
+        if lease.is_audit or not self._is_watched:
             return
         if not self._budget.spend(self._pool.now):
             self._outlined[lease.job.id] = None
@@ -70,38 +103,74 @@ class Reports:
 
     # Jobs.
 
+    def status(self, job: Job) -> Status:
+        """The progress report for the job's watchers."""
+        now, roster, tried = self._pool.now, self._roster, job.tried
+        able = roster.able_for(job)
+        job.measure(tried, now)
+        if not able:
+            job.rate = 0.0  # Or people would be told how long the rest takes.
+        return Status(
+            job=job.id,
+            # While the job runs, show at least 1 as open: an audit may be all that is left.
+            done=min(job.total - 1, tried, COUNT_MAX),
+            total=min(job.total, COUNT_MAX),
+            rate=job.rate,
+            miners=len(roster.miners),
+            seconds=now - job.began_at,
+            nonce=job.best_nonce,
+            silent=roster.silent,
+            unable=len(roster.miners) - roster.silent - able,
+            why="" if able else self._why(job),
+        )
+
+    def _why(self, job: Job) -> str:
+        """Why none of the miners can search this job; empty if one can, or if it is not known."""
+        text = CAUSES.get(self._roster.cause_against(job), "")
+        return text.format(job.puzzle.function.family)
+
+    def statistics(self, job: Job, watchers: int, now: float) -> JobStatistics:
+        """The job's entry in the pool's statistics."""
+        return JobStatistics(
+            job=job.id,
+            first=job.opened.first,
+            last=job.opened.last,
+            done=min(job.total, job.tried),
+            total=job.total,
+            leases=len(job.book.open),
+            returned=job.book.returned,
+            audits=job.audits,
+            rate=job.rate,
+            watchers=watchers,
+            nonce=job.best_nonce,
+            seconds=now - job.began_at,
+            function=job.puzzle.function.name,
+            why=self._why(job),
+        )
+
     def continued(self, job: Job) -> None:
         """A job was read from the journal."""
         first, last = job.opened.first, job.opened.last
         done = _joined(job.book.done, 1)[:RANGES_MAX]
-        named = *job.described, tuple(done), job.function
-        self._emit(facts.JobContinued(job.id, first, last, *named))
+        named = *described(job), tuple(done), job.function
+        self.emit(facts.JobContinued(job.id, first, last, *named))
         if job.best is not None:
-            self._emit(job.best_so_far)
+            self.emit(best_so_far(job))
 
-    def gathered(self, job: Job) -> None:
-        """The pool's own node, a relay, has a search for its miners."""
-        first, last = job.opened.first, job.opened.last
-        self._emit(facts.RelayLeased(job.id, first, last, job.described[0], job.function))
-
-    def returned(self, job: Job) -> None:
-        """Such a search has ended."""
-        self._emit(facts.RelayReturned(job.id, job.ended))
-
-    def outline(self, status_of: Callable[[Job], Status]) -> None:
+    def outline(self, jobs: Mapping[str, Job]) -> None:
         """Report how far the jobs are whose leases are not all reported, if it is time."""
         if self._pool.now < self._outline_at:
             return
         self._outline_at = self._pool.now + OUTLINE_SECONDS
         for name in list(self._outlined):
-            job = self._pool.jobs.get(name)
+            job = jobs.get(name)
             if job is None:
                 del self._outlined[name]
                 continue
-            book, status = job.book, status_of(job)
+            book, status = job.book, self.status(job)
             done = _joined(book.done, max(1, job.total // PARTS_MAX))
             fact = facts.JobOutlined(name, book.frontier, tuple(done), status.done, status.rate)
-            self._emit(fact)
+            self.emit(fact)
 
 
 def _joined(ranges: Iterable[range], gap_min: int) -> list[tuple[int, int]]:

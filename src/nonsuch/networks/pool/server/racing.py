@@ -18,7 +18,6 @@ from itertools import islice
 
 from nonsuch.networks.pool.server.dispatch import TAIL_SECONDS
 from nonsuch.networks.pool.server.job import Job
-from nonsuch.networks.pool.server.leases import Leases
 from nonsuch.networks.pool.server.profiles import LeaseRecord, MinerRecord
 from nonsuch.networks.pool.server.state import State
 
@@ -48,9 +47,8 @@ SLOWER_MAX = 10.0
 class Racing:
     """Copies of shards that others hold. `late` are the late leases found in the last round."""
 
-    def __init__(self, pool: State, leases: Leases) -> None:
+    def __init__(self, pool: State) -> None:
         self._pool = pool
-        self._leases = leases
         self.late: deque[LeaseRecord] = deque()
 
     def start_round(self) -> None:
@@ -78,7 +76,7 @@ class Racing:
             holders = (pool.leases[number].miner for number in lease.shard.leases)
             if miner.can_search(lease.job) and miner not in holders:
                 lease.raced_at = pool.now
-                self._leases.copy(lease, miner)
+                self._pool.lease_copy(lease, miner)
                 return True
             late.append(lease)
         return False
@@ -91,7 +89,7 @@ class Racing:
         best = max(leases, key=lambda lease: self._gain(lease, miner), default=None)
         if best is None or not self._gain(best, miner):
             return False
-        self._leases.copy(best, miner)
+        self._pool.lease_copy(best, miner)
         return True
 
     def _oldest(self, jobs: Iterator[Job]) -> Iterator[LeaseRecord]:

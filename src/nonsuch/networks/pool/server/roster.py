@@ -19,11 +19,14 @@ from nonsuch.basics.recent import Recent
 from nonsuch.chain.budget import Budget
 from nonsuch.core import Session
 from nonsuch.errors import RemoteError
-from nonsuch.networks.pool.liteminer import LITEMINER
-from nonsuch.networks.pool.messages import CAUSES, PUZZLE_VERSION, Capacity, Hello
+from nonsuch.networks.pool.messages import (
+    CAUSES,
+    PUZZLE_VERSION,
+    Capacity,
+    Hello,
+)
 from nonsuch.networks.pool.server.job import Job
-from nonsuch.networks.pool.server.profiles import LeaseRecord, MinerRecord
-from nonsuch.networks.pool.server.speed import KINDS_MAX, Speed
+from nonsuch.networks.pool.server.profiles import KINDS_MAX, LeaseRecord, MinerRecord, Speed
 from nonsuch.protocols.tokens import Right
 from nonsuch.text.addresses import host_of
 
@@ -48,12 +51,19 @@ class Peer(Session, eq=False, kw_only=True):
 
     `person` is the text by which the pool knows a person again, and `name` is for people. `right`
     is what its token allows.
+
+    Its wire may limit what it can do: whether a client `can_return` for its answer, whether a miner
+    sends shares as `evidence` and `can_stop` a lease, and the highest `puzzle_version`.
     """
 
     wire: str
     name: str = ""
     person: str = ""
     right: Right = ""
+    can_return: bool = True
+    evidence: bool = True
+    can_stop: bool = True
+    puzzle_version: int = PUZZLE_VERSION
     miner: MinerRecord | None = None
     jobs: int = 0
     words: Budget = msgspec.field(default_factory=lambda: Budget(WORDS_MAX, WORDS_MAX))
@@ -79,7 +89,7 @@ class Crew(msgspec.Struct):
 class Roster:
     """All miners. Those that have a free slot are `idle`, in the order in which they became so.
 
-    LiteMiner miners are listed separately, in `idle_blind`, because they cannot search every job.
+    Miners without evidence are listed separately, in `idle_blind`: they can search only few jobs.
     `lives` are the miners by the number that each keeps while it runs, and by the person and the
     name that it wants. `people` are the latest names of people.
 
@@ -128,9 +138,7 @@ class Roster:
 
     def able_for(self, job: Job) -> int:
         """How many miners can search this job."""
-        able = self.able if job.is_liteminer else self.evident
-        if job.puzzle_version > 1:
-            able = sum(n for version, n in self._versions.items() if version >= job.puzzle_version)
+        able = sum(n for version, n in self._versions.items() if version >= job.puzzle_version)
         return max(0, able - self.declines[job.id])
 
     def cause_against(self, job: Job) -> str:
@@ -154,15 +162,26 @@ class Roster:
         miner.declined.clear()
         self.arrivals += 1
 
+    def forget(self, job: Job) -> list[MinerRecord]:
+        """A job has ended. Returns the miners that know its puzzle."""
+        del self.declines[job.id]
+        miners = self.miners.values()
+        told = [each for each in miners if job.id in each.known or job.id in each.declined]
+        for miner in told:
+            miner.known.pop(job.id, None)
+            miner.declined.discard(job.id)
+        return told
+
     def add_miner(self, peer: Peer, hello: Hello, rate_hint: float) -> MinerRecord:
         """Add a peer that has said that it is a miner."""
-        number, evidence = peer.number, peer.wire != LITEMINER
+        number, evidence = peer.number, peer.evidence
         name, host = hello.name or f"miner {number}", host_of(peer.address)
         name = peer.name = self._names.take(name, peer.person, host, before=hello.known_as)
         if peer.person:
             self.people[peer.person] = name
-        speed, version = Speed(rate_hint), min(hello.puzzle_version, PUZZLE_VERSION)
+        speed, version = Speed(rate_hint), min(hello.puzzle_version, peer.puzzle_version)
         miner = MinerRecord(number, peer.address, peer.wire, name, evidence, speed, version)
+        miner.can_stop = peer.can_stop
         peer.miner = self.miners[number] = miner
         self._count(miner, 1)
         self.place(miner)

@@ -13,10 +13,10 @@ from itertools import chain, islice
 
 from nonsuch.networks.pool.server.audits import Audit
 from nonsuch.networks.pool.server.dispatch import TAIL_SECONDS
-from nonsuch.networks.pool.server.leases import Leases
 from nonsuch.networks.pool.server.profiles import MinerRecord
 from nonsuch.networks.pool.server.racing import COPY_GAIN, Racing
 from nonsuch.networks.pool.server.state import State
+from nonsuch.work.goals import Shares
 
 SERVED_AT_ONCE = 500
 """Leases given in one event. They can travel while the next ones are prepared."""
@@ -35,10 +35,9 @@ MISSES_MAX = 16
 class Serving:
     """Gives work to miners."""
 
-    def __init__(self, pool: State, leases: Leases) -> None:
+    def __init__(self, pool: State) -> None:
         self._pool = pool
-        self._leases = leases
-        self._racing = Racing(pool, leases)
+        self._racing = Racing(pool)
 
     def settle(self) -> None:
         """Serve the miner that asks and, if anything has changed, the idle miners."""
@@ -70,7 +69,7 @@ class Serving:
         pool = self._pool
         roster, dispatcher, desk = pool.roster, pool.dispatcher, pool.desk
         given = misses = 0
-        blind = dispatcher.has_liteminer_work or desk.waiting
+        blind = dispatcher.versions[0] or desk.waiting
         idle = chain(roster.idle.values(), roster.idle_blind.values() if blind else ())
         for miner in list(islice(idle, SERVED_AT_ONCE + MISSES_MAX)):
             if not dispatcher.has_work and not desk.waiting:
@@ -118,24 +117,11 @@ class Serving:
         return self._give_next_audit(miner) or self._give_shard(miner)
 
     def _give_shard(self, miner: MinerRecord) -> bool:
-        dispatcher = self._pool.dispatcher
         if len(self._pool.leases) >= LEASES_OPEN_MAX // 2 and not self._may_hold_more(miner):
             return False
-        job = dispatcher.next_job(miner)
-        if job is None:
-            return False
-        count = dispatcher.shard_nonces(job, miner.speed)
-        if job.is_slow:
-            count = min(count, self._pool.checks.nonces_max(miner))
-        if not miner.has_room and not dispatcher.is_plenty(job, miner.speed, count):
-            return False
-        if not job.book.returned:
-            job.progressed_at = self._pool.now
-        miner.audited = False
-        leased = self._leases.open(job, count, miner)
-        # Jobs of the pool's own node keep their order, so they do not count what was served.
-        job.served += miner.speed.cost(job, leased) if job.gather is None else 0
-        return True
+        is_given = self._pool.lease_next(miner)
+        miner.audited &= not is_given
+        return is_given
 
     def _may_hold_more(self, miner: MinerRecord) -> bool:
         """Whether it holds no leases, or fewer than its part of the second half of all leases."""
@@ -155,7 +141,7 @@ class Serving:
 
     def _give_audit(self, audit: Audit, miner: MinerRecord) -> None:
         miner.audited = True
-        self._leases.open_audit(audit, miner)
+        self._pool.lease_audit(audit, miner)
         self._pool.roster.place(miner)
 
     def _hand_over(self, own: Audit) -> None:
@@ -163,7 +149,7 @@ class Serving:
         desk = self._pool.desk
         for miner in self._pool.roster.first_idle(AUDITORS_LOOK_MAX):
             if desk.can_audit(miner, own) and desk.suits(miner, own):
-                self._give_audit(self._leases.stop_own_audit(own), miner)
+                self._give_audit(self._pool.stop_own_audit(own), miner)
                 return
 
     def _take_over(self) -> None:
@@ -175,7 +161,7 @@ class Serving:
             for miner in pool.roster.first_idle(AUDITORS_LOOK_MAX):
                 if miner is not lease.miner and self._gains(miner, audit, remaining):
                     audit.losses += 1  # This limits how often the audit changes hands.
-                    self._leases.revoke(number)
+                    self._pool.revoke(number)
                     self._give_audit(audit, miner)
                     break
 
@@ -192,6 +178,8 @@ class Serving:
         if desk.needs_the_pool(audit, self._pool.now):
             desk.waiting.popleft()
             desk.fit(audit, desk.own_rate(audit.job), self._pool.rng)
-            self._leases.open_own_audit(audit)
+            desk.own, desk.own_began_at = audit, self._pool.now
+            goal = Shares(audit.quota.limit, audit.job.target)
+            desk.task = self._pool.search(audit.job.puzzle, range(audit.start, audit.stop), goal)
         else:
             self._pool.wake(desk.patient_until(audit) - self._pool.now)

@@ -1,27 +1,45 @@
-"""What the parts of a pool share: its records, its connections, and the base of all cores.
+"""The life of a job: every change of its state is a method of `State`, in this order.
 
-An event changes the records. Three parts then do what follows from the change: `trust` checks the
-results, `serving` gives work to idle miners, and `jobs` writes to disk and answers clients. They
-read these records and never call each other.
+    open_job ──▶ free ── lease_next ──▶ leased ── merge ──▶ done ──▶ answer (settle_jobs)
+                  ▲                       │                  │
+                  ├────── give_back ──────┘                  │
+                  └────────────── search_again ──────────────┘
+
+1. **Cut and lease.** A miner with room gets a shard of a job's free nonces. `dispatch.py` chooses
+   the job and the size, and `job.py` keeps the nonces.
+2. **Give back.** A lease is lost if its miner disconnects, is silent for `lease_seconds`, omits it
+   in a heartbeat, declines the job, or takes far too long. Its nonces are then free again, and the
+   pool ignores a later result for it.
+3. **Merge.** The pool hashes every nonce that a result names. If they are true, the shard is done,
+   and the job keeps the best nonce.
+4. **Search again.** Some shards get an *audit*: another miner or the pool searches them too. If a
+   miner has lied, its shards that no audit has confirmed are free again.
+5. **Answer.** When all needed nonces are done and no audit is open, the job has its answer.
+
+Other files only decide when to call these methods: `jobs.py` for clients, `serving.py` for idle
+miners, and `trust.py` for results.
 """
 
 from __future__ import annotations
 
 import random
 from collections import Counter, deque
+from collections.abc import Iterable
 
 from nonsuch.core import Server
+from nonsuch.errors import RemoteProtocolError
 from nonsuch.networks.pool import facts, messages
-from nonsuch.networks.pool.records import JobClosed, Record
+from nonsuch.networks.pool.records import JobOpened, Record, ShardVoided
 from nonsuch.networks.pool.server.audits import Audit, AuditDesk
-from nonsuch.networks.pool.server.checks import Checks
+from nonsuch.networks.pool.server.checks import OWN, Checks
 from nonsuch.networks.pool.server.dispatch import Dispatcher
 from nonsuch.networks.pool.server.evidence import Scan
-from nonsuch.networks.pool.server.job import Job
+from nonsuch.networks.pool.server.job import Job, Shard
+from nonsuch.networks.pool.server.lease_reports import Reports
 from nonsuch.networks.pool.server.profiles import LeaseRecord, MinerRecord
 from nonsuch.networks.pool.server.roster import Peer, Roster
 from nonsuch.networks.pool.settings import PoolSettings
-from nonsuch.node import Search
+from nonsuch.node import Cancel, Search
 from nonsuch.work.goals import Goal
 from nonsuch.work.puzzle import Puzzle
 
@@ -30,17 +48,18 @@ REASON_CHARACTERS_MAX = 500
 WAKE_SECONDS = 0.5
 """How often watchers get progress reports, and idle miners are compared with slow ones."""
 
+OVERDUE_FACTOR = 10.0
+"""A lease is lost if it takes this many times as long as it should, even if its miner beats."""
+
 
 class State(Server[Peer]):
-    """Everything that a pool knows. `Pool` adds the behaviour.
+    """The open `jobs` and `leases` of a pool. `number` is that of the latest lease.
 
-    `heard` are the `finished` jobs whose answer was sent to a client since the pool started.
-    `desk` has the open audits, and `checks` the results that wait for slow hashes.
+    `roster` has the miners, `desk` the open audits, and `checks` the results not yet hashed.
 
-    Not yet handled: shards that were `searched`, audits that were `audited` (without a miner if
-    the pool did it), miners `accused` of a lie, miners that are `gone` with the cause why they lose
-    their leases, `news` of jobs with their records, and the miner that `asks` for work. `changed`
-    means that idle miners may find something to do, and `is_round` that a round begins.
+    Left for the end of the event: miners that are `gone`, with the cause; `news` of jobs, with
+    their records; and the miner that `asks` for work. `changed` means that idle miners may find
+    something to do, and `is_round` that a *round* begins, as it does twice a second.
     """
 
     def __init__(self, settings: PoolSettings, rng: random.Random) -> None:
@@ -56,21 +75,282 @@ class State(Server[Peer]):
         self.dispatcher = Dispatcher(settings, self.roster)
         self.desk = AuditDesk(settings, self.roster)
         self.checks = Checks(self.roster, self.search)
+        self.reports = Reports(self, self.roster, is_watched=settings.watched)
         self.jobs: dict[str, Job] = {}
-        self.gathers: dict[int, Job] = {}
-        self.finished: dict[str, JobClosed] = {}
-        self.heard: dict[str, None] = {}
         self.leases: dict[int, LeaseRecord] = {}
-        self.number = self._task = 0
+        self.number = self._task = self._order = 0
         self.requeues: Counter[str] = Counter()
 
-        self.searched: deque[tuple[LeaseRecord, Scan]] = deque()
-        self.audited: deque[tuple[Audit, MinerRecord | None, Scan]] = deque()
-        self.accused: deque[tuple[MinerRecord, str]] = deque()
         self.gone: deque[tuple[MinerRecord, str]] = deque()
         self.news: list[tuple[Job, Record | None]] = []
         self.asks: MinerRecord | None = None
         self.changed = self.is_round = False
+
+    def open_job(self, job: Job, record: JobOpened | None = None) -> None:
+        """Add a job. Miners may get leases of it before its record is on disk."""
+        job.order = self._order = self._order + 1
+        self.jobs[job.id] = job
+        self._offer(job)
+        self.news.append((job, record))
+
+    def _offer(self, job: Job) -> None:
+        """The job may have new free nonces."""
+        self.dispatcher.offer(job)
+        self.changed = True
+
+    # 1. Cut and lease.
+
+    def lease_next(self, miner: MinerRecord) -> bool:
+        """Lease a shard of the job whose turn it is. Returns whether the miner has got one."""
+        dispatcher = self.dispatcher
+        job = dispatcher.next_job(miner)
+        if job is None:
+            return False
+        count = self.checks.checkable(job, miner, dispatcher.shard_nonces(job, miner.speed))
+        if not miner.has_room and not dispatcher.is_plenty(job, miner.speed, count):
+            return False
+        shard = self._cut(job, count)
+        self._send(job, shard, miner)
+        dispatcher.charge(job, miner, shard.count)
+        return True
+
+    def _cut(self, job: Job, count: int) -> Shard:
+        """Cut at most `count` free nonces, for a lease with a new number."""
+        if not job.book.returned:
+            job.progressed_at = self.now
+        self.number += 1
+        shard = job.book.lease(self.number, count)
+        assert shard is not None, "a job in the queue has free nonces"
+        return shard
+
+    def lease_copy(self, lease: LeaseRecord, miner: MinerRecord) -> None:
+        """Lease the shard of a slow miner to this one too: the first result of the two counts."""
+        self.number += 1
+        self.counts["copies"] += 1
+        self._send(lease.job, lease.job.book.copy(self.number, lease.number), miner)
+
+    def lease_audit(self, audit: Audit, miner: MinerRecord) -> None:
+        """Let a miner search nonces again. They stay done meanwhile."""
+        self.number += 1
+        self.desk.given[self.number] = audit
+        self._send(audit.job, Shard(audit.start, audit.stop, []), miner, audit)
+
+    def _send(self, job: Job, shard: Shard, miner: MinerRecord, audit: Audit | None = None) -> None:
+        """Record the lease under the latest number, and send it to its miner."""
+        number, now, start, count = self.number, self.now, shard.start, shard.count
+        seconds, quota = miner.speed.slot_seconds(job, count), None
+        if miner.evidence:
+            quota = self.checks.quota(job, count) if audit is None else audit.quota
+        if audit is not None:
+            # An audit gets no copy, and the job waits for it: so it gets no more time than the
+            # first search had.
+            seconds = min(seconds, audit.suspect.speed.slot_seconds(job, count))
+        if not miner.leases and now + self.settings.lease_seconds < self.planned_at(miner.peer):
+            self.look_at(self.sessions[miner.peer], now + self.settings.lease_seconds)
+        lease = self.leases[number] = LeaseRecord(
+            number, job, shard, miner, quota, now, start, shard.stop, seconds, audit is not None
+        )
+        miner.hold(lease)
+        miner.spoken_at = now
+        bits = 0 if quota is None else quota.bits
+        puzzle = job.opened.puzzle if miner.learn(job, number) else None
+        message = messages.Lease(number, job.id, start, count, bits, job.opened.target, puzzle)
+        self.send(miner.peer, message)
+        self.reports.leased(lease)
+
+    # 2. Give back.
+
+    def give_back(self, lease: LeaseRecord, cause: str) -> None:
+        """A lease is lost: its shard is free again, or its audit waits again."""
+        job, miner = lease.job, lease.miner
+        audit = self.close_lease(lease)
+        if audit is None:
+            job.book.give_back(lease.number)
+            self._offer(job)
+        else:
+            self.desk.put_back(audit)
+        miner.owed += 1
+        # The message with the puzzle may be lost, so the next lease sends the puzzle again.
+        miner.known.pop(job.id, None)
+        self.requeues[cause] += 1
+        self.emit(facts.LeaseLost(miner.name, cause, job.id, lease.start, lease.stop))
+
+    def settle_gone(self) -> None:
+        """Give back all leases of the miners that have left."""
+        while self.gone:
+            miner, cause = self.gone.popleft()
+            for lease in (*miner.leases.values(), *miner.returned.values()):
+                self.give_back(lease, cause)
+
+    def _take_back(self, leases: Iterable[LeaseRecord], cause: str) -> None:
+        """Give these leases back, and tell their miners."""
+        for lease in list(leases):
+            self.send(lease.miner.peer, messages.Revoke(lease.number))
+            self.give_back(lease, cause)
+
+    def take_decline(self, miner: MinerRecord, decline: messages.Decline) -> bool:
+        """A miner declines a job, which may have ended meanwhile. Returns whether it had leases."""
+        job = self.jobs.get(decline.job)
+        if job is None or not self.roster.decline(miner, job):
+            return False
+        if decline.cause != "code" or not job.cause:  # Users can mend the other causes.
+            job.cause = decline.cause
+        leases = [each for each in miner.leases.values() if each.job is job]
+        self._take_back(leases, "declined")
+        return bool(leases)
+
+    def take_away(self, miner: MinerRecord, cause: str, reason: str) -> None:
+        """Take all leases from a connected miner that makes no progress."""
+        if miner.can_stop:
+            self._take_back(miner.leases.values(), cause)
+        else:
+            # The pool could not tell its late result from the result of its next lease.
+            self.drop(self.sessions[miner.peer], reason, cause=cause)
+
+    def take_overdue(self, miner: MinerRecord) -> None:
+        """Take leases that run far too long from a miner, even if it sends its beats.
+
+        The miner then goes behind all idle miners.
+        """
+        miner.begin_next(self.now)
+        begun = [lease for lease in miner.leases.values() if lease.began_at is not None]
+        overdue = [lease for lease in begun if self._is_overdue(lease)]
+        if not overdue:
+            return
+        for lease in overdue:
+            rate = (lease.stop - lease.start) / (self.now - lease.since)
+            self.roster.slow_down(miner, lease.job, rate / 2)
+        if len(overdue) < len(begun):
+            self._take_back(overdue, "overdue")
+        else:
+            miner.state = "overdue"
+            seconds = self.now - overdue[0].since
+            self.take_away(miner, "overdue", f"no result for {seconds:.0f} s")
+        miner.begin_next(self.now)
+        self.roster.place_last(miner)
+
+    def _is_overdue(self, lease: LeaseRecord) -> bool:
+        # The limit follows the measured rate, so that a slow honest miner has enough time.
+        settings = self.settings
+        least = max(settings.shard_seconds, lease.job.shard_seconds_min)
+        seconds = OVERDUE_FACTOR * max(lease.expected_seconds, least)
+        return self.now - lease.since > seconds + settings.lease_seconds
+
+    def ignore_late(self, miner: MinerRecord, number: int) -> bool:
+        """Ignore the result of a lease that has ended. Returns whether the miner owed one."""
+        self.counts["late"] += 1
+        if number > self.number:
+            raise RemoteProtocolError(f"lease {number} was never given")
+        miner.draining = max(0, miner.draining - 1)
+        due, miner.owed = miner.owed > 0, max(0, miner.owed - 1)
+        return due
+
+    # 3. Merge.
+
+    def merge(self, lease: LeaseRecord, scan: Scan) -> Audit | None:
+        """End a lease with its checked result. Returns the audit that it was for, if any."""
+        job, audit = lease.job, self.close_lease(lease)
+        if audit is None:
+            job.progressed_at = self.now
+            self.counts["results"] += 1
+            self.reports.searched(lease, scan.stop)
+            for copy in job.book.finish(lease.number, scan.stop):
+                self.revoke(copy)
+            self.dispatcher.offer(job)
+        self.merge_nonces(job, scan)
+        return audit
+
+    def merge_nonces(self, job: Job, scan: Scan) -> None:
+        """Keep the best nonce. Leases behind the first nonce that meets the target end."""
+        before = job.best
+        needless = job.merge(scan.shares, scan.best)
+        if job.best is not before:
+            job.report_best()
+        for number in needless:
+            self.revoke(number)
+
+    def revoke(self, number: int) -> Audit | None:
+        """Tell a miner to stop a lease whose result is not needed any more."""
+        lease = self.leases[number]
+        audit, miner = self.close_lease(lease), lease.miner
+        if miner.state == "gone" or lease.returned_at is not None:
+            return audit
+        miner.owed += 1
+        self.send(miner.peer, messages.Revoke(number))
+        if miner.can_stop:
+            self.roster.place(miner)
+        else:
+            miner.draining += 1
+        return audit
+
+    def close_lease(self, lease: LeaseRecord) -> Audit | None:
+        """Forget a lease, except in the job's book. Returns the audit that it was for, if any."""
+        del self.leases[lease.number]
+        if lease.tried:
+            lease.count_tried(0)
+        if lease.returned_at is not None:
+            self.checks.remove(lease.number)
+        lease.miner.release(lease)
+        self.changed = True
+        return self.desk.given.pop(lease.number) if lease.is_audit else None
+
+    # 4. Search again.
+
+    def search_again(self, job: Job, start: int, stop: int) -> int:
+        """Free the nonces of a result that the pool no longer believes. Returns how many."""
+        count = job.book.redo(start, stop)
+        self._offer(job)
+        return count
+
+    def stop_own_audit(self, audit: Audit) -> Audit:
+        """Stop the audit that the pool does itself: a miner does it now, or it is not needed."""
+        self.desk.own = None
+        if not self.checks.remove(OWN):  # Otherwise the search has ended.
+            self.do(Cancel(self.desk.task))
+        return audit
+
+    # 5. Answer.
+
+    def settle_jobs(self) -> None:
+        """Write new records to the journal, answer complete jobs, and report progress."""
+        news, self.news = self.news, []
+        for job, record in news:
+            if record is not None:
+                job.keep(record)
+        for job, _ in news:
+            if job.complete and self.jobs.get(job.id) is job:
+                self._close_job(job)
+        if self.is_round:
+            self.reports.outline(self.jobs)
+            for job in self.jobs.values():
+                job.report_progress()
+
+    def _close_job(self, job: Job) -> None:
+        if job.best is None and job.target is None and job.share_limit is None and not job.ended:
+            # Each job has some 32 shares. No miner has named one, so none has searched.
+            count = self.search_again(job, job.book.start, job.book.stop)
+            self.wake(0.0)
+            job.keep(ShardVoided(job.id, job.book.start, count))
+            return
+        job.report_end()
+        del self.jobs[job.id]
+        for miner in self.roster.forget(job):
+            self.send(miner.peer, messages.Retire(job.id))
+
+    def end_job(self, job: Job, reason: str) -> None:
+        """End a job without an answer: revoke its leases and audits, so that it is complete."""
+        desk, job.ended = self.desk, reason
+        desk.drop(job=job)
+        if desk.own is not None and desk.own.job is job:
+            desk.done(self.stop_own_audit(desk.own))
+        for number in job.book.truncate(job.book.start):
+            self.revoke(number)
+        for number in [each for each, lease in self.leases.items() if lease.job is job]:
+            if audit := self.revoke(number):
+                desk.done(audit)
+        self.news.append((job, None))
+
+    # The driver.
 
     def search(self, puzzle: Puzzle, nonces: range, goal: Goal) -> int:
         """Have the driver search these nonces. Returns the number of the task."""
@@ -91,17 +371,7 @@ class State(Server[Peer]):
         """Serve further idle miners in this event."""
         self.changed = True
 
-    def offer(self, job: Job) -> None:
-        """Queue a job that may have new free nonces."""
-        self.dispatcher.offer(job)
-        self.changed = True
-
     # Connections.
-
-    def look_by(self, peer: Peer, when: float) -> None:
-        """Check at this time at the latest whether the peer is silent for too long."""
-        if when < self.planned_at(peer.number):
-            self.look_at(peer, when)
 
     def remove_miner(self, miner: MinerRecord, cause: str) -> None:
         """A miner has left, or must. Its leases follow at the end of the event."""

@@ -23,11 +23,17 @@ repeats such an audit unless the auditor has named many shares itself.
 
 from __future__ import annotations
 
-from nonsuch.networks.pool import facts, records
+from functools import partial
+
+from nonsuch.networks.pool import facts, messages, records
+from nonsuch.networks.pool.mistakes import likely_cause
 from nonsuch.networks.pool.server.audits import WORTH_SHARES, Audit, Verdict
-from nonsuch.networks.pool.server.evidence import Quota, Scan, quota_for
-from nonsuch.networks.pool.server.profiles import MinerRecord, Unaudited
+from nonsuch.networks.pool.server.checks import OWN, Check, kept_digest
+from nonsuch.networks.pool.server.evidence import Quota, Scan, quota_for, scan_of
+from nonsuch.networks.pool.server.profiles import LeaseRecord, MinerRecord, Unaudited
 from nonsuch.networks.pool.server.state import State
+from nonsuch.node import Searched
+from nonsuch.work.shares import FalseEvidence, Rehash
 
 UNAUDITED_MAX = 128
 """Shards of a miner in a row without an audit, or without pieces that add up to one. When a miner
@@ -41,21 +47,87 @@ UNAUDITED_KEPT_MAX = 1024
 class Trust:
     """Handles results: believes them, has them audited, or catches a miner."""
 
-    def __init__(self, pool: State) -> None:
+    def __init__(self, pool: State, rehash: Rehash) -> None:
         self._pool = pool
+        self._rehash = rehash
 
-    def settle(self) -> None:
-        """Handle all results that have arrived."""
-        pool = self._pool
-        while pool.searched:
-            lease, scan = pool.searched.popleft()
-            lease.miner.standing.drift_of(lease.job).add(scan.expected, len(scan.shares))
-            entry = Unaudited(lease.job, lease.start, scan.stop)
-            self._believe(lease.miner, entry, scan, lease.quota)
-        while pool.audited:
-            self._judge(*pool.audited.popleft())
-        while pool.accused:
-            self._catch(*pool.accused.popleft())
+    # A result arrives, and its nonces are hashed.
+
+    def take(self, miner: MinerRecord, result: messages.Result) -> bool:
+        """Take a miner's result. Returns whether one was expected, even if it is late.
+
+        Raises `RemoteError` if the lease never existed.
+        """
+        lease = miner.leases.get(result.lease)
+        if lease is None:
+            return self._pool.ignore_late(miner, result.lease)
+        if lease.job.is_slow and result.nonces:
+            self._have_checked(lease, result)
+        else:
+            self._enter(lease, result)
+        return True
+
+    def _have_checked(self, lease: LeaseRecord, result: messages.Result) -> None:
+        """Free the miner's slot, and go on when the driver has hashed the nonces of the result."""
+        pool, miner, nonces = self._pool, lease.miner, range(lease.start, lease.stop)
+        count = max(0, min(result.stop, lease.stop) - lease.start)
+        pool.roster.returned(lease, count, pool.now)
+        lease.count_tried(min(count, lease.shard.count))
+        miner.hand_in(lease, pool.now)
+        pool.roster.place(miner)
+        assert lease.quota is not None, "miners without evidence get no slow job"
+        then = partial(self._checked, lease, result)
+        check = Check(lease.job, nonces, result.nonces, lease.quota.limit, then)
+        pool.checks.add(lease.number, check, is_known=lease.is_as_good_as_done)
+
+    def _checked(self, lease: LeaseRecord, result: messages.Result, lie: str) -> None:
+        if lie:
+            self._catch(lease.miner, lie)
+        else:
+            self._pool.asks = lease.miner
+            self._enter(lease, result)
+
+    def _enter(self, lease: LeaseRecord, result: messages.Result) -> None:
+        """Check the result, and end its lease unless it is false."""
+        pool, miner, job = self._pool, lease.miner, lease.job
+        try:
+            scan = scan_of(job, lease.quota, lease.start, lease.stop, result, self._rehash)
+        except FalseEvidence as error:
+            limit = None if lease.quota is None else lease.quota.limit
+            cause = likely_cause(job.puzzle, range(lease.start, lease.stop), limit, result)
+            self._catch(miner, f"{error}; {cause}" if cause else str(error))
+            return
+        if lease.returned_at is None:
+            # A doubtful result does not raise the miner's measured rate.
+            pool.roster.returned(lease, 0 if scan.doubtful else scan.stop - lease.start, pool.now)
+        if audit := pool.merge(lease, scan):
+            self._judge(audit, miner, scan)
+        else:
+            miner.standing.drift_of(job).add(scan.expected, len(scan.shares))
+            self._believe(miner, Unaudited(job, lease.start, scan.stop), scan, lease.quota)
+
+    def take_own(self, event: Searched) -> None:
+        """A search of the pool has ended, which may be its audit."""
+        desk, audit = self._pool.desk, self._pool.desk.own
+        if audit is None or desk.task != event.task:
+            return
+        if (seconds := self._pool.now - desk.own_began_at) > 0:
+            desk.own_rates[audit.job.function] = (event.stop - audit.start) / seconds
+        then = partial(self._enter_own, audit, messages.Result(0, event.stop, event.nonces))
+        if audit.job.is_slow and event.nonces:
+            nonces = range(audit.start, audit.stop)
+            check = Check(audit.job, nonces, event.nonces, audit.quota.limit, then)
+            self._pool.checks.add(OWN, check, is_known=True)
+        else:
+            then("")
+
+    def _enter_own(self, audit: Audit, result: messages.Result, lie: str) -> None:
+        assert not lie, f"the pool's own search is wrong: {lie}"
+        self._pool.desk.own = None
+        scan = scan_of(audit.job, audit.quota, audit.start, audit.stop, result, self._rehash)
+        self._pool.changed = True
+        self._pool.merge_nonces(audit.job, scan)
+        self._judge(audit, None, scan)
 
     # A shard is believed, or audited.
 
@@ -121,7 +193,7 @@ class Trust:
         job, start, stop = entry.job, entry.start, entry.stop
         so_far = job.so_far
         if so_far is not None and start <= so_far < stop:
-            done = records.ShardDone(job.id, start, stop - start, so_far, job.slow_digest(so_far))
+            done = records.ShardDone(job.id, start, stop - start, so_far, kept_digest(job))
         else:
             done = records.ShardDone(job.id, start, stop - start, None)
         self._pool.news.append((job, done))
@@ -130,8 +202,7 @@ class Trust:
         """Search a shard with far too few shares again: the audit of a piece cannot confirm it."""
         if entry in miner.standing.unaudited:
             miner.standing.unaudited.remove(entry)
-            entry.job.book.redo(entry.start, entry.stop)
-            self._pool.offer(entry.job)
+            self._pool.search_again(entry.job, entry.start, entry.stop)
             self._pool.news.append((entry.job, None))
 
     # The end of an audit.
@@ -231,8 +302,7 @@ class Trust:
         for entry in miner.standing.unaudited:
             job, count = entry.job, entry.stop - entry.start
             if pool.jobs.get(job.id) is job:
-                redone += job.book.redo(entry.start, entry.stop)
-                pool.offer(job)
+                redone += pool.search_again(job, entry.start, entry.stop)
                 pool.emit(facts.ShardVoided(miner.name, job.id, entry.start, entry.stop))
                 pool.news.append((job, records.ShardVoided(job.id, entry.start, count)))
         miner.standing.unaudited.clear()

@@ -7,7 +7,7 @@ from hypothesis import settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, precondition, rule
 
-from nonsuch.work.leases import LeaseBook, Shard
+from nonsuch.networks.pool.server.job import LeaseBook, Shard
 
 UNIVERSE = 30
 """A job so small that shards touch, nest and are cut all the time."""
