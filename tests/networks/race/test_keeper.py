@@ -199,6 +199,17 @@ def test_no_more_claims_are_under_way_than_a_keeper_takes() -> None:
     assert len(away.track.entries) == 40
 
 
+def test_a_node_whose_timer_is_late_hangs_up_on_a_silent_keeper_too() -> None:
+    away = Away()
+    first = away.node("Node1")
+    link = away.connect(first)
+    first.is_fed(T)
+    first.finds()
+    first.now += ANSWER_SECONDS + 0.1
+    first.waits(1)
+    assert first.closed[link] == "no answer"
+
+
 def test_a_keeper_that_does_not_answer_is_called_anew() -> None:
     away = Away()
     first, _, _ = three(away)

@@ -15,6 +15,7 @@ also answers all questions to the ledger (`serving.py`).
 
 from __future__ import annotations
 
+import math
 import random
 from typing import Annotated, ClassVar
 
@@ -110,10 +111,10 @@ class RaceNode(State):
         self.races.settle()
         if self.ledger in (None, LOCAL):
             return
-        if times := self.races.sent_at.values() if self.races.history.known else [self._reached_at]:
-            self._link.expect(min(times) + ANSWER_SECONDS - self.now, "no answer")
-        else:
-            self.cancel(self._link)
+        times = self.races.sent_at.values() if self.races.history.known else [self._reached_at]
+        due_at = min(times, default=math.inf) + ANSWER_SECONDS
+        if due_at > self.now:  # A time that has passed is planned already, and may be put off once.
+            self._link.expect(due_at - self.now, "no answer")
 
     def on_searched(self, event: Searched) -> None:
         """Claim a race."""
