@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import json
+import os
 import random
 import re
 import shutil
@@ -145,6 +146,43 @@ async def test_a_watching_node_hears_that_it_has_lost_although_the_file_was_not_
     assert isinstance(lost.answer, Lost)
     assert (won.connection, lost.connection, lost.answer.winner) == (2, 1, "Node2")
     assert len(open_ledger(str(tmp_path / "ledger.json")).read()) == 1
+
+
+def posted(folder: Path) -> list[Path]:
+    return list(folder.glob(".ledger.claim-*"))
+
+
+def ended(node: str, end_time: str) -> Claim:
+    return Claim(0, "", 0, 1, Entry(node, T, 0, "", 0.1, "19:16:07.000", end_time))
+
+
+async def test_the_earliest_finisher_wins_although_it_is_frozen_before_it_gets_the_lock(
+    name: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(ledgers, "POSTED_SECONDS_MAX", 3600)
+    frozen, later = LedgerOwner(name, Log()), LedgerOwner(name, Log())
+    later.hear(ended("Node2", "19:16:07.318"))
+    frozen.hear(ended("Node1", "19:16:07.303"))
+    for owner, result in ((later, Lost), (frozen, Won)):
+        async with served(owner) as core:
+            await core.until(lambda: bool(core.messages))
+            assert list(map(type, core.messages)) == [result]
+    assert not posted(tmp_path)
+
+
+async def test_old_and_damaged_posted_claims_do_not_count(name: str, tmp_path: Path) -> None:
+    killed, owner = LedgerOwner(name, Log()), LedgerOwner(name, Log())
+    killed.hear(ended("Node1", "19:16:07.303"))
+    (old,) = posted(tmp_path)
+    (tmp_path / ".ledger.claim-half").write_bytes(old.read_bytes()[:-1])
+    (tmp_path / ".ledger.claim-folder").mkdir()
+    os.utime(old, (1e9, 1e9))
+    owner.hear(ended("Node2", "19:16:07.318"))
+    async with served(owner) as core:
+        await core.until(lambda: bool(core.messages))
+    assert isinstance(core.messages[0], Won)
+    assert not old.exists()
+    killed.close()
 
 
 class Racer:

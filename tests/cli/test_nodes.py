@@ -44,6 +44,11 @@ def test_a_node_of_a_race_uses_the_words_of_the_exercise(fact: object, line: str
     assert racenode._line("Node1", fact) == line
 
 
+@pytest.mark.parametrize("fact", [facts.KeeperReached("a:1", 1), facts.NodeJoined("B", "b:2", 1)])
+def test_with_a_keeper_a_node_says_that_arrival_decides(fact: object) -> None:
+    assert "the claim that reaches the keeper first wins" in racenode._line("Node1", fact)
+
+
 def test_each_line_of_a_race_names_its_node() -> None:
     line = {"event": "race won", "number": 1, "timestamp": "2026-01-02T03:04:05Z"}
     assert json.loads(race._named(json.dumps(line), "Node2")) == {**line, "process": "Node2"}

@@ -5,10 +5,11 @@ from __future__ import annotations
 import functools
 
 import pytest
+from msgspec.structs import replace
 
 from nonsuch.networks.race.keeper import Keeper
-from nonsuch.networks.race.ledger import Entry, Ledger
-from nonsuch.networks.race.messages import Enter
+from nonsuch.networks.race.ledger import Ledger
+from nonsuch.networks.race.messages import Enter, Lost, Won
 from nonsuch.networks.race.node import RaceNode
 from nonsuch.networks.race.places import History, LedgerIndex
 from nonsuch.networks.race.races import Races
@@ -68,11 +69,11 @@ def _first_failure(first: int = 0) -> str:
 def test_a_transaction_that_is_taken_before_it_is_on_disk_is_found(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    replace = RaceNode.replace
+    write = RaceNode.replace
 
     def forgetful(node: RaceNode, subject: str, record: object) -> None:
         if subject == "ledger":
-            replace(node, subject, record)
+            write(node, subject, record)
 
     monkeypatch.setattr(RaceNode, "replace", forgetful)
     assert "an arrival is lost" in _first_failure(4)
@@ -81,23 +82,28 @@ def test_a_transaction_that_is_taken_before_it_is_on_disk_is_found(
 def test_a_ledger_that_writes_every_claim_is_found(monkeypatch: pytest.MonkeyPatch) -> None:
     decide = Ledger.decide
 
-    def gullible(ledger, text, place, claim):
-        return decide(ledger, text, ledger.count(text) + 1 if claim else place, claim)
+    def gullible(ledger, text, place, claim, posted):
+        return decide(ledger, text, ledger.count(text) + 1 if claim else place, claim, posted)
 
     monkeypatch.setattr(Ledger, "decide", gullible)
-    assert "not one winner a race" in _first_failure()
+    assert "more winners than races" in _first_failure()
 
 
-def test_a_claim_sent_twice_that_loses_to_itself_is_found(
+def test_a_node_that_does_not_recognise_its_own_entry_is_found(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    monkeypatch.setattr(Entry, "is_same", lambda *_: False)
+    decided = Races.decided
+
+    def blind(races: Races, result: Won | Lost) -> None:
+        decided(races, replace(result, end_time="") if isinstance(result, Lost) else result)
+
+    monkeypatch.setattr(Races, "decided", blind)
     assert "has lost to itself" in _first_failure(4)
 
 
 def test_a_node_that_counts_from_the_wrong_place_is_found(monkeypatch: pytest.MonkeyPatch) -> None:
-    def place(ledger: LedgerIndex, text: str, number: int, *_: object) -> int:
-        return max(number, ledger.count(text))
+    def place(ledger: LedgerIndex, race: Enter) -> int:
+        return max(race.number, ledger.count(race.text))
 
     monkeypatch.setattr(LedgerIndex, "place", place)
     assert "not one winner a race" in _first_failure(4)

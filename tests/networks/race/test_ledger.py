@@ -118,13 +118,14 @@ class Served:
 
     def __init__(self, *entries: dict[str, object]) -> None:
         self.entries = list(entries)
+        self.posted: list[Claim] = []
         self.ledger = RaceLedger()
 
     def says(self, *requests: Question | Asked) -> list[Answer | Told]:
         """Ask all of this, under one lock; without a question, only look at the file."""
         assert all(self.ledger.ask(request) for request in requests)
         self.ledger.begin(len(requests))
-        self.entries += self.ledger.serve(self.entries)
+        self.entries += self.ledger.serve(self.entries, self.posted)
         return self.ledger.finish()
 
     @property
@@ -137,8 +138,33 @@ def test_the_first_wins_and_the_others_lose() -> None:
     (won,) = served.says(claim("Node1"))
     assert won == Won(0, served.generation, 1, key_of(T), mark("Node1"))
     (lost,) = served.says(claim("Node2"))
-    assert lost == Lost(0, served.generation, 1, key_of(T), "Node1", mark("Node1"))
+    assert lost == Lost(0, served.generation, 1, key_of(T), "Node1", mark("Node1"), ENDED)
     assert served.entries == [entry("Node1").plain()]
+
+
+def test_only_the_posted_claims_of_the_same_race_are_compared() -> None:
+    served = Served(entry("old").plain())
+    ours = claim("Node1", number=2)
+    served.posted = [
+        Claim(0, "", 0, 1, entry("earlier race", T, STARTED)),
+        Claim(0, "", 0, 2, entry("other text", "other", STARTED)),
+        Claim(0, "f" * 64, 0, 2, entry("other ledger", T, STARTED)),
+        ours,
+    ]
+    served.says(ours)
+    assert served.entries[1:] == [ours.entry.plain()]
+
+
+@pytest.mark.parametrize("is_posted", [False, True])
+def test_a_node_of_a_keeper_gains_nothing_by_an_early_end_time(is_posted: bool) -> None:
+    served = Served()
+    lie = Asked(2, Claim(0, "", 0, 1, entry("liar", T, STARTED)))
+    if is_posted:
+        served.posted = [claim()]
+        served.says(lie)
+    else:
+        served.says(Asked(1, claim()), lie)
+    assert served.entries == [entry().plain()]
 
 
 def test_the_same_claim_sent_twice_has_won_twice_and_is_written_once() -> None:
@@ -203,10 +229,10 @@ def test_a_node_that_enters_hears_at_once_or_later_that_it_has_lost() -> None:
     assert isinstance(won, Told)
     assert isinstance(won.answer, Won)
     generation = served.generation
-    assert lost == Told(2, Lost(3, generation, 1, key_of(T), "Node1", mark("Node1")))
+    assert lost == Told(2, Lost(3, generation, 1, key_of(T), "Node1", mark("Node1"), ENDED))
     assert served.ledger.watches == 1
     (at_once,) = served.says(Enter(0, "", 0, 1, T))
-    assert at_once == Lost(0, generation, 1, key_of(T), "Node1", mark("Node1"))
+    assert at_once == Lost(0, generation, 1, key_of(T), "Node1", mark("Node1"), ENDED)
 
 
 def test_a_node_that_leaves_hears_nothing() -> None:

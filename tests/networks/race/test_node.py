@@ -532,7 +532,32 @@ def test_an_unanswered_claim_is_sent_again_unchanged() -> None:
     assert len(track.entries) == 1
 
 
-def test_a_claim_is_on_disk_before_it_is_sent_and_its_end_before_it_is_told() -> None:
+def test_a_node_wins_if_another_process_writes_its_claim() -> None:
+    track = Track()
+    machine = track.add("Node1", node())
+    machine.is_fed(T)
+    track.serves = False
+    machine.finds()
+    (claim,) = machine.asked
+    track.entries.append(claim.entry.plain())
+    track.look()
+    track.serves = True
+    track.settle()
+    assert machine.told(facts.LedgerUpdated) == [facts.LedgerUpdated(claim.entry)]
+
+
+def test_a_node_knows_its_win_after_a_crash_before_the_claim_was_on_disk() -> None:
+    track = Track()
+    machine = track.add("Node1", node())
+    machine.is_fed(T)
+    on_disk = machine.disk.read()
+    machine.finds()
+    machine = track.add("Node1", node(), *on_disk)
+    assert machine.told(facts.RaceWon) == [facts.RaceWon(T, 1)]
+    assert (machine.searches, track.winners()) == ({}, [("Node1", T)])
+
+
+def test_a_claim_does_not_wait_for_the_disk_but_the_report_of_its_end_does() -> None:
     machine = alone()
     machine.is_fed(T)
     before = len(machine.effects)
@@ -542,9 +567,9 @@ def test_a_claim_is_on_disk_before_it_is_sent_and_its_end_before_it_is_told() ->
         for effect in machine.effects[before:]
     ]
     assert kinds == [
-        facts.PowCompleted,
-        Persist,  # the claim
         Send,
+        Persist,  # the claim
+        facts.PowCompleted,
         Persist,  # the ledger is not empty any more
         Persist,  # it is over
         facts.RaceWon,
@@ -709,7 +734,7 @@ def test_a_node_that_is_stopped_stops_its_searches_and_leaves() -> None:
     machine = alone()
     machine.is_fed(T)
     effects = machine.happens(Stopping())
-    assert effects == [Cancel(1), Send(LOCAL, Leave())]
+    assert effects == [Cancel(1), Send(LOCAL, Leave(), at_once=True)]
     assert machine.core.deadline() is None
     assert machine.happens(Connected(9, "127.0.0.1:1", "text")) == []
 

@@ -1,4 +1,8 @@
-"""The race: nodes search for the same nonce, and the first one to find it gets into the ledger."""
+"""The race: nodes search for the same nonce, and the first one to find it gets into the ledger.
+
+Read `ledger.py` first: it has the rule by which one node wins. Then `races.py` has the way of a
+transaction through a node.
+"""
 
 from nonsuch.registry import Command, Network
 

@@ -8,6 +8,8 @@ from __future__ import annotations
 from nonsuch import reporting
 from nonsuch.networks.race.ledger import Entry
 
+ARRIVAL_DECIDES = "the claim that reaches the keeper first wins, also if its end time is later"
+
 # Of a node.
 
 
@@ -138,6 +140,10 @@ class NodeJoined(reporting.Fact, frozen=True):
     name: str
     address: str
     nodes: int
+
+    def for_people(self) -> dict[str, object]:
+        """The first node's line has the rule."""
+        return {"rule": ARRIVAL_DECIDES if self.nodes == 1 else None}
 
 
 class NodeLeft(reporting.Fact, frozen=True):

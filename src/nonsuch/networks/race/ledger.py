@@ -5,10 +5,16 @@ takes part in the race (text, k); it does the races for one text one after the o
 gets a text late, or was down, finds that the race is already won. If two nodes get a text one after
 the other, they cannot both win the same race.
 
-The race (text, k) gets the k-th entry of its text: k is its *place*. A node that has found the
-nonce *claims* the race. If the place is free, the claim gets it; all later claims lose. One process
-at a time decides, while it has the ledger locked, and the entry is on disk before any node hears
-the result. (`places.py` finds the place if the ledger has older entries, or was replaced.)
+The race (text, k) gets the k-th entry of its text: k is its *place*. (`places.py` finds the place
+if the ledger has older entries, or was replaced.) A node that has found the nonce *claims* the
+race. One process at a time locks the ledger and calls `Ledger.decide`. The entry is on disk before
+any node hears the result. It never changes, so all later claims lose. Which claim is the first?
+
+* **Nodes that share the file have one clock, so the earliest end time wins.** Each node *posts* its
+  claim beside the file at once, and waits `POSTING_SECONDS`. The process that then gets the lock
+  writes the earliest posted claim, also if it is another node's. It waits for no other node.
+* **At a keeper, which serves the file to other machines, the claim that arrives first wins.** The
+  clock of another machine may be wrong, and its node may lie, so its times are never compared.
 
 Existing entries stay unchanged, including keys that this program does not know.
 """
@@ -16,7 +22,7 @@ Existing entries stay unchanged, including keys that this program does not know.
 from __future__ import annotations
 
 import hashlib
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from datetime import UTC, datetime, tzinfo
 
 import msgspec
@@ -26,6 +32,10 @@ from nonsuch.work.mistakes import Attempt, Mistake, mistake_in_hash
 from nonsuch.work.presets import race
 
 TIME_FORMAT = "%Y-%m-%d %H:%M:%S.%f"
+
+POSTING_SECONDS = 0.03
+"""Time for a node that has finished earlier to post its claim. It needs less than a millisecond,
+but a busy system may stop it for some time slices."""
 
 
 LedgerDamaged = LocalError
@@ -66,12 +76,18 @@ class Ledger:
     def __len__(self) -> int:
         return len(self.entries)
 
-    def decide(self, text: str, place: int, claim: Entry | None) -> Mapping[str, object] | None:
-        """The entry that wins the race for this place; None while no node has claimed it."""
+    def decide(
+        self, text: str, place: int, claim: Entry | None, posted: Iterable[Entry] = ()
+    ) -> Mapping[str, object] | None:
+        """The entry that wins the race for this place; None if it is open, and there is no `claim`.
+
+        `posted` are the claims for this place of all nodes that share the file. They have already
+        arrived, so they come before a `claim` that a keeper passes on.
+        """
         if self.count(text) < place:
             if claim is None:
                 return None
-            self.append(claim.plain())
+            self.append(min(posted, key=lambda entry: entry.end_time, default=claim).plain())
         return self.entries[self._places[text][place - 1]]
 
     def count(self, text: str) -> int:

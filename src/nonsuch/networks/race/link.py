@@ -30,12 +30,14 @@ class State(BaseCore):
         super().__init__(origin_seconds)
         self.settings = settings
         self.rng = rng
+        self.known_as = ""
+        """Its name in the ledger, if the keeper has given it another one."""
         self.ledger: int | None = None
 
     def ask(self, question: messages.Question) -> None:
-        """Ask the ledger, if it is available."""
+        """Ask the ledger, if it is available. No question waits for the disk; see `races.py`."""
         if self.ledger is not None:
-            self.send(self.ledger, question)
+            self.send(self.ledger, question, at_once=True)
 
 
 class KeeperLink(Link):
@@ -46,7 +48,6 @@ class KeeperLink(Link):
             node, node.rng, reached=facts.KeeperReached, lost=facts.KeeperLost, name=KEEPER
         )
         self._node = node
-        self._known_as = ""
         self.failure: str | None = None
 
     def start(self) -> None:
@@ -66,7 +67,7 @@ class KeeperLink(Link):
             settings.difficulty,
             settings.token,
             person=settings.person,
-            known_as=self._known_as,
+            known_as=self._node.known_as,
         )
         self.send(hello)
 
@@ -75,9 +76,9 @@ class KeeperLink(Link):
         self.welcomed()
         self._node.ledger = self.peer
         self._node.cancel(self)
-        if welcome.known_as not in ("", self._known_as):
+        if welcome.known_as not in ("", self._node.known_as):
             self._node.emit(facts.Renamed(welcome.known_as))
-        self._known_as = welcome.known_as
+        self._node.known_as = welcome.known_as
 
     def refused(self, refused: messages.Refused) -> None:
         """The keeper refuses this node, and ends the connection."""

@@ -195,12 +195,16 @@ class Won(_OfLedger, frozen=True, tag="won"):
 
 
 class Lost(_OfLedger, frozen=True, tag="lost"):
-    """Another node has won the race."""
+    """The race has an entry, which is not from this question.
+
+    By its `end_time` a node recognises its own claim, which another process may have written.
+    """
 
     number: Number
     key: Key
     winner: Name
     mark: Mark = b""
+    end_time: Name = ""
 
 
 class Replaced(_OfLedger, frozen=True, tag="replaced"):

@@ -191,24 +191,20 @@ class LedgerIndex(Ledger):
             self.append(entry)
         return not is_same or len(entries) > known
 
-    def is_known(self, generation: str, since: int) -> bool:
-        """Whether a node that joined with these values has joined this ledger.
-
-        If a ledger was empty when a node joined, the node does not know its generation yet.
-        """
-        return generation == self.generation if generation else since == 0
-
     def last_marks(self) -> bytes:
         """The marks of the last entries, for a node that joins after them."""
         return b"".join([*islice(reversed(self._marks), JOINED_MARKS_MAX)][::-1])
 
-    def place(self, text: str, number: int, since: int, seen: bytes = b"") -> int:
-        """Which entry of this text, counted from 1, belongs to a node's race (text, number).
+    def place(self, race: messages.Enter | messages.Claim) -> int | None:
+        """Which entry of its text belongs to a node's race: from 1 to `count` + 1.
 
-        `seen` are the marks of the entries that the node knows, the newest last. The result is at
-        most `count` + 1.
+        None if the node has joined another ledger. If the ledger was empty when it joined, the node
+        does not know the generation yet.
         """
-        places = self._places.get(text, ())
+        number, since, seen = race.number, race.since, race.seen
+        if not (race.generation == self.generation if race.generation else since == 0):
+            return None
+        places = self._places.get(race.text, ())
         newest = next(
             (self._marks[mark] for mark in _newest_first(seen) if mark in self._marks), None
         )

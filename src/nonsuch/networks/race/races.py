@@ -9,9 +9,10 @@ Every node searches from nonce 0, so all find the same nonce, and the ledger dec
 for different texts are independent. The queue contains texts, not races, so a text that arrived a
 thousand times does not delay the others.
 
-**What is on disk when.** An arrival is on disk before its client gets the reply. A claim is on disk
-before it is sent: after a crash the node sends the same claim again, and not a new one that would
-lose against it. The end of a race is on disk before it is reported.
+**What is on disk when.** An arrival is on disk before its client gets the reply, and the end of a
+race before it is reported. A claim is sent while it is written, or else the fastest disk would win.
+After a crash the node sends the same claim again. If the crash came before the claim was on disk,
+the node recognises its win by its name.
 """
 
 from __future__ import annotations
@@ -67,6 +68,7 @@ class Races:
         self.searches: dict[str, Searching] = {}
         self.claims: dict[str, Entry] = {}
         self.sent_at: dict[str, float] = {}
+        self._restored: set[str] = set()
         self._task = self.hashes = 0
         self.seconds = 0.0
 
@@ -112,10 +114,11 @@ class Races:
         found = proof.nonce, proof.hexdigest, seconds
         start, end = (time_text(at, node.settings.zone) for at in (search.began_unix, node.unix))
         self.claims[text] = Entry(node.settings.name, text, *found, start, end)
-        node.emit(facts.PowCompleted(text, self.history.number(text), *found, node.unix))
         if search.lost is None:
+            self._send_claims()
             self._keep(text)
-        else:
+        node.emit(facts.PowCompleted(text, self.history.number(text), *found, node.unix))
+        if search.lost is not None:
             self.decided(search.lost)
 
     def _send_claims(self) -> None:
@@ -129,10 +132,15 @@ class Races:
         node, begun = self._node, (*self.searches, *self.claims)
         text = next((each for each in begun if key_of(each) == result.key), "")
         search, entry = self.searches.get(text), self.claims.get(text)
-        if isinstance(result, Won):
+        names_us = isinstance(result, Lost) and result.winner == (
+            node.known_as or node.settings.name
+        )
+        if isinstance(result, Won) or (names_us and entry and entry.end_time == result.end_time):
             if entry:
                 self._end(text, result, "won", facts.RaceWon(text, result.number))
                 node.emit(facts.LedgerUpdated(entry))
+        elif names_us and text in self._restored:
+            self._end(text, result, "won", facts.RaceWon(text, result.number))
         elif entry:
             self._end(text, result, "lost", facts.RaceLost(text, result.number, result.winner))
         elif search and node.settings.finishes:
@@ -148,6 +156,7 @@ class Races:
             self._node.do(Cancel(search.task))
         self.claims.pop(text, None)
         self.sent_at.pop(text, None)
+        self._restored.discard(text)
         self.waiting[text] -= 1
         if self.waiting[text]:
             self._queue.append(text)
@@ -167,6 +176,7 @@ class Races:
         """Continue from disk. Raises `LocalError` if the records are not this node's."""
         for record in self.history.restore(kept):
             self.waiting[record.text] = record.waiting
+            self._restored.add(record.text)
             if record.claim:
                 self.claims[record.text] = record.claim
             else:

@@ -3,7 +3,7 @@
 `RaceLedger` applies the rule of `ledger.py`. The process with the open file does all that blocks:
 
     ledger.begin(QUESTIONS_MAX)
-    lock the file; append ledger.serve(the entries in the file), durably; unlock
+    lock the file; append ledger.serve(its entries, the posted claims), durably; unlock
     hand out ledger.finish(), each as Received(LOCAL, answer)
 
 `serve` may run in another thread than the rest. If the file cannot be used, do not call `finish`:
@@ -68,13 +68,15 @@ class RaceLedger:
         self._next_watches = self._watches.copy()
         return self._serving
 
-    def serve(self, entries: Sequence[Mapping[str, object]]) -> list[dict[str, object]]:
+    def serve(
+        self, entries: Sequence[Mapping[str, object]], posted: Sequence[Claim] = ()
+    ) -> list[dict[str, object]]:
         """The entries to append to the file. Raises `LocalError` if `entries` are damaged."""
         assert self._serving is not None, "no turn has begun"
         is_news = self._index.update(entries) or self._has_failed
         self._answers = self._next_watches.look(self._index) if is_news else []
         for question in self._serving:
-            self._answers += self._next_watches.handle(question, self._index)
+            self._answers += self._next_watches.handle(question, self._index, posted)
         return [dict(entry) for entry in self._index.entries[len(entries) :]]
 
     def finish(self) -> Answers:
@@ -118,7 +120,9 @@ class Watches:
                     answers += self._answer(connection, enter, index)
         return answers
 
-    def handle(self, request: Question | Asked, index: LedgerIndex) -> Answers:
+    def handle(
+        self, request: Question | Asked, index: LedgerIndex, posted: Sequence[Claim] = ()
+    ) -> Answers:
         """Serve a question of this node, or one that a keeper passes on (`Asked`)."""
         connection, question = asker_of(request)
         match question:
@@ -126,18 +130,25 @@ class Watches:
                 joined = messages.Joined(epoch, index.generation, len(index), index.last_marks())
                 return _told(connection, joined)
             case Enter() | Claim():
-                return self._answer(connection, question, index)
+                return self._answer(connection, question, index, posted)
             case _:
                 self._races.pop(connection, None)
                 return []
 
-    def _answer(self, connection: int, question: Enter | Claim, index: LedgerIndex) -> Answers:
+    def _answer(
+        self,
+        connection: int,
+        question: Enter | Claim,
+        index: LedgerIndex,
+        posted: Sequence[Claim] = (),
+    ) -> Answers:
         """Answer with the result of a race, or watch the race until it has one."""
-        if not index.is_known(question.generation, question.since):
+        if (place := index.place(question)) is None:
             return self._replaced(connection, question, index)
         text, number, length = question.text, question.number, len(index)
-        place = index.place(text, number, question.since, question.seen)
-        entry = index.decide(text, place, question.entry if isinstance(question, Claim) else None)
+        claim = question.entry if isinstance(question, Claim) else None
+        rivals = (each.entry for each in posted if each.text == text and index.place(each) == place)
+        entry = index.decide(text, place, claim, rivals)
         if entry is None:
             assert isinstance(question, Enter)
             self._watch(connection, question)
@@ -182,8 +193,10 @@ def _decided(
     race = question.epoch, index.generation, question.number, key_of(question.text)
     if isinstance(question, Claim) and question.entry.is_same(entry):
         return messages.Won(*race, mark)
-    winner = str(entry["node"]).encode(errors="replace").decode()  # A file may contain any text.
-    return messages.Lost(*race, winner[: messages.NAME_MAX], mark)
+    # A file may contain any text.
+    texts = (str(entry.get(key)).encode(errors="replace").decode() for key in ("node", "end_time"))
+    winner, end_time = (text[: messages.NAME_MAX] for text in texts)
+    return messages.Lost(*race, winner, mark, end_time)
 
 
 class Overfull(msgspec.Struct, frozen=True):

@@ -294,7 +294,8 @@ _LINES: Mapping[type, str] = {
     # The exercise does not have these.
     facts.TransactionRefused: "{node} refused a transaction: {reason}",
     facts.LedgerReplaced: "{node} found a replaced ledger, and uses the new one",
-    facts.KeeperReached: "{node} reached the ledger's keeper at {address}",
+    facts.KeeperReached: "{node} reached the ledger's keeper at {address}; {rule}",
+    facts.NodeJoined: "{node} keeps the ledger for {name}; {rule}",
     facts.Renamed: "{node} is called {name} in the ledger, because another node has its name",
     facts.KeeperLost: "{node} cannot use the ledger's keeper: {why}",
     facts.KeeperRefused: "{node} cannot use the ledger's keeper: {reason}",
@@ -327,6 +328,7 @@ def _line(node: str, fact: object) -> str:
         case facts.Restored(waiting=waiting) if waiting:
             return f"{node} continues with {plural(waiting, 'transaction')} from its journal"
         case msgspec.Struct() if type(fact) in _LINES:
-            return _LINES[type(fact)].format(**{**msgspec.structs.asdict(fact), "node": node})
+            values = {**msgspec.structs.asdict(fact), "node": node, "rule": facts.ARRIVAL_DECIDES}
+            return _LINES[type(fact)].format(**values)
         case _:
             return ""

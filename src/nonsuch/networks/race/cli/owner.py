@@ -12,16 +12,19 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import threading
+from pathlib import Path
 
 import msgspec
 
 from nonsuch.cli.logs import Logger
 from nonsuch.errors import LocalError
 from nonsuch.live.driver import Node
+from nonsuch.networks.race.ledger import POSTING_SECONDS
 from nonsuch.networks.race.ledgers import open_ledger
-from nonsuch.networks.race.messages import Asked, Question
-from nonsuch.networks.race.serving import Overfull, RaceLedger
+from nonsuch.networks.race.messages import Asked, Claim, Question
+from nonsuch.networks.race.serving import Overfull, RaceLedger, asker_of
 from nonsuch.node import LOCAL, Received
+from nonsuch.system.storing import discard
 
 LOOK_SECONDS = 0.02
 """Time between two checks for a winner in another process."""
@@ -53,11 +56,11 @@ class LedgerOwner:
         self._ledger = RaceLedger()
         self._using = threading.Lock()
         self._asked = asyncio.Event()
+        self._posted: dict[Question | Asked, Path] = {}
         self._told_reason = ""
         self._node: Node | None = None
         try:
-            self._ledger.begin(0)
-            self._serve()
+            self._serve(self._ledger.begin(0))
             self._ledger.finish()
         except BaseException:
             self.close()
@@ -66,6 +69,8 @@ class LedgerOwner:
     def hear(self, message: object) -> None:
         """Take a question that the core has sent to `LOCAL`."""
         assert isinstance(message, Question | Asked)
+        if isinstance(message, Claim) and message not in self._posted:
+            self._posted[message] = self._file.post(msgspec.msgpack.encode(message))
         if self._ledger.ask(message):
             self._asked.set()
         elif isinstance(message, Asked):
@@ -101,8 +106,13 @@ class LedgerOwner:
         """Answer the waiting questions, or check the file. Answers wait until they are on disk."""
         if not self._ledger.questions and not self._file.changed():
             return
-        self._ledger.begin(SERVED_MAX)
-        await asyncio.to_thread(self._serve)
+        questions = self._ledger.begin(SERVED_MAX)
+        own_claims = self._posted.keys() & questions
+        if own_claims:
+            await asyncio.sleep(POSTING_SECONDS)
+        await asyncio.to_thread(self._serve, questions)
+        for claim in own_claims:
+            discard(self._posted.pop(claim))
         self._told_reason = ""
         node.deliver([Received(LOCAL, answer) for answer in self._ledger.finish()])
 
@@ -112,11 +122,16 @@ class LedgerOwner:
             self._log(LedgerUnusable(str(error)))
         await asyncio.sleep(AGAIN_SECONDS)
 
-    def _serve(self) -> None:
+    def _serve(self, questions: list[Question | Asked]) -> None:
         """In a thread: read the new winners and answer the questions, under one lock."""
+        has_claim = any(isinstance(asker_of(each)[1], Claim) for each in questions)
         with self._using, self._file.locked() as entries:
+            posted = []
+            for data in self._file.posted() if has_claim else ():
+                with contextlib.suppress(ValueError):  # Its process may still be writing it.
+                    posted.append(msgspec.msgpack.decode(data, type=Claim))
             try:
-                added = self._ledger.serve(entries)
+                added = self._ledger.serve(entries, posted)
             except LocalError as error:
                 raise LocalError(f"{self._name}: {error}") from None
             for entry in added:
@@ -126,3 +141,5 @@ class LedgerOwner:
         """Close the file when the thread has finished."""
         with self._using:
             self._file.close()
+        while self._posted:
+            discard(self._posted.popitem()[1])

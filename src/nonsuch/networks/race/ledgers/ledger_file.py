@@ -2,16 +2,23 @@
 
 Programs such as `cp` do not take the lock. So a ledger compares the version of its file before it
 writes, and looks afterwards whether the file at the path has the new entries.
+
+Before a process has the lock, it can *post* what it wants to append, in a file `.NAME.claim-…`
+beside the ledger. These files only decide which claim is the first, so their errors are ignored.
 """
 
 from __future__ import annotations
 
+import contextlib
+import glob
 import logging
 import os
+import secrets
 import stat
 import threading
+import time
 from abc import ABC, abstractmethod
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager
 from pathlib import Path
 from typing import ClassVar, NamedTuple, TypeVar
@@ -20,7 +27,8 @@ from nonsuch.errors import LocalError
 from nonsuch.networks.race.ledgers.entries import Entries, Entry
 from nonsuch.system.clock import monotonic
 from nonsuch.system.locks import NO_LOCKS, has_locks, holder_finder
-from nonsuch.system.storing import Version, version_of
+from nonsuch.system.privacy import create_private, is_ours
+from nonsuch.system.storing import Version, discard, version_of
 
 LOCK_SECONDS = 10.0
 """How long to wait for the lock: a process that appends holds it for some milliseconds."""
@@ -31,6 +39,9 @@ TRY_SECONDS = 0.002
 EMPTY_SECONDS = 2.0
 """How long a ledger that had entries must be an empty file before a new one begins there: `cp`
 empties a file before it writes."""
+
+POSTED_SECONDS_MAX = LOCK_SECONDS
+"""An older posted claim is deleted, because its process may have been killed."""
 
 LEDGER_BYTES_MAX = 2**28
 """A longer ledger is refused, because it is kept in memory and copied for each entry."""
@@ -95,6 +106,25 @@ class LedgerFile(ABC):
     @abstractmethod
     def read(self) -> list[Entry]:
         """All entries, without locking or changing anything. Raises the same as `locked`."""
+
+    def post(self, claim: bytes) -> Path:
+        """Show a claim to other processes, without waiting. The caller deletes the file later."""
+        path = self.path.with_name(f".{self.path.name}.claim-{secrets.token_hex(8)}")
+        with contextlib.suppress(OSError), create_private(path) as file:
+            file.write(claim)
+        return path
+
+    def posted(self) -> Iterator[bytes]:
+        """The claims of this user's processes. Another user may have no right to the ledger."""
+        with contextlib.suppress(OSError):
+            for path in self.path.parent.glob(f".{glob.escape(self.path.name)}.claim-*"):
+                with contextlib.suppress(OSError):
+                    if not (is_ours(path) and path.is_file()):
+                        continue
+                    if abs(time.time() - path.stat().st_mtime) > POSTED_SECONDS_MAX:
+                        discard(path)
+                    else:
+                        yield path.read_bytes()
 
     def interrupt(self) -> None:
         """From any thread: end a call that waits for the lock, and let no later call wait."""

@@ -29,11 +29,12 @@ FAILURE = 0.05
 
 
 class LedgerFile:
-    """The entries, which outlive every process."""
+    """The entries and the posted claims, which outlive every process."""
 
     def __init__(self, world: World, entries: list[dict[str, object]]) -> None:
         self.world = world
         self.entries = entries
+        self.posted: list[messages.Claim] = []
         self._owners: list[Owner] = []
 
     def slow_owner(self, name: str) -> Owner:
@@ -123,6 +124,8 @@ class Owner:
             self._begin(core)
         assert isinstance(message, Question | Asked), "a core asks nothing else"
         assert self._ledger.ask(message), "the file is never away for long"
+        if isinstance(message, messages.Claim):
+            self._file.posted.append(message)
         if self._slow:
             self._later(partial(self._serve, 1))
         else:
@@ -135,11 +138,12 @@ class Owner:
 
     def _serve(self, questions_max: int) -> None:
         questions = self._ledger.begin(questions_max)
-        entries = self._ledger.serve(self._file.entries)
+        entries = self._ledger.serve(self._file.entries, self._file.posted)
         if self._slow and self._world.rng.random() < FAILURE:
             self._later(partial(self._serve, questions_max))
             return
         self._file.write(self, entries)
+        self._file.posted = [each for each in self._file.posted if each not in questions]
         answers = self._ledger.finish()
         for answer in answers:
             self._later(partial(self._world.deliver, self._name, Received(LOCAL, answer)))
