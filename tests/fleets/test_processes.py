@@ -109,3 +109,13 @@ async def test_a_fleet_does_not_wait_for_members_that_never_listen(tmp_path: Pat
     with pytest.raises(StopIteration):  # It has ended without a pause.
         fleet.wait_for(["miner-1"]).send(None)
     await fleet.close()
+
+
+async def test_the_nodes_of_a_race_get_their_ports_before_the_keeper(tmp_path: Path) -> None:
+    host = LocalHost(tmp_path, free_port(), threads=1, control=True, rng=random.Random(1))
+    fleet = served("race")(3, host, recordings=tmp_path, traffic=False)
+    names = [member.name for member in await fleet.first_members()]
+    remark = fleet.remarks[-1]
+    await fleet.close()
+    assert sorted(names, key=host.port) == ["Node1", "Node2", "Node3", "keeper"]
+    assert f":{host.port('keeper')}; the claim that reaches the keeper first wins" in remark

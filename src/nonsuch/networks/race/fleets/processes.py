@@ -8,6 +8,7 @@ from nonsuch.errors import LocalError
 from nonsuch.fleets.localhost import HOST, LocalHost
 from nonsuch.fleets.payments import Payment
 from nonsuch.fleets.processes import Arguments, Ports, ProcessFleet, at
+from nonsuch.networks.race.facts import ARRIVAL_DECIDES
 from nonsuch.networks.race.fleets import RACE_SECONDS_MAX, RaceFleet
 from nonsuch.networks.race.messages import ACCEPTED
 from nonsuch.networks.race.plan import PLAN
@@ -33,6 +34,18 @@ class Processes(RaceFleet, ProcessFleet):
     def plan_on(cls, host: LocalHost) -> Plan:
         """See `ProcessFleet`."""
         return PLAN if host.control else replace(PLAN, hub="")
+
+    async def first_members(self) -> list[Member]:
+        """The nodes get their ports before the keeper, because the exercise sets them."""
+        for number in range(self._nodes):
+            self.host.port(PLAN.name(number + 1))
+        return await super().first_members()
+
+    @property
+    def remarks(self) -> list[str]:
+        """With a keeper, also its address and its rule."""
+        hubs = (at(self.host.port(hub.name)) for hub in self.plan.first)
+        return [*super().remarks, *(f"the keeper is at {hub}; {ARRIVAL_DECIDES}" for hub in hubs)]
 
     def arguments(self, member: Member, ports: Ports) -> Arguments:
         """See `ProcessFleet`."""
