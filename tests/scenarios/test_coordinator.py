@@ -7,6 +7,7 @@ import random
 
 import pytest
 
+from nonsuch.networks.coordinator.coordinator import Coordinator
 from nonsuch.networks.coordinator.header import ROOT, VERSION, Block, Header
 from nonsuch.networks.coordinator.scenarios.cheats import CHEATS, solved
 from nonsuch.networks.coordinator.scenarios.coordinator import Broken, Play, Story, check_chain
@@ -42,6 +43,16 @@ def test_the_seeds_have_something_to_get_over() -> None:
 @pytest.mark.quick
 def test_a_seed_is_one_history_on_every_machine() -> None:
     assert hashes_elsewhere(Play, [3]) == [story(3).trace_hash]
+
+
+@pytest.mark.parametrize("method", ["_take_answer", "_broadcast"])
+def test_a_coordinator_that_stalls_for_a_while_is_found(
+    monkeypatch: pytest.MonkeyPatch, method: str
+) -> None:
+    works = getattr(Coordinator, method)
+    monkeypatch.setattr(Coordinator, method, lambda core, *rest: core.now < 8 or works(core, *rest))
+    with pytest.raises(Broken, match=r"no progress .* waits for header"):
+        [Play(seed).run() for seed in range(SEEDS)]
 
 
 # The judge is code too: it must see what it is there to see.

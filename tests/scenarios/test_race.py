@@ -9,7 +9,7 @@ from msgspec.structs import replace
 
 from nonsuch.networks.race.keeper import Keeper
 from nonsuch.networks.race.ledger import Ledger
-from nonsuch.networks.race.messages import Enter, Lost, Won
+from nonsuch.networks.race.messages import Claim, Enter, Lost, Question, Won
 from nonsuch.networks.race.node import RaceNode
 from nonsuch.networks.race.places import History, LedgerIndex
 from nonsuch.networks.race.races import Races
@@ -126,7 +126,7 @@ def test_a_claim_that_is_not_sent_again_is_found(monkeypatch: pytest.MonkeyPatch
     monkeypatch.setattr(Races, "ask_again", forgetful)
     monkeypatch.setattr(RaceNode, "settle", lambda node: node.races.settle())  # It never hangs up.
     monkeypatch.setattr(RaceNode, "check_invariants", lambda _: None)
-    assert "races that do not end" in _first_failure()
+    assert "no progress" in _first_failure()
 
 
 def test_a_keeper_that_believes_every_node_is_found(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -148,3 +148,16 @@ def test_a_race_without_a_watch_is_found(monkeypatch: pytest.MonkeyPatch) -> Non
 
     monkeypatch.setattr(Watches, "_watch", deaf)
     assert "is never told that it has lost" in _first_failure()
+
+
+def test_a_node_that_holds_its_claims_back_for_a_while_is_found(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    ask = RaceNode.ask
+
+    def hesitant(node: RaceNode, question: Question) -> None:
+        seconds = 0 if node.settings.has_keeper or not isinstance(question, Claim) else 5
+        node.at(node.now + seconds, functools.partial(ask, node, question))
+
+    monkeypatch.setattr(RaceNode, "ask", hesitant)
+    assert "waits in race" in _first_failure()

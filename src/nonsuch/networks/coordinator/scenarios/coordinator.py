@@ -11,12 +11,15 @@ or freeze, machines are slow, and links are cut. Then all faults end, and these 
 * no honest agent was charged with an error;
 * every cheat was charged and disconnected, and only cheats that also do honest work have blocks;
 * every core's own `check_invariants` held after every event.
+
+During the whole run, a connected agent must get new headers, and soon after each of its answers.
+The time between blocks has no bound of its own, because it is luck.
 """
 
 from __future__ import annotations
 
 import hashlib
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from functools import partial
 
 from nonsuch.networks.coordinator import facts
@@ -33,6 +36,13 @@ from nonsuch.work.target import Target
 
 MENDED_SECONDS = 120.0
 """After the faults, longest time until all agents are connected and the chain has grown."""
+
+WAIT_SECONDS_MAX = 1.0
+"""Longest wait for a header that is due: two messages and two writes take some milliseconds."""
+
+SLOW_WAIT_SECONDS_MAX = 40.0
+"""The same with a slow disk or a hostile network. This blocks a line for 2 s on average, and for 20
+times as long with a chance of e**-20."""
 
 MENDED_BLOCKS = 3
 """Blocks by which the chain must grow."""
@@ -116,6 +126,7 @@ class Play(Scenario[Story]):
             period_blocks=PERIOD_BLOCKS,
             half_life_seconds=HALF_LIFE_SECONDS,
         )
+        self._thaws_at: dict[str, float] = {}
         self._add_nodes()
 
     def _add_nodes(self) -> None:
@@ -141,6 +152,10 @@ class Play(Scenario[Story]):
     def play(self) -> Story:
         """See `Scenario`."""
         world = self.world
+        is_slow = self._conditions == "hostile" or world.sync_seconds_mean == max(SYNC_SECONDS)
+        seconds = SLOW_WAIT_SECONDS_MAX if is_slow else WAIT_SECONDS_MAX
+        self.bound_waits(partial(self._waits, searching=False), seconds)
+        self.bound_waits(partial(self._waits, searching=True), BLOCK_SECONDS + seconds)
         self.run_faults()
         self.end_faults((COORDINATOR, *self._agents))
         # During the faults, a cheat may not have been connected long enough.
@@ -192,7 +207,21 @@ class Play(Scenario[Story]):
         if isinstance(told.fact, facts.Solved):
             self.decided(COORDINATOR)
 
+    def freeze(self, name: str, seconds: float) -> None:
+        """See `Scenario`."""
+        self._thaws_at[name] = self.world.seconds + seconds
+        super().freeze(name, seconds)
+
     # Checks.
+
+    def _waits(self, *, searching: bool) -> Iterator[str]:
+        world, joined = self.world, {each.address for each in self._coordinator.sessions.values()}
+        for name in sorted(joined.intersection(self._agents)):
+            ends, agent = (name, COORDINATOR), world.core_of(name, Agent).statistics()
+            runs = (world.is_up(end) and self._thaws_at.get(end, 0) < world.seconds for end in ends)
+            is_linked = agent.coordinator and all(runs) and not world.network.between(*ends)
+            if is_linked and agent.searching == searching:
+                yield f"{name} waits for header {agent.headers + 1}"
 
     @property
     def _coordinator(self) -> Coordinator:

@@ -16,12 +16,15 @@ or puts an older copy of it back. Then all is mended, and what must hold is chec
   to itself;
 * no honest node was taken for a liar;
 * every core's own `check_invariants` held after every event (the world sees to that).
+
+During the whole run, a node that can reach the ledger must get the result of each claim in time,
+also while other nodes are frozen. It must not leave an open race without a search or a claim.
 """
 
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from datetime import UTC
 from functools import partial
 
@@ -30,7 +33,7 @@ from nonsuch.networks.race.keeper import Keeper
 from nonsuch.networks.race.ledger import Entry, key_of
 from nonsuch.networks.race.link import KEEPER
 from nonsuch.networks.race.messages import End, Fragment
-from nonsuch.networks.race.node import RaceNode
+from nonsuch.networks.race.node import ANSWER_SECONDS, RaceNode
 from nonsuch.networks.race.places import Past
 from nonsuch.networks.race.plan import PLAN
 from nonsuch.networks.race.scenarios.cheats import CHEATS, Cheat, solved
@@ -48,6 +51,13 @@ MENDED_SECONDS = 300.0
 """How long mended nodes may take to have run all their races; one takes a few seconds."""
 
 JOINED_SECONDS = 60.0
+
+FILE_WAIT_SECONDS_MAX = 3.0
+"""Longest wait for a result from a shared file: 60 turns of `FILE_SECONDS_MAX`."""
+
+KEEPER_WAIT_SECONDS_MAX = ANSWER_SECONDS + 5.0 + FILE_WAIT_SECONDS_MAX
+"""The same from a keeper: a node gives up a dead connection, and dials again within 5 s. A hostile
+network may cut or block the next connections too, so it gets three times as long."""
 
 DIFFICULTY = 1
 HASH_RATE = 200.0
@@ -101,6 +111,7 @@ class Play(Scenario[Story]):
         )[0]
         self._by_hand = self._replaced or self._went_back  # Entries may be gone.
         self._texts = rng.sample(TEXTS, rng.randint(1, 4))
+        self._thaws_at: dict[str, float] = {}
         self._clients: dict[str, tuple[str, str]] = {}
         olds = [_old_entry(rng.choice(self._texts)) for _ in range(rng.choice([0, 0, 1, 3]))]
         self._file = LedgerFile(self.world, olds)
@@ -115,6 +126,8 @@ class Play(Scenario[Story]):
     def play(self) -> Story:
         """See `Scenario`."""
         world, rng = self.world, self.rng
+        keeper_seconds = KEEPER_WAIT_SECONDS_MAX * (3 if self._conditions == "hostile" else 1)
+        self.bound_waits(self._waits, keeper_seconds if self._keeper else FILE_WAIT_SECONDS_MAX)
         self.wait_until(self._all_joined, JOINED_SECONDS, "the nodes do not find the ledger")
         begins = world.seconds
         for number in range(rng.randint(3, 20)):
@@ -224,7 +237,22 @@ class Play(Scenario[Story]):
         ]
         return rng.choice(acts)
 
+    def freeze(self, name: str, seconds: float) -> None:
+        """See `Scenario`."""
+        self._thaws_at[name] = self.world.seconds + seconds
+        super().freeze(name, seconds)
+
     # What must hold.
+
+    def _waits(self) -> Iterator[str]:
+        world = self.world
+        for name in NODES:
+            ends, races = (name, KEEPER if self._keeper else name), self._core(name).races
+            runs = (world.is_up(end) and self._thaws_at.get(end, 0) < world.seconds for end in ends)
+            if all(runs) and not world.network.between(*ends):
+                # A text may wait in the queue while others are searched.
+                for text in races.claims if races.searches else races.waiting:
+                    yield f"{name} waits in race {races.history.number(text)} for {text:.40}"
 
     def _core(self, name: str) -> RaceNode:
         return self.world.core_of(name, RaceNode)
