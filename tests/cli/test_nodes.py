@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 
 import pytest
 
@@ -64,6 +65,16 @@ def test_a_race_ends_if_a_node_cannot_begin(capsys: pytest.CaptureFixture[str]) 
     nodes._died("Node2", 2)
     assert (nodes.code, nodes._over.is_set()) == (2, True)
     assert capsys.readouterr().out.endswith("Node2 has ended with status 2\n")
+
+
+@pytest.mark.parametrize(("verbose", "heights"), [(False, "048"), (True, "012345678")])
+def test_without_a_terminal_a_coordinator_logs_one_block_a_second(
+    capsys: pytest.CaptureFixture[str], verbose: bool, heights: str
+) -> None:
+    log = coordinator._BlockLog(json=False, verbose=verbose)
+    for height in range(9):
+        log(BlockAccepted("ab", height, 5, "127.0.0.1:4000", 0.25))
+    assert re.findall(r"block accepted .*height=(\d)", capsys.readouterr().err) == list(heights)
 
 
 def test_a_coordinator_shows_its_chain_and_some_of_its_agents() -> None:

@@ -1,4 +1,8 @@
-"""Coordinator and agents: the first agent to solve a header finds the next block."""
+"""Coordinator and agents: the first agent to solve a header finds the next block.
+
+Read `coordinator.py` first: it hands out headers, and takes the first valid answer. Then `agent.py`
+has the other side.
+"""
 
 from nonsuch.registry import Command, Network
 

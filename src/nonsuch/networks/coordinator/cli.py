@@ -52,6 +52,9 @@ AGENTS_OWN_MAX = 100
 
 AGENTS_SHOWN = 12
 
+BLOCK_LINE_SECONDS = 1.0
+"""Shortest time between two logged blocks without --verbose: there may be hundreds in a second."""
+
 SETTINGS = options.options_of(CoordinatorSettings())
 
 
@@ -100,7 +103,7 @@ def coordinator(
     """
     token = dashboard_token(dashboard, token_file)
     check_strangers(host, "agents", insecure=insecure)
-    log = _LastBlock(fact_logger(json=json, verbose=verbose or json))
+    log = _BlockLog(json=json, verbose=verbose or json)
     settings = CoordinatorSettings(
         target=chosen_target(target) or STOCK_TARGET,
         block_seconds=block_seconds,
@@ -164,16 +167,23 @@ def _agent_line(core: Agent, place: Place) -> str:
     )
 
 
-class _LastBlock:
-    """Logs facts, and keeps the last block for the table."""
+class _BlockLog:
+    """Logs facts, and keeps the last block for the table. Without a table, it logs some blocks."""
 
-    def __init__(self, log: Logger) -> None:
-        self._log = log
+    def __init__(self, *, json: bool, verbose: bool) -> None:
+        rare = () if is_shown_live() else (facts.BlockAccepted,)
+        self._log = fact_logger(json=json, verbose=verbose, rare=rare)
+        self._verbose = verbose
+        self._quiet_seconds = 0.0
         self.block: facts.BlockAccepted | None = None
 
     def __call__(self, fact: object) -> None:
         if isinstance(fact, facts.BlockAccepted):
             self.block = fact
+            self._quiet_seconds -= fact.seconds
+            if self._quiet_seconds > 0 and not self._verbose:
+                return
+            self._quiet_seconds = BLOCK_LINE_SECONDS
         self._log(fact)
 
 
