@@ -195,9 +195,9 @@ class Won(_OfLedger, frozen=True, tag="won"):
 
 
 class Lost(_OfLedger, frozen=True, tag="lost"):
-    """The race has an entry, which is not from this question.
+    """The race is already won, usually by another node.
 
-    By its `end_time` a node recognises its own claim, which another process may have written.
+    By `end_time` a node recognises its own claim, which another process may have written.
     """
 
     number: Number

@@ -4,10 +4,13 @@
                              │
                              └──▶ stopped, if the ledger says that another node has won
 
-Every node searches from nonce 0, so all find the same nonce, and the ledger decides which was first
-(`ledger.py`). The races for one text run one after the other, in the order of their numbers. Races
-for different texts are independent. The queue contains texts, not races, so a text that arrived a
-thousand times does not delay the others.
+A client gives the same text to all nodes. Each searches, from 0, for the first nonce with which the
+hash of the text meets the target. So all find the same nonce, and the ledger decides which node was
+first (`ledger.py`).
+
+The races for one text run one after the other, in the order of their numbers. Races for different
+texts are independent. The queue contains texts, not races, so a text that arrived a thousand times
+does not delay the others.
 
 **What is on disk when.** An arrival is on disk before its client gets the reply, and the end of a
 race before it is reported. A claim is sent while it is written, or else the fastest disk would win.
@@ -132,6 +135,7 @@ class Races:
         node, begun = self._node, (*self.searches, *self.claims)
         text = next((each for each in begun if key_of(each) == result.key), "")
         search, entry = self.searches.get(text), self.claims.get(text)
+        # `Lost` names this node if another process has written its claim, or after a crash.
         names_us = isinstance(result, Lost) and result.winner == (
             node.known_as or node.settings.name
         )

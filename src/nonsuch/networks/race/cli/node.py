@@ -42,7 +42,6 @@ from nonsuch.cli.serving import (
 )
 from nonsuch.cli.terminal import output, printable
 from nonsuch.cli.watching import Page, Watching, check_dashboard
-from nonsuch.live.driver import Node
 from nonsuch.live.tcp import Address, Listener
 from nonsuch.networks.race import facts, records
 from nonsuch.networks.race.cli.owner import LedgerOwner, LedgerUnusable
@@ -165,7 +164,7 @@ def node(
     log = fact_logger(json=True) if json else _line_logger(name)
     core = RaceNode(settings, new_rng(), origin_seconds())
     page = Page("race", name, "race", f"Race node {name}", host, token, json=json)
-    start = _Start(log, name, lambda: keeper is not None or bool(core.races.history.known))
+    tell = _holding_start(log, lambda: keeper is not None or bool(core.races.history.known))
     jobs: list[Job] = [tell_time, serve_metrics(metrics, core.statistics, log)]
     local = None
     if keeper is None:
@@ -179,10 +178,10 @@ def node(
     with opened_engine(THREADS, threads) as engine:
         return Service(
             core,
-            start.log,
+            tell,
             *jobs,
-            watching=Watching(dashboard, page, start.log),
-            started=start.listening,
+            watching=Watching(dashboard, page, tell),
+            started=lambda running: tell(NodeStarted(name, running.addresses[0][1])),
             listeners=[Listener(host, port, TextWire)],
             dial=dial,
             journal=kept,
@@ -256,33 +255,23 @@ class NodeStarted(msgspec.Struct, frozen=True):
     port: int
 
 
-class _Start:
-    """Logs `NodeStarted` once clients can connect and the node has read its ledger file.
+def _holding_start(log: Logger, has_read: Callable[[], bool]) -> Logger:
+    """A logger that holds `NodeStarted` back until the node has read its ledger file.
 
     If a client sent a transaction to several nodes before that, one of them could win the race
     before another has read the ledger. The other node would then begin a second race.
     """
+    held: list[NodeStarted] = []
 
-    def __init__(self, log: Logger, name: str, is_ready: Callable[[], bool]) -> None:
-        self._log = log
-        self._name = name
-        self._is_ready = is_ready
-        self._started: NodeStarted | None = None
+    def tell(fact: object) -> None:
+        if isinstance(fact, NodeStarted):
+            held.append(fact)
+        else:
+            log(fact)
+        if held and has_read():
+            log(held.pop())
 
-    def listening(self, node: Node) -> None:
-        """The node has its port."""
-        self._started = NodeStarted(self._name, node.addresses[0][1])
-        self._tell()
-
-    def log(self, fact: object) -> None:
-        """Log a fact of the node. It may be that the ledger was read."""
-        self._log(fact)
-        self._tell()
-
-    def _tell(self) -> None:
-        if self._started is not None and self._is_ready():
-            self._log(self._started)
-            self._started = None
+    return tell
 
 
 _LINES: Mapping[type, str] = {

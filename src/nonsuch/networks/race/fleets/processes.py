@@ -43,9 +43,8 @@ class Processes(RaceFleet, ProcessFleet):
 
     @property
     def remarks(self) -> list[str]:
-        """With a keeper, also its address and its rule."""
-        hubs = (at(self.host.port(hub.name)) for hub in self.plan.first)
-        return [*super().remarks, *(f"the keeper is at {hub}; {ARRIVAL_DECIDES}" for hub in hubs)]
+        """With a keeper, also its rule."""
+        return [*super().remarks, *([ARRIVAL_DECIDES] if self.plan.hub else [])]
 
     def arguments(self, member: Member, ports: Ports) -> Arguments:
         """See `ProcessFleet`."""
