@@ -19,9 +19,6 @@ from nonsuch.system.win32 import Function, close_handle
 CREATION_FLAGS = 0x4 | 0x200
 """CREATE_SUSPENDED and CREATE_NEW_PROCESS_GROUP. Such a process does not get Ctrl-C."""
 
-KILLED = 128 + 9
-"""The exit code of a killed process: what a shell shows after `kill -9`."""
-
 PROCESSES_MAX = 4096
 """Processes of one job that are listed. All are killed, listed or not."""
 
@@ -104,9 +101,9 @@ class Job:
         """Set the event."""
         _set_event(self._event)
 
-    def kill(self) -> None:
-        """Kill all its processes."""
-        _kill_job(self._job, KILLED)
+    def kill(self, status: int) -> None:
+        """Kill all its processes, which get this exit status."""
+        _kill_job(self._job, status)
 
     def freeze(self) -> None:
         """Suspend each process once: Windows counts how often that was done."""

@@ -1,4 +1,4 @@
-"""A child process together with all that it starts: how they are stopped, frozen and killed.
+"""A child process together with all that it starts: how they start, freeze and end.
 
 They are a process group, and on Windows a job (`jobs.py`). Ctrl-C in the terminal does not reach
 them, so that their parent can end them in order.
@@ -42,6 +42,55 @@ PARENT_VARIABLE = "NONSUCH_PARENT"
 
 _PR_SET_PDEATHSIG = 1
 """From linux/prctl.h."""
+
+KILLED = 128 + 9 if sys.platform == "win32" else -9
+"""The status of a process after `kill -9` or `Group.kill`. Windows has no signals, so there it is
+the number that a shell shows after `kill -9`."""
+
+_CRASHED = 0xC0000000
+"""On Windows, an exit status from here on is the code of an exception."""
+
+
+def start_child(
+    command: Sequence[str],
+    streams: tuple[int | None, int | None, int | None],
+    env: Mapping[str, str] | None,
+    cwd: Path | None = None,
+    *,
+    pipes: Sequence[int] = (),
+    is_group: bool = False,
+) -> subprocess.Popen[bytes]:
+    """Start the first process of a `Group`, or a worker (`workers.py`). Raises `OSError`.
+
+    `streams` are its standard input, output and error. It also inherits `pipes`.
+    On Windows the caller must put it into a job.
+    """
+    startup, flags = None, 0
+    if sys.platform == "win32":
+        for pipe in pipes:
+            os.set_handle_inheritable(pipe, True)
+        startup, pipes = subprocess.STARTUPINFO(lpAttributeList={"handle_list": [*pipes]}), ()
+        flags = jobs.CREATION_FLAGS if is_group else subprocess.CREATE_NEW_PROCESS_GROUP
+    stdin, stdout, stderr = streams
+    return subprocess.Popen(
+        command,
+        stdin=stdin,
+        stdout=stdout,
+        stderr=stderr,
+        env=env,
+        cwd=cwd,
+        pass_fds=pipes,
+        start_new_session=is_group,
+        startupinfo=startup,
+        creationflags=flags,
+    )
+
+
+def ending_of(status: int) -> str:
+    """How a process has ended: "exit status 3", "SIGABRT" or "exception 0xC0000005"."""
+    if status < 0:  # Most real-time signals have no name.
+        return next((each.name for each in signal.Signals if each == -status), f"signal {-status}")
+    return f"exception 0x{status:X}" if status >= _CRASHED else f"exit status {status}"
 
 
 @functools.cache
@@ -97,30 +146,15 @@ class Group:
             with contextlib.ExitStack() as failed:
                 job = self._job = jobs.Job()
                 failed.callback(self.close)
-                process = subprocess.Popen(
-                    command,
-                    stdin=stdin,
-                    stdout=stdout,
-                    stderr=stderr,
-                    env=self._with_parent(env, job.event),
-                    cwd=cwd,
-                    creationflags=jobs.CREATION_FLAGS,
-                )
+                env = self._with_parent(env, job.event)
+                process = start_child(command, (stdin, stdout, stderr), env, cwd, is_group=True)
                 failed.enter_context(process)
                 failed.callback(process.kill)
                 job.adopt(process.pid)
                 failed.pop_all()
         else:
             assert self._lifeline is None, "`start_in_loop` starts such a child"
-            process = subprocess.Popen(
-                command,
-                stdin=stdin,
-                stdout=stdout,
-                stderr=stderr,
-                env=env,
-                cwd=cwd,
-                start_new_session=True,
-            )
+            process = start_child(command, (stdin, stdout, stderr), env, cwd, is_group=True)
         self.number = process.pid
         return process
 
@@ -192,7 +226,7 @@ class Group:
     def kill(self) -> None:
         """Kill them, as `kill -9` does."""
         if sys.platform == "win32":
-            self._act(jobs.Job.kill)
+            self._act(lambda job: job.kill(KILLED))
         else:
             self._signal(signal.SIGKILL)
 

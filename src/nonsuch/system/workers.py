@@ -17,6 +17,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from ctypes.wintypes import BOOL, HANDLE
 from typing import TYPE_CHECKING
 
+from nonsuch.system.processes import start_child
 from nonsuch.system.signals import ENDING, blocked
 from nonsuch.system.win32 import Function
 
@@ -25,12 +26,6 @@ if TYPE_CHECKING:
 
 POOL_WORKERS_MAX = 61 if sys.platform == "win32" else sys.maxsize
 """The most processes of one `ProcessPoolExecutor`."""
-
-KILLED = -9
-"""The status of a process after SIGKILL. Windows has no such status."""
-
-_CRASHED = 0xC0000000
-"""On Windows, an exit status from here on is the code of an exception."""
 
 _disconnect = Function("DisconnectNamedPipe", BOOL, HANDLE)
 
@@ -62,30 +57,19 @@ def start_python(
 
     `command` begins with `sys.executable`. The worker also gets `pipes`, for `inherited_pipe`.
     """
-    numbers, piped = [pipe.fileno() for pipe in pipes], subprocess.PIPE
+    numbers = [pipe.fileno() for pipe in pipes]
+    streams = subprocess.PIPE, subprocess.PIPE, stderr
     if sys.platform == "win32":
         # A virtual environment's python.exe would only start this one, and stay in between.
         python = getattr(sys, "_base_executable", sys.executable)
         if python != sys.executable:
             env = {**env, "__PYVENV_LAUNCHER__": sys.executable}
-        for number in numbers:
-            os.set_handle_inheritable(number, True)
-        process = subprocess.Popen(
-            [python, *command[1:]],
-            stdin=piped,
-            stdout=piped,
-            stderr=stderr,
-            env=env,
-            startupinfo=subprocess.STARTUPINFO(lpAttributeList={"handle_list": numbers}),
-            creationflags=subprocess.CREATE_NEW_PROCESS_GROUP,
-        )
+        process = start_child([python, *command[1:]], streams, env, pipes=numbers)
         _adopt(process.pid)
         return process
     else:
         with blocked(ENDING):  # Or one could end the process before it ignores them.
-            return subprocess.Popen(
-                command, stdin=piped, stdout=piped, stderr=stderr, env=env, pass_fds=numbers
-            )
+            return start_child(command, streams, env, pipes=numbers)
 
 
 @contextlib.contextmanager
@@ -141,13 +125,6 @@ def shut(pipe: Pipe) -> None:
 
             with socket.fromfd(pipe.fileno(), socket.AF_UNIX, socket.SOCK_STREAM) as ours:
                 ours.shutdown(socket.SHUT_RDWR)
-
-
-def ending_of(status: int) -> str:
-    """How a process has ended: "exit status 3", "SIGABRT" or "exception 0xC0000005"."""
-    if status < 0:
-        return signal.Signals(-status).name
-    return f"exception 0x{status:X}" if status >= _CRASHED else f"exit status {status}"
 
 
 # In the worker.

@@ -25,8 +25,9 @@ from nonsuch.search.halt import Halt
 from nonsuch.search.machine import refusal, refusals_told
 from nonsuch.search.workers import END_SECONDS, end_worker, start_worker
 from nonsuch.system.clock import monotonic
+from nonsuch.system.processes import KILLED, ending_of
 from nonsuch.system.waiting import read_within, ready
-from nonsuch.system.workers import KILLED, after_fork, ending_of, shut
+from nonsuch.system.workers import after_fork, shut
 
 if TYPE_CHECKING:
     from nonsuch.system.waiting import Pipe
