@@ -25,6 +25,8 @@ FORBIDDEN = {
     "privacy.py": r"os\.(f?chmod|f?chown|gete?uid|umask)|\.chmod\(.*\)",
     "signals.py": r"signal\.(pthread_\w+|SIG(?!INT$|TERM$|_)\w+)",
     "processes.py": r"os\.(kill|killpg|fork|register_at_fork|getsid|setsid)"
+    r"|subprocess\.(run|call|check_\w+)|\.(Popen|ProcessPoolExecutor)\(.*\)"
+    r"|concurrent\.futures\.ProcessPoolExecutor|multiprocessing\.(Process|Pool)"
     r"|(pass_fds|start_new_session|process_group|creationflags|preexec_fn)=",
     "quoting.py": r"shlex\b.*",
     "sockets.py": r"socket\.(SO_(REUSE\w+|EXCLUSIVEADDRUSE|LINGER|ERROR)|AF_UNIX)",
@@ -83,6 +85,8 @@ def test_what_differs_between_systems_is_in_one_package() -> None:
         "(folder / name).rename(other)",
         "signal.SIGKILL",
         "Popen(words, start_new_session=True)",
+        "subprocess.Popen(words)",
+        "from concurrent.futures import ProcessPoolExecutor",
         "asyncio.run(main())",
     ],
 )

@@ -3,12 +3,16 @@
 from __future__ import annotations
 
 import json
+import os
+from functools import partial
+from pathlib import Path
 from types import SimpleNamespace
 from typing import TYPE_CHECKING
 
 import pytest
 
 from nonsuch.cli.commands import simulate
+from tests import controls
 
 if TYPE_CHECKING:
     from tests.cli.conftest import Run
@@ -42,3 +46,32 @@ def test_failing_seeds_are_named(run: Run, monkeypatch: pytest.MonkeyPatch) -> N
     report = json.loads(run(*words, "--seeds", "4", "--json").output)
     assert report == {"seeds": 4, "broken": [4, 6], "events": 2000, "seconds": 3600.0}
     assert run(*words, "--seeds", "1").code == 0
+
+
+def killing(marks: Path, kills: int, seed: int) -> Play:
+    """The first `kills` processes that play seed 17 are killed."""
+    if seed == 17 and (count := len(list(marks.iterdir()))) < kills:
+        (marks / str(count)).touch()
+        controls.kill(os.getpid())
+    return Play(seed)
+
+
+IN_WORKERS = ("simulate", "--first", "10", "--seeds", "300", "--processes", "2")
+
+
+@pytest.mark.slow
+def test_the_seed_of_a_killed_worker_is_played_again(run: Run, monkeypatch, tmp_path) -> None:
+    monkeypatch.setattr(simulate, "scenario", lambda _: partial(killing, tmp_path, 1))
+    answer = run(*IN_WORKERS)
+    assert answer.code == 0
+    assert answer.facts["events"] == "300,000 in 150.0 virtual hours"
+    (line,) = answer.errors.splitlines()
+    assert "lost a worker process, starting another" in line
+
+
+@pytest.mark.slow
+def test_a_seed_that_loses_each_worker_is_not_a_failed_one(run: Run, monkeypatch, tmp_path) -> None:
+    monkeypatch.setattr(simulate, "scenario", lambda _: partial(killing, tmp_path, 100))
+    answer = run(*IN_WORKERS)
+    assert answer.code == 2
+    assert "seed 17: lost 3 worker processes in a row" in answer.errors.splitlines()[-1]

@@ -240,6 +240,21 @@ def test_processes_search_exactly_also_if_they_are_lost(
     assert "a worker process failed" in caplog.text
 
 
+@pytest.mark.slow
+@pytest.mark.usefixtures("_no_hashers")
+def test_a_lost_process_is_replaced_and_the_others_stay(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(module, "PAUSE_SECONDS", 0)
+    monkeypatch.setattr(module, "IDLE_SECONDS", 1000)
+    until(lambda: hashers.want(1) or len(hashers) == 1)
+    (kept,) = processes()
+    until(lambda: hashers.want(2) or len(hashers._idle) == 2)
+    (killed,) = set(processes()) - {kept}
+    killed.kill()
+    until(lambda: hashers.hits(Puzzle(), range(9), 0, Halt()) is None)
+    until(lambda: hashers.want(2) or len(hashers) == 2)
+    assert {kept, killed} & set(processes()) == {kept}
+
+
 @pytest.mark.usefixtures("_no_hashers")
 def test_a_process_without_work_ends(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(module, "IDLE_SECONDS", 0.01)

@@ -214,8 +214,30 @@ def test_an_experiment_with_a_lock_runs_in_this_process(caplog):
 
 def test_a_process_that_has_ended_is_told_with_the_reason():
     ours = os.getpid()
-    with pytest.raises(LocalError, match=r"played seed \d+ has ended, perhaps for lack of memory"):
+    told = r"seed \d+: lost 3 worker processes in a row: it has ended with exit status 1; ask for"
+    with pytest.raises(LocalError, match=told):
         nonsuch.study.run(Broken(lambda: os.getpid() == ours or os._exit(1)), processes=2)
+
+
+class Mortal(Coin):
+    """The first process that plays seed 1000003 ends."""
+
+    def __init__(self, mark):
+        self.mark = str(mark)
+
+    def run(self, point, seed):
+        if seed == 1_000_003 and not Path(self.mark).exists():
+            Path(self.mark).touch()
+            os._exit(1)
+        return super().run(point, seed)
+
+
+@pytest.mark.slow
+def test_the_run_of_a_lost_process_is_played_again(tmp_path, caplog):
+    mortal = Mortal(tmp_path / "ended")
+    apart, here = (nonsuch.study.run(mortal, chance=0.2, processes=n)[0] for n in (2, 1))
+    assert apart == here
+    assert caplog.text.count("lost a worker process, starting another") == 1
 
 
 class Broken(Experiment):

@@ -6,7 +6,6 @@ These run on every system.
 from __future__ import annotations
 
 import contextlib
-import multiprocessing
 import signal
 import subprocess
 import sys
@@ -17,8 +16,8 @@ from concurrent.futures import Future
 import psutil
 import pytest
 
-from nonsuch.cli.commands import simulate
-from nonsuch.system.waiting import ready, result_of
+from nonsuch.search.workerpool import WorkerPool
+from nonsuch.system.waiting import result_of
 from tests.windows import consoles
 
 PATIENCE_SECONDS = 100
@@ -126,18 +125,16 @@ def test_a_result_is_waited_for_as_long_as_was_asked() -> None:
         result_of(future)
 
 
-def test_each_of_the_pipes_of_128_workers_is_heard() -> None:
-    ours, theirs = zip(*(multiprocessing.Pipe() for _ in range(128)), strict=True)
-    assert ready(ours, 0.01) == []
-    for number in (0, 59, 60, 127):
-        threading.Timer(0.01, theirs[number].send, [number]).start()
-        assert [pipe.recv() for pipe in ready(ours)] == [number]
-    for pipe in (*ours, *theirs):
-        pipe.close()
-
-
-def test_128_processes_are_divided_into_pools_that_windows_allows(monkeypatch) -> None:
-    """The documentation of `ProcessPoolExecutor` allows at most 61 there."""
-    monkeypatch.setattr(simulate, "POOL_WORKERS_MAX", min(61, simulate.POOL_WORKERS_MAX))
-    with simulate._pools(128) as pools:
-        assert [pool._max_workers for pool in pools] == [43, 43, 42]
+@pytest.mark.slow
+@pytest.mark.long
+@pytest.mark.timeout(600)
+def test_65_workers_work_at_the_same_time(tmp_path) -> None:
+    """Windows waits for 64 things at once, and `ProcessPoolExecutor` allows 61 processes there."""
+    meet = (
+        "import os, time\n"
+        "os.mkdir(os.path.join(folder, str(os.getpid())))\n"
+        "while len(os.listdir(folder)) < 65: time.sleep(0.5)"
+    )
+    with contextlib.closing(WorkerPool(65)) as pool:
+        for future in [pool.submit(exec, meet, {"folder": str(tmp_path)}) for _ in range(65)]:
+            future.result()

@@ -5,31 +5,30 @@ processor. scrypt and argon2id release it, but with small parameters many thread
 between their hashes. Here a thread sends each stripe to a *hasher*, and waits for the candidates.
 
 All searches of a program share the hashers. No search waits for them to start: it hashes by itself
-until one is ready, and again if all are lost. A hasher ends when it was not used for some time, and
-when its pipe ends, which is at the latest when the program ends. `main` is all that it runs.
+until one is ready, and again if all are lost. A hasher ends when it was not used for some time.
 """
 
 from __future__ import annotations
 
 import atexit
-import contextlib
 import logging
 import subprocess
 import sys
 import threading
 from collections import deque
+from functools import partial
 from math import inf
 from typing import cast
 
+from nonsuch.errors import LocalError
 from nonsuch.search.halt import Halt
 from nonsuch.search.machine import start_if_allowed
 from nonsuch.search.notices import log_once
 from nonsuch.search.scanners import HASHLIB_STEP_NONCES, HashlibScanner, Hit, hits_of
 from nonsuch.search.stock import Stock
-from nonsuch.search.workers import end_worker, leave_signals_to_parent, start_worker
+from nonsuch.search.workers import Worker, WorkerLost
 from nonsuch.system.clock import monotonic
-from nonsuch.system.waiting import ready
-from nonsuch.system.workers import after_fork, inherited_pipe
+from nonsuch.system.workers import after_fork
 from nonsuch.work.nonce import NonceEncoding
 from nonsuch.work.puzzle import Puzzle
 
@@ -64,36 +63,28 @@ def hashers_serve(puzzle: Puzzle) -> bool:
     return has_python and type(puzzle) is Puzzle and type(puzzle.nonce) in NonceEncoding.__args__
 
 
-class _Hasher:
-    """One process, for one thread at a time. All methods but `end` raise `OSError`, `EOFError`."""
+class _Hasher(Worker):
+    """One process, for one thread at a time."""
 
     def __init__(self) -> None:
-        from multiprocessing import connection  # Only a long search needs it.
-
-        self.pipe, theirs = connection.Pipe()
-        with theirs, contextlib.ExitStack() as failed:
-            failed.enter_context(self.pipe)
-            self.process = start_worker(__name__, [theirs], stderr=subprocess.DEVNULL)
-            failed.pop_all()
+        super().__init__(output=subprocess.DEVNULL)
         self.was_used = False
         self.ended = threading.Event()
         self._puzzle: Puzzle | None = None
 
     def hits(self, puzzle: Puzzle, nonces: range, ceiling: int, halt: Halt) -> list[Hit]:
-        """As `hits_of`. A puzzle may be long, so it is sent once."""
-        self.was_used = True
-        self.pipe.send((None if puzzle is self._puzzle else puzzle, nonces, ceiling))
+        """As `hits_of`. Raises `LocalError`. After a halt it waits as long as a stripe may take."""
+        self.send(partial(_hits, None if puzzle is self._puzzle else puzzle, nonces, ceiling))
         self._puzzle = puzzle
-        return self.answer(halt)
-
-    def answer(self, halt: Halt) -> list[Hit]:
-        """What it sends next. A halted search waits only as long as a stripe may take."""
         for _ in range(LOOKS_MAX):
-            if ready([self.pipe], LOOK_SECONDS):
-                return cast(list[Hit], self.pipe.recv())
+            if self.has_reply(LOOK_SECONDS):
+                reply = self.receive()
+                if reply.error is not None:  # The caller hashes by itself then.
+                    raise WorkerLost(repr(reply.error))
+                return cast(list[Hit], reply.result)
             if halt:
                 break
-        raise TimeoutError("it does not answer")
+        raise WorkerLost("it does not answer")
 
 
 class Hashers:
@@ -102,7 +93,7 @@ class Hashers:
     def __init__(self) -> None:
         self._begin()
         atexit.register(self.close)
-        after_fork(self._leave_to_parent)
+        after_fork(self._begin)
 
     def _begin(self) -> None:
         self._lock = threading.Lock()
@@ -133,12 +124,13 @@ class Hashers:
         if not self._stock.take(1, lambda: halt or not self._ready):
             return None
         hasher = self._idle.pop()  # The latest: those that are not needed stay unused, and end.
+        hasher.was_used = True
         try:
             found = hasher.hits(puzzle, nonces, ceiling, halt)
         except BaseException as error:
             self._ready.discard(hasher)
             hasher.ended.set()
-            if not isinstance(error, OSError | EOFError):
+            if not isinstance(error, LocalError):
                 raise
             self._pause(error, halt)
             return None
@@ -150,7 +142,7 @@ class Hashers:
         with self._lock:
             self._closing.set()
             for hasher in [*self._started]:
-                hasher.process.kill()
+                hasher.kill()
                 hasher.ended.set()
             while self._keepers:
                 self._keepers.pop().join()
@@ -164,23 +156,22 @@ class Hashers:
     def _keep(self) -> None:
         try:
             hasher = _Hasher()
-        except OSError as error:
+        except LocalError as error:
             self._pause(error, self._closing)
             return
         self._started.add(hasher)
         try:
-            hasher.answer(self._closing)
+            hasher.hits(Puzzle(), range(0), 0, self._closing)  # It imports this file.
             self._ready.add(hasher)
             self._give(hasher)
             while not (self._closing or hasher.ended.wait(IDLE_SECONDS) or self._retires(hasher)):
                 hasher.was_used = False
-        except (OSError, EOFError) as error:
+        except LocalError as error:
             self._pause(error, self._closing)
         finally:
             self._ready.discard(hasher)
-            end_worker(hasher.process)
+            hasher.end()
             self._started.discard(hasher)
-            hasher.pipe.close()
 
     def _retires(self, hasher: _Hasher) -> bool:
         """Take a hasher away from the searches, if none has used it."""
@@ -193,20 +184,13 @@ class Hashers:
             return False
         return True
 
-    def _pause(self, error: OSError | EOFError, halt: Halt) -> None:
+    def _pause(self, error: LocalError, halt: Halt) -> None:
         if not (halt or self._closing):
             self._pause_end = monotonic() + PAUSE_SECONDS
-            reason = getattr(error, "strerror", None) or str(error) or "it has ended"
             log_once(
                 _log.warning,
-                f"searching with fewer processors, because a worker process failed: {reason}",
+                f"searching with fewer processors, because a worker process failed: {error}",
             )
-
-    def _leave_to_parent(self) -> None:
-        """In a process that was forked: close the pipes whose end tells the hashers of our end."""
-        for hasher in self._started:
-            hasher.pipe.close()
-        self._begin()
 
 
 hashers = Hashers()
@@ -220,15 +204,17 @@ class HasherScanner(HashlibScanner):
         return super()._hashed_step(stop, ceiling) if found is None else (stop, found)
 
 
-def main() -> None:
-    """Search what the parent sends, until it has ended."""
-    leave_signals_to_parent()
-    pipe, puzzle = inherited_pipe(int(sys.argv[1])), Puzzle()
+# In the worker.
+
+
+_latest: deque[Puzzle] = deque(maxlen=1)
+
+
+def _hits(puzzle: Puzzle | None, nonces: range, ceiling: int) -> list[Hit]:
+    """A puzzle may be long, so it is sent once. None stands for the latest one."""
+    if puzzle is not None:
+        _latest.append(puzzle)
     found: list[Hit] = []
-    with contextlib.suppress(EOFError, OSError):
-        while True:
-            pipe.send(found)  # The first one says that this process is ready.
-            sent, nonces, ceiling = cast("tuple[Puzzle | None, range, int]", pipe.recv())
-            puzzle, found = sent or puzzle, []
-            for start in range(0, len(nonces), HASHLIB_STEP_NONCES):
-                found += hits_of(puzzle, nonces[start : start + HASHLIB_STEP_NONCES], ceiling)
+    for start in range(0, len(nonces), HASHLIB_STEP_NONCES):
+        found += hits_of(_latest[0], nonces[start : start + HASHLIB_STEP_NONCES], ceiling)
+    return found

@@ -15,30 +15,27 @@ import marshal
 import multiprocessing
 import os
 import pickle
-import subprocess
+import queue
 import sys
-import threading
 from collections.abc import Callable, Iterator, Sequence
+from concurrent.futures import Future
 from pathlib import Path
 from types import CodeType
-from typing import TYPE_CHECKING, Literal, NamedTuple, cast
+from typing import Literal, NamedTuple, cast
 
 import cloudpickle
 
 from nonsuch.basics.parts import CACHED, is_importable, parts_of
 from nonsuch.errors import LocalError
 from nonsuch.search.machine import default_threads
-from nonsuch.search.workers import end_worker, leave_signals_to_parent, start_worker
+from nonsuch.search.stock import Stock
+from nonsuch.search.workerpool import WorkerPool, result_of_seed
+from nonsuch.search.workers import tell
 from nonsuch.study.code import members_of
 from nonsuch.study.experiment import Experiment
-from nonsuch.study.jobs import Done, Here, Job, NextTask, Task, TimedRun, checked, play_task
-from nonsuch.system.console import take_input
-from nonsuch.system.waiting import ready
-from nonsuch.system.workers import inherited_pipe
-from nonsuch.text.scripts import MODULE, Mistake, load_file, loaded_file
-
-if TYPE_CHECKING:
-    from nonsuch.system.waiting import Pipe
+from nonsuch.study.jobs import Done, Here, Job, NextTask, Sent, Task, checked, play_task
+from nonsuch.system.waiting import LOOK_SECONDS
+from nonsuch.text.scripts import MODULE, load_file, loaded_file
 
 PRINTED_CHARACTERS_MAX = 2**16
 """A worker sends what a run has printed when the run ends, or when it has collected this much."""
@@ -67,86 +64,49 @@ class _Printed(NamedTuple):
     text: str
 
 
-class _Unsent(Exception):
+class _Unsent(LocalError):
     """The reason why other processes cannot play the jobs."""
 
 
-class Workers:
-    """Plays runs in processes of their own. Use it in a `with` block, which ends them."""
+class Workers(WorkerPool):
+    """Plays runs in processes of their own."""
 
-    def __init__(self) -> None:
-        self._processes: list[subprocess.Popen[bytes]] = []
-        self._idle: list[Pipe] = []
-        self._open: dict[Pipe, Task] = {}
-
-    def __enter__(self) -> Workers:
-        return self
-
-    def __exit__(self, *_error: object) -> None:
-        for process in self._processes:
-            process.kill()  # All at once: a second Ctrl-C may end the wait below.
-        for process in self._processes:
-            end_worker(process)
-        for pipe in [*self._idle, *self._open]:
-            pipe.close()
+    def __init__(self, jobs: Sequence[Job], processes: int) -> None:
+        self._arrived: queue.SimpleQueue[Future[Sent] | _Printed] = queue.SimpleQueue()
+        self._room = Stock(processes)
+        """For texts that are not printed yet. A run waits if it prints faster than the parent."""
+        super().__init__(processes, functools.partial(_load, _order_of(jobs)))
 
     @property
     def places(self) -> int:
         """The number of runs that are played at the same time."""
-        return len(self._processes)
-
-    def start(self, jobs: Sequence[Job], processes: int) -> None:
-        """Start processes, and wait until all have the jobs."""
-        order = _order_of(jobs)
-        try:
-            for _ in range(processes):
-                ours, theirs = multiprocessing.Pipe()
-                self._idle.append(ours)
-                with theirs:
-                    self._processes.append(start_worker(__name__, [theirs]))
-            for pipe in self._idle:
-                _received(pipe)  # On Windows, Ctrl-C could not end the wait in `send`.
-                pipe.send(order)
-            reasons = [_received(pipe) for pipe in self._idle]
-        except (EOFError, ConnectionError):
-            raise _Unsent("a process has ended while it imported the experiment") from None
-        except OSError as error:
-            raise _Unsent(f"cannot start a process: {error.strerror}") from None
-        if reason := next(filter(None, reasons), None):
-            raise _Unsent(reason)
+        return self.slots()
 
     def play(self, next_task: NextTask) -> Iterator[Done]:
         """Play tasks, `places` at the same time, until none is left. Results come in any order."""
+        given: dict[Future[Sent], Task] = {}
         while task := next_task():
-            pipe = self._idle.pop()
-            self._open[pipe] = task
-            with contextlib.suppress(ConnectionError):  # `_results` finds that it has ended.
-                pipe.send(task)
-            while not self._idle:
-                yield from self._results()
+            future = self.submit(_play, task)
+            given[future] = task
+            future.add_done_callback(self._arrived.put)
+            if len(given) >= self.places:
+                future = self._next_done()
+                task = given.pop(future)
+                yield task, checked(result_of_seed(future, task.seed))
 
-    def _results(self) -> Iterator[Done]:
-        """Wait for at least one process, and give the results of all that are done."""
-        for pipe in ready(list(self._open)):
-            assert not isinstance(pipe, int)
-            try:
-                sent = pipe.recv()
-            except (EOFError, ConnectionError):
-                raise LocalError(
-                    f"the process that played seed {self._open[pipe].seed} has ended, perhaps for"
-                    " lack of memory: ask for fewer with --processes"
-                ) from None
-            if isinstance(sent, _Printed):
-                print(sent.text, end="", file=getattr(sys, sent.stream), flush=True)
-            else:
-                assert isinstance(sent, Mistake | TimedRun)
-                self._idle.append(pipe)
-                yield self._open.pop(pipe), checked(sent)
+    def _next_done(self) -> Future[Sent]:
+        """Wait for the end of a run. This thread prints for the runs, so Ctrl-C can end that."""
+        while True:
+            with contextlib.suppress(queue.Empty):  # On Windows, Ctrl-C ends no long wait.
+                arrived = self._arrived.get(timeout=LOOK_SECONDS)
+                if isinstance(arrived, Future):
+                    return arrived
+                print(arrived.text, end="", file=getattr(sys, arrived.stream), flush=True)
+                self._room.give(1)
 
-
-def _received(pipe: Pipe) -> object:
-    ready([pipe])
-    return pipe.recv()
+    def _hear(self, note: object) -> None:
+        if self._room.take(1, self._closed.is_set):
+            self._arrived.put(cast(_Printed, note))
 
 
 def default_processes() -> int:
@@ -161,10 +121,11 @@ def open_players(jobs: Sequence[Job], processes: int) -> Iterator[Here | Workers
     if _stage == "importing":  # A module runs a study. Each new worker would import it again.
         raise SystemExit(_UNGUARDED)
     if processes > 1:
-        with Workers() as workers:
+        with contextlib.ExitStack() as stack:
             try:
-                workers.start(jobs, processes)
-            except _Unsent as reason:
+                workers = stack.enter_context(contextlib.closing(Workers(jobs, processes)))
+                workers.wait_until_ready()
+            except LocalError as reason:
                 _log.warning(
                     "the experiment cannot be sent to other processes, and runs in one: %s", reason
                 )
@@ -223,8 +184,7 @@ def _cached(function: Callable[..., object], size: int | None, typed: bool) -> o
 class _Output(io.TextIOBase):
     """Collects what a run prints, so that its lines do not mix with those of other runs."""
 
-    def __init__(self, pipe: Pipe, stream: str) -> None:
-        self._pipe = pipe
+    def __init__(self, stream: str) -> None:
         self._stream = stream
         self._collected = io.StringIO()
 
@@ -241,53 +201,39 @@ class _Output(io.TextIOBase):
 
     def _send(self, text: str) -> None:
         self._collected = io.StringIO()
-        self._pipe.send(_Printed(self._stream, text))
+        tell(_Printed(self._stream, text))
 
 
-def main() -> None:
-    """Play the runs that the parent asks for, until it has ended."""
-    leave_signals_to_parent()
-    os.dup2(2, 1)  # The parent does not read that pipe, and code in C may write to it.
-    threading.Thread(target=_end_with_parent, args=(take_input(),), daemon=True).start()
-    sys.stdin = io.StringIO()  # Or `input` and `breakpoint` would wait for ever.
-    pipe = inherited_pipe(int(sys.argv[1]))
-    with contextlib.suppress(EOFError, ConnectionError):
-        pipe.send(None)
-        if jobs := _load(pipe, cast("_Order", pipe.recv())):
-            _serve(pipe, jobs)
-    os._exit(0)  # Python would flush the output, and the parent is not there to take it.
+_jobs: list[Job] = []
+_outputs = _Output("stdout"), _Output("stderr")
 
 
-def _end_with_parent(lifeline: int) -> None:
-    os.read(lifeline, 1)  # The parent never writes.
-    os._exit(0)  # Also if a run never returns.
-
-
-def _load(pipe: Pipe, order: _Order) -> list[Job]:
-    """Import what the jobs need. The parent gets the reason if that fails, or an empty text."""
+def _load(order: _Order) -> None:
+    """Import what the jobs need. Raises `_Unsent`."""
     global _stage
+    os.dup2(2, 1)  # Code in C may print, and standard output is for the parent's table.
+    if isinstance(sys.stdout, io.TextIOWrapper):  # The parent has shown what the imports print.
+        sys.stdout.reconfigure(line_buffering=False)
     _stage, sys.path[:], sys.argv[:] = "importing", order.path, order.arguments
-    jobs, reason = [], ""
     try:
         if order.file is not None:
             load_file(order.file)
-        jobs, members = pickle.loads(order.pickled)
-        if changed := next((each for each in members if each.differs), None):
-            name = f"{getattr(changed.owner, '__name__', changed.owner)}.{changed.name}"
-            reason = f"{name} is not as in its file: reload the file, or set that in a subclass"
+        _jobs[:], members = pickle.loads(order.pickled)
+        changed = next((each for each in members if each.differs), None)
     except SystemExit:
-        reason = _UNGUARDED
+        raise _Unsent(_UNGUARDED) from None
     except Exception as error:  # noqa: BLE001 (it imports the reader's code)
-        reason = f"{type(error).__name__}: {error}"
+        raise _Unsent(f"{type(error).__name__}: {error}") from None
+    finally:
+        sys.stdout, sys.stderr = _outputs
+    if changed:
+        name = f"{getattr(changed.owner, '__name__', changed.owner)}.{changed.name}"
+        raise _Unsent(f"{name} is not as in its file: reload the file, or set that in a subclass")
     _stage = "playing"
-    pipe.send(reason)
-    return jobs
 
 
-def _serve(pipe: Pipe, jobs: Sequence[Job]) -> None:
-    sys.stdout, sys.stderr = outputs = _Output(pipe, "stdout"), _Output(pipe, "stderr")
-    while isinstance(task := pipe.recv(), Task):
-        played = play_task(jobs, task)
-        for each in outputs:
-            each.flush()
-        pipe.send(played)
+def _play(task: Task) -> Sent:
+    played = play_task(_jobs, task)
+    for each in _outputs:
+        each.flush()
+    return played

@@ -11,8 +11,7 @@ import math
 import os
 import sys
 import time
-from collections.abc import Sequence
-from typing import TYPE_CHECKING, TypeAlias, TypeVar, cast
+from typing import TYPE_CHECKING, TypeAlias, TypeVar
 
 from nonsuch.system.clock import monotonic
 
@@ -30,9 +29,6 @@ if TYPE_CHECKING:
 LOOK_SECONDS = 0.05
 """The length of a short wait."""
 
-HANDLES_MAX = 60
-"""Windows waits for 64 things at once, and Python needs some of them itself."""
-
 T = TypeVar("T")
 
 
@@ -47,24 +43,13 @@ def result_of(future: Future[T], seconds: float | None = None) -> T:
     return future.result(seconds)
 
 
-def ready(things: Sequence[Pipe | int], seconds: float | None = None) -> list[Pipe | int]:
-    """Like `multiprocessing.connection.wait`, for any number of pipes and sentinels."""
+def ready(pipe: Pipe | int, seconds: float) -> bool:
+    """Whether a pipe has a message, or ends, within this short time."""
     from multiprocessing.connection import wait
 
-    if sys.platform == "win32":
-        deadline = _deadline(seconds)
-        first, *others = (things[n : n + HANDLES_MAX] for n in range(0, len(things), HANDLES_MAX))
-        while True:
-            found: list[object] = []
-            with contextlib.suppress(InterruptedError):  # Ctrl-C, if its handler raises nothing
-                found += [each for group in others for each in wait(group, 0)]
-                # The other groups wait meanwhile, so with them it is as short as it can be.
-                longest = 0 if found else 0.001 if others else LOOK_SECONDS
-                found += wait(first, min(longest, deadline - monotonic()))
-            if found or monotonic() >= deadline:
-                return cast("list[Pipe | int]", found)
-    else:
-        return cast("list[Pipe | int]", wait(things, seconds))
+    with contextlib.suppress(InterruptedError):  # Ctrl-C on Windows, if its handler raises nothing
+        return bool(wait([pipe], seconds))
+    return False
 
 
 def read_within(descriptor: int, size: int, seconds: float) -> bytes | None:
@@ -79,7 +64,7 @@ def read_within(descriptor: int, size: int, seconds: float) -> bytes | None:
                 if monotonic() >= deadline:
                     return None
                 time.sleep(LOOK_SECONDS)
-    elif not ready([descriptor], seconds):
+    elif not ready(descriptor, seconds):
         return None
     return os.read(descriptor, size)
 

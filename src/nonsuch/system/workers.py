@@ -24,9 +24,6 @@ from nonsuch.system.win32 import Function
 if TYPE_CHECKING:
     from nonsuch.system.waiting import Pipe
 
-POOL_WORKERS_MAX = 61 if sys.platform == "win32" else sys.maxsize
-"""The most processes of one `ProcessPoolExecutor`."""
-
 _disconnect = Function("DisconnectNamedPipe", BOOL, HANDLE)
 
 if sys.platform == "win32":
@@ -51,14 +48,28 @@ if sys.platform == "win32":
 
 
 def start_python(
-    command: Sequence[str], env: Mapping[str, str], pipes: Sequence[Pipe], stderr: int | None
-) -> subprocess.Popen[bytes]:
-    """Start a worker with pipes for its standard input and output. Raises `OSError`.
+    command: Sequence[str], env: Mapping[str, str], count: int, output: int | None
+) -> tuple[subprocess.Popen[bytes], list[Pipe]]:
+    """Start a worker with `count` pipes, and another for its standard input. Raises `OSError`.
 
-    `command` begins with `sys.executable`. The worker also gets `pipes`, for `inherited_pipe`.
+    `command` begins with `sys.executable`. It gets the numbers for `inherited_pipe` as arguments.
     """
-    numbers = [pipe.fileno() for pipe in pipes]
-    streams = subprocess.PIPE, subprocess.PIPE, stderr
+    from multiprocessing import connection  # A short search does not need it.
+
+    pipes: dict[int, Pipe] = {}
+    with contextlib.ExitStack() as their_ends:
+        while len(pipes) < count:
+            ours, theirs = connection.Pipe()
+            # If this program has closed its standard streams, a pipe gets one of their numbers.
+            if their_ends.enter_context(theirs).fileno() > 2:
+                pipes[theirs.fileno()] = ours
+        return _start([*command, *map(str, pipes)], env, [*pipes], output), [*pipes.values()]
+
+
+def _start(
+    command: Sequence[str], env: Mapping[str, str], numbers: Sequence[int], output: int | None
+) -> subprocess.Popen[bytes]:
+    streams = subprocess.PIPE, output, None if output is None else subprocess.STDOUT
     if sys.platform == "win32":
         # A virtual environment's python.exe would only start this one, and stay in between.
         python = getattr(sys, "_base_executable", sys.executable)
@@ -144,4 +155,5 @@ def inherited_pipe(number: int) -> Pipe:
     if sys.platform == "win32":
         return connection.PipeConnection(number)
     else:
+        os.set_inheritable(number, False)  # Or a child of the worker could hide its end.
         return connection.Connection(number)

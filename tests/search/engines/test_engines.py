@@ -220,6 +220,28 @@ def test_no_worker_outlives_its_parent() -> None:
         await_end(number)
 
 
+@pytest.mark.posix
+def test_a_forked_copy_of_the_parent_keeps_no_worker_alive() -> None:
+    program = PARENT.replace("print(", "os.fork() or print(").replace(
+        "time.sleep(100)", "os.read(0, 1)"
+    )
+    pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE}
+    with subprocess.Popen([sys.executable, "-W", "ignore", "-c", program], **pipes) as parent:
+        first, second = map(int, parent.stdout.readline().split())
+        parent.kill()
+        await_end(first)
+        await_end(second)
+
+
+@pytest.mark.posix
+def test_a_program_that_has_closed_its_standard_streams_has_workers() -> None:
+    program = (
+        "import os; from nonsuch.search.engines.local import ProcessEngine;"
+        "os.closerange(0, 3); os._exit(ProcessEngine(1).submit(abs, -7).result())"
+    )
+    assert subprocess.run([sys.executable, "-c", program], timeout=100).returncode == 7
+
+
 def test_errors_come_back_in_one_piece_or_in_words() -> None:
     engine = ProcessEngine(1)
     with pytest.raises(ZeroDivisionError):

@@ -3,15 +3,10 @@
 from __future__ import annotations
 
 import contextlib
-import ctypes
 import itertools
-import multiprocessing
-import os
-import signal
-import threading
 from collections import deque
 from collections.abc import Iterator, Sequence
-from concurrent.futures import Future, ProcessPoolExecutor
+from functools import partial
 from typing import Annotated
 
 import msgspec
@@ -22,28 +17,23 @@ from nonsuch.cli import options
 from nonsuch.cli.inputs import check_processes
 from nonsuch.cli.options import option
 from nonsuch.cli.terminal import errors, output, print_json
+from nonsuch.scenarios import play_seed
 from nonsuch.scenarios.base import BaseStory, Scenario
-from nonsuch.search.machine import default_threads, start_if_allowed
-from nonsuch.search.workers import spawning
-from nonsuch.system.signals import blocked
-from nonsuch.system.waiting import result_of
-from nonsuch.system.workers import POOL_WORKERS_MAX, ignore_keys
+from nonsuch.search.machine import default_threads
+from nonsuch.search.workerpool import WorkerPool, result_of_seed
 from nonsuch.text.program import as_typed
 from nonsuch.text.words import format_count
 
 EXIT_BROKEN = 1
 SEEDS_MAX = 10**9
-CHUNK_SEEDS = 20
-"""Seeds that a process runs before it reports."""
+SEEDS_HERE_MAX = 20
+"""Up to this number of seeds are played without worker processes."""
 
-CHUNKS_AHEAD = 8
-"""Chunks for each process that are given out before the oldest one is waited for."""
+SEEDS_AHEAD = 100
+"""Seeds for each process that are given out before the oldest one is waited for."""
 
 Kind = type[Scenario[BaseStory]]
 Played = tuple[int, BaseStory | str]
-
-_stops: list[ctypes.c_bool] = []
-"""In a worker: the flag that its parent sets if it needs no more seeds."""
 
 
 def scenario(name: str) -> Kind:
@@ -114,59 +104,13 @@ def simulate(
 
 
 def _played(kind: Kind, seeds: range, workers: int) -> Iterator[Played]:
-    if workers == 1 or len(seeds) <= CHUNK_SEEDS:
-        yield from _play_chunk(kind, seeds)
+    if workers == 1 or len(seeds) <= SEEDS_HERE_MAX:
+        yield from ((seed, play_seed(kind, seed)) for seed in seeds)
         return
-    given: deque[Future[list[Played]]] = deque()
-    with _pools(workers) as pools:
-        for start, pool in zip(range(0, len(seeds), CHUNK_SEEDS), itertools.cycle(pools)):
-            # This may start processes. They inherit that Ctrl-C is blocked.
-            with blocked([signal.SIGINT]), spawning():
-                given.append(pool.submit(_play_chunk, kind, seeds[start : start + CHUNK_SEEDS]))
-            if len(given) >= CHUNKS_AHEAD * workers:
-                yield from result_of(given.popleft())
-        for future in given:
-            yield from result_of(future)
-
-
-@contextlib.contextmanager
-def _pools(workers: int) -> Iterator[list[ProcessPoolExecutor]]:
-    """As few pools as the system allows. At the end, each process finishes only its seed."""
-    count = -(-workers // POOL_WORKERS_MAX)
-    stop = multiprocessing.RawValue(ctypes.c_bool)
-    with spawning():
-        sizes = (len(range(number, workers, count)) for number in range(count))
-        pools = [ProcessPoolExecutor(size, initializer=_begin, initargs=(stop,)) for size in sizes]
-    try:
-        yield pools
-    finally:
-        stop.value = True
-        for pool in pools:
-            pool.shutdown(cancel_futures=True)
-
-
-def _begin(stop: ctypes.c_bool) -> None:
-    """In a worker: leave Ctrl-C to the parent, and end with it."""
-    ignore_keys()
-    _stops.append(stop)
-    start_if_allowed(threading.Thread(target=_end_with_parent, daemon=True))
-
-
-def _end_with_parent() -> None:
-    parent = multiprocessing.parent_process()
-    assert parent is not None
-    parent.join()
-    os._exit(0)
-
-
-def _play_chunk(kind: Kind, seeds: range) -> list[Played]:
-    return [(seed, _play(kind, seed)) for seed in seeds if not any(_stops)]
-
-
-def _play(kind: Kind, seed: int) -> BaseStory | str:
-    """Run a seed. Returns the story, or the text of the error: any exception is a finding."""
-    try:
-        return kind(seed).run()
-    except Exception as error:  # noqa: BLE001
-        notes = "\n".join(getattr(error, "__notes__", ()))
-        return f"{type(error).__name__}: {error}\n{notes}"
+    prepare = partial(id, kind)  # A worker imports the scenario when it reads this call.
+    with contextlib.closing(WorkerPool(min(workers, len(seeds)), prepare)) as pool:
+        futures = (pool.submit(play_seed, kind, seed) for seed in seeds)
+        given = deque(itertools.islice(futures, SEEDS_AHEAD * workers))
+        for seed in seeds:
+            yield seed, result_of_seed(given.popleft(), seed)
+            given.extend(itertools.islice(futures, 1))

@@ -30,10 +30,9 @@ from distributed import Client, LocalCluster, Security
 from tornado.iostream import SSLIOStream
 
 from nonsuch.errors import LocalError, extra_advice
-from nonsuch.search.engines.engine import Piece, perform
+from nonsuch.search.engines.engine import Piece, perform, prepare_spawning, spawning
 from nonsuch.search.engines.loop import Loop
 from nonsuch.search.machine import default_threads
-from nonsuch.search.workers import prepare_spawning, spawning
 from nonsuch.system.workers import ignore_keys, start_fork_server
 from nonsuch.text.addresses import is_loopback, read_url
 from nonsuch.work.goals import Lowest

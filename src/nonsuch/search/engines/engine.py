@@ -15,19 +15,20 @@ from __future__ import annotations
 import pickle
 import sys
 import threading
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from concurrent.futures import Executor, Future
-from contextlib import nullcontext, suppress
+from contextlib import contextmanager, nullcontext, suppress
 from typing import NamedTuple, ParamSpec, Protocol, TypeVar, runtime_checkable
 from weakref import WeakValueDictionary
 
 from nonsuch.basics.recent import Recent
 from nonsuch.errors import LocalError
 from nonsuch.search.halt import Halt
+from nonsuch.search.interpreters import safe_path
 from nonsuch.search.machine import refusals_told
 from nonsuch.search.scanners import is_costly
 from nonsuch.search.searcher import search
-from nonsuch.search.workers import spawning
+from nonsuch.system.workers import spawned_as_workers, start_tracker
 from nonsuch.work.goals import Goal
 from nonsuch.work.puzzle import Puzzle
 
@@ -122,6 +123,19 @@ def starts_processes(executor: Executor) -> bool:
     """Whether it is a standard pool of processes, whose module is slow to import."""
     module = sys.modules.get("concurrent.futures.process")
     return module is not None and isinstance(executor, module.ProcessPoolExecutor)
+
+
+@contextmanager
+def spawning() -> Iterator[None]:
+    """Let Dask or a user's executor start its processes of `multiprocessing` in this block."""
+    with safe_path(), spawned_as_workers():
+        yield
+
+
+def prepare_spawning() -> None:
+    """Start the helper of that package now. Later it would unblock signals, or get a wrong path."""
+    with safe_path():
+        start_tracker()
 
 
 def check_carried(engine: Engine, puzzle: Puzzle) -> None:

@@ -26,13 +26,13 @@ from nonsuch.search.engines.engine import (
     Piece,
     PieceEngine,
     perform,
+    prepare_spawning,
     reason_of,
     starts_processes,
 )
 from nonsuch.search.engines.halts import HaltFolder, perform_watched
 from nonsuch.search.engines.reopening import Reopening, killer_of
 from nonsuch.search.machine import start_if_allowed
-from nonsuch.search.workers import prepare_spawning
 
 CLOSE_SECONDS = 5.0
 """How long an executor may take to end after a halt; one of its processes may be frozen."""

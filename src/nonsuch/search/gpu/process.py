@@ -1,17 +1,19 @@
-"""A GPU whose driver runs in a process of its own (`worker.py`).
+"""A GPU whose driver runs in a worker process.
 
 A driver, or the library that calls it, may end its process: that of wgpu does so if the GPU is
 lost, as after a reset, or when a laptop sleeps. Here this is one more way in which a call fails. A
 driver may also never return. Then the process is ended, and the call fails too.
+
+What the driver makes stays in the worker, under a number that the parent chooses.
 """
 
 from __future__ import annotations
 
 import contextlib
 import itertools
-import math
-import pickle
+import logging
 import queue
+import re
 import subprocess
 import threading
 from collections import deque
@@ -20,17 +22,15 @@ from functools import partial
 from typing import TYPE_CHECKING, TypeVar, cast
 
 from nonsuch.errors import KernelUnavailable, LocalError
-from nonsuch.search.gpu import webgpu, worker
+from nonsuch.search.gpu import webgpu
 from nonsuch.search.halt import Halt
-from nonsuch.search.machine import refusal, refusals_told
-from nonsuch.search.workers import END_SECONDS, end_worker, start_worker
+from nonsuch.search.machine import ThreadsRefused, refusals_told
+from nonsuch.search.workers import END_SECONDS, Call, Reply, Worker
 from nonsuch.system.clock import monotonic
-from nonsuch.system.processes import KILLED, ending_of
-from nonsuch.system.waiting import read_within, ready
-from nonsuch.system.workers import after_fork, shut
+from nonsuch.system.waiting import read_within
 
 if TYPE_CHECKING:
-    from nonsuch.system.waiting import Pipe
+    import wgpu
 
 ANSWER_SECONDS_MAX = 10.0
 """A GPU that takes this long for a job of some hundredths of a second hangs, or is much too busy.
@@ -57,50 +57,29 @@ class DriverFailed(Exception):
     """A driver has raised an error, has ended its process or does not answer."""
 
 
-class _Channel:
-    """A connection to the worker, for one call at a time."""
-
-    def __init__(self, connection: Pipe) -> None:
-        self.connection = connection
-        self._is_asked = False
-        """Whether an answer is due. It stays so if the thread that asked was halted."""
-        self.seconds_max = math.inf
-        self.deadline = math.inf
-
-    def ask(self, call: Callable[[], worker.Call], seconds_max: float, halt: Halt) -> bytes | None:
-        """The answer to `call()`, or None once `halt` is set. Raises `EOFError` or `OSError`."""
-        self.seconds_max, self.deadline = seconds_max, monotonic() + seconds_max
-        # The worker reads no call while it waits to send a long answer.
-        if self._is_asked and self._answer(halt) is None:
-            return None
-        self._is_asked = True
-        self.connection.send_bytes(pickle.dumps(call()))
-        return self._answer(halt)
-
-    def _answer(self, halt: Halt) -> bytes | None:
-        while not ready([self.connection], HALT_SECONDS):
-            if halt:
-                return None
-        answer = self.connection.recv_bytes()
-        self._is_asked = False
-        return answer
-
-
-class GpuProcess:
+class GpuProcess(Worker):
     """A process that can call the drivers of GPUs, `calls_max` calls at the same time.
 
     Raises `LocalError` if the package wgpu is missing, or if the system starts no more processes.
     """
 
+    subject = "its driver"
+
     def __init__(self, calls_max: int = 1) -> None:
         webgpu.check_installed()
-        self._process, self._channels = _started(calls_max)
-        self._free: queue.SimpleQueue[_Channel] = queue.SimpleQueue()
-        for channel in self._channels:
-            self._free.put(channel)
+        try:
+            super().__init__(calls_max, output=subprocess.PIPE)
+        except ThreadsRefused as reason:
+            raise KernelUnavailable(str(reason)) from None
+        self._free: queue.SimpleQueue[int] = queue.SimpleQueue()
+        for pipe in range(calls_max):
+            self._free.put(pipe)
+        self._asked: set[int] = set()
+        """The pipes on which a reply is due. It stays so if the thread that asked was halted."""
+        self._limits: dict[int, tuple[float, float]] = {}
+        """For each pipe that a thread uses: when its call began, and how long it may take."""
         self._unused: deque[int] = deque()
         self._written = b""
-        self._why_we_ended_it = ""
         self._watcher = threading.Thread(target=self._watch, name="nonsuch-gpu", daemon=True)
         try:
             with refusals_told():
@@ -108,10 +87,9 @@ class GpuProcess:
         except LocalError:
             self.end()
             raise
-        after_fork(self._leave_to_parent)
 
     def ask(self, call: Callable[[], T], seconds_max: float) -> T:
-        """Have a function of `worker.py` called there. Raises `DriverFailed`.
+        """Have a function called there. Raises `DriverFailed`.
 
         If the answer takes longer than `seconds_max`, the process is ended.
         """
@@ -119,24 +97,33 @@ class GpuProcess:
 
     def ask_unless(self, halt: Halt, call: Callable[[], T], seconds_max: float) -> T | None:
         """The same, but None once `halt` is set."""
-        channel = self._free_channel(halt)
-        if channel is None:
+        pipe = self._free_pipe(halt)
+        if pipe is None:
             return None
+        self._limits[pipe] = monotonic(), seconds_max
         try:
-            answer = channel.ask(lambda: worker.Call(call, self._taken_unused()), seconds_max, halt)
-        except (EOFError, OSError):
-            raise DriverFailed(self._why_ended()) from None
+            # The worker reads no call while it waits to send a long reply.
+            if pipe in self._asked and self._reply(pipe, halt) is None:
+                return None
+            self._asked.add(pipe)
+            self.send(partial(_call_driver, call, self._taken_unused()), pipe)
+            reply = self._reply(pipe, halt)
+            return None if reply is None else cast(T, reply.value())
+        except LocalError as reason:
+            raise DriverFailed(str(reason)) from None
         finally:
-            channel.deadline = math.inf
-            self._free.put(channel)
-        if answer is None:
-            return None
-        reply: worker.Reply = pickle.loads(answer)
-        if reply.failure is not None:
-            raise DriverFailed(reply.failure)
-        return cast(T, reply.result)
+            del self._limits[pipe]
+            self._free.put(pipe)
 
-    def _free_channel(self, halt: Halt) -> _Channel | None:
+    def _reply(self, pipe: int, halt: Halt) -> Reply | None:
+        while not self.has_reply(HALT_SECONDS, pipe):
+            if halt:
+                return None
+        reply = self.receive(pipe)
+        self._asked.remove(pipe)
+        return reply
+
+    def _free_pipe(self, halt: Halt) -> int | None:
         """Several searches may use a GPU: wait for the others, at most until `halt` is set."""
         while not halt:
             with contextlib.suppress(queue.Empty):
@@ -154,21 +141,15 @@ class GpuProcess:
                 numbers.append(self._unused.popleft())
         return numbers
 
-    def end(self, reason: str = "its process was ended") -> None:
-        """End the process, whatever it does. All calls fail. Any thread may call this."""
-        self._why_we_ended_it = self._why_we_ended_it or reason
-        for channel in self._channels:
-            shut(channel.connection)  # The system cannot end a process while a driver holds it.
-        end_worker(self._process)
-
     def _watch(self) -> None:
         """Read what drivers write, and end the process if a call takes too long."""
-        assert self._process.stderr is not None
-        with self._process.stderr as stream:
+        assert self.process.stdout is not None
+        with self.process.stdout as stream:
             while self._read_or_wait(stream.fileno()):
-                for channel in self._channels:
-                    if monotonic() > channel.deadline:
-                        self.end(f"no answer for {channel.seconds_max:g} s")
+                for began, seconds_max in self._limits.copy().values():
+                    if monotonic() > began + seconds_max:
+                        self.kill(f"no answer for {seconds_max:g} s")
+                        self.end()
 
     def _read_or_wait(self, descriptor: int) -> bool:
         """Keep what the process writes within `WATCH_SECONDS`. False once it has ended."""
@@ -179,49 +160,20 @@ class GpuProcess:
             self._written = (self._written + part)[-WRITTEN_BYTES_MAX:]
             return True
         with contextlib.suppress(subprocess.TimeoutExpired):  # A driver may close its output.
-            self._process.wait(WATCH_SECONDS)
-        return self._process.returncode is None
+            self.process.wait(WATCH_SECONDS)
+        return self.process.returncode is None
 
-    def _why_ended(self) -> str:
-        if self._why_we_ended_it:
-            return self._why_we_ended_it
-        with contextlib.suppress(subprocess.TimeoutExpired):
-            self._process.wait(END_SECONDS)
+    def _cause(self) -> str:
         self._watcher.join(END_SECONDS)
-        status = self._process.returncode
-        if status is None:
-            return "its driver has closed the connection"
-        if status == KILLED:
-            return "its process was killed, perhaps for lack of memory"
         written = self._written.decode(errors="replace").replace("\r\n", "\n").strip()
-        cause = worker.cause_in(written) or written.rpartition("\n")[2][:CAUSE_LENGTH_MAX]
-        return f"its driver has ended with {ending_of(status)}{f' ({cause})' if cause else ''}"
-
-    def _leave_to_parent(self) -> None:
-        """In a process that was forked: close the pipe whose end tells the worker of our end."""
-        assert self._process.stdin is not None
-        self._process.stdin.close()
+        cause = _cause_in(written) or written.rpartition("\n")[2][:CAUSE_LENGTH_MAX]
+        return f" ({cause})" if cause else ""
 
 
-def _started(calls_max: int) -> tuple[subprocess.Popen[bytes], list[_Channel]]:
-    from multiprocessing import connection  # Only a search on a GPU needs it.
-
-    channels: list[_Channel] = []
-    theirs: list[Pipe] = []
-    try:
-        for _ in range(calls_max):
-            our_end, their_end = connection.Pipe()
-            channels.append(_Channel(our_end))
-            theirs.append(their_end)
-        process = start_worker(worker.__name__, theirs, stderr=subprocess.PIPE)
-    except BlockingIOError:  # The limit on threads holds for processes too.
-        raise refusal() from None
-    except OSError as error:
-        raise KernelUnavailable(f"cannot start a process: {error.strerror}") from None
-    finally:
-        for each in theirs:
-            each.close()
-    return process, channels
+def _cause_in(text: str) -> str:
+    """The innermost cause in a message of wgpu, which lists them; an empty text if it has none."""
+    listed = re.search(r"^Caused by:\n((?: .+\n?)+)", text, re.MULTILINE)
+    return listed[1].splitlines()[-1].strip() if listed else ""
 
 
 class ProcessGpu:
@@ -233,12 +185,12 @@ class ProcessGpu:
 
     def open(self) -> None:
         """Open the GPU."""
-        self._process.ask(partial(worker.open_device, self._adapter), COMPILE_SECONDS_MAX)
+        self._process.ask(partial(_open_device, self._adapter), COMPILE_SECONDS_MAX)
 
     def program(self, source: str) -> Program:
         """Compile a shader."""
         program = Program(self._process)
-        compile_it = partial(worker.compile_shader, program.number, source)
+        compile_it = partial(_compile_shader, program.number, source)
         self._process.ask(compile_it, COMPILE_SECONDS_MAX)
         return program
 
@@ -270,7 +222,7 @@ class Program(_Held):
         """Reserve the buffers of the shader. They cannot be used if `halt` is set meanwhile."""
         made = Dispatch(self._process)
         sizes = job_bytes, tables, found_bytes
-        call = partial(worker.reserve, made.number, self.number, *sizes)
+        call = partial(_reserve, made.number, self.number, *sizes)
         self._process.ask_unless(halt, call, ANSWER_SECONDS_MAX)
         return made
 
@@ -283,5 +235,49 @@ class Dispatch(_Held):
 
         Returns what was found, or None once `halt` is set.
         """
-        call = partial(worker.run, self.number, job, groups)
+        call = partial(_run, self.number, job, groups)
         return self._process.ask_unless(halt, call, ANSWER_SECONDS_MAX)
+
+
+# In the worker.
+
+
+_device: list[webgpu.WebGpu] = []
+_programs: dict[int, wgpu.GPUComputePipeline] = {}
+_dispatches: dict[int, webgpu.Dispatch] = {}
+
+
+def _call_driver(call: Call, unused: Sequence[int]) -> object:
+    logging.disable()  # The parent logs why a call has failed.
+    for number in unused:
+        _programs.pop(number, None)
+        _dispatches.pop(number, None)
+    try:
+        return call()
+    except BaseException as error:  # noqa: BLE001  # a driver may raise anything
+        text = str(error).strip() or type(error).__name__
+        cause = _cause_in(text)
+        raise DriverFailed(f"{text.splitlines()[0]}{f' ({cause})' if cause else ''}") from None
+
+
+def _open_device(adapter: webgpu.Adapter) -> None:
+    """Open the GPU that all other calls use."""
+    _device.append(webgpu.WebGpu(adapter))
+
+
+def _compile_shader(number: int, source: str) -> None:
+    """Keep the program under this number."""
+    _programs[number] = _device[0].program(source)
+
+
+def _reserve(
+    number: int, program: int, job_bytes: int, tables: Sequence[bytes], found_bytes: int
+) -> None:
+    """Reserve buffers for a program, to run it under this number."""
+    buffers = job_bytes, tables, found_bytes
+    _dispatches[number] = webgpu.Dispatch(_device[0], _programs[program], *buffers)
+
+
+def _run(dispatch: int, job: bytes, groups: tuple[int, int]) -> bytes:
+    """Run a job. Returns what was found."""
+    return _dispatches[dispatch].run(job, groups)

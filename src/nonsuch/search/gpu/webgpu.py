@@ -2,7 +2,7 @@
 
 This file only calls the package; `gpus.py` decides what runs on which GPU. Each call may block, and
 may raise whatever a driver comes up with. It may also end the process, as when a GPU is lost.
-So the program calls it in processes of their own (`worker.py`).
+So the program calls it in processes of their own (`process.py`).
 """
 
 from __future__ import annotations
