@@ -1,8 +1,8 @@
 """Measure the pool on this machine: real processes, real sockets, a real journal.
 
-    python3 dev.py bench pool                all of it, about five minutes
+    python3 dev.py bench pool                all of it, about 25 minutes
     python3 dev.py bench pool crowd          one part: crowd, results, beats, rate, relay, requeue,
-                                             restart, slow
+                                             restart, slow, fair
 
 The pool is a separate process, started like any other. This process has the connections to it,
 which use the real wire and search only as much as the measurement needs. Times of the pool are its
@@ -59,6 +59,11 @@ FROZEN = 3
 SHARDS_ON_DISK = 100_000
 SLOW_FUNCTIONS = ("sha256", "scrypt:n=16384,r=8", "argon2id")
 SLOW_SECONDS = 30.0
+FAIR_JOBS = 20
+FAIR_ROUNDS = 5
+FAIR_SECONDS = 12.0
+QUICK_PAUSE_SECONDS = 0.5
+QUICK_SECONDS_MAX = 60.0
 ASK_PAUSE_SECONDS = 0.1
 POLL_SECONDS = 0.002
 """Polling more often would take processor time from the pool."""
@@ -435,11 +440,12 @@ async def relay() -> None:
 
 
 @contextlib.contextmanager
-def two_miners(port: int) -> Iterator[None]:
+def two_miners(port: int, *first_options: str) -> Iterator[None]:
     """Start two miners with one thread each, and wait until they have measured their speed."""
     command = [sys.executable, "-m", "nonsuch", "miner", f"127.0.0.1:{port}", "-t", "1"]
     quiet = subprocess.DEVNULL
-    miners = [subprocess.Popen(command, stdout=quiet, stderr=quiet) for _ in range(2)]
+    commands = [*command, *first_options], command
+    miners = [subprocess.Popen(each, stdout=quiet, stderr=quiet) for each in commands]
     time.sleep(MINERS_START_SECONDS)
     try:
         yield
@@ -488,6 +494,68 @@ async def _times_of_reports(client: Peer) -> list[float]:
         times.append(time.perf_counter() - began)
         await asyncio.sleep(ASK_PAUSE_SECONDS)
     return times
+
+
+async def fair() -> None:
+    """Jobs of 11 nonces beside long jobs, of which one of the two miners cannot search all."""
+    with pool() as running, two_miners(running.port, "--hash-memory", "1"):
+        await _fair(running.port, "at the pool", 1)
+    with (
+        pool() as above,
+        pool("--upstream", f"127.0.0.1:{above.port}") as below,
+        two_miners(below.port, "--hash-memory", "1"),
+    ):
+        await _fair(above.port, "behind a relay", 3)
+
+
+async def _fair(port: int, where: str, seconds_max: int) -> None:
+    client, times = await connect(port, "client"), list[float]()
+    # Nonces of one length, so that the rate stays the same.
+    form = messages.PuzzleForm.of(presets.plain(b"bench"))
+    client.say(messages.Submit("long", form, 10**12, 2**60))
+    await asyncio.sleep(FAIR_SECONDS)
+    alone, ratios = [await _rate_of_long(port)], []
+    for _ in range(FAIR_ROUNDS):
+        beside, _ = await asyncio.gather(_rate_of_long(port), _quick_jobs(port, times))
+        alone.append(await _rate_of_long(port))
+        ratios.append(2 * beside / (alone[-2] + alone[-1]))
+    ratio, each = statistics.median(ratios), ", ".join(f"{ratio:.1%}" for ratio in ratios)
+    report(f"rate of a long job beside short ones, {where}", f"{ratio:.1%}", f"≥ 98%; of {each}")
+    for number in range(FAIR_JOBS):
+        puzzle = Puzzle(b"bench", hash=SLOW_FUNCTIONS[number % 2])
+        client.say(messages.Submit(f"long {number}", messages.PuzzleForm.of(puzzle), 0, 2**60))
+    for _ in range(FAIR_ROUNDS):
+        await _quick_jobs(port, times)
+    wanted = f"≤ {seconds_max} s; median {_milliseconds(times)} of {len(times)}"
+    report(
+        f"… slowest answer beside up to {FAIR_JOBS + 1} long jobs", f"{max(times):.2f} s", wanted
+    )
+
+
+async def _rate_of_long(port: int) -> float:
+    """The slope of the job's progress: single reports are up to a second late."""
+    heard: list[messages.Status] = []
+    client = await connect(port, "client", lambda _peer, status: heard.append(status))
+    client.say(messages.Watch("long"))
+    await asyncio.sleep(FAIR_SECONDS)
+    client.transport.abort()
+    seconds, done = [each.seconds for each in heard], [each.done for each in heard]
+    return statistics.linear_regression(seconds, done).slope
+
+
+async def _quick_jobs(port: int, times: list[float]) -> None:
+    """Submit jobs of 11 nonces for a while, and add the times of their answers."""
+    heard: asyncio.Queue[object] = asyncio.Queue()
+    client = await connect(port, "client", lambda _peer, message: heard.put_nowait(message))
+    stop = time.perf_counter() + FAIR_SECONDS
+    while (began := time.perf_counter()) < stop:
+        submit(client, 10, os.urandom(4).hex().encode())
+        async with asyncio.timeout(QUICK_SECONDS_MAX):
+            while not isinstance(await heard.get(), messages.Answer):
+                pass
+        times.append(time.perf_counter() - began)
+        await asyncio.sleep(QUICK_PAUSE_SECONDS)
+    client.transport.abort()
 
 
 async def requeue() -> None:
@@ -619,6 +687,7 @@ PARTS = {
     "requeue": requeue,
     "restart": restart,
     "slow": slow,
+    "fair": fair,
 }
 
 

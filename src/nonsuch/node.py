@@ -88,6 +88,9 @@ DATAGRAM_BYTES_MAX = 65_507
 DEADLINE_SECONDS_MAX = 1e9
 """Deadlines that are more than thirty years away need no timer."""
 
+OWN_SECONDS_MAX = 0.02
+"""Longest search that a node with workers does itself. A busy worker is free only after seconds."""
+
 FIRST_CONTACT_SECONDS = 30.0
 """How long a client tries to reach a server for the first time. This is enough for a server that is
 started at the same time on a slow machine. After a lost connection, clients try for longer."""
@@ -227,13 +230,23 @@ class Dial(msgspec.Struct, frozen=True):
     address: str = ""
 
 
-class Search(msgspec.Struct, frozen=True):
-    """Search these nonces. `task` is a number that the core has not used before."""
+class Search(msgspec.Struct, frozen=True, omit_defaults=True):
+    """Search these nonces. `task` is a number that the core has not used before.
+
+    A search that is wanted `at_once` should not wait for earlier ones.
+    """
 
     task: int
     puzzle: Puzzle
     nonces: range
     goal: Goal
+    at_once: bool = False
+
+    @property
+    def needs_no_worker(self) -> bool:
+        """Whether it is urgent, and so short that the node's own process should do it."""
+        count = self.nonces.stop - self.nonces.start
+        return self.at_once and count * self.puzzle.function.seconds <= OWN_SECONDS_MAX
 
 
 class Cancel(msgspec.Struct, frozen=True):

@@ -23,6 +23,7 @@ from nonsuch.networks.pool.scenarios import pool as scenario
 from nonsuch.networks.pool.scenarios.cheats import CHEATS, Cheat
 from nonsuch.networks.pool.scenarios.pool import Broken, Play, Story
 from nonsuch.networks.pool.server import evidence, trust
+from nonsuch.networks.pool.server.dispatch import Dispatcher
 from nonsuch.networks.pool.server.profiles import MinerRecord
 from nonsuch.networks.pool.settings import PoolSettings
 from nonsuch.node import LOCAL, Capacity, Core, Effect, Event, Received, Search
@@ -230,7 +231,7 @@ class Forgetful(Pool):
 
 
 class ForgetfulAndBlind(Forgetful):
-    """The same, and nobody checks: then only its clients could notice."""
+    """The same, and nobody checks: then its job only stands still."""
 
     def check_invariants(self) -> None:
         pass
@@ -252,12 +253,21 @@ def test_a_pool_that_forgets_a_shard_is_found_by_its_check(monkeypatch: pytest.M
     assert isinstance(_first_failure(monkeypatch, Forgetful), AssertionError)
 
 
-def test_a_pool_that_forgets_a_shard_is_found_by_its_clients(
+def test_a_pool_that_forgets_a_shard_is_found_by_the_bound_on_progress(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     error = _first_failure(monkeypatch, ForgetfulAndBlind)
     assert isinstance(error, Broken)
-    assert str(error).startswith("clients have no answer")
+    assert str(error).startswith("no progress from")
+
+
+def test_a_pool_whose_oldest_job_always_goes_first_is_found(monkeypatch):
+    def oldest(dispatcher, miner):
+        return next(filter(miner.can_search, dispatcher.queue), None)
+
+    monkeypatch.setattr(Dispatcher, "next_job", oldest)
+    monkeypatch.setattr(Dispatcher, "note_if_short", lambda *_: None)
+    assert str(_first_failure(monkeypatch, Pool)).startswith(("no progress", "11 nonces take"))
 
 
 def test_a_pool_without_audits_is_found_by_an_answer(

@@ -49,6 +49,7 @@ class Searches:
             self._way = ThreadSearches(engine.threads, engine.gpus)
         else:
             self._way = ThreadSearches(threads)
+        self._own = ThreadSearches(1)
         self._deliver = deliver
         self._fail = fail
         self._running: dict[int, Spread | ThreadSearch] = {}
@@ -72,7 +73,8 @@ class Searches:
             if not future.cancelled():
                 loop.call_soon_threadsafe(self._ended, effect, future)
 
-        running = self._way.start(effect.puzzle, effect.nonces, effect.goal)
+        way = self._own if effect.needs_no_worker else self._way
+        running = way.start(effect.puzzle, effect.nonces, effect.goal)
         self._running[effect.task] = running
         running.outcome.add_done_callback(tell)
         if self._timer is None:
@@ -116,6 +118,7 @@ class Searches:
         if self._timer is not None:
             self._timer.cancel()
         self._way.close()
+        self._own.close()
 
 
 def _searched(effect: Search, outcome: Outcome) -> Searched:

@@ -63,8 +63,7 @@ def how_far(
     hashes: int, total: int, rate: float, expected: int | None, details: list[str]
 ) -> State:
     """The bar of a search or a job. `details` come last: a narrow terminal cuts the line's end."""
-    times = [_time_left(hashes, total, rate, expected)] if rate > 0 else []
-    parts = [*times, format_rate(rate)]
+    parts = [_time_left(hashes, total, rate, expected), format_rate(rate)] if rate > 0 else []
     parts.insert(0 if expected is None else len(parts), _part(hashes, total, expected))
     whole = total if expected is None else min(total, expected)
     part = hashes / whole if whole and hashes <= whole else None

@@ -107,6 +107,7 @@ class _Task:
     tried: float = 0.0
     untold: float = 0.0
     plan: int = 0
+    needs_worker: bool = True
 
     def settle(self, now: int) -> None:
         """Update `tried` and `untold` to now."""
@@ -166,6 +167,7 @@ class Processor:
         scan = _Scan(world.ranks, effect.puzzle, effect.nonces, effect.goal)
         noise = NOISE ** world.rng.uniform(-1, 1) / world.ranks.slowness(effect.puzzle)
         task = _Task(effect.task, scan, effect.nonces.start, noise, world.microseconds)
+        task.needs_worker = not effect.needs_no_worker
         self._tasks[effect.task] = task
         self.replan()
 
@@ -201,10 +203,12 @@ class Processor:
         """The hash rate of each running search."""
         if self.workers is None:
             return dict.fromkeys(self._tasks, self._rate / max(1, len(self._tasks)))
-        waiting = (number for number in self._tasks if number not in self._assigned)
+        fastest = max(self.workers, default=0.0)
+        own = {number: fastest for number, task in self._tasks.items() if not task.needs_worker}
+        waiting = (each for each in self._tasks if each not in self._assigned and each not in own)
         self._assigned = [next(waiting, None) if each is None else each for each in self._assigned]
         pairs = zip(self._assigned, self.workers, strict=True)
-        return {number: rate for number, rate in pairs if number is not None}
+        return own | {number: rate for number, rate in pairs if number is not None}
 
     def _plan(self, task: _Task) -> None:
         task.plan += 1

@@ -176,7 +176,9 @@ def test_a_client_reads_why_its_job_waits_but_no_words_of_a_miner() -> None:
         client.says(submit(999, puzzle=SLOW))
         miner.says(Decline("job", cause))
         client.says(Watch("job"))
-        assert client.of(Status)[-1].why == table.statistics.jobs_described[0].why == why
+        assert client.of(Status)[-1].why == why
+        general = "no miner of the pool can do this job now"
+        assert table.statistics.jobs_described[0].why == (why or general)
 
 
 def test_a_client_has_the_driver_hash_a_slow_answer() -> None:

@@ -60,7 +60,7 @@ from nonsuch.work.target import Target
 
 HELLO = Hello("miner", name="m")
 LIFE = random.Random(0).getrandbits(LIFE_BITS)
-SAID = Hello("miner", name="m", wants_answers=True, life=LIFE, puzzle_version=3)
+SAID = Hello("miner", name="m", wants_answers=True, life=LIFE, puzzle_version=3, takes_express=True)
 PUZZLE = plain(b"message ")
 FORM = PuzzleForm.of(PUZZLE)
 LIMIT = share_limit(1000)
@@ -408,12 +408,12 @@ def test_on_the_older_wire_results_come_in_the_order_of_the_requests() -> None:
 
 def test_a_pool_gives_as_many_leases_as_were_asked_for_and_no_more() -> None:
     bench = clustered(8)
-    assert len(leased(bench, *range(16))) == 16
-    assert bench.hears(lease(99)) == [Close(1, "more than 16 leases at once")]
+    assert len(leased(bench, *range(17))) == 17
+    assert bench.hears(lease(99)) == [Close(1, "more than 17 leases at once")]
     bench = clustered(8)
     bench.happens(Received(LOCAL, node.Capacity(2)))
-    leased(bench, *range(16))  # They may have been on their way.
-    assert bench.hears(lease(99)) == [Close(1, "more than 16 leases at once")]
+    leased(bench, *range(17))  # They may have been on their way.
+    assert bench.hears(lease(99)) == [Close(1, "more than 17 leases at once")]
 
 
 def beaten(bench: Bench, until: float) -> list[Effect]:

@@ -90,13 +90,15 @@ def test_a_job_from_beginning_to_end() -> None:
     assert pool.handle(Received(2, scanned(PUZZLE, first)), 3.0) == [
         Emit(best_so_far(best[0])),
         Send(2, second),  # It does not wait for the disk.
-        Persist("job:job", ShardDone("job", 0, 600, best[0])),
+        Persist("job:job", ShardDone("job", 0, 600, best[0], seconds=2.0)),
     ]
     closed = JobClosed(opened, best[1], 1001, 3.0)
     # The answer is on disk before it is told.
     assert pool.handle(Received(2, scanned(PUZZLE, second)), 4.0) == [
         Emit(best_so_far(best[1])),
-        Persist("job:job", ShardDone("job", 600, 400, best[1] if best[1] >= 600 else None)),
+        Persist(
+            "job:job", ShardDone("job", 600, 400, best[1] if best[1] >= 600 else None, b"", 3.0)
+        ),
         Persist("job:job", closed, replaces=True),
         Send(1, Status("job", 1001, 1001, 0.0, 0, 3.0, nonce=best[1])),
         Send(1, Answer("job", best[1], 1001, 3.0)),

@@ -300,7 +300,14 @@ class Level:
     def hello(self) -> Hello:
         """What it says first, with a number of its own."""
         said = next(message for message in self.said if isinstance(message, Hello))
-        return Hello("miner", name="relay", wants_answers=True, life=said.life, puzzle_version=3)
+        return Hello(
+            "miner",
+            name="relay",
+            wants_answers=True,
+            life=said.life,
+            puzzle_version=3,
+            takes_express=True,
+        )
 
     def reaches(self) -> list[Effect]:
         effects = self.happens(Connected(ABOVE, "above:7270", "nonsuch", ""))

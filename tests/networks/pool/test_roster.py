@@ -40,7 +40,7 @@ from nonsuch.node import (
     Tick,
 )
 from nonsuch.work.presets import liteminer
-from tests.networks.pool.table import THOROUGH, Table, lost, submit
+from tests.networks.pool.table import PUZZLE, THOROUGH, Table, lost, submit
 
 # Who may come in.
 
@@ -284,7 +284,10 @@ def test_a_miner_whose_slots_change_all_the_time_is_told_of_once_a_second() -> N
 def test_the_rates_of_a_miner_are_kept_for_the_kinds_that_it_searched_last() -> None:
     speed, kinds = (
         Speed(0.0),
-        [SimpleNamespace(kind=f"kind {number}", function="") for number in range(20)],
+        [
+            SimpleNamespace(kind=f"kind {number}", function="", puzzle=PUZZLE)
+            for number in range(20)
+        ],
     )
     for number, job in enumerate(kinds):
         speed.follow(job, 100 + number, number, number, number + 1.0)

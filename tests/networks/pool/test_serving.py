@@ -61,6 +61,7 @@ def test_three_jobs_are_served_in_equal_parts() -> None:
     for job in "abc":
         client.says(submit(2**40, job=job))
     for _ in range(30):
+        table.passes(table.now + 2.0)
         for miner in miners:
             miner.works()
     leased: Counter[str] = Counter()

@@ -31,6 +31,7 @@ from nonsuch.networks.pool.messages import (
     Capacity,
     Decline,
     Ended,
+    Express,
     Hello,
     Lease,
     Message,
@@ -165,6 +166,7 @@ MESSAGES: dict[str, st.SearchStrategy[Message]] = {
     "report": st.builds(Report, statistics=st.binary(max_size=3000)),
     "refused": st.builds(Refused, reason=reasons, final=st.booleans()),
 }
+MESSAGES["express"] = MESSAGES["lease"].map(lambda each: Express(*msgspec.structs.astuple(each)))
 
 messages = st.one_of(*MESSAGES.values())
 
@@ -612,9 +614,9 @@ def test_records_come_back_from_disk(record: Record) -> None:
     assert type(again) is type(record)
 
 
-def test_a_finished_shard_takes_some_eighty_bytes() -> None:
+def test_a_finished_shard_takes_some_ninety_bytes() -> None:
     job = "0123456789abcdef"
-    assert len(encode_record(ShardDone(job, 2**60, 2**40, 2**60 + 7))) <= 80
+    assert len(encode_record(ShardDone(job, 2**60, 2**40, 2**60 + 7, seconds=86400.25))) <= 90
 
 
 @given(st.binary(max_size=60))

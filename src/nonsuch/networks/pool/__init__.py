@@ -1,4 +1,11 @@
-"""The pool network, LiteMiner: clients hand in work, a pool shares it out, miners do it."""
+"""The pool: clients submit jobs, a pool leases them in shards, and miners search these.
+
+Read three files first. `server/state.py` has the life of a job: cut, lease, give back, merge.
+`server/job.py` has its nonces and its answer, and `server/dispatch.py` whose turn it is.
+
+`pool.py`, `miner.py` and `client.py` are the three cores. `liteminer/` and `relay.py` are adapters:
+for LiteMiner's programs, and for a pool above this one.
+"""
 
 from nonsuch.registry import Command, Network
 

@@ -360,7 +360,7 @@ class Progressed(_OfJob, frozen=True):
 
     Of the pool's `miners`, some are `silent`, and some are `unable` to search this job. A
     `finished` job may have nonces that are not done: those behind the first that meets its target.
-    `why` says why no miner can search the job, if the pool knows it.
+    `why` says why no miner searches the job now, if the pool knows it.
     """
 
     done: int

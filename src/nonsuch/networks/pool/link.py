@@ -2,7 +2,8 @@
 
 **Silence.** A link knows how often its pool should send something (`silence`). If nothing comes, it
 ends the connection and makes a new one. A pool may accept connections and answer none, because it
-is overloaded: each further connection then waits twice as long for the first answer.
+is overloaded: each further connection then waits twice as long for the first answer. If that answer
+comes late, the line is slow, and later messages get more time too.
 """
 
 from __future__ import annotations
@@ -14,12 +15,15 @@ from nonsuch import core
 from nonsuch.core import BaseCore
 from nonsuch.networks.pool import facts, messages
 from nonsuch.networks.pool.liteminer import LITEMINER
-from nonsuch.networks.pool.silence import ANSWER_SECONDS, LATE_SECONDS
+from nonsuch.networks.pool.silence import ANSWER_SECONDS, DELAY_SECONDS_MAX, LATE_SECONDS
 from nonsuch.node import Backoff, Connected, Disconnected
 
 UNREACHED_SECONDS_MAX = 2.0
 """Longest wait after an attempt that has not reached the pool. Such an attempt costs the pool
 nearly nothing, and when a cable is back, work should go on within two seconds."""
+
+ROUND_TRIP_SECONDS = 1.0
+"""The round trip for which the usual times are enough."""
 
 DOUBLINGS_MAX = 3
 """How often the time for a first answer doubles: up to about a minute."""
@@ -40,14 +44,19 @@ class Link(core.Link):
         self._reached_before = Backoff()
         self._expected_seconds = ANSWER_SECONDS
         self._unanswered = 0
+        self._delay_seconds = 0.0
         self.heard_at = math.inf
 
     # Silence.
 
     def hear(self) -> None:
         """The pool has sent something."""
-        self.heard_at = self._core.now
-        self._unanswered = 0
+        now, late = self._core.now, self._delay_seconds
+        if self._unanswered:
+            late = max(late / 2, now - self._connected_at - ROUND_TRIP_SECONDS)
+        elif late:
+            late = max(late, now - self.heard_at - self._expected_seconds)
+        self.heard_at, self._unanswered, self._delay_seconds = now, 0, min(late, DELAY_SECONDS_MAX)
         self._wait()
 
     def promised(self, seconds: float) -> None:
@@ -58,14 +67,14 @@ class Link(core.Link):
     def _wait(self) -> None:
         """End the connection if nothing more comes in time."""
         doublings = min(DOUBLINGS_MAX, max(0, self._unanswered - 1))
-        seconds = (self._expected_seconds + LATE_SECONDS) * 2.0**doublings
+        seconds = (self._expected_seconds + LATE_SECONDS) * 2.0**doublings + 2 * self._delay_seconds
         silent_seconds = self._core.now - self.heard_at + seconds
         self.expect(seconds, f"no answer for {silent_seconds:.0f} s")
 
     def silent_seconds(self, now: float) -> float:
         """How long the pool has sent nothing; 0.0 if that is not longer than usual."""
         silent = now - self.heard_at
-        return silent if silent > self._expected_seconds else 0.0
+        return silent if silent > self._expected_seconds + self._delay_seconds else 0.0
 
     # The connection.
 

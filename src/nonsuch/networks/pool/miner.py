@@ -5,7 +5,7 @@ processor has work while a result travels. A miner with more slots starts the se
 leases at once, and the search engine queues what does not fit: so no slot of a cluster is idle
 either. While the miner holds leases it sends beats that name them. So the pool and the miner agree
 on them even if a message was lost. The pool answers beats: `silence` says how often, and `link`
-makes a new connection if it does not.
+makes a new connection if it does not. An express lease waits for no other lease.
 
 **A frozen worker** concerns only its miner. The miner goes on sending beats, so the pool sees no
 fault, and the search engine waits for a worker as long as it is connected. Only the miner can see
@@ -106,6 +106,11 @@ class Task(msgspec.Struct, eq=False):
         """The nonces to search."""
         return range(self.lease.start, self.lease.start + self.lease.count)
 
+    @property
+    def is_express(self) -> bool:
+        """Whether it is searched beside the others, without a slot."""
+        return isinstance(self.lease, messages.Express)
+
     def line_up(self, place: int, slots: int, now: float) -> None:
         """Put the search at this place, counted from 1, in the queue for `slots` slots."""
         self.since = now
@@ -120,7 +125,7 @@ class SlowestSearch:
 
     def add(self, task: Task, nonces: int, slots: int, now: float) -> None:
         """A search has ended, or was given up, after `nonces` nonces."""
-        if nonces > 0:
+        if nonces > 0 and not task.is_express:
             seconds = (now - task.since) / (nonces * task.rounds)
             before = self._seconds.get(task.puzzle.hash, 0.0)
             remembered = before * SLOWEST_MEMORY ** (1 / max(1, slots))
@@ -159,7 +164,7 @@ class Miner(Caller):
         super().__init__()
         life, puzzles = rng.getrandbits(LIFE_BITS), messages.PUZZLE_VERSION
         hello = msgspec.structs.replace(
-            hello, wants_answers=True, life=life, puzzle_version=puzzles
+            hello, wants_answers=True, life=life, puzzle_version=puzzles, takes_express=True
         )
         self.link = Link(self, hello, rng)
         self._searches_all = searches_all
@@ -177,7 +182,7 @@ class Miner(Caller):
         self._waiting: dict[int, Task] = {}
         self._searches: dict[int, Task] = {}
         self._slowest = SlowestSearch()
-        self._number = 0
+        self._number = self._express = 0
         self._beat_seconds = BEAT_SECONDS
         self._idle_beat_seconds = IDLE_BEAT_SECONDS
         self.failure: str | None = None
@@ -213,7 +218,7 @@ class Miner(Caller):
         self.do(*map(Cancel, self._searches))
         for kept in (self._tasks, self._waiting, self._searches, self._puzzles, self.declined):
             kept.clear()
-        self.relays, self._reconsidered, self._last_reason = (), 0, ""
+        self.relays, self._reconsidered, self._last_reason, self._express = (), 0, "", 0
         self.cancel(self._beat)
 
     # Messages of the pool.
@@ -285,8 +290,13 @@ class Miner(Caller):
             return
         if not self._tasks:
             self.at(self.now + self._beat_seconds, self._beat)
-        self._tasks[lease.lease] = self._waiting[lease.lease] = task
-        self._search_more()
+        self._tasks[lease.lease] = task
+        if task.is_express:
+            self._express += 1
+            self._search(task)
+        else:
+            self._waiting[lease.lease] = task
+            self._search_more()
 
     def _declines(self, lease: messages.Lease) -> bool:
         """Whether the job is declined, or is now because of its hash function."""
@@ -370,23 +380,25 @@ class Miner(Caller):
     def _searches_at_once(self) -> int:
         """How many searches run at once if there are enough leases."""
         several = self._searches_all or self._capacity.slots > 1
-        return self._leases_max if several and not self._in_order else 1
+        return self._leases_max if several and not self._in_order else 1 + self._express
 
     def _search_more(self) -> None:
         most = self._searches_at_once
         while self._waiting and len(self._searches) < most:
-            task = self._waiting.pop(next(iter(self._waiting)))
-            self._number += 1
-            task.number, task.began = self._number, self.now
-            self._searches[task.number] = task
-            task.line_up(len(self._searches), self._capacity.slots, self.now)
-            nonces = task.nonces
-            self.do(Search(task.number, task.puzzle, nonces, task.goal))
-            self.emit(facts.ShardTaken(task.lease.job, nonces.start, nonces.stop))
+            self._search(self._waiting.pop(next(iter(self._waiting))))
+
+    def _search(self, task: Task) -> None:
+        self._number += 1
+        task.number, task.began, nonces = self._number, self.now, task.nonces
+        self._searches[task.number] = task
+        task.line_up(len(self._searches), self._capacity.slots, self.now)
+        self.do(Search(task.number, task.puzzle, nonces, task.goal, task.is_express))
+        self.emit(facts.ShardTaken(task.lease.job, nonces.start, nonces.stop))
 
     def _drop(self, task: Task) -> None:
         """Remove this lease."""
         del self._tasks[task.lease.lease]
+        self._express -= task.is_express
         self._waiting.pop(task.lease.lease, None)
         self._searches.pop(task.number, None)
         if not self._tasks:
@@ -415,7 +427,7 @@ class Miner(Caller):
 
     def _beat(self) -> None:
         """Tell the pool which leases this miner holds."""
-        hashes = sum(task.hashes for task in self._searches.values())
+        hashes = sum(task.hashes for task in self._searches.values() if not task.is_express)
         seconds = self._beat_seconds if self._tasks else self._idle_beat_seconds
         if self._capacity.workers:
             self.at_silence(self.now + seconds, self._give_up_stuck)

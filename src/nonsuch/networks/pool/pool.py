@@ -83,6 +83,7 @@ class Pool(State):
         self._serving = Serving(self)
         self.clients = Jobs(self)
         self._answer_pause_seconds = answer_pause_seconds(settings.lease_seconds)
+        self._beat_seconds = settings.lease_seconds / BEATS_A_LEASE
         self._began = 0.0
         self.relays: tuple[int, ...] = ()
         """The numbers of this relay and of those above it; see `messages.Welcome`."""
@@ -152,7 +153,10 @@ class Pool(State):
         self.asks = miner
         match message:
             case messages.Result():
-                miner.has_read(message.lease)
+                # Other programs may send no beat if their result is in time.
+                is_telling = miner.answer_seconds or message.lease not in miner.leases
+                beat_seconds = self._beat_seconds if is_telling else math.inf
+                miner.has_named((message.lease,), self.now, beat_seconds)
                 if not self._trust.take(miner, message):
                     peer.count_word(self.now)
             case messages.Beat():
@@ -200,11 +204,10 @@ class Pool(State):
         peer.name = self.roster.people.get(hello.person, hello.name)
         lease_seconds = self.settings.lease_seconds
         answer_seconds = answers_within(lease_seconds) if hello.wants_answers else 0.0
-        beat_seconds = lease_seconds / BEATS_A_LEASE
         name, relays = self.settings.name, self.relays
         miner = self._join(peer, hello, answer_seconds) if hello.role == "miner" else None
         known_as = "" if miner is None or hello.name in ("", miner.name) else miner.name
-        welcome = messages.Welcome(beat_seconds, name, answer_seconds, relays, known_as)
+        welcome = messages.Welcome(self._beat_seconds, name, answer_seconds, relays, known_as)
         self.send(peer.number, welcome)
         if miner is not None:
             miners = len(self.roster.miners)
@@ -239,8 +242,7 @@ class Pool(State):
         if beat.reconsidered > miner.reconsidered:
             miner.reconsidered = beat.reconsidered
             self.roster.reconsider(miner)
-        often_seconds = self.settings.lease_seconds / BEATS_A_LEASE / 2
-        if now >= miner.looked_at + often_seconds:
+        if now >= miner.looked_at + self._beat_seconds / 2:
             miner.looked_at = now
             self._look_through(miner, beat)
         if miner.answer_seconds and now >= miner.spoken_at + self._answer_pause_seconds:
@@ -254,9 +256,10 @@ class Pool(State):
         """Compare a beat with the leases that the miner should hold: O(n) of its leases."""
         self._tell_changed(miner)
         miner.count_tried(beat.hashes)
-        miner.has_read(max(beat.leases, default=0))
+        if beat.leases:
+            miner.has_named(beat.leases, self.now, self._beat_seconds)
         if miner.evidence and tuple(miner.leases) != beat.leases:
-            held, sent_before = set(beat.leases), self.now - self.settings.lease_seconds
+            held, sent_before = set(beat.leases), self.now - self.patience_seconds(miner)
             for lease in list(miner.leases.values()):
                 if lease.number not in held and lease.given_at < sent_before:
                     self.give_back(lease, "missed")
@@ -275,7 +278,7 @@ class Pool(State):
         settings, miner = self.settings, peer.miner
         now, heard_at = self.now, peer.heard_at
         if miner is not None and miner.leases:
-            frozen_at = max(heard_at, miner.busy_since) + settings.lease_seconds
+            frozen_at = max(heard_at, miner.busy_since) + self.patience_seconds(miner)
             if now < frozen_at:
                 self.take_overdue(miner)
                 return frozen_at
@@ -285,7 +288,8 @@ class Pool(State):
         if now >= late_at:
             self.drop(peer, f"silent for {settings.idle_seconds:g} s")
         elif miner is not None and miner.evidence and miner.state != "silent":
-            silent_at = heard_at + (idle_beat_seconds(miner.answer_seconds) + LATE_SECONDS)
+            late_seconds = LATE_SECONDS + 2 * miner.speed.delay_seconds
+            silent_at = heard_at + (idle_beat_seconds(miner.answer_seconds) + late_seconds)
             if now < silent_at:
                 return min(late_at, silent_at)
             self._call_silent(miner, now - heard_at)
@@ -303,8 +307,9 @@ class Pool(State):
     def _take_from_silent(self, miner: MinerRecord, seconds: float) -> None:
         """Take all leases from a silent miner. One that cannot stop them is disconnected."""
         if miner.can_stop:
+            miner.has_timed_out = True
             self._call_silent(miner, seconds)
-        allowed = f"{self.settings.lease_seconds:g} s"
+        allowed = f"{self.patience_seconds(miner):.3g} s"
         self.take_away(miner, "frozen", f"silent for {allowed} while it held leases")
 
     def _call_silent(self, miner: MinerRecord, seconds: float) -> None:
@@ -317,13 +322,14 @@ class Pool(State):
         """A silent miner has sent something."""
         roster, seconds = self.roster, self.now - miner.silent_since
         roster.set_silent(miner, silent=False)
+        miner.has_returned(self.now, self._beat_seconds)
         self.emit(facts.MinerBack(miner.name, seconds, roster.silent, len(roster.miners)))
 
     # For users of the pool.
 
     def statistics(self, now: float) -> PoolStatistics:
         """The state of the pool at this moment."""
-        roster, counts = self.roster, self.counts
+        roster, counts, rates = self.roster, self.counts, self.roster.rates()
         watchers = Counter({job.id: len(job.watchers) for job in self.clients.open.values()})
         jobs = islice(self.jobs.values(), DESCRIBED_MAX)
         miners = islice(roster.miners.values(), DESCRIBED_MAX)
@@ -335,7 +341,8 @@ class Pool(State):
             miners_idle=sum(not miner.leases for miner in roster.all_idle),
             slots=roster.slots,
             workers=sum(miner.speed.workers for miner in roster.miners.values()),
-            rate=roster.rate,
+            rate=max(rates.values(), default=0.0),
+            rates=rates,
             leases=len(self.leases),
             jobs=len(self.jobs),
             jobs_accepted=counts["jobs"],
@@ -389,7 +396,7 @@ class Pool(State):
             assert job.under_way == tried[job.id], "wrong sum of tried nonces"
             assert job.audits == audits[job.id], "wrong number of audits"
             assert all(number in self.leases for number in job.book.open)
-            assert job.queued or not job.book.free, "free nonces in a job that is not queued"
+            assert job.queued == bool(job.book.free) == (job in self.dispatcher.queue)
             assert not job.complete, "a complete job without an answer"
         assert self.clients.open.items() <= self.jobs.items()
         assert self.clients.heard.keys() <= self.clients.finished.keys()
@@ -425,4 +432,5 @@ def _described(miner: MinerRecord, heard_seconds: float) -> MinerStatistics:
         unaudited=len(miner.standing.unaudited),
         silent=miner.state == "silent",
         heard_seconds=heard_seconds,
+        function=miner.speed.function,
     )

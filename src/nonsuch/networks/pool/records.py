@@ -1,7 +1,7 @@
 """The records that a pool keeps on disk, so that it can go on even after `kill -9`.
 
 The records of one job share a subject, the job's id. `JobOpened` comes first. Each finished shard
-adds a `ShardDone` of some eighty bytes, and each one that must be searched again a `ShardVoided`.
+adds a `ShardDone` of some ninety bytes, and each one that must be searched again a `ShardVoided`.
 From time to time a `JobSnapshot` replaces all earlier records of the job, so that a long job does
 not fill the disk. `JobClosed` replaces them when the job is done. `Life` counts the pool's starts,
 so that the lease numbers after a start are higher than all before.
@@ -46,7 +46,8 @@ class JobOpened(_Record, frozen=True, tag=1):
 class ShardDone(_Record, frozen=True, tag=2):
     """[start, start + count) was searched; `nonce` is the job's best so far if it lies there.
 
-    With a slow function, `digest` is that of the nonce, so that a start needs no hashing.
+    With a slow function, `digest` is that of the nonce, so that a start needs no hashing. The job
+    has been open for `seconds`, without the times when the pool was down; 0 in earlier releases.
     """
 
     job: str
@@ -54,6 +55,7 @@ class ShardDone(_Record, frozen=True, tag=2):
     count: int
     nonce: int | None
     digest: bytes = b""
+    seconds: float = 0.0
 
 
 class ShardVoided(_Record, frozen=True, tag=3):
@@ -71,6 +73,7 @@ class JobSnapshot(_Record, frozen=True, tag=4):
     done: tuple[tuple[int, int], ...]
     nonce: int | None
     digest: bytes = b""
+    seconds: float = 0.0
 
 
 class JobClosed(_Record, frozen=True, tag=5):
@@ -105,6 +108,7 @@ class OpenJob:
         self.done = done
         self.nonces = nonces
         self.records = 0
+        self.seconds = 0.0
         self.shards: list[tuple[int, int]] = []
 
     def settle(self) -> None:
@@ -130,21 +134,23 @@ class Replay:
 
     def _read(self, record: object) -> None:
         match record:
-            case ShardDone(job, start, count, nonce, digest) if job in self.open:
+            case ShardDone(job, start, count, nonce, digest, seconds) if job in self.open:
                 state = self.open[job]
                 state.shards.append((start, start + count))
                 state.nonces |= {} if nonce is None else {nonce: digest}
                 state.records += 1
+                state.seconds = seconds
             case ShardVoided(job, start, count) if job in self.open:
                 self.open[job].settle()
                 self.open[job].done.remove(start, start + count)
                 self.open[job].records += 1
             case JobOpened():
                 self.open[record.job] = OpenJob(record, RangeSet(), {})
-            case JobSnapshot(opened, done, nonce, digest):
+            case JobSnapshot(opened, done, nonce, digest, seconds):
                 ranges = RangeSet(range(start, start + count) for start, count in done)
                 nonces = {} if nonce is None else {nonce: digest}
                 self.open[opened.job] = OpenJob(opened, ranges, nonces)
+                self.open[opened.job].seconds = seconds
             case JobClosed():
                 self.open.pop(record.opened.job, None)
                 self.closed[record.opened.job] = record

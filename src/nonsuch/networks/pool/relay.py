@@ -12,7 +12,8 @@ the pool gathers (`Gather`), and the answers go back. The connection that the re
 belongs to the miner, all others to the pool. A miner of a relay may be a relay itself.
 
 **Between two leases.** The relay works on two leases at once, in their order. Miners that have
-nothing left in the first go on in the second, and need not wait for the pool above.
+nothing left in the first go on in the second, and need not wait for the pool above. An express
+lease of the pool above becomes express leases for the miners here.
 
 **What is lost when.** A relay keeps nothing on disk. If it dies or is disconnected, the pool above
 gives its leases to other miners. The relay's own miners wait until the pool above is back. If all
@@ -212,7 +213,7 @@ class Relay(BaseCore):
             self._tell_miner(Reconsider())
         for task, job in self._pool.gathers.items():
             # Only a pool with such jobs is sure to know the message.
-            if job.function and roster.evident and not roster.able_for(job):
+            if (job.function or job.search.at_once) and roster.evident and not roster.able_for(job):
                 self._tell_miner(Unable(task, roster.cause_against(job)))
 
     def _tell_miner(self, message: object) -> None:
@@ -291,11 +292,16 @@ class GatheringPool(Pool):
 class InOrder(Dispatcher):
     """Serves a relay's jobs one after the other: the next one fills the end of the current one."""
 
-    def charge(self, job: Job, miner: MinerRecord, count: int) -> None:
-        """The pool above has decided whose turn it is."""
+    def next_job(self, miner: MinerRecord) -> Job | None:
+        """The oldest job, but first that of an express lease."""
+        return min(filter(miner.can_search, self.queue), key=self._seconds_left, default=None)
+
+    def _seconds_left(self, job: Job) -> float:
+        """Only the pool above knows whether a job is short."""
+        return 0.0 if isinstance(job, Gather) and job.search.at_once else math.inf
 
     def _free(self, job: Job) -> int:
-        return sum(other.book.free for _, _, other in self._heap)
+        return sum(other.book.free for other in self.queue)
 
 
 class Gather(Job):
@@ -331,7 +337,6 @@ class Gather(Job):
 
     def report_progress(self) -> None:
         """See `Job`."""
-        self.measure(self.tried, self._pool.now)
         self._pool.send(node.LOCAL, node.Advanced(self.search.task, self.tried))
         self._pool.wake()
 

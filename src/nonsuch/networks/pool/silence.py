@@ -42,6 +42,9 @@ gets leases more often, and so no answers at all."""
 LATE_SECONDS = 3.0
 """How late a message may be: the other end may be busy, and TCP repeats lost packets."""
 
+DELAY_SECONDS_MAX = 10.0
+"""The longest round trip of a slow line to which both ends adapt."""
+
 
 def answers_within(lease_seconds: float) -> float:
     """How often a pool with leases of this length answers: less often if it wants fewer beats."""

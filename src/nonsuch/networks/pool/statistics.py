@@ -17,7 +17,7 @@ from nonsuch.reporting import Counter, Gauge
 class JobStatistics(msgspec.Struct, frozen=True, kw_only=True):
     """A job that runs or waits. `done` of `total` nonces; `returned` shards wait in its queue.
 
-    `function` names its hash function. `why` is as in `messages.Status`.
+    `function` names its hash function. `why` says why it waits; it is empty if it runs.
     """
 
     job: str
@@ -40,7 +40,8 @@ class MinerStatistics(msgspec.Struct, frozen=True, kw_only=True):
     """A miner: its rate in hashes a second, and its number of shares beside the `expected` number.
 
     `workers` is 0 if its slots are threads of its own process. The pool last heard it
-    `heard_seconds` ago. If that is too long, it is `silent`, and its rate is 0.
+    `heard_seconds` ago. If that is too long, it is `silent`, and its rate is 0. The rate is that
+    of `function`, which it has searched last.
     """
 
     name: str
@@ -56,6 +57,7 @@ class MinerStatistics(msgspec.Struct, frozen=True, kw_only=True):
     unaudited: int
     silent: bool = False
     heard_seconds: float = 0.0
+    function: str = "sha256"
 
 
 class PoolStatistics(msgspec.Struct, frozen=True, kw_only=True):
@@ -64,6 +66,9 @@ class PoolStatistics(msgspec.Struct, frozen=True, kw_only=True):
     `miners` counts all that are connected; `miners_silent` of them were not heard for too long, and
     do not count in `rate` and `slots`. `upstream_reached` says whether a relay hears the pool above
     it, and `upstream_silent_seconds` for how long it has not answered.
+
+    `rates` has one sum for each hash function that miners have searched last, and `rate` is the
+    highest of them.
     """
 
     metrics_prefix: ClassVar = "nonsuch_pool"
@@ -84,7 +89,7 @@ class PoolStatistics(msgspec.Struct, frozen=True, kw_only=True):
         int, Gauge("Shards that all miners can search at once, without silent miners")
     ] = 0
     workers: Annotated[int, Gauge("Workers of all miners, without the miners' own threads")] = 0
-    rate: Annotated[float, Gauge("Hashes a second of all miners that are not silent")]
+    rate: Annotated[float, Gauge("Hashes a second of the miners at the fastest hash function")]
     leases: Annotated[int, Gauge("Leases held by miners")]
     jobs: Annotated[int, Gauge("Jobs running or waiting")]
     jobs_accepted: Annotated[int, Counter("Jobs accepted")]
@@ -111,3 +116,4 @@ class PoolStatistics(msgspec.Struct, frozen=True, kw_only=True):
     upstream_silent_seconds: float = 0.0
     results_unchecked: Annotated[int, Gauge("Results whose slow hashes are not yet checked")] = 0
     jobs_set_aside: Annotated[int, Gauge("Jobs of the journal that this pool cannot continue")] = 0
+    rates: dict[str, float] = {}

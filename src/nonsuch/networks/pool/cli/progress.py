@@ -45,7 +45,7 @@ def job_progress(expected: int | None) -> Iterator[Callable[[Progressed | None, 
 
 def _describe_job(progress: Progressed, expected: int | None) -> State:
     miners = format_miners(progress.miners, progress.silent, progress.unable)
-    details = [miners, format_hashes(progress.done)]
+    details = [printable(progress.why) or miners, format_hashes(progress.done)]
     if progress.nonce is not None:
         details.append(f"best nonce {progress.nonce}")
     state = how_far(progress.done, progress.total, progress.rate, expected, details)

@@ -125,8 +125,7 @@ def _print_pool(place: Place, now: PoolStatistics) -> None:
     if now.is_relay:
         output.print(f"relay    the pool above {_upstream(now)}")
     silent = f"{now.miners_silent} silent, " if now.miners_silent else ""
-    together = f"{format_rate(now.rate)} together"
-    output.print(f"miners   {now.miners}, {silent}{now.miners_idle} idle, {together}")
+    output.print(f"miners   {now.miners}, {silent}{now.miners_idle} idle, {_rates(now)}")
     # A miner with one worker, such as a phone, is shown without it.
     workers = now.workers - sum(each.workers == 1 for each in now.miners_described)
     if workers > 0 or now.slots not in (0, now.miners - now.miners_silent):
@@ -150,6 +149,14 @@ def _print_pool(place: Place, now: PoolStatistics) -> None:
         output.print(_miners_table(now))
 
 
+def _rates(now: PoolStatistics) -> str:
+    """Rates of different hash functions cannot be added."""
+    if now.rates.keys() <= {"sha256"}:
+        return f"{format_rate(now.rate)} together"
+    each = (f"{format_rate(rate)} of {printable(name)}" for name, rate in now.rates.items())
+    return " and ".join(each)
+
+
 def _upstream(now: PoolStatistics) -> str:
     if now.upstream_reached:
         return "is reached"
@@ -169,14 +176,15 @@ def _jobs_table(now: PoolStatistics) -> str:
 
 def _miners_table(now: PoolStatistics) -> str:
     many = any(each.slots != 1 or each.workers > 1 for each in now.miners_described)
-    columns = ["rate", "leases", "shards", "shares", "expected"]
+    named = any(each.function != "sha256" for each in now.miners_described)
+    columns = ["rate", "leases", "shards", "shares", "expected", *(["hash"] if named else [])]
     lines = [["miner", *(["slots"] if many else []), *columns]]
     for each in now.miners_described:
         slots = [_slots(each.slots, each.workers)] if many else []
         row = (each.leases, each.results, each.shares, f"{each.expected:.0f}")
         silent = f"silent for {format_duration(each.heard_seconds)}"
         rate = silent if each.silent else format_rate(each.rate)
-        lines.append([each.name, *slots, rate, *map(str, row)])
+        lines.append([each.name, *slots, rate, *map(str, row), *([each.function] if named else [])])
     return aligned(lines, left=["miner"])
 
 
@@ -219,5 +227,5 @@ def _print_job(latest: facts.Progressed) -> None:
     if not latest.finished:
         miners = format_miners(latest.miners, latest.silent, latest.unable)
         output.print(f"rate     {format_rate(latest.rate)}, {miners}")
-        if why := latest.why_waiting:
+        if why := latest.why_waiting or latest.why:
             output.print(f"waits    {printable(why)}")

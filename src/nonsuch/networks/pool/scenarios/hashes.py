@@ -67,7 +67,11 @@ class EarlierMiner(Edited):
     def edit(self, send: Send) -> Sequence[Effect]:
         """Say so in the hello."""
         if isinstance(send.message, Hello):
-            return [Send(send.peer, structs.replace(send.message, puzzle_version=2))]
+            return [
+                Send(
+                    send.peer, structs.replace(send.message, puzzle_version=2, takes_express=False)
+                )
+            ]
         return [send]
 
     def handle(self, event: Event, now: float) -> list[Effect]:

@@ -11,12 +11,15 @@ faults end, some workers a little later, and these must hold:
 
 If there are liars and only some shards are audited, the answer must be valid, but need not be the
 best: random audits cannot guarantee more.
+
+Some runs then get endless jobs, of which not all miners can search all, and a job of a few nonces.
+During the whole run, no job may stand still for `STILL_SECONDS`.
 """
 
 from __future__ import annotations
 
 import functools
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from functools import partial
 from typing import NamedTuple
 
@@ -45,6 +48,19 @@ MENDED_SECONDS = 600.0
 """After the faults, longest time until all jobs are answered. A job takes some ten seconds of
 honest work, and four times as long if the pool and its relays search everything twice because of
 liars."""
+
+STILL_SECONDS = 120.0
+"""Longest time in which a job makes no progress. Behind a relay a turn takes 20 seconds, and a job
+may wait for the two leases that the relay holds, and for the turns of three other jobs."""
+
+QUICK_SECONDS = 3.0
+"""Longest wait for the job of a few nonces, on a good network without liars."""
+
+CROWDED_PART = 0.25
+CROWDED_SECONDS = 8.0
+"""Share of runs that get endless jobs, and how long these run before the job of a few nonces."""
+
+QUICK_CLIENT = "client-quick"
 
 CONDITIONS: Mapping[str, Conditions] = {**STREAMS, "torture": TORTURE}
 
@@ -141,14 +157,31 @@ class Play(Scenario[Story]):
 
     def play(self) -> Story:
         """See `Scenario`."""
+        self.bound_waits(self._standing_still, STILL_SECONDS)
         self.run_faults()
         self._mend_all()
         seconds = self.trouble_seconds + MENDED_SECONDS
         self.wait_until(lambda: not self.progress(), seconds, "clients have no answer")
+        if self.rng.random() < CROWDED_PART:
+            self._crowd()
         self._judge()
         return Story(
             *self.story_fields(), tuple(self._clusters), self.count_facts(facts.SearchGivenUp)
         )
+
+    def _crowd(self) -> None:
+        """Add endless jobs for all miners and for some, and later a job of a few nonces."""
+        for number, puzzle in enumerate((self._puzzle()[0], liteminer(b"message 0"))):
+            name = f"client-endless-{number}"
+            self._start(_Job(name, Submit(name, PuzzleForm.of(puzzle), 0, 2**60), None))
+        self.world.run(self.world.seconds + CROWDED_SECONDS)
+        puzzle = plain(b"message 0 ")
+        answer = min(range(11), key=_ranks(puzzle).__getitem__)
+        self._jobs.append(_Job(QUICK_CLIENT, Submit("quick", PuzzleForm.of(puzzle), 0, 10), answer))
+        self._start(self._jobs[-1])
+        is_good = self._conditions in ("perfect", "lan") and not self.cheats
+        seconds = QUICK_SECONDS if is_good else STILL_SECONDS
+        self.wait_until(lambda: not self.progress(), seconds, f"11 nonces take over {seconds:g} s")
 
     # Nodes.
 
@@ -192,11 +225,8 @@ class Play(Scenario[Story]):
         if self._has_liteminer:
             self._liteminers()
         for job in self._jobs:
-            factory = self._client_factory(job)
             begins = rng.choice([0.0, rng.uniform(0, self.trouble_seconds / 2)])
-            is_older = job.client == LITEMINER_CLIENT
-            wires = self._wires(LiteMinerClientWire) if is_older else None
-            world.at(begins, partial(self._add, job.client, factory, CLIENT_RATE, wires=wires))
+            world.at(begins, partial(self._start, job))
 
     def _miners(self) -> None:
         rng = self.rng
@@ -264,8 +294,11 @@ class Play(Scenario[Story]):
         new_rng = self.world.new_rng
         return lambda: Cheat(Miner(hello, new_rng()), kind, new_rng())
 
-    def _client_factory(self, job: _Job) -> Callable[[], Core]:
-        return lambda: Client(Hello("client"), job.submit, self.world.new_rng(), patient=True)
+    def _start(self, job: _Job) -> None:
+        """Add the client of a job."""
+        wires = self._wires(LiteMinerClientWire) if job.client == LITEMINER_CLIENT else None
+        client = partial(Client, Hello("client"), job.submit, patient=True)
+        self._add(job.client, lambda: client(self.world.new_rng()), CLIENT_RATE, wires=wires)
 
     # Faults.
 
@@ -324,6 +357,14 @@ class Play(Scenario[Story]):
     def progress(self) -> list[str]:
         """The clients without an answer."""
         return [job.client for job in self._jobs if self._client(job).answer is None]
+
+    def _standing_still(self) -> Iterator[str]:
+        """The jobs, except while a shard is audited: a slow miner may need minutes for that."""
+        pool = self.world.core_of("pool", Pool)
+        audited = {audit.job for audit in pool.desk if audit not in pool.desk.waiting}
+        for job in pool.jobs.values():
+            if job not in audited:
+                yield f"job {job.id} stays at {job.done} nonces"
 
     def _judge(self) -> None:
         for _, cheated in self.facts_of(facts.Cheated):

@@ -181,10 +181,12 @@ class AuditDesk:
         """Whether no further audit may wait."""
         return len(self.waiting) >= AUDITS_MAX
 
-    def add(self, audit: Audit) -> None:
-        """Add an audit. Its job waits for it."""
+    def add(self, audit: Audit, *, is_urgent: bool = False) -> None:
+        """Add an audit; its job waits for it. The pool does an urgent one if no miner is idle."""
         audit.job.audits += 1
-        self.waiting.append(audit)
+        if is_urgent:
+            audit.since = -math.inf
+        self.waiting.insert(0 if is_urgent else len(self.waiting), audit)
         self._doubt(audit, 1)
 
     def done(self, audit: Audit) -> None:

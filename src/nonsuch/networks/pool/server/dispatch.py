@@ -1,23 +1,32 @@
 """Which job a miner works for next, and how many nonces it gets.
 
-**Fairness.** Each job counts its leased nonces; a nonce that takes longer counts for more. The job
-with the lowest count is served next (start-time fair queueing; Goyal, Vin and Cheng, 1996). A job
-that is new, or that had nothing to lease for a while, starts at the count of the job that is being
-served. So a huge job cannot starve it, and it gets no extra share for the time before it came.
+**Fairness.** Each miner divides its time equally between the jobs that it can search, by *deficit
+round robin* (Shreedhar and Varghese, 1995). It visits the jobs in turn. Each visit gives the job a
+credit of one shard time, and each lease costs its expected time. A miner does not visit a job that
+it cannot search, so a job earns no credit while it waits for a suitable miner.
 
-**Size.** A shard should take its miner `shard_seconds`. Toward the end of a job shards shrink: a
-miner then gets its part of half of what is left, down to `TAIL_SECONDS`, so that all miners finish
-together. A miner without a measured rate gets at most that part, whatever rate it claims. A miner
-gets leases ahead of its free slots only while many nonces are left.
+**New jobs** get their first lease out of turn, as new flows do in FQ-CoDel (RFC 8290). A miner's
+next lease is then in turn again, so that a stream of new jobs cannot starve the others.
+
+**Short jobs** do not wait for a miner's present leases. A job is short if all miners together could
+finish it in one shard time. Each busy miner takes one small *express* lease of such a job, the
+shortest first, and searches it at once, beside its other leases.
+
+**Size.** A shard should take its miner `shard_seconds`, and longer on a slow line. Toward the end
+of a job shards shrink: a miner then gets its part of half of what is left, down to `TAIL_SECONDS`,
+so that all miners finish together. While many nonces are left, a miner also gets its next lease in
+advance, so that it is not idle while a result travels.
 """
 
 from __future__ import annotations
 
 import heapq
+from bisect import bisect_left, bisect_right, insort
 from collections import Counter
+from operator import attrgetter
 
 from nonsuch.networks.pool.server.job import Job
-from nonsuch.networks.pool.server.profiles import MinerRecord, Speed
+from nonsuch.networks.pool.server.profiles import LeaseRecord, MinerRecord, Speed
 from nonsuch.networks.pool.server.roster import Roster
 from nonsuch.networks.pool.settings import PoolSettings
 
@@ -26,7 +35,7 @@ FIRST_NONCES = 2**10
 slow one, as in a simulation, some seconds. The next shards follow the measured rate."""
 
 FIRST_SECONDS = 0.25
-"""How long the first shard should take a miner that gives a rate."""
+"""How long an express shard should take, and the first shard of a miner that gives a rate."""
 
 RATE_HINT_MAX = 1e12
 """Highest rate, in hashes a second, that a miner is believed to have before it is measured."""
@@ -49,56 +58,112 @@ TAIL_PART = 0.5
 TAIL_SECONDS = 0.1
 """Length of the smallest shards: a hundred times as long as it takes to hand one out."""
 
+SMALL_PART = 0.4
+"""A shard is small if it should take less than this part of a shard time."""
+
+ROUND_TRIPS = 2.0
+"""A shard takes at least this many round trips of its miner's line."""
+
+FIRST_CREDIT = 0.5
+"""A job's credit at the first visit, in shard times. With 1, a shard that is a little too short
+would earn a second one."""
+
+COST_MIN = 0.125
+COST_MAX = 8.0
+"""Limits for the cost of a lease, in shard times: its expected time may be unknown or wrong."""
+
+_order = attrgetter("order")
+
 
 class Dispatcher:
-    """The jobs that have nonces to lease, in the order in which they are served."""
+    """The `queue` of the jobs that have free nonces, oldest first.
+
+    `versions` counts them by the `puzzle_version` that they need. `short` is a heap of short ones.
+    """
 
     def __init__(self, settings: PoolSettings, roster: Roster) -> None:
         self._settings = settings
         self._roster = roster
-        self._heap: list[tuple[int, int, Job]] = []
-        self._served = 0
+        self.queue: list[Job] = []
         self.versions = Counter[int]()
+        self.short: list[tuple[float, int, Job]] = []
+        self._new: dict[Job, None] = {}
+        self._latest_turn = 0
 
-    def offer(self, job: Job) -> None:
-        """Queue a job that has free nonces. It stays in the heap until it has none."""
-        if not job.queued and job.book.free:
-            job.queued = True
-            self.versions[job.puzzle_version] += 1
-            job.served = max(job.served, self._served)
-            heapq.heappush(self._heap, (job.served, job.order, job))
+    def update(self, job: Job) -> None:
+        """The job's free nonces have changed. A job that gets some back counts as new."""
+        if job.queued == bool(job.book.free):
+            return
+        job.queued = not job.queued
+        self.versions[job.puzzle_version] += 1 if job.queued else -1
+        if job.queued:
+            insort(self.queue, job, key=_order)
+            self._new[job] = None
+            self.note_if_short(job)
+        else:
+            del self.queue[bisect_left(self.queue, job.order, key=_order)]
+            self._new.pop(job, None)
 
-    @property
-    def has_work(self) -> bool:
-        """Whether a job may have nonces to lease; `next_job` finds out."""
-        return bool(self._heap)
-
-    def charge(self, job: Job, miner: MinerRecord, count: int) -> None:
-        """The miner has got `count` nonces of the job."""
-        job.served += miner.speed.cost(job, count)
+    # Whose turn it is.
 
     def next_job(self, miner: MinerRecord) -> Job | None:
-        """The next job to serve among those that this miner can search."""
-        heap = self._heap
-        aside: list[tuple[int, int, Job]] = []
-        found: Job | None = None
-        while heap and found is None:
-            served, _, job = heap[0]
-            if not job.book.free:
-                job.queued = False
-                self.versions[job.puzzle_version] -= 1
-                heapq.heappop(heap)
-            elif served < job.served:
-                # The job was served since it was queued: move it to its new place.
-                heapq.heapreplace(heap, (job.served, job.order, job))
-            elif miner.can_search(job):
-                found = job
-                self._served = max(self._served, served)
-            else:
-                aside.append(heapq.heappop(heap))
-        for entry in aside:
-            heapq.heappush(heap, entry)
-        return found
+        """The job of this miner's next lease; None if it can search none."""
+        if len(self.queue) == 1:
+            return self.queue[0] if miner.can_search(self.queue[0]) else None
+        new = None if miner.was_out_of_turn else next(filter(miner.can_search, self._new), None)
+        return new or self._next_in_turn(miner)
+
+    def _next_in_turn(self, miner: MinerRecord) -> Job | None:
+        """Visit the jobs from newer to older ones: so arrivals cannot make a cycle endless."""
+        queue, passed = self.queue, 0
+        # New miners begin with different jobs.
+        place = bisect_right(queue, miner.turn or self._latest_turn - 1, key=_order)
+        while passed < len(queue):
+            place, passed = (place - 1) % len(queue), passed + 1
+            if miner.can_search(job := queue[place]):
+                if miner.credits.get(job.id, FIRST_CREDIT) > 0:
+                    miner.turn = self._latest_turn = job.order
+                    return job
+                miner.credits[job.id] += 1
+                passed = 0
+        return None
+
+    def charge(self, job: Job, miner: MinerRecord, count: int) -> None:
+        """The miner gets `count` nonces of its `next_job`. A job that is alone pays nothing."""
+        miner.was_out_of_turn = job in self._new and len(self.queue) > 1
+        self._new.pop(job, None)
+        if len(self.queue) > 1:
+            cost = miner.speed.slot_seconds(job, count) / self.seconds(miner.speed)
+            credit = miner.credits.get(job.id, FIRST_CREDIT) - max(COST_MIN, cost)
+            miner.credits[job.id] = max(-COST_MAX, credit)
+
+    # Short jobs.
+
+    def find_short(self) -> None:
+        """Look at all jobs again: O(n)."""
+        self.short.clear()
+        for job in self.queue:
+            self.note_if_short(job)
+
+    def note_if_short(self, job: Job) -> None:
+        """Offer the job for express leases, if it is short."""
+        seconds = self._seconds_left(job)
+        if seconds <= self._settings.shard_seconds:
+            heapq.heappush(self.short, (seconds, job.order, job))
+
+    def _seconds_left(self, job: Job) -> float:
+        """How long all miners together would probably search the job's free nonces."""
+        nonces = job.book.free if job.target is None else min(job.book.free, job.target.work)
+        rate = self._roster.crew(job.function).rate
+        return nonces / rate if rate else nonces * job.hash_seconds
+
+    # The size of a shard.
+
+    def express_nonces(self, job: Job, speed: Speed) -> int:
+        """How many nonces an express lease has, at most."""
+        seconds = max(FIRST_SECONDS, job.shard_seconds_min, speed.delay_seconds)
+        count = self._believed_rate(job, speed) * seconds or _first_nonces(job)
+        return _rounded(max(1, int(min(count, self._settings.shard_nonces or COUNT_MAX))))
 
     def shard_nonces(self, job: Job, speed: Speed) -> int:
         """How many nonces of the job a miner of this speed should get now."""
@@ -108,13 +173,15 @@ class Dispatcher:
         # A size that suits a cheap hash would keep a miner from all other jobs for days.
         return min(fixed, self._by_rate(job, speed)) if job.is_slow else fixed
 
+    def _believed_rate(self, job: Job, speed: Speed) -> float:
+        """The rate of one slot; 0 if unknown. Until it is measured, at most that of the others."""
+        usual = 0.0 if speed.measured else self._roster.crew(job.function).usual_rate
+        return min(speed.pace(job), usual or RATE_HINT_MAX, RATE_HINT_MAX)
+
     def _by_rate(self, job: Job, speed: Speed) -> int:
-        usual = self._roster.crew(job.function).usual_rate
-        rate = min(speed.pace(job), RATE_HINT_MAX)
-        if usual and not speed.measured:
-            rate = min(rate, usual)  # It is believed to be at most as fast as the others.
+        rate, usual = self._believed_rate(job, speed), self._roster.crew(job.function).usual_rate
         if not rate:
-            first = min(FIRST_NONCES, FIRST_SECONDS / job.hash_seconds)
+            first = _first_nonces(job)
             if usual:  # Other miners have a measured rate: this one gets an equal part.
                 equal = self._free(job) * TAIL_PART / self._roster.slots
                 first = min(first, max(equal, usual * TAIL_SECONDS))
@@ -136,7 +203,9 @@ class Dispatcher:
 
     def seconds(self, speed: Speed) -> float:
         """How long one slot of this miner should search a shard."""
-        return max(self._shard_seconds(speed), speed.lease_seconds)
+        return max(
+            self._shard_seconds(speed), speed.lease_seconds, ROUND_TRIPS * speed.delay_seconds
+        )
 
     def _shard_seconds(self, speed: Speed) -> float:
         """The same for a miner that asks for no longer leases."""
@@ -145,11 +214,26 @@ class Dispatcher:
     def _tail_seconds(self, speed: Speed) -> float:
         """How long the last shards of a job should take; longer if the miner asks for long ones."""
         longer = max(1.0, speed.lease_seconds / self._settings.shard_seconds)
-        return max(TAIL_SECONDS * longer, speed.slots / TASKS_A_SECOND_MAX)
+        return max(TAIL_SECONDS * longer, speed.slots / TASKS_A_SECOND_MAX, speed.delay_seconds)
 
     def _free(self, job: Job) -> int:
         """How many nonces are left to lease before miners run idle."""
         return job.book.free
+
+    def shows_rate(self, lease: LeaseRecord, now: float) -> bool:
+        """Whether a result tells the miner's rate. A small shard mostly measures the line.
+
+        So it counts only if it was faster than expected, or slower than a whole shard.
+        """
+        speed, expected, fixed = (
+            lease.miner.speed,
+            lease.expected_seconds,
+            self._settings.shard_nonces,
+        )
+        if not speed.measured or lease.stop - lease.start == fixed:
+            return True
+        whole = self.seconds(speed)
+        return not (0 < expected < SMALL_PART * whole and expected < now - lease.since < whole)
 
     def is_plenty(self, job: Job, speed: Speed, count: int) -> bool:
         """Whether a miner whose slots are all busy may have a further lease of `count` nonces."""
@@ -159,6 +243,10 @@ class Dispatcher:
             return False  # Its first shard of this kind must show how long one takes.
         # Not its own long leases: between the last ones, its workers would be idle.
         return self._free(job) > PLENTY * self._shard_seconds(speed) * self._everyone(job, speed)
+
+
+def _first_nonces(job: Job) -> float:
+    return min(FIRST_NONCES, FIRST_SECONDS / job.hash_seconds)
 
 
 def _rounded(count: int) -> int:

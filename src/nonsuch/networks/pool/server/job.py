@@ -26,7 +26,10 @@ from nonsuch.work.ranges import RangeSet
 from nonsuch.work.target import Target
 
 RATE_MEMORY_SECONDS = 5.0
-"""The time over which a job's rate is averaged."""
+"""The time over which a job's rate is averaged, for each job that takes turns with it."""
+
+RATE_SECONDS_MIN = 1.9
+"""A job has no rate until it has run this long: miners report their progress once a second."""
 
 RATE_MIN = 0.01
 """A lower rate, in hashes a second, counts as 0."""
@@ -71,7 +74,7 @@ class Job:
         """Open audits of its shards. The answer waits for them."""
         self.ended = ""
         """Why the job has ended without an answer."""
-        self.order = self.served = 0
+        self.order = 0
         self.queued = False
 
         # Its progress.
@@ -80,7 +83,8 @@ class Job:
         """Nonces that the pool has hashed itself, outside the book."""
         self.under_way = 0
         """Nonces of open leases that miners say they have tried."""
-        self.rate = 0.0
+        self._rate = self._rate_seconds = 0.0
+        self._is_running = False
         self._measured = (now, self.book.done.total)
 
     # The answer.
@@ -129,18 +133,23 @@ class Job:
         """How many nonces are done, plus those that miners say they have tried."""
         return self.done + self.under_way
 
-    def measure(self, hashes: int, now: float) -> None:
-        """Update the rate: `hashes` nonces have been tried by now."""
-        before, tried = self._measured
-        seconds = now - before
-        if seconds <= 0:
-            return
-        current = max(0, hashes - tried) / seconds
-        weight = min(1.0, seconds / RATE_MEMORY_SECONDS) if self.rate else 1.0
-        self.rate += (current - self.rate) * weight
-        if self.rate < RATE_MIN:
-            self.rate = 0.0
-        self._measured = (now, hashes)
+    @property
+    def rate(self) -> float:
+        """Its hashes a second; 0 if that is not known yet."""
+        is_known = self._rate_seconds >= RATE_SECONDS_MIN and self._rate >= RATE_MIN
+        return self._rate if is_known else 0.0
+
+    def measure(self, now: float, jobs: int, *, has_miners: bool) -> None:
+        """Update the rate. The wait for a miner, and for its first progress, does not count."""
+        (then, before), tried = self._measured, self.tried - self.unleased
+        self._measured = now, tried
+        if not (has_miners and self._is_running):
+            self._rate = self._rate_seconds = 0.0
+            self._is_running = has_miners and tried > before
+        elif (seconds := now - then) > 0:
+            self._rate_seconds += seconds
+            weight = min(1.0, seconds / min(self._rate_seconds, jobs * RATE_MEMORY_SECONDS))
+            self._rate += ((tried - before) / seconds - self._rate) * weight
 
     # What the owner of the job hears. Each kind of owner has a subclass.
 

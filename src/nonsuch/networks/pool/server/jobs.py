@@ -223,6 +223,7 @@ class Jobs:
     def _continue(self, left: records.OpenJob) -> None:
         job = self.open[left.opened.job] = ClientJob(self, left.opened, left.done)
         job.written = left.records
+        job.began_at -= left.seconds
         prepare(job, left.nonces)
         self.pool.reports.continued(job)
         self.pool.open_job(job)
@@ -260,7 +261,8 @@ class ClientJob(Job):
             if audit.job is self:
                 done.remove(audit.entry.start, audit.entry.stop)
         parts = tuple((part.start, part.stop - part.start) for part in done)
-        return records.JobSnapshot(self.opened, parts, self.so_far, kept_digest(self))
+        seconds = self._pool.now - self.began_at
+        return records.JobSnapshot(self.opened, parts, self.so_far, kept_digest(self), seconds)
 
     def _announce(self) -> None:
         """Tell people and the client of the new job."""

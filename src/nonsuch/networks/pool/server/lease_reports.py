@@ -8,6 +8,9 @@ leases, the pool also reports from time to time which of its nonces are done, wi
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
+from itertools import islice
+
+import msgspec
 
 from nonsuch.chain.budget import Budget
 from nonsuch.core import BaseCore
@@ -35,6 +38,9 @@ PARTS_MAX = 500
 RANGES_MAX = 10_000
 """Separate ranges of done nonces in the report about a job from the journal: one for each shard
 that was open when the pool stopped."""
+
+LEASES_LOOK_MAX = 64
+"""The oldest leases of a job that show whether a miner searches it."""
 
 MESSAGE_CHARACTERS_MAX = 200
 """How much of a job's message is shown to people."""
@@ -66,9 +72,12 @@ def best_so_far(job: Job) -> facts.BestImproved:
 class Reports:
     """Emits the facts for a dashboard, if the pool `is_watched`."""
 
-    def __init__(self, pool: BaseCore, roster: Roster, *, is_watched: bool) -> None:
+    def __init__(
+        self, pool: BaseCore, roster: Roster, leases: Mapping[int, LeaseRecord], *, is_watched: bool
+    ) -> None:
         self._pool = pool
         self._roster = roster
+        self._leases = leases
         self._is_watched = is_watched
         self._budget = Budget(LEASES_A_SECOND_MAX, LEASES_AT_ONCE_MAX)
         # Jobs with leases that are not reported.
@@ -107,30 +116,37 @@ class Reports:
         """The progress report for the job's watchers."""
         now, roster, tried = self._pool.now, self._roster, job.tried
         able = roster.able_for(job)
-        job.measure(tried, now)
-        if not able:
-            job.rate = 0.0  # Or people would be told how long the rest takes.
         return Status(
             job=job.id,
             # While the job runs, show at least 1 as open: an audit may be all that is left.
             done=min(job.total - 1, tried, COUNT_MAX),
             total=min(job.total, COUNT_MAX),
-            rate=job.rate,
+            rate=job.rate if able else 0.0,
             miners=len(roster.miners),
             seconds=now - job.began_at,
             nonce=job.best_nonce,
             silent=roster.silent,
             unable=len(roster.miners) - roster.silent - able,
-            why="" if able else self._why(job),
+            why=self._why(job),
         )
 
     def _why(self, job: Job) -> str:
-        """Why none of the miners can search this job; empty if one can, or if it is not known."""
-        text = CAUSES.get(self._roster.cause_against(job), "")
-        return text.format(job.puzzle.function.family)
+        """Why no miner searches the job now; empty if one does, or if the pool has none."""
+        roster = self._roster
+        leases = [self._leases[each] for each in islice(job.book.open, LEASES_LOOK_MAX)]
+        if not roster.able_for(job):
+            return CAUSES.get(roster.cause_against(job), "").format(job.puzzle.function.family)
+        if any(lease.began_at is not None and lease.returned_at is None for lease in leases):
+            return ""
+        if any(lease.returned_at is not None for lease in leases):
+            return "the pool is checking its results"
+        if job.complete:
+            return ""
+        return "other work has its turn" if leases or job.book.free else "its last audits are open"
 
     def statistics(self, job: Job, watchers: int, now: float) -> JobStatistics:
         """The job's entry in the pool's statistics."""
+        progress = msgspec.convert(self.status(job), facts.Progressed, from_attributes=True)
         return JobStatistics(
             job=job.id,
             first=job.opened.first,
@@ -140,12 +156,12 @@ class Reports:
             leases=len(job.book.open),
             returned=job.book.returned,
             audits=job.audits,
-            rate=job.rate,
+            rate=progress.rate,
             watchers=watchers,
             nonce=job.best_nonce,
             seconds=now - job.began_at,
             function=job.puzzle.function.name,
-            why=self._why(job),
+            why=progress.why or progress.why_waiting,
         )
 
     def continued(self, job: Job) -> None:

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import math
 from collections import Counter, deque
+from collections.abc import Sequence
 from typing import Literal
 
 import msgspec
@@ -16,6 +17,7 @@ from nonsuch.basics.recent import Recent
 from nonsuch.networks.pool.messages import Capacity
 from nonsuch.networks.pool.server.evidence import Quota
 from nonsuch.networks.pool.server.job import Job, Shard
+from nonsuch.networks.pool.silence import DELAY_SECONDS_MAX
 from nonsuch.work.shares import Drift
 
 PUZZLE_BYTES_UNREAD_MAX = 2**19
@@ -38,12 +40,8 @@ KINDS_MAX = 8
 MEASURE_SECONDS_MIN = 0.05
 """Shortest time over which a miner with many slots is measured: its results arrive in groups."""
 
-COST_RATIO_MAX = 64
-"""Highest cost of a nonce of one kind in nonces of another, whatever a miner claims."""
-
-SLOWER_MAX = 16
-"""With other functions than SHA-256, a nonce may also cost this many times its expected time."""
-
+DELAY_FALL_SECONDS = 0.5
+"""How much the estimate of a round trip falls with one measurement: a slow line varies much."""
 
 MinerState = Literal["ready", "overdue", "silent", "gone"]
 """A miner is *overdue* if it has lost all its leases because it finished none in time, until its
@@ -71,6 +69,7 @@ class LeaseRecord(msgspec.Struct, eq=False):
     stop: int
     expected_seconds: float
     is_audit: bool = False
+    is_express: bool = False
     began_at: float | None = None
     tried: int = 0
     raced_at: float = -math.inf
@@ -172,6 +171,8 @@ class Speed(msgspec.Struct, eq=False):
 
     A miner has one slot until it reports more. It may ask for leases of `lease_seconds`. The hint
     is for SHA-256 only. `by_function` has the latest measured rate of a slot by `Job.function`.
+    `slot_rate` is for the `function` of its latest shard. Its line needs `delay_seconds` for a
+    round trip; this is 0 if the line is faster than its beats can show.
     """
 
     hint: float
@@ -181,6 +182,9 @@ class Speed(msgspec.Struct, eq=False):
     lease_seconds: float = 0.0
     measured: bool = False
     by_function: dict[str, float] = {}
+    function: str = "sha256"
+    delay_seconds: float = 0.0
+    _delays: tuple[float, float] = (0.0, 0.0)
     _kind: str = ""
     _others: Recent[str, float] = msgspec.field(default_factory=lambda: Recent(KINDS_MAX))
     _returned_at: float = 0.0
@@ -207,15 +211,6 @@ class Speed(msgspec.Struct, eq=False):
             return self.slot_rate
         return self._others.get(job.kind, 0.0)
 
-    def cost(self, job: Job, count: int) -> int:
-        """The cost of `count` nonces of this job, in nonces of the kind that is fastest here."""
-        pace = self.pace(job) if self._others else 0.0
-        if not pace:
-            return count
-        best = max(self.slot_rate, *self._others.values())
-        most = best * SLOWER_MAX * job.hash_seconds if job.function else 0.0
-        return int(count * min(best / pace, max(most, COST_RATIO_MAX)))
-
     def slot_seconds(self, job: Job, count: int) -> float:
         """How long one of its slots takes for `count` nonces of this job; 0 if unknown."""
         pace = self.pace(job)
@@ -236,13 +231,17 @@ class Speed(msgspec.Struct, eq=False):
 
     def follow(self, job: Job, count: int, given_at: float, began_at: float, now: float) -> None:
         """`count` nonces of a lease came back; 0 leaves the rate as it is."""
+        if (
+            self.delay_seconds
+        ):  # A line may be faster at times, so at least half of the time counts.
+            given_at += min(self.delay_seconds, (now - given_at) / 2)
         began = max(given_at, self._returned_at)
         self._returned_at = now
         if job.function and not self.measured:
             self.hint = self.slot_rate = 0.0
-        if self._kind != job.kind and self._turn_to(job.kind):
+        if self._kind != job.kind and self._turn_to(job):
             # Do not add up leases of different kinds.
-            began = began_at
+            began = max(given_at, began_at)
         elif self.slots > 1:
             self._count(count, began, now)
             return
@@ -250,13 +249,31 @@ class Speed(msgspec.Struct, eq=False):
             self._follow(count / (now - began))
         self.measured |= count > 0
 
-    def _turn_to(self, kind: str) -> bool:
+    def skip(self, now: float) -> None:
+        """A lease came back that says nothing about the rate."""
+        self._returned_at, self._counted_results = now, 0
+
+    def follow_express(self, job: Job, count: int, seconds: float) -> None:
+        """An express lease has shared the processors, so the true rate is at least its rate."""
+        if job.kind != self._kind:
+            rate = count / max(seconds, MEASURE_SECONDS_MIN)
+            self._others[job.kind] = max(rate, self._others.get(job.kind, 0.0))
+
+    def follow_delay(self, seconds: float) -> None:
+        """A round trip took this long. The median of three counts: one pause is no slow line."""
+        if seconds > 0 or self.delay_seconds or any(self._delays):
+            latest = max(0.0, min(seconds, DELAY_SECONDS_MAX))
+            median = sorted((*self._delays, latest))[1]
+            self.delay_seconds = max(median, self.delay_seconds - DELAY_FALL_SECONDS)
+            self._delays = self._delays[1], latest
+
+    def _turn_to(self, job: Job) -> bool:
         """Switch to another kind of puzzle. Returns whether the miner searched one before."""
-        before, self._kind = self._kind, kind
+        before, self._kind, self.function = self._kind, job.kind, job.puzzle.function.name
         if not before:
             return False
         self._counted_results = 0
-        known = self._others.pop(kind, 0.0)
+        known = self._others.pop(job.kind, 0.0)
         self._others[before], self.slot_rate = self.slot_rate, known
         return True
 
@@ -303,7 +320,8 @@ class MinerRecord(msgspec.Struct, eq=False):
     last sent it a lease or an answer. It has `declined` the open jobs with these ids, since its
     beats said `reconsidered`. It has `returned` leases whose results wait for their check.
 
-    For `evidence` and `can_stop` see `Peer`. It must still finish `draining` revoked leases.
+    For `evidence` and `can_stop` see `Peer`. It must still finish `draining` revoked leases. One of
+    its leases may be `express`, and needs no slot. `turn` and `credits` belong to `dispatch`.
     """
 
     peer: int
@@ -314,6 +332,12 @@ class MinerRecord(msgspec.Struct, eq=False):
     speed: Speed
     puzzle_version: int = 1
     can_stop: bool = True
+    takes_express: bool = False
+    express: LeaseRecord | None = None
+    turn: int = 0
+    was_out_of_turn: bool = False
+    credits: dict[str, float] = {}
+    _probe: tuple[int, float] | None = None
     standing: Standing = msgspec.field(default_factory=Standing)
     leases: dict[int, LeaseRecord] = {}
     ahead: dict[int, LeaseRecord] = {}
@@ -334,6 +358,7 @@ class MinerRecord(msgspec.Struct, eq=False):
     owed: int = 0
     audited: bool = False
     silent_since: float = 0.0
+    has_timed_out: bool = False
     answer_seconds: float = 0.0
     life: int = 0
     whose: tuple[str, str] | None = None
@@ -370,9 +395,20 @@ class MinerRecord(msgspec.Struct, eq=False):
         return self.speed.slots * (2 if self.speed.measured and self.evidence else 1)
 
     @property
+    def load(self) -> int:
+        """How many of its leases need a slot."""
+        return len(self.leases) - (self.express is not None)
+
+    @property
+    def wants_express(self) -> bool:
+        """Whether it may get an express lease now."""
+        is_well = self.state == "ready" and self.speed.slots > 0 and not self.standing.doubted
+        return self.takes_express and self.express is None and is_well
+
+    @property
     def has_room(self) -> bool:
         """Whether one of its slots is idle and should get work."""
-        is_full = len(self.leases) >= self.speed.slots
+        is_full = self.load >= self.speed.slots
         return not (
             is_full or self.standing.doubted or self.state == "silent" or self.must_finish_one
         )
@@ -393,6 +429,24 @@ class MinerRecord(msgspec.Struct, eq=False):
         while self._unread and self._unread[0][0] <= lease:
             self._unread_bytes -= self._unread.pop(0)[1]
 
+    def has_named(self, leases: Sequence[int], now: float, beat_seconds: float) -> None:
+        """A beat or a result names these leases.
+
+        A miner names a lease within `beat_seconds` after it has arrived. Any further time was spent
+        on the line. As in TCP, one lease at a time is measured, also if the pool has taken it back.
+        """
+        self.has_read(latest := max(leases))
+        if self._probe is not None and latest >= self._probe[0]:
+            (number, given_at), self._probe = self._probe, None
+            if number in leases:
+                self.speed.follow_delay(now - given_at - beat_seconds)
+
+    def has_returned(self, now: float, beat_seconds: float) -> None:
+        """It is heard again. If it has lost leases by its silence, that also measures its line."""
+        if self.has_timed_out:
+            self.has_timed_out, self._probe = False, None
+            self.speed.follow_delay(now - max(self.silent_since, self.busy_since) - beat_seconds)
+
     # Which leases it holds.
 
     def hold(self, lease: LeaseRecord) -> None:
@@ -401,7 +455,10 @@ class MinerRecord(msgspec.Struct, eq=False):
             self.busy_since = lease.given_at
             self.speed.begin()
         self.leases[lease.number] = lease
-        if self.ahead or len(self.leases) > max(1, self.speed.slots):
+        self._probe = self._probe or (lease.number, lease.given_at)
+        if lease.is_express:
+            self.express, lease.began_at = lease, lease.given_at
+        elif self.ahead or self.load > max(1, self.speed.slots):
             self.ahead[lease.number] = lease
         else:
             lease.began_at = lease.given_at
@@ -410,6 +467,8 @@ class MinerRecord(msgspec.Struct, eq=False):
         """Remove a lease. `begin_next` gives its slot to the next one."""
         self.leases.pop(lease.number, None)
         self.ahead.pop(lease.number, None)
+        if lease is self.express:
+            self.express = None
         if lease.returned_at is not None:
             del self.returned[lease.number]
             self._returned_of[lease.job.id] -= 1
@@ -427,16 +486,16 @@ class MinerRecord(msgspec.Struct, eq=False):
         """Give free slots to waiting leases. A miner without slots counts as having one."""
         if not self.ahead:
             return
-        idle = max(1, self.speed.slots) - (len(self.leases) - len(self.ahead))
+        idle = max(1, self.speed.slots) - (self.load - len(self.ahead))
         while self.ahead and idle > 0:
             self.ahead.pop(next(iter(self.ahead))).began_at = now
             idle -= 1
 
     def count_tried(self, hashes: int) -> None:
         """Spread the tried nonces that its beat reports evenly over the leases in its slots."""
-        each = hashes // max(1, len(self.leases) - len(self.ahead))
+        each = hashes // max(1, self.load - len(self.ahead))
         for lease in self.leases.values():
-            if lease.began_at is not None:
+            if lease.began_at is not None and not lease.is_express:
                 lease.count_tried(min(each, lease.shard.count))
 
     def remaining_seconds(self, lease: LeaseRecord, now: float) -> float:

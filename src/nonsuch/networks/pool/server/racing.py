@@ -134,7 +134,9 @@ class Racing:
         least = max(settings.shard_seconds, lease.job.shard_seconds_min)
         seconds = max(least, self._expected_seconds(lease))
         since = max(lease.raced_at, min(lease.given_at, lease.job.progressed_at))
-        return self._pool.now - since > LATE_FACTOR * seconds + settings.lease_seconds
+        return self._pool.now - since > LATE_FACTOR * seconds + self._pool.patience_seconds(
+            lease.miner
+        )
 
     def _expected_seconds(self, lease: LeaseRecord) -> float:
         """How long the lease should take, with limits to what its holder claims or shows."""

@@ -90,14 +90,15 @@ class Roster:
     """All miners. Those that have a free slot are `idle`, in the order in which they became so.
 
     Miners without evidence are listed separately, in `idle_blind`: they can search only few jobs.
+    `express` has at least all miners that want an express lease.
     `lives` are the miners by the number that each keeps while it runs, and by the person and the
     name that it wants. `people` are the latest names of people.
 
-    These are sums over all miners that are not `silent`: their `rate` and `slots`, the
+    These are sums over all miners that are not `silent`: their `slots`, the
     `shown_slots` of those with a measured rate, how many are `able` to search, and how many of
     these are `evident`, which means that they can send shares. `declines` counts those that have
-    declined a job, by its id. `rate` adds up different hash functions, so it is only for people:
-    decisions use a job's `crew`. `pool` is the pool's own name.
+    declined a job, by its id. Each hash function has its own sum of rates, its `crew`.
+    `pool` is the pool's own name.
     """
 
     def __init__(self, pool: str = "") -> None:
@@ -106,7 +107,7 @@ class Roster:
         self.people = Recent[str, str](PEOPLE_MAX)
         self.idle: dict[int, MinerRecord] = {}
         self.idle_blind: dict[int, MinerRecord] = {}
-        self.rate = 0.0
+        self.express: dict[int, MinerRecord] = {}
         self.slots = self.shown_slots = 0
         self.able = self.evident = self.silent = 0
         self.arrivals = 0
@@ -136,6 +137,14 @@ class Roster:
         """The sums for the jobs with this `Job.function`."""
         return self._crews.get(function) or Crew()
 
+    def rates(self) -> dict[str, float]:
+        """Hashes a second by the function that each miner searched last, highest first: O(n)."""
+        sums: dict[str, float] = {}
+        for miner in self.miners.values():
+            if miner.state != "silent" and (rate := miner.speed.shown_rate):
+                sums[miner.speed.function] = sums.get(miner.speed.function, 0.0) + rate
+        return dict(sorted(sums.items(), key=lambda each: -each[1])[:KINDS_MAX])
+
     def able_for(self, job: Job) -> int:
         """How many miners can search this job."""
         able = sum(n for version, n in self._versions.items() if version >= job.puzzle_version)
@@ -143,8 +152,10 @@ class Roster:
 
     def cause_against(self, job: Job) -> str:
         """Why none of the miners can search this job: a key of `CAUSES`, or empty."""
-        if not self.evident or self.able_for(job):
+        if not self.able or self.able_for(job):
             return ""
+        if not self.evident:
+            return "wire"
         cause = job.cause if self.declines[job.id] else "version"
         return cause if cause in CAUSES else ""
 
@@ -165,11 +176,13 @@ class Roster:
     def forget(self, job: Job) -> list[MinerRecord]:
         """A job has ended. Returns the miners that know its puzzle."""
         del self.declines[job.id]
-        miners = self.miners.values()
-        told = [each for each in miners if job.id in each.known or job.id in each.declined]
-        for miner in told:
-            miner.known.pop(job.id, None)
-            miner.declined.discard(job.id)
+        told: list[MinerRecord] = []
+        for miner in self.miners.values():
+            miner.credits.pop(job.id, None)
+            if job.id in miner.known or job.id in miner.declined:
+                miner.known.pop(job.id, None)
+                miner.declined.discard(job.id)
+                told.append(miner)
         return told
 
     def add_miner(self, peer: Peer, hello: Hello, rate_hint: float) -> MinerRecord:
@@ -181,7 +194,7 @@ class Roster:
             self.people[peer.person] = name
         speed, version = Speed(rate_hint), min(hello.puzzle_version, peer.puzzle_version)
         miner = MinerRecord(number, peer.address, peer.wire, name, evidence, speed, version)
-        miner.can_stop = peer.can_stop
+        miner.can_stop, miner.takes_express = peer.can_stop, hello.takes_express
         peer.miner = self.miners[number] = miner
         self._count(miner, 1)
         self.place(miner)
@@ -197,14 +210,11 @@ class Roster:
     def _count_speed(self, miner: MinerRecord, sign: int) -> None:
         """The same for the sums that depend on its slots."""
         speed = miner.speed
-        self.rate = max(0.0, self.rate + sign * speed.shown_rate)
         self.slots += sign * speed.slots
         self.shown_slots += sign * speed.slots if speed.measured else 0
         self.able += sign * miner.is_able
         self.evident += sign * (miner.is_able and miner.evidence)
         self._versions[miner.puzzle_version] += sign * miner.is_able
-        if not self.shown_slots:
-            self.rate = 0.0  # Remove the rounding errors of earlier sums.
         self._count_crews(speed, sign)
 
     def _count_crews(self, speed: Speed, sign: int) -> None:
@@ -238,6 +248,7 @@ class Roster:
         """Remove a miner; its connection may still be open."""
         del self.miners[miner.peer]
         self._idle_of(miner).pop(miner.peer, None)
+        self.express.pop(miner.peer, None)
         self._names.give_back(miner.name)
         for key in (miner.life, miner.whose):
             if self.lives.get(key) is miner:
@@ -248,19 +259,27 @@ class Roster:
             self._count(miner, -1)
         miner.state = "gone"
 
-    def returned(self, lease: LeaseRecord, count: int, now: float) -> None:
+    def returned(
+        self, lease: LeaseRecord, count: int, now: float, *, shows_rate: bool = True
+    ) -> None:
         """Update the rates: a lease came back with `count` of its nonces searched."""
-        miner, speed, function = lease.miner, lease.miner.speed, lease.job.function
-        before, measured = speed.slot_rate, speed.measured
-        speed.follow(lease.job, count, lease.given_at, lease.since, now)
+        miner = lease.miner
         miner.results += 1
         if miner.state == "overdue":
             miner.state = "ready"
+        if lease.is_express:
+            miner.speed.follow_express(lease.job, count, now - lease.given_at)
+        elif shows_rate:
+            self._measure(lease, count, now)
+        else:
+            miner.speed.skip(now)
+
+    def _measure(self, lease: LeaseRecord, count: int, now: float) -> None:
+        speed, function = lease.miner.speed, lease.job.function
+        was_measured = speed.measured
+        speed.follow(lease.job, count, lease.given_at, lease.since, now)
         rate, slots = speed.slot_rate, speed.slots
-        if measured:
-            self.rate += (rate - before) * slots
-        elif speed.measured:
-            self.rate += rate * slots
+        if speed.measured and not was_measured:
             self.shown_slots += slots
         if function in speed.by_function and rate and slots:  # as for nearly every result
             self._crews[function].rate += (rate - speed.by_function[function]) * slots
@@ -268,11 +287,10 @@ class Roster:
         else:
             self._follow_crew(speed, function, rate)
 
-    def slow_down(self, miner: MinerRecord, job: Job, slot_rate: float) -> None:
-        """Lower a miner's rate: one of its slots is no faster than `slot_rate`."""
-        before = miner.speed.shown_rate
-        miner.speed.slow_down(job, slot_rate)
-        self.rate += miner.speed.shown_rate - before
+    def slow_down(self, lease: LeaseRecord, now: float) -> None:
+        """Lower the rate of a miner whose lease is late, as if it had searched half of it."""
+        miner, job = lease.miner, lease.job
+        miner.speed.slow_down(job, (lease.stop - lease.start) / (now - lease.since) / 2)
         self._follow_crew(miner.speed, job.function, miner.speed.pace(job))
 
     def resize(self, miner: MinerRecord, capacity: Capacity) -> None:
@@ -290,6 +308,8 @@ class Roster:
             idle[miner.peer] = miner
         else:
             idle.pop(miner.peer, None)
+        if miner.takes_express and miner.peer not in self.express and miner.wants_express:
+            self.express[miner.peer] = miner
 
     def place_last(self, miner: MinerRecord) -> None:
         """Do the same, but put the miner behind all other idle ones."""

@@ -1,18 +1,20 @@
 """Which miner gets which work now.
 
 The pool serves the miner of the current event first, then idle miners. They get shards of jobs
-(`dispatch`), audits, and at the end of a job copies of slow miners' shards (`racing`). If no miner
-can do an audit, the pool does it itself.
+(`dispatch`), audits, and at the end of a job copies of slow miners' shards (`racing`). Then busy
+miners get express leases of short jobs. If no miner can do an audit, the pool does it itself.
 
 A beat usually changes nothing; then the pool only looks at the miner that sent it.
 """
 
 from __future__ import annotations
 
+import heapq
 from itertools import chain, islice
 
 from nonsuch.networks.pool.server.audits import Audit
 from nonsuch.networks.pool.server.dispatch import TAIL_SECONDS
+from nonsuch.networks.pool.server.job import Job
 from nonsuch.networks.pool.server.profiles import MinerRecord
 from nonsuch.networks.pool.server.racing import COPY_GAIN, Racing
 from nonsuch.networks.pool.server.state import State
@@ -31,6 +33,9 @@ AUDITORS_LOOK_MAX = 8
 MISSES_MAX = 16
 """Idle miners without suitable work after which the search for further ones stops."""
 
+EXPRESS_LOOK_MAX = 64
+"""Miners that are considered for a short job at once. The next round considers further ones."""
+
 
 class Serving:
     """Gives work to miners."""
@@ -44,6 +49,7 @@ class Serving:
         pool = self._pool
         if pool.is_round:
             self._racing.start_round()
+            pool.dispatcher.find_short()
         asks, pool.asks = pool.asks, None
         if asks is not None and (pool.changed or asks.has_room):
             self.refill(asks)
@@ -58,8 +64,10 @@ class Serving:
             self._hand_over(desk.own)
         if has_idle and desk.given:
             self._take_over()
-        if has_idle and (pool.dispatcher.has_work or desk.waiting):
+        if has_idle and (pool.dispatcher.queue or desk.waiting):
             self._refill_idle()
+        if pool.dispatcher.short:
+            self._serve_short()
         if desk.waiting and desk.own is None:
             self._audit_here(desk.waiting[0])
         if pool.leases:
@@ -72,7 +80,7 @@ class Serving:
         blind = dispatcher.versions[0] or desk.waiting
         idle = chain(roster.idle.values(), roster.idle_blind.values() if blind else ())
         for miner in list(islice(idle, SERVED_AT_ONCE + MISSES_MAX)):
-            if not dispatcher.has_work and not desk.waiting:
+            if not dispatcher.queue and not desk.waiting:
                 break
             leases = self.refill(miner)
             given += leases
@@ -86,6 +94,26 @@ class Serving:
                 pool.wake()
                 break
 
+    def _serve_short(self) -> None:
+        """Give express leases. If all miners have one, the jobs stay for the next free miner."""
+        short, miners = self._pool.dispatcher.short, self._pool.roster.express
+        while short and (miners or not short[0][2].queued):
+            job = heapq.heappop(short)[2]
+            if job.queued and self._pool.roster.able_for(job):
+                self._give_express(job)
+
+    def _give_express(self, job: Job) -> None:
+        miners = self._pool.roster.express
+        for miner in list(islice(miners.values(), EXPRESS_LOOK_MAX)):
+            del miners[miner.peer]
+            oldest = next(iter(miner.leases.values()), None)
+            is_at_it = oldest is not None and oldest.job is job
+            if miner.wants_express and not is_at_it and miner.can_search(job):
+                self._pool.lease_express(job, miner)
+            self._pool.roster.place(miner)
+            if not job.queued:
+                return
+
     # One miner.
 
     def refill(self, miner: MinerRecord) -> int:
@@ -96,7 +124,7 @@ class Serving:
         if miner.state in ("gone", "silent") or miner.draining or miner.standing.doubted:
             return 0
         miner.begin_next(self._pool.now)
-        given, most = 0, min(SERVED_AT_ONCE, miner.leases_max - len(miner.leases))
+        given, most = 0, min(SERVED_AT_ONCE, miner.leases_max - miner.load)
         if self._racing.late and most > 0:
             given += self._racing.race_late(miner)
         while given < most and self._give(miner):
@@ -161,7 +189,9 @@ class Serving:
             for miner in pool.roster.first_idle(AUDITORS_LOOK_MAX):
                 if miner is not lease.miner and self._gains(miner, audit, remaining):
                     audit.losses += 1  # This limits how often the audit changes hands.
-                    self._pool.revoke(number)
+                    if pool.now - lease.since > lease.expected_seconds:  # Or it would win it back.
+                        pool.roster.slow_down(lease, pool.now)
+                    pool.revoke(number)
                     self._give_audit(audit, miner)
                     break
 

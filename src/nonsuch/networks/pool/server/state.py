@@ -7,9 +7,9 @@
 
 1. **Cut and lease.** A miner with room gets a shard of a job's free nonces. `dispatch.py` chooses
    the job and the size, and `job.py` keeps the nonces.
-2. **Give back.** A lease is lost if its miner disconnects, is silent for `lease_seconds`, omits it
-   in a heartbeat, declines the job, or takes far too long. Its nonces are then free again, and the
-   pool ignores a later result for it.
+2. **Give back.** A lease is lost if its miner disconnects, is silent for `patience_seconds`, omits
+   it in a heartbeat, declines the job, or takes far too long. Its nonces are then free again, and
+   the pool ignores a later result for it.
 3. **Merge.** The pool hashes every nonce that a result names. If they are true, the shard is done,
    and the job keeps the best nonce.
 4. **Search again.** Some shards get an *audit*: another miner or the pool searches them too. If a
@@ -75,9 +75,9 @@ class State(Server[Peer]):
         self.dispatcher = Dispatcher(settings, self.roster)
         self.desk = AuditDesk(settings, self.roster)
         self.checks = Checks(self.roster, self.search)
-        self.reports = Reports(self, self.roster, is_watched=settings.watched)
         self.jobs: dict[str, Job] = {}
         self.leases: dict[int, LeaseRecord] = {}
+        self.reports = Reports(self, self.roster, self.leases, is_watched=settings.watched)
         self.number = self._task = self._order = 0
         self.requeues: Counter[str] = Counter()
 
@@ -94,8 +94,8 @@ class State(Server[Peer]):
         self.news.append((job, record))
 
     def _offer(self, job: Job) -> None:
-        """The job may have new free nonces."""
-        self.dispatcher.offer(job)
+        """The free nonces of the job may have changed."""
+        self.dispatcher.update(job)
         self.changed = True
 
     # 1. Cut and lease.
@@ -109,10 +109,14 @@ class State(Server[Peer]):
         count = self.checks.checkable(job, miner, dispatcher.shard_nonces(job, miner.speed))
         if not miner.has_room and not dispatcher.is_plenty(job, miner.speed, count):
             return False
-        shard = self._cut(job, count)
-        self._send(job, shard, miner)
-        dispatcher.charge(job, miner, shard.count)
+        dispatcher.charge(job, miner, min(count, job.book.free))
+        self._send(job, self._cut(job, count), miner)
         return True
+
+    def lease_express(self, job: Job, miner: MinerRecord) -> None:
+        """Lease a small shard of a short job. The miner searches it at once, even if it is busy."""
+        count = self.checks.checkable(job, miner, self.dispatcher.express_nonces(job, miner.speed))
+        self._send(job, self._cut(job, count), miner, is_express=True)
 
     def _cut(self, job: Job, count: int) -> Shard:
         """Cut at most `count` free nonces, for a lease with a new number."""
@@ -121,6 +125,7 @@ class State(Server[Peer]):
         self.number += 1
         shard = job.book.lease(self.number, count)
         assert shard is not None, "a job in the queue has free nonces"
+        self.dispatcher.update(job)
         return shard
 
     def lease_copy(self, lease: LeaseRecord, miner: MinerRecord) -> None:
@@ -135,7 +140,15 @@ class State(Server[Peer]):
         self.desk.given[self.number] = audit
         self._send(audit.job, Shard(audit.start, audit.stop, []), miner, audit)
 
-    def _send(self, job: Job, shard: Shard, miner: MinerRecord, audit: Audit | None = None) -> None:
+    def _send(
+        self,
+        job: Job,
+        shard: Shard,
+        miner: MinerRecord,
+        audit: Audit | None = None,
+        *,
+        is_express: bool = False,
+    ) -> None:
         """Record the lease under the latest number, and send it to its miner."""
         number, now, start, count = self.number, self.now, shard.start, shard.count
         seconds, quota = miner.speed.slot_seconds(job, count), None
@@ -150,12 +163,13 @@ class State(Server[Peer]):
         lease = self.leases[number] = LeaseRecord(
             number, job, shard, miner, quota, now, start, shard.stop, seconds, audit is not None
         )
+        lease.is_express = is_express
         miner.hold(lease)
         miner.spoken_at = now
         bits = 0 if quota is None else quota.bits
         puzzle = job.opened.puzzle if miner.learn(job, number) else None
-        message = messages.Lease(number, job.id, start, count, bits, job.opened.target, puzzle)
-        self.send(miner.peer, message)
+        kind = messages.Express if is_express else messages.Lease
+        self.send(miner.peer, kind(number, job.id, start, count, bits, job.opened.target, puzzle))
         self.reports.leased(lease)
 
     # 2. Give back.
@@ -174,6 +188,10 @@ class State(Server[Peer]):
         miner.known.pop(job.id, None)
         self.requeues[cause] += 1
         self.emit(facts.LeaseLost(miner.name, cause, job.id, lease.start, lease.stop))
+
+    def patience_seconds(self, miner: MinerRecord) -> float:
+        """How long this miner may be silent about a lease: longer on a slow line."""
+        return self.settings.lease_seconds + 2 * miner.speed.delay_seconds
 
     def settle_gone(self) -> None:
         """Give back all leases of the miners that have left."""
@@ -218,8 +236,7 @@ class State(Server[Peer]):
         if not overdue:
             return
         for lease in overdue:
-            rate = (lease.stop - lease.start) / (self.now - lease.since)
-            self.roster.slow_down(miner, lease.job, rate / 2)
+            self.roster.slow_down(lease, self.now)
         if len(overdue) < len(begun):
             self._take_back(overdue, "overdue")
         else:
@@ -234,7 +251,7 @@ class State(Server[Peer]):
         settings = self.settings
         least = max(settings.shard_seconds, lease.job.shard_seconds_min)
         seconds = OVERDUE_FACTOR * max(lease.expected_seconds, least)
-        return self.now - lease.since > seconds + settings.lease_seconds
+        return self.now - lease.since > seconds + self.patience_seconds(lease.miner)
 
     def ignore_late(self, miner: MinerRecord, number: int) -> bool:
         """Ignore the result of a lease that has ended. Returns whether the miner owed one."""
@@ -256,7 +273,6 @@ class State(Server[Peer]):
             self.reports.searched(lease, scan.stop)
             for copy in job.book.finish(lease.number, scan.stop):
                 self.revoke(copy)
-            self.dispatcher.offer(job)
         self.merge_nonces(job, scan)
         return audit
 
@@ -264,6 +280,7 @@ class State(Server[Peer]):
         """Keep the best nonce. Leases behind the first nonce that meets the target end."""
         before = job.best
         needless = job.merge(scan.shares, scan.best)
+        self._offer(job)
         if job.best is not before:
             job.report_best()
         for number in needless:
@@ -291,6 +308,8 @@ class State(Server[Peer]):
         if lease.returned_at is not None:
             self.checks.remove(lease.number)
         lease.miner.release(lease)
+        if lease.is_express and lease.job.queued:
+            self.dispatcher.note_if_short(lease.job)
         self.changed = True
         return self.desk.given.pop(lease.number) if lease.is_audit else None
 
@@ -321,9 +340,10 @@ class State(Server[Peer]):
             if job.complete and self.jobs.get(job.id) is job:
                 self._close_job(job)
         if self.is_round:
-            self.reports.outline(self.jobs)
             for job in self.jobs.values():
+                job.measure(self.now, len(self.jobs), has_miners=self.roster.able_for(job) > 0)
                 job.report_progress()
+            self.reports.outline(self.jobs)
 
     def _close_job(self, job: Job) -> None:
         if job.best is None and job.target is None and job.share_limit is None and not job.ended:
@@ -348,6 +368,7 @@ class State(Server[Peer]):
         for number in [each for each, lease in self.leases.items() if lease.job is job]:
             if audit := self.revoke(number):
                 desk.done(audit)
+        self._offer(job)
         self.news.append((job, None))
 
     # The driver.

@@ -33,7 +33,7 @@ from nonsuch.networks.pool.server.evidence import Quota, Scan, quota_for, scan_o
 from nonsuch.networks.pool.server.profiles import LeaseRecord, MinerRecord, Unaudited
 from nonsuch.networks.pool.server.state import State
 from nonsuch.node import Searched
-from nonsuch.work.shares import FalseEvidence, Rehash
+from nonsuch.work.shares import SHARES_EXPECTED, FalseEvidence, Rehash
 
 UNAUDITED_MAX = 128
 """Shards of a miner in a row without an audit, or without pieces that add up to one. When a miner
@@ -71,7 +71,7 @@ class Trust:
         """Free the miner's slot, and go on when the driver has hashed the nonces of the result."""
         pool, miner, nonces = self._pool, lease.miner, range(lease.start, lease.stop)
         count = max(0, min(result.stop, lease.stop) - lease.start)
-        pool.roster.returned(lease, count, pool.now)
+        self._measure(lease, count)
         lease.count_tried(min(count, lease.shard.count))
         miner.hand_in(lease, pool.now)
         pool.roster.place(miner)
@@ -99,12 +99,23 @@ class Trust:
             return
         if lease.returned_at is None:
             # A doubtful result does not raise the miner's measured rate.
-            pool.roster.returned(lease, 0 if scan.doubtful else scan.stop - lease.start, pool.now)
+            self._measure(lease, 0 if scan.doubtful else scan.stop - lease.start)
         if audit := pool.merge(lease, scan):
             self._judge(audit, miner, scan)
         else:
             miner.standing.drift_of(job).add(scan.expected, len(scan.shares))
-            self._believe(miner, Unaudited(job, lease.start, scan.stop), scan, lease.quota)
+            self._believe(
+                miner,
+                Unaudited(job, lease.start, scan.stop),
+                scan,
+                lease.quota,
+                is_urgent=lease.is_express,
+            )
+
+    def _measure(self, lease: LeaseRecord, count: int) -> None:
+        pool = self._pool
+        shows_rate = pool.dispatcher.shows_rate(lease, pool.now)
+        pool.roster.returned(lease, count, pool.now, shows_rate=shows_rate)
 
     def take_own(self, event: Searched) -> None:
         """A search of the pool has ended, which may be its audit."""
@@ -125,18 +136,27 @@ class Trust:
         assert not lie, f"the pool's own search is wrong: {lie}"
         self._pool.desk.own = None
         scan = scan_of(audit.job, audit.quota, audit.start, audit.stop, result, self._rehash)
-        self._pool.changed = True
         self._pool.merge_nonces(audit.job, scan)
         self._judge(audit, None, scan)
 
     # A shard is believed, or audited.
 
     def _believe(
-        self, miner: MinerRecord, entry: Unaudited, scan: Scan, quota: Quota | None
+        self,
+        miner: MinerRecord,
+        entry: Unaudited,
+        scan: Scan,
+        quota: Quota | None,
+        *,
+        is_urgent: bool = False,
     ) -> None:
         """Record a shard as done, on disk too unless it will be audited."""
         miner.standing.unaudited.append(entry)
-        nonces = self._chosen(miner, entry, doubtful=scan.doubtful)
+        # If all nonces are shares, the pool has hashed them all.
+        is_proved = (
+            entry.job.total <= SHARES_EXPECTED and len(scan.shares) == entry.stop - entry.start
+        )
+        nonces = None if is_proved else self._chosen(miner, entry, doubtful=scan.doubtful)
         if nonces is not None:
             entry.waits = True
             quota = quota or quota_for(entry.stop - entry.start)
@@ -144,7 +164,7 @@ class Trust:
             audit.narrow(nonces)
             is_suspect = entry.job.is_slow and miner.standing.slow_drift.suspicious
             audit.holds = scan.doubtful or is_suspect
-            self._pool.desk.add(audit)
+            self._pool.desk.add(audit, is_urgent=is_urgent)
         elif scan.doubtful:
             self._search_again(miner, entry)
         else:
@@ -191,11 +211,11 @@ class Trust:
     def _keep(self, entry: Unaudited) -> None:
         """Write a shard to disk as done. If it is to be audited, that comes first."""
         job, start, stop = entry.job, entry.start, entry.stop
-        so_far = job.so_far
-        if so_far is not None and start <= so_far < stop:
-            done = records.ShardDone(job.id, start, stop - start, so_far, kept_digest(job))
+        nonce, seconds = job.so_far, int(100 * (self._pool.now - job.began_at)) / 100
+        if nonce is not None and start <= nonce < stop:
+            done = records.ShardDone(job.id, start, stop - start, nonce, kept_digest(job), seconds)
         else:
-            done = records.ShardDone(job.id, start, stop - start, None)
+            done = records.ShardDone(job.id, start, stop - start, None, b"", seconds)
         self._pool.news.append((job, done))
 
     def _search_again(self, miner: MinerRecord, entry: Unaudited) -> None:

@@ -411,7 +411,7 @@ class PoolPart(Part):
         job = self._job(fact.job)
         new = job.add(fact.start, fact.stop)
         self._paint(fact.job, fact.start, fact.stop, "done", miner, at)
-        if new and not job.over and not job.outlined:
+        if not job.over and not job.outlined:
             job.measure(new, at)
 
     def _searched(self, row: Node, shard: Searched) -> None:
@@ -480,7 +480,7 @@ class PoolPart(Part):
 
     def _progressed(self, now: Observation, fact: facts.Progressed) -> None:
         job = self._job(fact.job)
-        job.row.why = fact.why
+        job.row.why = fact.why if fact.why_waiting else ""
         # The pool itself hashes one nonce, which says nothing about the speed of the miners.
         if not job.over and fact.done > max(1, job.done):
             job.row.done, job.row.rate = whole(fact.done), fact.rate
