@@ -136,6 +136,17 @@ def test_a_job_of_a_second_or_two_shares_the_processor(relays, job):
     assert network.answers(network.submits("short", **job), 4.0)
 
 
+@pytest.mark.parametrize("frozen", ["a", "b"])
+def test_a_short_job_does_not_wait_for_a_frozen_miner(frozen):
+    network = Network()
+    for name in "ab":
+        network.miner(name)
+    network.submits("long")
+    network.runs(10)
+    network.world.freeze(frozen)
+    assert network.answers(network.submits("quick", 10), 1.0)
+
+
 def test_the_audit_of_a_short_job_waits_for_no_busy_miner():
     network = Network(settings=PoolSettings(audit_fraction=1.0))
     for name in "ab":

@@ -1,7 +1,7 @@
 """Which job a miner works for next, and how many nonces it gets.
 
 **Fairness.** Each miner divides its time equally between the jobs that it can search, by *deficit
-round robin* (Shreedhar and Varghese, 1995). It visits the jobs in turn. Each visit gives the job a
+round robin* (Shreedhar and Varghese, 1996). It visits the jobs in turn. Each visit gives the job a
 credit of one shard time, and each lease costs its expected time. A miner does not visit a job that
 it cannot search, so a job earns no credit while it waits for a suitable miner.
 

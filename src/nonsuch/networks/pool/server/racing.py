@@ -5,7 +5,8 @@ shard well before the holder. Only a few of the oldest leases are compared.
 
 A lease is *late* if it takes far too long, whatever rate its holder claims, or if its job has made
 no progress for that time. The next miner with a measured rate gets a copy of it, busy or not. So no
-job waits for a miner that never answers.
+job waits for a miner that never answers. An express lease is late much sooner, and its copy is an
+express lease too.
 """
 
 from __future__ import annotations
@@ -23,6 +24,9 @@ from nonsuch.networks.pool.server.state import State
 
 COPIES_MAX = 2
 """Leases on one shard at once; a late shard may have more."""
+
+EXPRESS_COPIES_MAX = 4
+"""The same for an express lease, whose copies cost little."""
 
 COPIES_A_ROUND = 64
 """Copies given to idle miners in one round."""
@@ -61,6 +65,23 @@ class Racing:
                     break
                 left -= 1
             roster.place(miner)
+        for job in self._pool.jobs.values():
+            if job.book.open and roster.express:
+                self._race_express(self._pool.leases[next(iter(job.book.open))])
+
+    def _race_express(self, lease: LeaseRecord) -> None:
+        """Copy a late express lease: its miner may be frozen, or a relay of earlier miners."""
+        pool, job = self._pool, lease.job
+        if (
+            not lease.is_express
+            or lease.returned_at
+            or len(lease.shard.leases) >= EXPRESS_COPIES_MAX
+        ):
+            return
+        seconds = max(TAIL_SECONDS, lease.expected_seconds, job.shard_seconds_min)
+        is_late = pool.now - lease.given_at > LATE_FACTOR * seconds * len(lease.shard.leases)
+        if is_late and (miner := next(pool.roster.express_takers(job), None)):
+            pool.lease_copy(lease, miner, is_express=True)
 
     def race_late(self, miner: MinerRecord) -> bool:
         """Give this miner a copy of the next late lease, if its rate is measured."""

@@ -35,6 +35,8 @@ WORDS_MAX = 512
 usual, but messages that were delayed arrive together, a cluster reports each of its workers, and a
 client may have hundreds of jobs."""
 
+EXPRESS_LOOK_MAX = 64
+"""Miners that are considered for a short job at once. The next round considers further ones."""
 
 PEOPLE_MAX = 1_000
 """People whose names are remembered, for their clients: a client has no name of its own."""
@@ -132,6 +134,18 @@ class Roster:
         """The first `count` idle miners of each kind."""
         kinds = (self.idle, self.idle_blind)
         return [miner for idle in kinds for miner in islice(idle.values(), count)]
+
+    def express_takers(self, job: Job) -> Iterator[MinerRecord]:
+        """Miners for an express lease of a job that they do not search now. Each must get one."""
+        if not self.able_for(job):
+            return
+        for miner in list(islice(self.express.values(), EXPRESS_LOOK_MAX)):
+            self.express.pop(miner.peer)
+            self.place(miner)
+            oldest = next(iter(miner.leases.values()), None)
+            if miner.wants_express and miner.can_search(job) and not (oldest and oldest.job is job):
+                del self.express[miner.peer]
+                yield miner
 
     def crew(self, function: str) -> Crew:
         """The sums for the jobs with this `Job.function`."""

@@ -14,7 +14,6 @@ from itertools import chain, islice
 
 from nonsuch.networks.pool.server.audits import Audit
 from nonsuch.networks.pool.server.dispatch import TAIL_SECONDS
-from nonsuch.networks.pool.server.job import Job
 from nonsuch.networks.pool.server.profiles import MinerRecord
 from nonsuch.networks.pool.server.racing import COPY_GAIN, Racing
 from nonsuch.networks.pool.server.state import State
@@ -32,9 +31,6 @@ AUDITORS_LOOK_MAX = 8
 
 MISSES_MAX = 16
 """Idle miners without suitable work after which the search for further ones stops."""
-
-EXPRESS_LOOK_MAX = 64
-"""Miners that are considered for a short job at once. The next round considers further ones."""
 
 
 class Serving:
@@ -96,23 +92,12 @@ class Serving:
 
     def _serve_short(self) -> None:
         """Give express leases. If all miners have one, the jobs stay for the next free miner."""
-        short, miners = self._pool.dispatcher.short, self._pool.roster.express
-        while short and (miners or not short[0][2].queued):
+        short, roster = self._pool.dispatcher.short, self._pool.roster
+        while short and (roster.express or not short[0][2].queued):
             job = heapq.heappop(short)[2]
-            if job.queued and self._pool.roster.able_for(job):
-                self._give_express(job)
-
-    def _give_express(self, job: Job) -> None:
-        miners = self._pool.roster.express
-        for miner in list(islice(miners.values(), EXPRESS_LOOK_MAX)):
-            del miners[miner.peer]
-            oldest = next(iter(miner.leases.values()), None)
-            is_at_it = oldest is not None and oldest.job is job
-            if miner.wants_express and not is_at_it and miner.can_search(job):
+            miners = roster.express_takers(job)
+            while job.queued and (miner := next(miners, None)):
                 self._pool.lease_express(job, miner)
-            self._pool.roster.place(miner)
-            if not job.queued:
-                return
 
     # One miner.
 

@@ -128,11 +128,14 @@ class State(Server[Peer]):
         self.dispatcher.update(job)
         return shard
 
-    def lease_copy(self, lease: LeaseRecord, miner: MinerRecord) -> None:
+    def lease_copy(
+        self, lease: LeaseRecord, miner: MinerRecord, *, is_express: bool = False
+    ) -> None:
         """Lease the shard of a slow miner to this one too: the first result of the two counts."""
         self.number += 1
         self.counts["copies"] += 1
-        self._send(lease.job, lease.job.book.copy(self.number, lease.number), miner)
+        shard = lease.job.book.copy(self.number, lease.number)
+        self._send(lease.job, shard, miner, is_express=is_express)
 
     def lease_audit(self, audit: Audit, miner: MinerRecord) -> None:
         """Let a miner search nonces again. They stay done meanwhile."""
