@@ -7,7 +7,7 @@ import functools
 import pytest
 
 from nonsuch.chain.tree import Reorged
-from nonsuch.networks.peer.block import Block, Transaction
+from nonsuch.networks.peer.block import Block
 from nonsuch.networks.peer.clocks import Clocks
 from nonsuch.networks.peer.ledger import Ledger
 from nonsuch.networks.peer.links import State
@@ -70,10 +70,7 @@ def test_a_reorganisation_that_forgets_transactions_is_found(
 def test_a_transaction_that_is_accepted_before_it_is_on_disk_is_found(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    def forget(_state: State, _key: bytes, _transaction: Transaction) -> None:
-        pass
-
-    monkeypatch.setattr(State, "keep_transaction", forget)
+    monkeypatch.setattr(State, "replace", lambda *_: None)  # Only transactions are kept so.
     error = _first_failure(2)
     assert isinstance(error, Broken)
     assert "accepted, but is lost" in str(error)
@@ -90,4 +87,4 @@ def test_a_peer_that_waits_for_a_liar_for_ever_is_found(monkeypatch: pytest.Monk
     monkeypatch.setattr(Sync, "_late", lambda *_: None)
     error = _first_failure(40)  # Few seeds have such a liar, and none of the first.
     assert isinstance(error, Broken)
-    assert "do not agree" in str(error)
+    assert "lacks the blocks" in str(error)

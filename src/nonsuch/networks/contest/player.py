@@ -109,7 +109,7 @@ class ContestPlayer(Caller):
         self._work: Work | None = None
         self._nonce = 0
         self._task = 0
-        self._is_searching = False
+        self.is_searching = False
         self._began_at = 0.0
         self._next_at = -math.inf
         self._is_waiting = False
@@ -169,8 +169,8 @@ class ContestPlayer(Caller):
     def _halt(self) -> None:
         self.cancel(self._search)
         self._is_waiting = False
-        if self._is_searching:
-            self._is_searching = False
+        if self.is_searching:
+            self.is_searching = False
             self.do(Cancel(self._task))
 
     def _search(self) -> None:
@@ -183,7 +183,7 @@ class ContestPlayer(Caller):
             return
         count = SLICE_NONCES if self._rate is None else max(1, round(self._rate * SLICE_SECONDS))
         self._task += 1
-        self._is_searching = True
+        self.is_searching = True
         self._began_at = self.now
         puzzle = plain(f"{work.first} {self._name} ".encode())
         nonces = range(self._nonce, self._nonce + count)
@@ -192,9 +192,9 @@ class ContestPlayer(Caller):
     def on_searched(self, event: Searched) -> None:
         """Send what was found, and go on. A new block ends the search before."""
         work = self._work
-        if work is None or event.task != self._task or not self._is_searching:
+        if work is None or event.task != self._task or not self.is_searching:
             return
-        self._is_searching = False
+        self.is_searching = False
         done = event.stop - self._nonce
         self.counts["hashes"] += done
         self._nonce = event.stop
@@ -213,4 +213,4 @@ class ContestPlayer(Caller):
 
     def check_invariants(self) -> None:
         """Assert every invariant."""
-        assert self._name or not self._is_searching, "a search without a contest"
+        assert self._name or not self.is_searching, "a search without a contest"

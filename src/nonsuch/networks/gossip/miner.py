@@ -383,6 +383,11 @@ class Miner(BaseCore):
         effects, self._effects = self._effects, []
         return effects
 
+    @property
+    def searches(self) -> bool:
+        """Whether a search is running."""
+        return self._template is not None
+
     def is_own(self, block: Block) -> bool:
         """Whether this miner found the block since it was started."""
         return block.id in self._own

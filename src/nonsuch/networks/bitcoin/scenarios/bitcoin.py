@@ -15,12 +15,14 @@ Then all faults end, and these must hold:
 * no two miners have searched the same header, and no miner has searched one twice;
 * the pool has refused no shares but stale ones;
 * every core's own `check_invariants` held after every event.
+
+During the whole run, miners must get new jobs, and the node must get each block (`_waits`).
 """
 
 from __future__ import annotations
 
 from collections import Counter, defaultdict
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import partial
 
 from nonsuch.networks.bitcoin.difficulty import HASHES, REGTEST_BITS
@@ -37,6 +39,7 @@ from nonsuch.networks.bitcoin.scenarios.miners import PLAIN_WIRES, LoggedMiner, 
 from nonsuch.networks.bitcoin.scenarios.node import Follower, SimulatedNode
 from nonsuch.networks.bitcoin.stratum2.keys import PoolAddress
 from nonsuch.scenarios.base import SYNC_SECONDS, BaseStory, Broken, Scenario, some_clock
+from nonsuch.scenarios.cores import in_touch
 from nonsuch.sim.connection import Wires
 from nonsuch.sim.world import Ranks, Told
 from nonsuch.work.target import Target
@@ -44,6 +47,10 @@ from nonsuch.work.target import Target
 MENDED_SECONDS = 150.0
 """After the faults, longest time until the pool finds a block, and until all miners have work.
 Miners wait up to 30 seconds before they connect again."""
+
+WAIT_SECONDS_MAX = 30.0
+"""Longest wait without a fault, for a connected miner or a block: two slow answers of the node take
+5 s, and a hostile line is blocked for the other 25 s once in 270,000 times."""
 
 REST_SECONDS = 20.0
 """Time for the last shares and blocks to reach the disk and the node."""
@@ -167,6 +174,8 @@ class Play(Scenario[Story]):
     def play(self) -> Story:
         """See `Scenario`."""
         node = self._node
+        self.bound_waits(self._waits, WAIT_SECONDS_MAX)
+        self.bound_waits(partial(self._waits, jobless=True), MENDED_SECONDS)
         self.run_faults()
         node.leave(0)
         self.end_faults((POOL, *self._users))
@@ -235,6 +244,18 @@ class Play(Scenario[Story]):
         self.decided(POOL)
 
     # Checks.
+
+    def _waits(self, *, jobless: bool = False) -> Iterator[str]:
+        """Miners on an old tip, or else the `jobless` ones, and blocks that the node lacks."""
+        if not self._node.answers or not in_touch(self.world, POOL):
+            return
+        for name in self.progress():
+            parent = self.world.core_of(name, LoggedMiner).parent
+            if bool(parent) != jobless and in_touch(self.world, name, POOL):
+                yield f"{name} stays on {parent[::-1].hex()}" if parent else f"{name} has no job"
+        if not self._settings.is_regtest:
+            for block in sorted(self._log.blocks - self._node.mined.keys()):
+                yield f"the node lacks the block {block}"
 
     def progress(self) -> list[str]:
         """The miners that do not search the block after the node's last one."""

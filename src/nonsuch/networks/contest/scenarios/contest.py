@@ -12,13 +12,14 @@ Whenever the contest reports a change or a player hears `OK`, these must hold:
 * a student's browser plays outside the marks: its answers change nothing of this;
 * a task that has ended gets no more answers, and keeps its blocks and points, also after a crash.
 
-Then all faults end, and each student must get another answer counted.
+While a task runs, each student must get work and replies (`_waits`). Then all faults end, and each
+student must get another answer counted.
 """
 
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from functools import partial
 
 from nonsuch.networks.contest import controls, facts
@@ -28,10 +29,11 @@ from nonsuch.networks.contest.plan import PLAN
 from nonsuch.networks.contest.player import AnswerCounted, ContestPlayer
 from nonsuch.networks.contest.records import BROWSER, Answer
 from nonsuch.networks.contest.scenarios.cheats import ABSENT, CHEATS, Cheat
-from nonsuch.networks.contest.scenarios.referee import ATTACK, FAST, Referee
+from nonsuch.networks.contest.scenarios.referee import ATTACK, FAST, FIND, FIND_BITS, Referee
 from nonsuch.networks.contest.settings import ContestSettings
 from nonsuch.node import LOCAL, Received
 from nonsuch.scenarios.base import SYNC_SECONDS, BaseStory, Broken, Scenario, some_clock
+from nonsuch.scenarios.cores import in_touch
 from nonsuch.scenarios.plans import ORIGIN_SECONDS
 from nonsuch.sim.world import Ranks, Told
 
@@ -43,6 +45,10 @@ CHUNK_NONCES = 16
 LESSONS = (*[(5, 10.0, 2.0)] * 22, (0, 1000.0, 8.0), (13, 500.0, 40.0))
 """Zero bits, a student's hash rate, and the mean time between two buttons. Bits that adapt, and
 shares with fewer bits than a block, need thousands of hashes each: one seed in twelve has them."""
+
+WAIT_SECONDS_MAX = 30.0
+"""Longest wait without a fault: a call fails after 10 s, the next follows within 5 s, and a slow
+disk or a hostile line may take 15 s."""
 
 FAULT_SECONDS_MAX = 4.0
 MENDED_SECONDS = 600.0
@@ -103,6 +109,7 @@ class Play(Scenario[Story]):
     def play(self) -> Story:
         """Let the lesson and its faults happen, end them, and restart the contest once more."""
         self.after(self.rng.uniform(0.1, self._button_seconds), self._direct)
+        self.bound_waits(self._waits, WAIT_SECONDS_MAX)
         self.run_faults()
         self.world.run(self.world.seconds + 2 * FAULT_SECONDS_MAX)  # A planned crash may follow.
         self.end_faults((CONTEST, *self._students), leaving=(*self._cheats, *self._browsers))
@@ -153,6 +160,16 @@ class Play(Scenario[Story]):
         return rng.choice(acts)
 
     # Checks.
+
+    def _waits(self) -> Iterator[str]:
+        """Students that wait for work, or for the reply to an answer."""
+        marks = self._contest.marks
+        for name in self._students:
+            player = self.world.core_of(name, ContestPlayer)
+            is_done = marks.stage.task == FIND and len(marks.found(name).texts) == len(FIND_BITS)
+            waits = not (player.is_searching or is_done or marks.stage.paused)
+            if waits and in_touch(self.world, name, CONTEST):
+                yield f"{name} does not search after {player.statistics().hashes} hashes"
 
     @property
     def _contest(self) -> Contest:

@@ -8,7 +8,7 @@ The seed says what happens after how many blocks, from 0 to 19:
     one        one of ours leaves, and returns with its store
 
 So each 80 seeds have all cases. The seed also draws the miners, and ours may be ten times as slow
-or as fast as the published ones. `watch.py` judges every moment. In the end all must have
+or as fast as the published ones. `mixed.py` judges every moment. In the end all must have
 the same chain, and ours must have new blocks in it.
 """
 
@@ -17,8 +17,13 @@ from __future__ import annotations
 from collections.abc import Callable
 from functools import partial
 
-from nonsuch.networks.gossip.scenarios.mixed import FOUND_SECONDS, TARGET, Mixed
-from nonsuch.networks.gossip.scenarios.watch import STILL_SECONDS, Made
+from nonsuch.networks.gossip.scenarios.mixed import (
+    FOUND_SECONDS,
+    STILL_SECONDS,
+    TARGET,
+    Made,
+    Mixed,
+)
 from nonsuch.scenarios.base import BaseStory
 from nonsuch.sim.conditions import LAN
 
@@ -65,7 +70,7 @@ class Play(Mixed[Story]):
 
     def play(self) -> Story:
         """See `Scenario`."""
-        world, blocks = self.world, self._watch.blocks
+        world, blocks = self.world, self._blocks
         for name in self._all:
             self._add(name)
         self.wait_until(
@@ -81,7 +86,7 @@ class Play(Mixed[Story]):
 
     def _await_blocks(self, names: list[str], count: int) -> None:
         """Wait until these miners have made more blocks, and all have the same tip."""
-        blocks = self._watch.blocks
+        blocks = self._blocks
         for _ in range(count):
             self.wait_until(
                 partial(self._has_made, names, len(blocks)), SLOWEST_SECONDS, "no new block"
@@ -90,21 +95,21 @@ class Play(Mixed[Story]):
         self.wait_until(self._agree, SLOWEST_SECONDS, "the miners have different tips")
 
     def _has_made(self, names: list[str], known: int) -> bool:
-        return len(self._watch.blocks) > known and self._latest().miner in names
+        return len(self._blocks) > known and self._latest().miner in names
 
     def _is_quiet(self) -> bool:
         """Whether ours have sent their last block, and not only the old ones before it."""
-        return not self._watch.blocks or self.world.seconds > self._latest().seconds + STILL_SECONDS
+        return not self._blocks or self.world.seconds > self._latest().seconds + STILL_SECONDS
 
     def _latest(self) -> Made:
-        return next(reversed(self._watch.blocks.values()))
+        return next(reversed(self._blocks.values()))
 
     def _made(self, block: bytes, made: Made) -> None:
-        watch, is_ours = self._watch, made.miner in self._ours
-        is_due = self._gap == "lost" and len(watch.blocks) >= self._before and not watch.lost
+        is_ours = made.miner in self._ours
+        is_due = self._gap == "lost" and len(self._blocks) >= self._before and not self._lost
         self.world.heal()
         if is_due and (self._is_quiet() or not is_ours):
-            watch.lost.add(block)
+            self._lost.add(block)
             others = self._theirs if is_ours else self._ours
             self.world.partition({made.miner}, {*others}, seconds=STILL_SECONDS, one_way=True)
         super()._made(block, made)

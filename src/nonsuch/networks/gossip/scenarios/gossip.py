@@ -10,14 +10,18 @@ and these must hold:
 * its branch has at least as much work as any that they knew when the faults ended;
 * every core's own `check_invariants` held after every event.
 
+During the whole run, each miner must search, and must get the blocks of a better chain (`_waits`).
+
 `stale_share` measures the same miners with no fault but lost datagrams.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from functools import partial
 
+from nonsuch.chain.tree import branch
+from nonsuch.networks.gossip.facts import MiningPaused
 from nonsuch.networks.gossip.miner import Miner
 from nonsuch.networks.gossip.plan import PLAN
 from nonsuch.networks.gossip.scenarios.cheats import CHEATS, Cheat
@@ -25,6 +29,7 @@ from nonsuch.networks.gossip.settings import GossipSettings
 from nonsuch.networks.gossip.wire import GossipWire
 from nonsuch.node import Core
 from nonsuch.scenarios.base import STREAMS, BaseStory, Broken, Scenario, some_clock
+from nonsuch.scenarios.cores import in_touch
 from nonsuch.sim.network import TORTURE, Conditions
 from nonsuch.sim.world import Ranks, World
 from nonsuch.work.target import Target
@@ -32,6 +37,10 @@ from nonsuch.work.target import Target
 MENDED_SECONDS = 120.0
 """After the faults, longest time until all agree, while only one of them mines. Equal branches need
 its next block, which takes over a minute in one of 8,000 seeds."""
+
+WAIT_SECONDS_MAX = 45.0
+"""Longest wait without a fault: a silent peer is called after 5 s, a call fails after 10 s, and the
+next one follows within 30 s."""
 
 TARGET = Target.from_work(400)
 HASH_RATE = 60.0
@@ -136,6 +145,7 @@ class Play(Scenario[Story]):
     def play(self) -> Story:
         """See `Scenario`."""
         group = self._group
+        self.bound_waits(self._waits, WAIT_SECONDS_MAX)
         self.run_faults()
         self.end_faults(group.names, self.cheats)
         group.settle()
@@ -174,6 +184,23 @@ class Play(Scenario[Story]):
         if victim != names[0]:  # If all had moved, none could find another.
             acts.append(partial(self.world.move, victim))
         return rng.choice(acts)
+
+    def _waits(self) -> Iterator[str]:
+        """Miners that do not search, and those that get no further on a chain with more work."""
+        world, group = self.world, self._group
+        for name in group.names:
+            miner = group.miner(name)
+            is_idle = miner.tree.tip and not miner.searches and in_touch(world, name)
+            # A cheat that poses as a published miner can cause a pause; see `gaps.py`.
+            if is_idle and not (self.cheats and name in dict(self.facts_of(MiningPaused))):
+                yield f"{name} does not search"
+            for other in group.names:
+                moved = world.network.has_moved(name) and world.network.has_moved(other)
+                is_behind = self._work(name) < self._work(other)
+                if is_behind and not moved and in_touch(world, name, other):
+                    chain = branch(group.miner(other).tree.tip)
+                    known = next((each for each in chain if each.block.id in miner.tree), None)
+                    yield f"{name} lacks the blocks of {other} after {known}"
 
     def _work(self, name: str) -> int:
         tip = self._group.miner(name).tree.tip

@@ -13,26 +13,44 @@ published miner that crashes has lost its chain. Then all faults end, and these 
 A published miner stands still for good if it has missed a block that none of ours has. Its owner
 must start it again, and so does this scenario.
 
-`watch.py` judges every moment after all have joined. It pauses from the first fault that
-ours cannot notice until all agree again: lost datagrams, a cut line, a fault of a published miner.
+**At every moment** after all have joined, `Mixed` judges what ours do to published miners. It
+pauses from the first fault that ours cannot notice until all agree again: lost datagrams, a cut
+line, a fault of a published miner.
+
+A published miner that is alone never stands still. So ours break a rule if
+
+* a block that they send leaves a published miner without a search for more than `STILL_SECONDS`;
+* a branch that they send replaces more than `REPLACED_MAX` blocks of published miners.
+
+These cases are excepted, since this wire has no way to ask a miner where it is:
+
+* Ours may find a block just when a published miner has found one of the same height, or when that
+  one was lost. Published miners stop each other in the same way.
+* Two of ours may find blocks at almost the same time, and the older block may arrive last.
+* One of ours may be killed or frozen in the milliseconds between old blocks and its new one.
+* If several of ours have all lost a block, they cannot tell the branch behind it from an attack. If
+  they have made most blocks, the longer branch wins.
+
+The pauses of our own miners have bounds too, also during faults (`_idle`).
 """
 
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from functools import partial
+from typing import NamedTuple
 
 from nonsuch.networks.gossip import facts
+from nonsuch.networks.gossip.gaps import PAUSE_SECONDS_MAX
 from nonsuch.networks.gossip.messages import Payload
 from nonsuch.networks.gossip.miner import Miner
 from nonsuch.networks.gossip.plan import PLAN
 from nonsuch.networks.gossip.scenarios.published import FIELDS, Published, PublishedBlock
-from nonsuch.networks.gossip.scenarios.watch import STILL_SECONDS, Made, Watch
 from nonsuch.networks.gossip.settings import GossipSettings
 from nonsuch.node import LOCAL, Core, Received
-from nonsuch.scenarios.base import BaseStory, Broken, S, Scenario, some_clock
-from nonsuch.scenarios.cores import Plain
+from nonsuch.scenarios.base import WATCH_SECONDS, BaseStory, Broken, S, Scenario, some_clock
+from nonsuch.scenarios.cores import Plain, in_touch
 from nonsuch.scenarios.shares import Share, is_likely
 from nonsuch.sim.conditions import LAN, Conditions
 from nonsuch.sim.datagrams import Datagrams
@@ -65,6 +83,28 @@ CONDITIONS: Mapping[str, Conditions] = {
     "lossy": Conditions(delay_seconds_min=0.0005, delay_seconds_mean=0.002, loss=0.01),
 }
 
+WAIT_SECONDS_MAX = 70.0
+"""Longest time in which one of ours does not search and no block is made: it listens for 5 s and
+waits for 60 s of silence, by a clock that may be 2 % slow."""
+
+IDLE_SECONDS_MAX = PAUSE_SECONDS_MAX + WAIT_SECONDS_MAX
+"""The same while others make blocks: the longest pause for a gap is added."""
+
+STILL_SECONDS = 0.5
+"""Time for old blocks that go before a new one, and for a block that is on its way."""
+
+REPLACED_MAX = 5
+"""Users of Bitcoin trust a block if it and its successors are six."""
+
+
+class Made(NamedTuple):
+    """A block, the miner that has made it, and when."""
+
+    parent: bytes
+    data: bytes
+    miner: str
+    seconds: float
+
 
 class Story(BaseStory, frozen=True):
     """The result of a successful run.
@@ -79,7 +119,11 @@ class Story(BaseStory, frozen=True):
 
 
 class Mixed(Scenario[S]):
-    """A network with up to `miners_max` miners of each kind, and a watch on the published ones."""
+    """A network with up to `miners_max` miners of each kind, which judges ours.
+
+    A scenario puts the ids of the blocks that it drops into `_lost`. It clears `_judges` during
+    faults that ours cannot notice.
+    """
 
     plan = PLAN
 
@@ -92,7 +136,14 @@ class Mixed(Scenario[S]):
         self._rates = {name: rng.choice(HASH_RATES) for name in self._all}
         self._field, self._temporary = rng.choice(FIELDS), rng.random() < 0.5
         self._first = rng.choice(self._all)
-        self._watch = Watch(self.world, self._ours)
+        self._blocks: dict[bytes, Made] = {}
+        self._lost: set[bytes] = set()
+        self._judges = True
+        self._stopped_at: dict[str, float] = {}
+        # A wait may begin just after one check, and end just before another.
+        self.bound_waits(self._stopped, STILL_SECONDS - 2 * WATCH_SECONDS)
+        self.bound_waits(lambda: self._idle(f" after block {len(self._blocks)}"), WAIT_SECONDS_MAX)
+        self.bound_waits(self._idle, IDLE_SECONDS_MAX)
 
     def _add(self, name: str) -> None:
         peers = [each for each in self._all if each != name]
@@ -115,9 +166,9 @@ class Mixed(Scenario[S]):
             TARGET,
             self.world.new_rng(),
             field=self._field,
-            begins=name == self._first and not self._watch.blocks,
+            begins=name == self._first and not self._blocks,
             hear=partial(self._note, name),
-            taken=partial(self._watch.taken, name),
+            taken=partial(self._taken, name),
         )
 
     def _note(self, name: str, block: PublishedBlock) -> None:
@@ -130,7 +181,7 @@ class Mixed(Scenario[S]):
             self._made(block, Made(parent, told.fact.data.encode(), told.node, told.seconds))
 
     def _made(self, block: bytes, made: Made) -> None:
-        self._watch.blocks[block] = made
+        self._blocks[block] = made
 
     def _tip(self, name: str) -> bytes:
         core = self.world.core(name)
@@ -146,6 +197,65 @@ class Mixed(Scenario[S]):
     def progress(self) -> dict[str, str]:
         """See `Scenario`."""
         return {name: self._tip(name).hex()[:12] for name in self._all}
+
+    # Checks at every moment.
+
+    def _branch(self, tip: bytes) -> list[bytes]:
+        """The ids of all blocks that lead to this one, the first one first."""
+        ids = []
+        while tip in self._blocks:
+            ids.append(tip)
+            tip = self._blocks[tip].parent
+        return ids[::-1]
+
+    def _taken(
+        self, name: str, sender: str, read: PublishedBlock, before: bytes, stopped: bool
+    ) -> None:
+        """A published miner has read a block. Its tip was `before`; its search has `stopped`."""
+        miner, now = self.world.core_of(name, Published), self.world.seconds
+        block = read.hash()
+        # Our miner's report of its block may still wait for the disk.
+        self._blocks.setdefault(block, Made(read.previous, read.data, sender, now))
+        if miner.searches:
+            self._stopped_at.pop(name, None)
+        if not self._judges or sender not in self._ours:
+            return
+        if self._is_tie(block, miner.tip):
+            self._stopped_at.pop(name, None)
+        elif stopped:
+            self._stopped_at[name] = now
+        if read.previous != before:
+            self._check_replaced(name, before, miner.tip)
+
+    def _senders(self, since: float) -> set[str]:
+        """Those of ours that may still have been sending a block at this time, or later."""
+        recent = (made for made in self._blocks.values() if made.seconds > since - STILL_SECONDS)
+        return {made.miner for made in recent if made.miner in self._ours}
+
+    def _is_tie(self, block: bytes, tip: bytes) -> bool:
+        """Whether both are equally high, and the block was made before the tip could be known."""
+        is_unknown = tip in self._lost or (
+            self.world.seconds < self._blocks[tip].seconds + STILL_SECONDS
+        )
+        return block != tip and is_unknown and len(self._branch(block)) == len(self._branch(tip))
+
+    def _stopped(self) -> Iterator[str]:
+        for name, since in self._stopped_at.items():
+            if self._judges and len(self._senders(since)) < 2:
+                yield f"{name} stands still since {since:.3f} s, stopped by a block from ours"
+
+    def _idle(self, when: str = "") -> Iterator[str]:
+        """Those of ours that have a chain, but do not search."""
+        for name in self._ours:
+            miner = self.world.core_of(name, Miner)
+            if not miner.searches and miner.tree.tip and in_touch(self.world, name):
+                yield f"{name} does not search{when}"
+
+    def _check_replaced(self, name: str, before: bytes, tip: bytes) -> None:
+        left = {*self._branch(before)} - {*self._branch(tip)} if tip != before else set()
+        replaced = sum(self._blocks[each].miner not in self._ours for each in left)
+        if replaced > REPLACED_MAX and not (self._lost and len(self._ours) > 1):
+            raise Broken(f"ours have replaced {replaced} blocks of published miners at {name}")
 
 
 class Play(Mixed[Story]):
@@ -163,7 +273,7 @@ class Play(Mixed[Story]):
     def play(self) -> Story:
         """See `Scenario`."""
         world, others = self.world, [name for name in self._all if name != self._first]
-        self._watch.judges = False
+        self._judges = False
         for name in self._all:
             self._add(name)
         for name in others:
@@ -175,14 +285,14 @@ class Play(Mixed[Story]):
         self.wait_until(
             lambda: all(map(self._tip, self._all)), FOUND_SECONDS, "a miner has no chain"
         )
-        self._watch.judges = self._agree() and not world.network.conditions.loss
+        self._judges = self._agree() and not world.network.conditions.loss
         self._submit()
         self.run_faults()
         self.end_faults(self._all)
         world.network.conditions = LAN
         self._settle()
         world.run(world.seconds + STILL_SECONDS)  # Answers to an old tip may still be on their way.
-        self._watch.judges = True
+        self._judges = True
         shares = self._compare()
         # A slow miner needs some time for its last payloads.
         self.wait_until(self._has_mined, FOUND_SECONDS, "payloads still wait")
@@ -203,7 +313,7 @@ class Play(Mixed[Story]):
         return partial(self._cause, act, victim, judged=act is not cut and victim in self._ours)
 
     def _cause(self, fault: Callable[[], object], victim: str, *, judged: bool) -> None:
-        self._watch.judges &= judged and victim not in self._watch.senders(self.world.seconds)
+        self._judges &= judged and victim not in self._senders(self.world.seconds)
         fault()
 
     def _settle(self) -> None:
@@ -219,23 +329,19 @@ class Play(Mixed[Story]):
 
     def _compare(self) -> dict[str, int]:
         """Compare each miner's share of the next blocks with its share of the speed."""
-        since = len(self._chain())
+        since = len(self._branch(self._tip(self._steady)))
         self._submit()
         speed = sum(self._rates.values())
         seconds = FAIR_BLOCKS * TARGET.work / speed
         self.world.run(self.world.seconds + seconds)
         self.wait_until(self._agree, FOUND_SECONDS, "the miners part without any fault")
-        blocks = self._chain()[since:]
-        made = Counter(self._watch.blocks[block].miner for block in blocks)
+        blocks = self._branch(self._tip(self._steady))[since:]
+        made = Counter(self._blocks[block].miner for block in blocks)
         for name in self._all:
             chances = (self._rates[name] / speed,) * len(blocks)
             if not is_likely(Share(name, made[name], chances)):
                 raise Broken(f"{name} has {made[name]} of {len(blocks)} blocks: {self._rates}")
         return dict(made)
-
-    def _chain(self) -> list[bytes]:
-        """The ids of all blocks that lead to the tip, the first one first."""
-        return [*self._watch.branch(self._tip(self._steady))][::-1]
 
     def _submit(self) -> None:
         for _ in range(PAYLOADS):
@@ -248,7 +354,7 @@ class Play(Mixed[Story]):
         return self._agree() and not self.world.core_of(self._steady, Miner).statistics().payloads
 
     def _check_payloads(self) -> None:
-        found = Counter(self._watch.blocks[block].data for block in self._chain())
+        found = Counter(self._blocks[block].data for block in self._branch(self._tip(self._steady)))
         unsure = [name for name, _ in self.facts_of(facts.BeginningMissing)].count(self._steady)
         most = 1 + unsure
         wrong = {data: found[data] for data in self._payloads if not 1 <= found[data] <= most}

@@ -9,7 +9,8 @@ keep coming for a while, and these must hold:
 * no block of ours repeats a transaction;
 * the miners of one of the peers share its next blocks as their speeds say.
 
-All connections carry the bytes of the dialect.
+During the whole run, the chains of ours must grow if they can (`_waits`). All connections carry the
+bytes of the dialect.
 
 Proofs do not depend on blocks, and repeat in a cycle. All miners search for the same number n, from
 0 or 1 up, and n is below 400. So a faster processor saves less than a second, and no miner is ahead
@@ -26,10 +27,11 @@ from __future__ import annotations
 
 import math
 from collections import Counter
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from functools import partial
 
 from nonsuch.networks.peer import facts
+from nonsuch.networks.peer.block import BLOCK_TRANSACTIONS
 from nonsuch.networks.peer.dialects.messages import Block
 from nonsuch.networks.peer.dialects.peer import DialectPeer
 from nonsuch.networks.peer.dialects.pickle import PICKLE, PickleClientWire, PickleServerWire
@@ -46,7 +48,7 @@ from nonsuch.networks.peer.scenarios.published import (
 from nonsuch.networks.peer.settings import PeerSettings
 from nonsuch.node import LOCAL, Core, Received, Wire
 from nonsuch.scenarios.base import BaseStory, Broken, Scenario
-from nonsuch.scenarios.cores import Plain
+from nonsuch.scenarios.cores import Plain, in_touch
 from nonsuch.scenarios.plans import ORIGIN_SECONDS
 from nonsuch.scenarios.shares import Share, is_likely
 from nonsuch.sim.connection import Wires
@@ -58,6 +60,10 @@ WRONG_SECONDS = (0.0, 0.0, -3 * 3600.0, 3 * 3600.0)
 HASH_RATE = 400.0
 JOINED_SECONDS = 30.0
 """The latest time at which one of our peers starts."""
+
+WAIT_SECONDS_MAX = 40.0
+"""Longest wait without a fault: a call fails after 10 s, the next follows within 5 s, a neighbour's
+chain is read within three heartbeats of 5 s, and a hostile line may be blocked for 10 s."""
 
 RACES = 20
 """Blocks for which the miners of one peer race at the end."""
@@ -113,6 +119,7 @@ class Play(Scenario[Story]):
     def play(self) -> Story:
         """See `Scenario`."""
         world = self.world
+        self.bound_waits(self._waits, WAIT_SECONDS_MAX)
         self.run_faults()
         self.end_faults((*self._theirs, *self._ours, *self._clients, *self._miners))
         self._due = set(self._accepted())
@@ -324,6 +331,18 @@ class Play(Scenario[Story]):
         return min((at for at, found in rewards if at > begun and found == proof), default=math.inf)
 
     # Checks.
+
+    def _waits(self) -> Iterator[str]:
+        """Those of ours whose chain could grow: by a block of their own, or from a neighbour."""
+        for name in self._ours:
+            peer = self.world.core_of(name, DialectPeer)
+            stays = f"{name} stays at height {peer.chain.height}"
+            if in_touch(self.world, name) and len(peer.waiting) >= BLOCK_TRANSACTIONS:
+                yield f"{stays}, although transactions wait"
+            for other in peer.links:
+                is_longer = len(self._contents(other)) > len(peer.chain.blocks)
+                if is_longer and in_touch(self.world, name, other):
+                    yield f"{stays}, behind {other}"
 
     def _chain(self) -> tuple[Block, ...]:
         return tuple(self.world.core_of(self._ours[0], DialectPeer).chain.blocks)

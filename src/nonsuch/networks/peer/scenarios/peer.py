@@ -8,13 +8,16 @@ faults end, and these must hold:
 * each transaction that a client was told is `Accepted` is in the chain or waits, exactly once;
 * no honest peer was treated as a liar, and no correct ID was called wrong;
 * every core's own `check_invariants` held after every event.
+
+During the whole run, clients must get answers, and peers must mine and catch up (`_waits`).
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from functools import partial
 
+from nonsuch.chain.tree import branch
 from nonsuch.networks.peer import facts, messages
 from nonsuch.networks.peer.block import MICROSECONDS, Transaction
 from nonsuch.networks.peer.client import Client
@@ -25,6 +28,7 @@ from nonsuch.networks.peer.scenarios.cheats import CHEATS, Cheat
 from nonsuch.networks.peer.settings import PeerSettings
 from nonsuch.node import LOCAL, Clock, Core, Received
 from nonsuch.scenarios.base import BaseStory, Broken, Scenario, some_clock
+from nonsuch.scenarios.cores import in_touch
 from nonsuch.scenarios.plans import ORIGIN_SECONDS
 from nonsuch.work.target import Target
 
@@ -33,6 +37,10 @@ HEARTBEATS_SECONDS = 11.0
 
 MENDED_SECONDS = 300.0
 """After the faults, longest time until all peers agree. A block takes some seconds."""
+
+WAIT_SECONDS_MAX = 40.0
+"""Longest wait without a fault: a call fails after 10 s, the next follows within 5 s, a heartbeat
+within 5 s, and each of two liars can hold up a download for 10 s."""
 
 TARGET = Target.from_work(2500)
 HASH_RATE = 400.0
@@ -70,12 +78,13 @@ class Play(Scenario[Story]):
         rng = self.rng
         self.cheats = tuple(rng.sample(CHEATS, rng.choice([0, 0, 1, 1, 2])))
         self._honest = self.member_names(rng.randint(2, 5))
-        self._clients: dict[str, Transaction] = {}
+        self._clients: dict[str, tuple[str, Transaction]] = {}
         self._add_nodes()
 
     def play(self) -> Story:
         """See `Scenario`."""
         world = self.world
+        self.bound_waits(self._waits, WAIT_SECONDS_MAX)
         self.run_faults()
         self.end_faults((*self._honest, *self.cheats))
         for name in self._honest:
@@ -133,8 +142,8 @@ class Play(Scenario[Story]):
         sender = "".join(rng.choices("abcXYZ", k=4)) + "".join(rng.choices(DIGITS, k=4))
         timestamp = int((ORIGIN_SECONDS + self.world.seconds) * MICROSECONDS)
         request = messages.SubmitTransaction(sender, f"{name} says hello", timestamp)
-        self._clients[name] = Transaction(sender, request.content, timestamp)
         whom = rng.choice(self._honest)
+        self._clients[name] = whom, Transaction(sender, request.content, timestamp)
         client = partial(Client, request, patient=True)
         self.world.add(name, lambda: client(self.world.new_rng()), dials=whom)
 
@@ -170,6 +179,23 @@ class Play(Scenario[Story]):
 
     # Checks.
 
+    def _waits(self) -> Iterator[str]:
+        """Clients without an answer, peers that do not mine, and peers behind a neighbour."""
+        for name, (whom, _) in self._clients.items():
+            if self._verdict(name) is None and in_touch(self.world, name, whom):
+                yield f"{name} has no answer"
+        peers = {name: self.world.core_of(name, Peer) for name in self._honest}
+        for name, peer in peers.items():
+            ours, is_idle = peer.ledger, not peer.standing().mining
+            if is_idle and ours.template(peer.unix) and in_touch(self.world, name):
+                yield f"{name} does not mine"
+            for other in sorted(peer.links.keys() & peers):
+                theirs = peers[other].ledger
+                is_due = in_touch(self.world, name, other) and not theirs.is_ahead_of(peer.unix)
+                if is_due and ours.is_better(theirs.tip.chainwork, theirs.tip.block.id):
+                    known = next(each for each in branch(theirs.tip) if each.block.id in ours.tree)
+                    yield f"{name} lacks the blocks of {other} after {known}"
+
     def _ledger(self, name: str) -> Ledger:
         return self.world.core_of(name, Peer).ledger
 
@@ -199,7 +225,7 @@ class Play(Scenario[Story]):
     def _judge(self) -> int:
         ledger = self._ledger(self._honest[0])
         accepted = 0
-        for name, transaction in self._clients.items():
+        for name, (_, transaction) in self._clients.items():
             verdict = self._verdict(name)
             assert verdict is not None
             accepted += verdict.accepted

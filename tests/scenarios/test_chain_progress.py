@@ -1,0 +1,60 @@
+"""The scenarios of networks with chains notice a core that stands still, while it does."""
+
+from __future__ import annotations
+
+import pytest
+
+from nonsuch.cli.commands.simulate import scenario
+from nonsuch.networks.bitcoin.pool.pool import Pool
+from nonsuch.networks.bitcoin.scenarios.node import Follower
+from nonsuch.networks.contest.contest import Contest
+from nonsuch.networks.gossip.gaps import Gaps
+from nonsuch.networks.gossip.published import MixedRelay
+from nonsuch.networks.gossip.relay import Relay
+from nonsuch.networks.peer.dialects.peer import DialectPeer
+from nonsuch.networks.peer.mining import Mining
+from nonsuch.networks.peer.peer import Peer
+from nonsuch.networks.peer.sync import Sync
+from nonsuch.scenarios.base import Broken
+
+
+def nothing(*_):
+    return None
+
+
+def always(*_):
+    return True
+
+
+def old_block(relay, entry, offer=MixedRelay._offer):
+    offer(relay, entry.parent if entry.height > 20 else entry)
+
+
+def first_template(pool, template, take=Pool._on_template):
+    take(pool, vars(pool).setdefault("first", template))
+
+
+@pytest.mark.parametrize(
+    ("network", "seed", "owner", "method", "fault", "wait"),
+    [
+        ("gossip", 0, Gaps, "_is_listening", lambda gaps: gaps._tree.height > 2, "does not search"),
+        ("gossip", 3, Relay, "_next_batch", lambda *_: [], "lacks the blocks"),
+        ("gossip-published", 0, MixedRelay, "_offer", old_block, "stopped by a block from ours"),
+        ("gossip-published", 15, Gaps, "_gives_way", always, "does not search after block"),
+        ("gossip-gaps", 3, Gaps, "_withholds", nothing, "stopped by a block from ours"),
+        ("gossip-gaps", 5, Gaps, "_gives_way", always, "does not search\n"),
+        ("peer", 0, Peer, "_from_client", nothing, "has no answer"),
+        ("peer", 0, Mining, "update", nothing, "does not mine"),
+        ("peer", 0, Sync, "_choose", nothing, "lacks the blocks"),
+        ("peer-published", 0, DialectPeer, "_make", nothing, "transactions wait"),
+        ("peer-published", 0, DialectPeer, "_adopt", nothing, "behind"),
+        ("bitcoin", 1, Pool, "_on_template", nothing, "has no job"),
+        ("bitcoin", 0, Pool, "_on_template", first_template, "stays on"),
+        ("bitcoin", 0, Follower, "_submit", nothing, "the node lacks"),
+        ("contest", 0, Contest, "_answer", nothing, "does not search"),
+    ],
+)
+def test_a_stalled_core_breaks_a_bound(monkeypatch, network, seed, owner, method, fault, wait):
+    monkeypatch.setattr(owner, method, fault)
+    with pytest.raises(Broken, match=f"^no progress .*{wait}"):
+        scenario(network)(seed).run()
