@@ -11,10 +11,10 @@ from nonsuch.networks.peer.block import Block
 from nonsuch.networks.peer.peer import Peer
 from nonsuch.networks.peer.records import BlockKept, decode_record, encode_record
 from nonsuch.networks.peer.settings import PeerSettings
-from nonsuch.node import Send
+from nonsuch.node import LOCAL, Clock, Received, Send
 from nonsuch.work.target import Target
 from tests.networks.peer.blocks import make_blocks
-from tests.networks.peer.pair import Net
+from tests.networks.peer.pair import UNIX, Net
 
 TARGET = Target.from_work(2)
 
@@ -277,3 +277,21 @@ def test_blocks_that_were_not_requested_are_errors() -> None:
     net.settle()
     assert height(one) == 0
     assert one.statistics(net.now).errors == 2
+
+
+def test_a_wrong_clock_does_not_put_an_honest_peer_behind_a_liar() -> None:
+    """As in seed 607 of the scenario. The honest peer's blocks were too new for a minute."""
+    net = Net()
+    net.edit = silent_about(messages.Headers)
+    net.add("honest", settings(), *kept(make_blocks(GENESIS, 1, timestamp=int(UNIX))))
+    net.add("liar", settings("new"), *kept(make_blocks(GENESIS, 2)))
+    new = net.add("new", settings("honest", "liar"))
+    net.happens("new", Received(LOCAL, Clock(UNIX - 3 * 3600)))
+    net.connect("new", "honest")
+    net.waits(61)
+    assert height(new) == 0
+    net.connect("liar", "new")
+    net.connect("new", "liar")
+    net.happens("new", Received(LOCAL, Clock(UNIX + net.now)))
+    net.waits(settings().sync_seconds + 1)
+    assert height(new) == 1

@@ -84,7 +84,7 @@ class Session(core.Session, eq=False, kw_only=True):
     clock: float | None = None
     is_compared: bool = False
     claim: Claim | None = None
-    stalls: int = 0
+    stalls: float = 0.0
     asks_at: float = -math.inf
     blocks: Budget = _budget(BLOCKS_RATE, BLOCKS_BURST)
     transactions: Budget = _budget(TRANSACTIONS_RATE, TRANSACTIONS_BURST)

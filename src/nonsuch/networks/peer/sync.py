@@ -142,7 +142,7 @@ class Sync:
             return
         ahead = [each for each in self._peer.peers() if self._is_ahead(each)]
         if ahead:
-            session = min(ahead, key=lambda each: (each.stalls, each.link is None))
+            session = min(ahead, key=lambda each: (int(each.stalls), each.link is None))
             self._download = _Download(session, self._peer.now)
             self._ask_headers(self._download)
 
@@ -274,7 +274,10 @@ class Sync:
         self._end()
         session = download.session
         session.claim = None
-        session.stalls += 1
+        # A block may be refused only because a clock is wrong. So it counts by the time that it has
+        # cost: otherwise, liars would be asked before honest peers when that clock is set.
+        wasted = (self._peer.now - download.began) / self._peer.settings.sync_seconds
+        session.stalls += min(wasted, 1.0) if lapse is None else 1.0
         if lapse is not None:
             self._peer.charge(session, lapse.cost, str(lapse))
         self._choose()
