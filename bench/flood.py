@@ -35,7 +35,7 @@ from nonsuch.networks.bitcoin.stratum import MinerWire
 from nonsuch.networks.coordinator.header import HEADER_BYTES, Header
 from nonsuch.networks.coordinator.wire import HeaderWire
 from nonsuch.networks.peer import messages
-from nonsuch.networks.peer.dialects import journal as dialect_records
+from nonsuch.networks.peer.dialects import ledger as dialect_records
 from nonsuch.networks.peer.dialects import messages as dialect
 from nonsuch.networks.peer.dialects.pickle import PickleClientWire
 from nonsuch.networks.peer.dialects.text import TextClientWire

@@ -15,7 +15,7 @@ from nonsuch.networks.coordinator.header import Header
 from nonsuch.networks.gossip import messages as gossip
 from nonsuch.networks.peer import records as peer
 from nonsuch.networks.peer.block import Transaction
-from nonsuch.networks.peer.dialects import journal as dialect_records
+from nonsuch.networks.peer.dialects import ledger as dialect_records
 from nonsuch.networks.pool import records
 from nonsuch.networks.pool.records import Life, decode_record, encode_record
 from nonsuch.networks.race import records as race

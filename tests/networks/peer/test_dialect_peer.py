@@ -19,7 +19,7 @@ from nonsuch.errors import LocalError
 from nonsuch.networks.peer import facts
 from nonsuch.networks.peer.block import BLOCK_TRANSACTIONS
 from nonsuch.networks.peer.cli.peer import _Speech
-from nonsuch.networks.peer.dialects import journal as records
+from nonsuch.networks.peer.dialects import ledger as records
 from nonsuch.networks.peer.dialects.messages import (
     ANSWER_BYTES_MAX,
     BLOCKS_MAX,

@@ -20,7 +20,7 @@ first reading, skip the lines with `_gaps`.
 from __future__ import annotations
 
 import math
-from typing import NamedTuple, TypeAlias
+from typing import TypeAlias
 
 import msgspec
 
@@ -91,9 +91,10 @@ class Miner(BaseCore):
         self._relay = relay = MixedRelay(self, self.tree, settings)
         self._links = Links(self, relay, calls=settings.calls)
         self._gaps = Gaps(self, self.tree, relay, settings, mine=self._mine, follow=self._follow)
-        self._payloads: Mempool[int, _Waiting] = Mempool(PAYLOADS_MAX, PAYLOAD_BYTES_MAX)
+        # Payloads have numbers from 1, since two may be equal. `_own` has that of each own block.
+        self._payloads: Mempool[int, tuple[int, bytes]] = Mempool(PAYLOADS_MAX, PAYLOAD_BYTES_MAX)
         self._payload_number = 0
-        self._own: Recent[bytes, _Waiting | None] = Recent(OWN_BLOCKS_MAX)
+        self._own: Recent[bytes, int] = Recent(OWN_BLOCKS_MAX)
         self._counted = 0
         self._task = 0
         self._template: _Template | None = None
@@ -134,8 +135,8 @@ class Miner(BaseCore):
     def _publish(self, block: Block, template: _Template) -> None:
         """Add an own block to the tree, send and store it, and mine the next."""
         self._own[block.id] = template.payload
-        if template.payload is not None:
-            self._payloads.confirm([template.payload.number])
+        if template.payload:
+            self._payloads.confirm([template.payload])
         else:
             self._counted += 1
         self.counts["mined"] += 1
@@ -251,8 +252,8 @@ class Miner(BaseCore):
         if parent == ROOT:
             return _Template(settings.genesis_data, ROOT) if settings.genesis else None
         if self._payloads:
-            [payload] = self._payloads.first(1)
-            return _Template(payload.data, parent, payload)
+            [(number, data)] = self._payloads.first(1)
+            return _Template(data, parent, number)
         if not settings.counts:
             return None
         # All numbers have the same width, so that the search kernel can be reused.
@@ -265,24 +266,23 @@ class Miner(BaseCore):
             self.emit(facts.PayloadRefused(reason))
             return
         self._payload_number += 1
-        waiting = _Waiting(self._payload_number, data)
         try:
-            self._payloads.add(waiting.number, waiting, len(data))
+            self._payloads.add(self._payload_number, (self._payload_number, data), len(data))
         except TransactionRefused as error:
             self.emit(facts.PayloadRefused(str(error)))
             return
         template = self._template
-        if template is None or (template.payload is None and template.parent != ROOT):
+        if template is None or (not template.payload and template.parent != ROOT):
             self._mine()  # Otherwise the payload waits for its turn.
 
     def _exchange_payloads(self, change: Reorged[Block]) -> None:
         """Return payloads of blocks that left the chain to the queue; remove those that joined."""
         disconnected = [*self._gaps.replaced(change, self.is_own)]
         # Disconnected blocks come tip first, but payloads must return in their original order.
-        left = [self._own.get(block.id) for block in reversed(disconnected)]
-        joined = [self._own.get(block.id) for block in change.connected]
-        self._payloads.restore((each.number, each, len(each.data)) for each in left if each)
-        self._payloads.confirm(each.number for each in joined if each)
+        left = [(self._own.get(block.id, 0), block.data) for block in reversed(disconnected)]
+        joined = [self._own.get(block.id, 0) for block in change.connected]
+        self._payloads.restore((key, (key, data), len(data)) for key, data in left if key)
+        self._payloads.confirm(filter(None, joined))
 
     def _stop_search(self) -> None:
         if self._template is not None:
@@ -396,7 +396,7 @@ class Miner(BaseCore):
         """The current statistics. This is cheap."""
         tip = self.tree.tip
         return GossipStatistics(
-            height=-1 if tip is None else tip.height,
+            height=self.tree.height,
             tip="" if tip is None else tip.block.id.hex(),
             blocks=len(self.tree),
             orphans=len(self.tree.orphans),
@@ -425,19 +425,12 @@ class Miner(BaseCore):
         assert self._settings.mines or template is None
 
 
-class _Waiting(NamedTuple):
-    """A payload and its number, which gives the order."""
-
-    number: int
-    data: bytes
-
-
 class _Template(msgspec.Struct, frozen=True):
-    """The block being mined: data, parent, and the payload that the data came from."""
+    """The block being mined: data, parent, and the number of its payload, or 0."""
 
     data: bytes
     parent: bytes
-    payload: _Waiting | None = None
+    payload: int = 0
 
 
 _OWN = Peer(node.LOCAL, "itself")

@@ -28,5 +28,5 @@ NETWORK = Network(
     roles={"peer": ".check.steps:Peer"},
     view="web/page",
     picture=".web.picture:PeerPart",
-    records={"peer of a dialect": ".dialects.journal", "peer": ".records"},
+    records={"peer of a dialect": ".dialects.ledger", "peer": ".records"},
 )

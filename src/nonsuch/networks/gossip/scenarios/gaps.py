@@ -86,11 +86,9 @@ class Play(Mixed[Story]):
 
     def _await_blocks(self, names: list[str], count: int) -> None:
         """Wait until these miners have made more blocks, and all have the same tip."""
-        blocks = self._blocks
         for _ in range(count):
-            self.wait_until(
-                partial(self._has_made, names, len(blocks)), SLOWEST_SECONDS, "no new block"
-            )
+            has_made = partial(self._has_made, names, len(self._blocks))
+            self.wait_until(has_made, SLOWEST_SECONDS, "no new block")
         # Before ours adopt a branch, they wait for 12 times the time between their peers' blocks.
         self.wait_until(self._agree, SLOWEST_SECONDS, "the miners have different tips")
 

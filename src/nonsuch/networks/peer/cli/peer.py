@@ -45,7 +45,7 @@ from nonsuch.networks.peer.cli.requests import (
     read_status,
 )
 from nonsuch.networks.peer.client import Answer, Client, Request
-from nonsuch.networks.peer.dialects import journal as dialect_records
+from nonsuch.networks.peer.dialects import ledger as dialect_records
 from nonsuch.networks.peer.dialects import messages as dialects
 from nonsuch.networks.peer.dialects.messages import ANSWER_BYTES_MAX
 from nonsuch.networks.peer.dialects.peer import DialectPeer

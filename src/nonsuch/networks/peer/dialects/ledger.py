@@ -2,22 +2,62 @@
 
 A transaction that was accepted is always in one of them. It waits again if its block leaves the
 chain, and so does one that only a neighbour's worse chain has.
+
+A block that replaces another in the chain also replaces it on disk. The chain never gets shorter,
+so no old block stays.
 """
 
 from __future__ import annotations
 
+import hashlib
 from collections.abc import Iterable, Iterator
+
+import msgspec
 
 from nonsuch.chain.mempool import Mempool, TransactionRefused
 from nonsuch.chain.validation import InvalidBlock
 from nonsuch.errors import LocalError
 from nonsuch.networks.peer import facts
 from nonsuch.networks.peer.block import BLOCK_TRANSACTIONS
-from nonsuch.networks.peer.dialects import journal as records
-from nonsuch.networks.peer.dialects.messages import POOL_MAX, Block, Entry
+from nonsuch.networks.peer.dialects.messages import POOL_MAX, Block, Entry, Number
 from nonsuch.networks.peer.links import BasePeer
 from nonsuch.networks.peer.original import GENESIS_INDEX, is_transaction
 from nonsuch.networks.peer.original_chain import WAITING_BYTES_MAX, OriginalChain
+from nonsuch.protocols.frames import record_codec
+
+PROOF_SUBJECT = "proof"
+
+
+class ChainBlock(msgspec.Struct, frozen=True, array_like=True, tag=0):
+    """The block with this index."""
+
+    block: Block
+
+
+class WaitingEntry(msgspec.Struct, frozen=True, array_like=True, tag=1):
+    """An accepted transaction that waits for a block."""
+
+    entry: Entry
+
+
+class NextProof(msgspec.Struct, frozen=True, array_like=True, tag=2):
+    """A client's proof for the block after one with the proof `last`. It waits for transactions."""
+
+    last: Number
+    proof: Number
+
+
+def block_subject(index: int) -> str:
+    """The subject of the block with this index."""
+    return f"block:{index}"
+
+
+def entry_subject(text: str) -> str:
+    """The subject of a transaction."""
+    return f"tx:{hashlib.sha256(text.encode()).hexdigest()}"
+
+
+encode_record, decode_record = record_codec(ChainBlock | WaitingEntry | NextProof)
 
 
 class DialectLedger:
@@ -42,8 +82,8 @@ class DialectLedger:
         """Read the records, or begin a new chain. Raises `LocalError` for an invalid chain."""
         self.chain = OriginalChain(self._dialect, timestamp)
         kept = tuple(kept)
-        self._restore_chain([each.block for each in kept if isinstance(each, records.ChainBlock)])
-        self._wait_again(each.entry for each in kept if isinstance(each, records.WaitingEntry))
+        self._restore_chain([each.block for each in kept if isinstance(each, ChainBlock)])
+        self._wait_again(each.entry for each in kept if isinstance(each, WaitingEntry))
 
     def _restore_chain(self, blocks: list[Block]) -> None:
         """Journals of early releases have no genesis."""
@@ -97,7 +137,7 @@ class DialectLedger:
         return waiting
 
     def _keep_entry(self, entry: Entry) -> None:
-        self._peer.replace(records.entry_subject(entry[0]), records.WaitingEntry(entry))
+        self._peer.replace(entry_subject(entry[0]), WaitingEntry(entry))
 
     # Blocks.
 
@@ -125,10 +165,10 @@ class DialectLedger:
     def keep_blocks(self, blocks: Iterable[Block]) -> None:
         """Write blocks of the chain to disk, and delete their transactions from the pool."""
         for block in blocks:
-            self._peer.replace(records.block_subject(block.index), records.ChainBlock(block))
+            self._peer.replace(block_subject(block.index), ChainBlock(block))
             for text in block.transactions:
                 if text in self.waiting:
-                    self._peer.replace(records.entry_subject(text), None)
+                    self._peer.replace(entry_subject(text), None)
             self.waiting.confirm(block.transactions)
 
     def check(self) -> None:

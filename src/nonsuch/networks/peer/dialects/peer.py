@@ -38,7 +38,6 @@ from nonsuch.errors import LocalError, RemoteProtocolError
 from nonsuch.networks.peer import facts
 from nonsuch.networks.peer.block import BLOCK_TRANSACTIONS
 from nonsuch.networks.peer.commands import TOO_FAST, is_near
-from nonsuch.networks.peer.dialects import journal as records
 from nonsuch.networks.peer.dialects import messages
 from nonsuch.networks.peer.dialects.dates import Dates
 from nonsuch.networks.peer.dialects.ledger import DialectLedger
@@ -113,9 +112,7 @@ class DialectPeer(BasePeer):
         kept = event.records
         self._ledger.restore(kept, self._dates.written())
         self._published.tell(text for text, _ in self.waiting)
-        for proof in kept:
-            if isinstance(proof, records.NextProof):
-                self._proofs.restore(proof)
+        self._proofs.restore(kept)
         if kept:
             tip, blocks_count = self.chain.tip, len(self.chain.blocks)
             height, waiting = self.chain.height, len(self.waiting)
@@ -333,7 +330,9 @@ class DialectPeer(BasePeer):
                 pass
             case _:
                 raise RemoteProtocolError(f"{type(message).__name__} was not asked for")
-        if request is None and (session.nonsuch or self._hands_over()):
+        # Published neighbours are sent transactions only if this peer cannot make blocks.
+        hands_over = self._dialect == TEXT and not self._makes_blocks()
+        if request is None and (session.nonsuch or hands_over):
             request = self._published.next_for(session, self.waiting)
         if request is None:
             session.asked = False
@@ -344,10 +343,6 @@ class DialectPeer(BasePeer):
         """Whether this peer can make blocks. A miner program needs some time to find it."""
         awaits = self.now < self.began + MINER_HEARTBEATS * self.settings.heartbeat_seconds
         return self.settings.mines or self._proofs.has_miner or awaits
-
-    def _hands_over(self) -> bool:
-        """Whether published neighbours are sent transactions, because only they make blocks."""
-        return self._dialect == TEXT and not self._makes_blocks()
 
     def _on_pool(self, session: Session, pool: Iterable[messages.Entry]) -> None:
         for entry in pool:

@@ -14,7 +14,7 @@ from collections.abc import Sequence
 
 from nonsuch.chain.budget import Reports
 from nonsuch.networks.peer import facts
-from nonsuch.networks.peer.dialects import journal as records
+from nonsuch.networks.peer.dialects.ledger import PROOF_SUBJECT, NextProof
 from nonsuch.networks.peer.dialects.messages import Block
 from nonsuch.networks.peer.dialects.mistakes import explained
 from nonsuch.networks.peer.links import BasePeer, Session
@@ -35,7 +35,7 @@ class Proofs:
 
     def __init__(self, peer: BasePeer) -> None:
         self._peer = peer
-        self._kept: records.NextProof | None = None
+        self._kept: NextProof | None = None
         self.has_miner = False
         self._searched: int | None = None
         self._task = 0
@@ -48,9 +48,9 @@ class Proofs:
 
     # Proofs of clients.
 
-    def restore(self, kept: records.NextProof) -> None:
+    def restore(self, records: Sequence[object]) -> None:
         """Take the kept proof from disk."""
-        self._kept = kept
+        self._kept = next((each for each in records if isinstance(each, NextProof)), None)
 
     def accepts(self, last: int, proof: int) -> bool:
         """Whether a proof is valid, and the first one for the next block."""
@@ -64,7 +64,7 @@ class Proofs:
         Only a proof that could be reported is examined, so clients cannot cause many hashes.
         """
         pair = blocks[-1].proof, proof
-        is_kept = self._kept == records.NextProof(*pair)
+        is_kept = self._kept == NextProof(*pair)
         if is_kept or any(block.proof == proof for block in blocks[-LATE_BLOCKS:]):
             return
         if self._reports.is_news(self._peer.now, pair):
@@ -74,14 +74,14 @@ class Proofs:
 
     def keep(self, last: int, proof: int) -> None:
         """Keep a proof until there are transactions for its block."""
-        self._kept = records.NextProof(last, proof)
-        self._peer.replace(records.PROOF_SUBJECT, self._kept)
+        self._kept = NextProof(last, proof)
+        self._peer.replace(PROOF_SUBJECT, self._kept)
 
     def kept(self, last: int) -> int | None:
         """The kept proof for the next block. Forgets one that another block has made useless."""
         if self._kept is not None and self._kept.last != last:
             self._kept = None
-            self._peer.replace(records.PROOF_SUBJECT, None)
+            self._peer.replace(PROOF_SUBJECT, None)
         return None if self._kept is None else self._kept.proof
 
     # Our own search.

@@ -32,7 +32,6 @@ from functools import partial
 
 from nonsuch.networks.peer import facts
 from nonsuch.networks.peer.block import BLOCK_TRANSACTIONS
-from nonsuch.networks.peer.dialects.messages import Block
 from nonsuch.networks.peer.dialects.peer import DialectPeer
 from nonsuch.networks.peer.dialects.pickle import PICKLE, PickleClientWire, PickleServerWire
 from nonsuch.networks.peer.dialects.text import TEXT, TextClientWire, TextServerWire
@@ -135,7 +134,7 @@ class Play(Scenario[Story]):
         else:
             raise Broken(f"the peers do not agree: {self.progress()}")
         self._judge()
-        height, accepted = len(self._chain()) - 1, len(self._accepted())
+        height, accepted = len(self._contents(self._ours[0])) - 1, len(self._accepted())
         shares = self._race()
         return Story(*self.story_fields(), self._dialect, height, accepted, shares)
 
@@ -344,9 +343,6 @@ class Play(Scenario[Story]):
                 if is_longer and in_touch(self.world, name, other):
                     yield f"{stays}, behind {other}"
 
-    def _chain(self) -> tuple[Block, ...]:
-        return tuple(self.world.core_of(self._ours[0], DialectPeer).chain.blocks)
-
     def _contents(self, name: str) -> list[tuple[str, ...]]:
         """The transactions of each block, as this peer has them."""
         core = self.world.core(name)
@@ -378,13 +374,14 @@ class Play(Scenario[Story]):
         return f"{stands}, missing: {sorted(self._due - said)[:10]}"
 
     def _judge(self) -> None:
-        count = Counter(text for block in self._chain() for text in block.transactions)
+        chain = self.world.core_of(self._ours[0], DialectPeer).chain.blocks
+        count = Counter(text for block in chain for text in block.transactions)
         for text in self._accepted():
             if count[text] != 1 and (text in self._due or count[text]):
                 raise Broken(f"{text} was accepted, and is in the chain {count[text]} times")
         ours = {fact.block for _, fact in self.facts_of(facts.BlockMined)}
         said: set[str] = set()
-        for block in self._chain():
+        for block in chain:
             if block.current_hash in ours and not said.isdisjoint(block.transactions):
                 raise Broken(f"block {block.index} of ours repeats a transaction")
             said.update(block.transactions)
