@@ -20,7 +20,6 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from functools import partial
 
-from nonsuch.chain.tree import branch
 from nonsuch.networks.gossip.facts import MiningPaused
 from nonsuch.networks.gossip.miner import Miner
 from nonsuch.networks.gossip.plan import PLAN
@@ -198,9 +197,9 @@ class Play(Scenario[Story]):
                 moved = world.network.has_moved(name) and world.network.has_moved(other)
                 is_behind = self._work(name) < self._work(other)
                 if is_behind and not moved and in_touch(world, name, other):
-                    chain = branch(group.miner(other).tree.tip)
-                    known = next((each for each in chain if each.block.id in miner.tree), None)
-                    yield f"{name} lacks the blocks of {other} after {known}"
+                    tree = group.miner(other).tree
+                    known = sum(each.block.id in miner.tree for each in filter(tree.on_best, tree))
+                    yield f"{name} lacks the blocks of {other} after the first {known}"
 
     def _work(self, name: str) -> int:
         tip = self._group.miner(name).tree.tip

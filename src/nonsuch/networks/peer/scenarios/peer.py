@@ -17,7 +17,6 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from functools import partial
 
-from nonsuch.chain.tree import branch
 from nonsuch.networks.peer import facts, messages
 from nonsuch.networks.peer.block import MICROSECONDS, Transaction
 from nonsuch.networks.peer.client import Client
@@ -193,8 +192,9 @@ class Play(Scenario[Story]):
                 theirs = peers[other].ledger
                 is_due = in_touch(self.world, name, other) and not theirs.is_ahead_of(peer.unix)
                 if is_due and ours.is_better(theirs.tip.chainwork, theirs.tip.block.id):
-                    known = next(each for each in branch(theirs.tip) if each.block.id in ours.tree)
-                    yield f"{name} lacks the blocks of {other} after {known}"
+                    chain = filter(theirs.tree.on_best, theirs.tree)
+                    known = sum(each.block.id in ours.tree for each in chain)
+                    yield f"{name} lacks the blocks of {other} after the first {known}"
 
     def _ledger(self, name: str) -> Ledger:
         return self.world.core_of(name, Peer).ledger
