@@ -19,7 +19,8 @@ line, a fault of a published miner.
 
 A published miner that is alone never stands still. So ours break a rule if
 
-* a block that they send leaves a published miner without a search for more than `STILL_SECONDS`;
+* a block that they send leaves a published miner without a search at two checks in a row,
+  which is certain after `STILL_SECONDS`;
 * a branch that they send replaces more than `REPLACED_MAX` blocks of published miners.
 
 These cases are excepted, since this wire has no way to ask a miner where it is:

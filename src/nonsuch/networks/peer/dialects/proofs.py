@@ -50,7 +50,7 @@ class Proofs:
 
     def restore(self, records: Sequence[object]) -> None:
         """Take the kept proof from disk."""
-        self._kept = next((each for each in records if isinstance(each, NextProof)), None)
+        self._kept = next((each for each in records[::-1] if isinstance(each, NextProof)), None)
 
     def accepts(self, last: int, proof: int) -> bool:
         """Whether a proof is valid, and the first one for the next block."""
