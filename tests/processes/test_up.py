@@ -582,6 +582,17 @@ def test_a_node_that_dies_later_has_a_line_in_the_terminal(up: Start) -> None:
     pool.stop()
 
 
+@pytest.mark.linux
+def test_a_signal_without_a_name_is_told_by_its_number(up: Start) -> None:
+    pool = up("--nodes", "2", "--no-traffic")
+    pool.see_until(lambda now: now.nodes["miner-2"].state == "up")
+    (number,) = (each for each in pool.children if "miner-2" in arguments_of(each))
+    os.kill(number, signal.SIGRTMIN + 1)
+    line = pool.wait_for_line(lambda line: "ended by itself" in line)
+    assert line == f"miner-2 ended by itself: killed by signal {signal.SIGRTMIN + 1}"
+    pool.stop()
+
+
 @pytest.mark.parametrize("name", ["up", "race"])
 def test_a_command_fails_if_all_its_nodes_have_died(
     start: Start, tmp_path: Path, name: str

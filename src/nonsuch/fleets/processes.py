@@ -10,7 +10,6 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import signal
 import time
 from abc import abstractmethod
 from collections.abc import Callable, Iterable, Sequence
@@ -29,6 +28,7 @@ from nonsuch.live.driver import Node
 from nonsuch.reporting import Fact
 from nonsuch.scenarios.plans import Member, Members, Plan
 from nonsuch.search.interpreters import command_of
+from nonsuch.system.processes import ending_of
 from nonsuch.text.program import program
 from nonsuch.web.observations import LINE, Observation, observed_line
 from nonsuch.web.rows import About
@@ -350,7 +350,8 @@ class ProcessFleet(Controlled):
         self._let_go(name)
         if self._lives[name] == "dead":
             return
-        words, text = self._last_lines.pop(name, ""), _status_text(status)
+        words = self._last_lines.pop(name, "")
+        text = f"killed by {ending_of(status)}" if status < 0 else ending_of(status)
         self._ended(name, f"{text} ({words[:WORDS_MAX]})" if words else text)
         if name not in self._begun:
             self._failed_starts[name] = words[:WORDS_MAX].removeprefix(ERROR_PREFIX) or text
@@ -414,9 +415,3 @@ class ProcessFleet(Controlled):
 
     def _do_lose(self, share: float) -> None:
         self.host.links().loss = share
-
-
-def _status_text(status: int) -> str:
-    if status < 0:
-        return f"killed by {signal.Signals(-status).name}"
-    return f"exit status {status}"
