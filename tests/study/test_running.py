@@ -18,9 +18,9 @@ from nonsuch import LocalError, __version__
 from nonsuch.study import Experiment, Measure, Parameter, Point, Ratio, Run
 from nonsuch.study.code import code_hash, members_of
 from nonsuch.study.finding import find
-from nonsuch.study.jobs import Job, Task, TimedRun
+from nonsuch.study.jobs import Here, Job, Task, TimedRun
 from nonsuch.study.keeping import Kept, kept_path
-from nonsuch.study.running import play
+from nonsuch.study.running import FIRST_RUNS, Study, play
 from nonsuch.study.table import csv_text
 from nonsuch.study.values import points_of
 from tests.controls import python_path
@@ -346,3 +346,15 @@ def test_impossible_wishes_are_refused():
     for wrong in (type("WithoutBase", (), {}), None):
         with pytest.raises(LocalError, match="is no experiment: give a name"):
             nonsuch.study.run(wrong)
+
+
+def test_the_time_left_is_not_negative_if_other_runs_overtake_the_first() -> None:
+    class Overtaken(Here):
+        def play(self, next_task):
+            tasks = [next_task() for _ in range(2 * FIRST_RUNS)]
+            return super().play([None, *tasks].pop)
+
+    jobs = [Job(Coin(), points_of(Coin(), {})[0])]
+    for progress in Study(jobs, None, 1).play(Overtaken(jobs)):
+        assert progress.runs_left >= 0
+        assert "-" not in progress.told

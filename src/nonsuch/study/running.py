@@ -281,7 +281,7 @@ class _State:
     def runs_left(self) -> int:
         """The number of runs that are probably missing: four times as many halve the interval."""
         if self.half_width is None:
-            return self._wanted - len(self._runs)
+            return max(0, self._wanted - len(self._runs))  # Later runs may overtake a slow one.
         looked_at = self._wanted // 2
         stages = math.ceil(math.log2(self.half_width / self._precision) * 2)
         return max(0, min(looked_at * 2 ** max(1, stages), RUNS_MAX) - len(self._runs))
