@@ -99,7 +99,7 @@ async def test_a_block_gets_the_answer_of_bitcoin_core(
     template = await node.template()
     block = build(template)
     for _ in range(2):  # A proposal leaves no trace.
-        assert await node.propose(block) == (submitted if proposed is ... else proposed)
+        assert node.rehearse(bytes.fromhex(block)) == (submitted if proposed is ... else proposed)
     assert node.add(bytes.fromhex(block)) == submitted
 
 
@@ -109,7 +109,7 @@ async def test_a_block_without_transactions_is_refused(node: EmbeddedNode) -> No
     header = bytearray.fromhex(found)[:80]
     header[36:68] = bytes(32)
     empty = (bytes(header) + b"\0").hex()
-    assert await node.propose(empty) == "bad-blk-length"
+    assert node.rehearse(bytes.fromhex(empty)) == "bad-blk-length"
 
 
 async def test_the_first_transaction_of_a_block_must_be_its_coinbase() -> None:

@@ -235,6 +235,6 @@ async def test_a_proposal_is_judged_after_the_chain_has_become_shorter(
     node.invalidate(hashes[2])
     template = await node.template()
     greedy = msgspec.structs.replace(template, reward=template.reward + 1)
-    assert await node.propose(mined(job_of(greedy))) == "bad-cb-amount"
-    assert await node.propose(mined(job_of(template))) is None
+    assert node.rehearse(bytes.fromhex(mined(job_of(greedy)))) == "bad-cb-amount"
+    assert node.rehearse(bytes.fromhex(mined(job_of(template)))) is None
     await node.close()

@@ -45,9 +45,6 @@ class Node:
         self.blocks.append(block)
         return self.verdict
 
-    async def close(self) -> None:
-        pass
-
 
 class Pair:
     def __init__(self, **fields: object) -> None:
@@ -166,7 +163,6 @@ async def test_all_nodes_get_a_block_and_one_that_takes_it_is_enough() -> None:
     assert pair.first.blocks == pair.second.blocks == ["00"]
     pair.first.hangs = True
     assert await pair.both.submit("01") == Verdict("won")
-    await pair.both.close()
     pair.first.hangs, pair.first.is_up = False, False
     pair.second.verdict = Verdict("lost", "late")
     assert await pair.both.submit("02") == Verdict("lost", "late")

@@ -130,14 +130,6 @@ class EmbeddedNode:
         coinbase = self.blocks.parse(self.blocks.data(entry.hash)).coinbase
         return mined(entry.hash, height, entry.timestamp, coinbase)
 
-    async def propose(self, block: str) -> str | None:
-        """What the node would say of a block without proof of work; None if it is valid."""
-        return self.rehearse(bytes.fromhex(block))
-
-    async def other_work(self) -> str:
-        """Always empty: miners for Bitcoin can search these blocks."""
-        return ""
-
     async def keep(self) -> None:
         """Keep the file of the chain in its place until cancelled, or raise `LocalError`."""
         while True:

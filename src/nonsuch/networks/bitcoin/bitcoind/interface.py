@@ -90,9 +90,6 @@ class BitcoinNode(Protocol):
     async def blocks_from(self, height: int) -> tuple[MinedBlock, ...]:
         """The blocks of the best chain from this height on, at most `ASKED_MAX`."""
 
-    async def close(self) -> None:
-        """Free what the node uses."""
-
 
 def mined(block_hash: str, height: int, timestamp: int, coinbase: bytes) -> MinedBlock:
     """A block of the chain, by its first transaction. Raises `InvalidTransaction`."""

@@ -61,11 +61,9 @@ class KeptBlocks:
         self._waiting: list[bytes] = []
         self._journal: Journal | None = None
         self._count = 0
-        try:
+        with os_errors_told(f"cannot keep a chain in {folder}"):
             folder.mkdir(parents=True, exist_ok=True)
             lock = try_to_hold(folder / LOCK)
-        except OSError as error:
-            raise LocalError(f"cannot keep a chain in {folder}: {error.strerror}") from None
         if lock is None:
             raise LocalError(f"another node uses the chain in {folder}: stop it, or name another")
         self._lock = lock

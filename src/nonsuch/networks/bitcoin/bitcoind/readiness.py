@@ -6,13 +6,12 @@ builds the next block as a pool does, and has the node judge it.
 
 from __future__ import annotations
 
-from typing import Protocol
-
 from msgspec import Struct
 from msgspec.structs import replace
 
 from nonsuch.errors import LocalError, NonsuchError
-from nonsuch.networks.bitcoin.bitcoind.interface import METHODS, NEEDED, USEFUL, BitcoinNode
+from nonsuch.networks.bitcoin.bitcoind.interface import METHODS, NEEDED, USEFUL
+from nonsuch.networks.bitcoin.bitcoind.rpc import RpcNode
 from nonsuch.networks.bitcoin.block import VERSION_MASK, Job, offered_version
 from nonsuch.networks.bitcoin.pool.jobs import COINBASE_BYTES, MARK_BYTES, SHARED, Work
 from nonsuch.networks.bitcoin.pool.settings import TAG_BYTES_MAX, PoolSettings
@@ -44,20 +43,7 @@ class Readiness(Struct, frozen=True):
     warnings: tuple[str, ...] = ()
 
 
-class CheckedNode(BitcoinNode, Protocol):
-    """A node that also says what is wrong before miners work for it."""
-
-    async def propose(self, block: str) -> str | None:
-        """What the node would say of a block without proof of work; None if it is valid."""
-
-    async def other_work(self) -> str:
-        """Why miners for Bitcoin cannot search blocks of this chain; empty if they can."""
-
-    async def allows(self, method: str) -> bool:
-        """Whether this user may call a method."""
-
-
-async def check_node(node: CheckedNode, address: str) -> Readiness:
+async def check_node(node: RpcNode, address: str) -> Readiness:
     """Have a node judge a block of a pool whose owner has this address."""
     problems: list[str] = []
     try:
@@ -77,7 +63,7 @@ async def check_node(node: CheckedNode, address: str) -> Readiness:
     return replace(found, height=template.height, reward=template.reward, coinbase_bytes=size)
 
 
-async def _other_checks(node: CheckedNode) -> tuple[tuple[str, ...], tuple[str, ...]]:
+async def _other_checks(node: RpcNode) -> tuple[tuple[str, ...], tuple[str, ...]]:
     """Problems and warnings about the user's rights, and about the chain's proof of work."""
     problems: list[str] = []
     warnings: list[str] = []
@@ -97,7 +83,7 @@ async def _other_checks(node: CheckedNode) -> tuple[tuple[str, ...], tuple[str, 
     return tuple(problems), tuple(warnings)
 
 
-async def _judged(node: CheckedNode, settings: PoolSettings) -> tuple[Job | None, str]:
+async def _judged(node: RpcNode, settings: PoolSettings) -> tuple[Job | None, str]:
     """The next block with its largest coinbase, and why a pool cannot mine it; empty if it can."""
     largest: Job | None = None
     answer: str | None = None

@@ -220,6 +220,7 @@ class RpcNode:
         self.chain = ""  # Its name, as nodes write it.
         self.place = str(found.place)
         self.work = 0
+        """The work in its chain when it was last asked; 0 if it does not say it."""
 
     @classmethod
     async def connect(cls, url: str, *, password: str = "", cookie: Path | None = None) -> RpcNode:
@@ -310,9 +311,6 @@ class RpcNode:
         await self._ask("invalidateblock", first)
         await self._ask("generatetoaddress", replaced + 1, UNOWNED)
         return replaced
-
-    async def close(self) -> None:
-        """Each question has its own connection, so there is nothing to free."""
 
     async def has(self, block_hash: str) -> bool:
         """Whether a block is in the best chain. Pruned nodes keep all headers, so they know."""

@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Annotated
 import msgspec
 from msgspec import UNSET, Meta, Raw, Struct, UnsetType
 
-from nonsuch.errors import LocalError
+from nonsuch.errors import LocalError, os_errors_told
 from nonsuch.live.httpserver import HttpServer
 from nonsuch.networks.bitcoin.bitcoind.embedded import EmbeddedNode
 from nonsuch.networks.bitcoin.bitcoind.methods import NO_METHOD, Methods, RpcError
@@ -183,8 +183,6 @@ def _encoded(
 
 def write_cookie(path: Path, password: str) -> None:
     """Write a password into a file that only the user can read."""
-    try:
+    with os_errors_told(f"cannot write the cookie file {path}"):
         private_folder(path.parent)
         write_private(path, f"{COOKIE_USER}:{password}".encode())
-    except OSError as error:
-        raise LocalError(f"cannot write the cookie file {path}: {error.strerror}") from None

@@ -13,15 +13,15 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable, Callable, Sequence
-from typing import Protocol, TypeVar
+from typing import TypeVar
 
 from nonsuch.errors import NonsuchError
 from nonsuch.networks.bitcoin.bitcoind.interface import (
-    BitcoinNode,
     NodeUnusable,
     NodeWrong,
     Verdict,
 )
+from nonsuch.networks.bitcoin.bitcoind.rpc import RpcNode
 from nonsuch.networks.bitcoin.node import MinedBlock
 from nonsuch.networks.bitcoin.pool.facts import NodeChanged, SpareFailed
 from nonsuch.networks.bitcoin.template import Template
@@ -39,21 +39,10 @@ seconds to check a block."""
 T = TypeVar("T")
 
 
-class PlacedNode(BitcoinNode, Protocol):
-    """A node with an address."""
-
-    place: str
-    work: int
-    """The work in its chain when it was last asked; 0 if it does not say it."""
-
-    async def open(self) -> None:
-        """Ask for its chain."""
-
-
 class SparedNode:
     """A `BitcoinNode` made of several. `tell` gets the facts about them."""
 
-    def __init__(self, nodes: Sequence[PlacedNode], tell: Callable[[object], None]) -> None:
+    def __init__(self, nodes: Sequence[RpcNode], tell: Callable[[object], None]) -> None:
         self._nodes = nodes
         self._tell = tell
         self._used = nodes[0]
@@ -95,9 +84,7 @@ class SparedNode:
         patience = seconds + PATIENCE_SECONDS
         return await self._ask(lambda node: node.has_grown(template, seconds), patience)
 
-    async def _ask(
-        self, ask: Callable[[PlacedNode], Awaitable[T]], seconds: float | None = None
-    ) -> T:
+    async def _ask(self, ask: Callable[[RpcNode], Awaitable[T]], seconds: float | None = None) -> T:
         """Ask the node in use, or another one if it fails or takes longer."""
         node = self._used
         try:
@@ -107,7 +94,7 @@ class SparedNode:
                 await self._replace(node, error)
         return await ask(self._used)
 
-    async def _replace(self, lost: PlacedNode, failed: NodeUnusable) -> None:
+    async def _replace(self, lost: RpcNode, failed: NodeUnusable) -> None:
         """Use the first other node that works. If all fail, raise their errors."""
         errors = [failed]
         for node in self._nodes:
@@ -121,7 +108,7 @@ class SparedNode:
                     return
         raise NodeUnusable("; ".join(map(str, errors)))
 
-    async def _try(self, node: PlacedNode) -> int:
+    async def _try(self, node: RpcNode) -> int:
         """The height of a node's next block. Raises `NodeUnusable` if the pool cannot use it."""
         await _in_time(node, node.open(), PATIENCE_SECONDS)
         if node.chain != self.chain:
@@ -143,7 +130,7 @@ class SparedNode:
         self._troubles.pop(node.place, None)
         return height
 
-    def _use(self, node: PlacedNode, why: str) -> None:
+    def _use(self, node: RpcNode, why: str) -> None:
         if node is not self._used:
             self._used = node
             self._tell(NodeChanged(node.place, why))
@@ -210,7 +197,7 @@ class SparedNode:
                     self._tell(SpareFailed(node.place, why))
                 self._troubles[node.place] = why
 
-    async def _use_if_better(self, node: PlacedNode) -> None:
+    async def _use_if_better(self, node: RpcNode) -> None:
         """Use a node that is earlier in the list, or stays ahead. Raises `NodeUnusable`."""
         height = await self._try(node)
         if self._nodes.index(node) < self._nodes.index(self._used):
@@ -225,15 +212,8 @@ class SparedNode:
                     f" {SECOND_LOOK_SECONDS:g} s; check its connection to the Internet",
                 )
 
-    async def close(self) -> None:
-        """Free what the nodes use."""
-        for task in self._sending:
-            task.cancel()
-        for node in self._nodes:
-            await node.close()
 
-
-async def _in_time(node: PlacedNode, answer: Awaitable[T], seconds: float | None) -> T:
+async def _in_time(node: RpcNode, answer: Awaitable[T], seconds: float | None) -> T:
     try:
         async with asyncio.timeout(seconds):
             return await answer

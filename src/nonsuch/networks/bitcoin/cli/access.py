@@ -8,7 +8,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Awaitable, Callable, Iterator, Sequence
 from pathlib import Path
-from typing import Annotated, Protocol
+from typing import Annotated
 
 from msgspec import Struct
 
@@ -22,6 +22,7 @@ from nonsuch.live.run import run_until_signal
 from nonsuch.networks.bitcoin.bitcoind.interface import NodeUnusable, NodeWrong
 from nonsuch.networks.bitcoin.bitcoind.readiness import Readiness, check_node
 from nonsuch.networks.bitcoin.bitcoind.rpc import RpcNode
+from nonsuch.networks.bitcoin.bitcoind.spares import SparedNode
 from nonsuch.networks.bitcoin.template import about_coins, bitcoins
 from nonsuch.system.loops import run_in_loop
 from nonsuch.text.words import format_count
@@ -88,14 +89,9 @@ def nodes_at(
     return nodes
 
 
-class Opened(Protocol):
-    """One or several Bitcoin nodes."""
-
-    async def open(self) -> None:
-        """Ask for the chain. Raises `NodeUnusable`; if waiting does not help, `NodeWrong`."""
-
-
-def wait_for(node: Opened, log: Logger, beside: Callable[[], Awaitable[None]]) -> bool:
+def wait_for(
+    node: RpcNode | SparedNode, log: Logger, beside: Callable[[], Awaitable[None]]
+) -> bool:
     """Wait until a node answers. Returns whether it does; otherwise a signal has come.
 
     Meanwhile `beside` runs. Raises `NodeWrong` if the node never will.

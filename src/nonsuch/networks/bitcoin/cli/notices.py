@@ -19,7 +19,7 @@ import msgspec
 from nonsuch.networks.bitcoin.cli.access import NodeAwaited
 from nonsuch.networks.bitcoin.difficulty import shown_difficulty
 from nonsuch.networks.bitcoin.pool import facts
-from nonsuch.networks.bitcoin.template import about_coins, bitcoins
+from nonsuch.networks.bitcoin.template import about_coins, shown_reward
 from nonsuch.networks.bitcoin.web.picture import shown_worker
 from nonsuch.text.words import format_count
 
@@ -153,8 +153,8 @@ def _of_block(fact: _Block) -> str:
     by = f"{block} of {_name(fact.worker)}"
     match fact:
         case facts.BlockFound():
-            worth = bitcoins(fact.reward).rstrip("0").rstrip(".")
-            return f"{block} found by {_name(fact.worker)}! It pays {worth} BTC to {fact.pays}."
+            worth = shown_reward(fact.reward)
+            return f"{block} found by {_name(fact.worker)}! It pays {worth} to {fact.pays}."
         case facts.BlockWon():
             return f"{by} is accepted: it is in the best chain."
         case facts.BlockMatured():
