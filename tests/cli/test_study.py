@@ -21,7 +21,7 @@ from nonsuch.study.cli.study import _kept
 from nonsuch.study.experiments import EXPERIMENTS
 from nonsuch.study.finding import built_in
 from nonsuch.study.jobs import Task, TimedRun
-from nonsuch.study.web.watching import command_of
+from nonsuch.study.web.fleet import command_of
 from tests import controls
 from tests.live.disks import no_room, on_sync
 

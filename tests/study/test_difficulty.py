@@ -12,8 +12,7 @@ import pytest
 from nonsuch.study import run
 from nonsuch.study.experiment import Point, Ratio
 from nonsuch.study.experiments.difficulty import Difficulty
-from nonsuch.study.retargeting import steadiness
-from nonsuch.study.retargeting.chain import Found, Hoppers, RuleChain
+from nonsuch.study.retargeting.chain import Found, Hoppers, RuleChain, deviation, gain
 from nonsuch.study.statistics import distance, estimate
 
 BITCOIN_CASH = {"hoppers": 5.0, "threshold": 1.3, "margin": 0.05}
@@ -80,7 +79,7 @@ def test_a_run_of_digishield_agrees_with_theory():
 def test_runs_of_only_ten_difficulties_do_not_make_the_deviation_too_small():
     rng = random.Random(1)
     runs = [[Found(rng.gauss(1, 0.02), 600, False) for _ in range(10)] for _ in range(10_000)]
-    found = estimate([steadiness.deviation(each, 1.0) for each in runs])
+    found = estimate([deviation(each, 1.0) for each in runs])
     assert found.value == pytest.approx(0.02, rel=0.007)  # The plain mean is 2.5 % too small.
 
 
@@ -93,12 +92,12 @@ def test_hoppers_come_below_the_threshold_and_stay_within_the_margin():
 def test_the_gain_compares_the_pay_for_a_hash():
     # Hoppers with three times the hash rate pay 1 for a block. Steady miners get a quarter of the
     # first block and all of the second, for 1/4 + 4: they pay 3.4 for a block.
-    part, whole = steadiness.gain([Found(1, 150, True), Found(4, 2_400, False)], None, 3)
+    part, whole = gain([Found(1, 150, True), Found(4, 2_400, False)], None, 3)
     assert part / whole == pytest.approx(2.4)
 
 
 def test_hoppers_gain_from_the_moving_average_what_zawy_found_and_little_from_asert():
-    sma, asert = (steadiness.gain(hopped(rule), None, 5) for rule in ("sma", "asert"))
+    sma, asert = (gain(hopped(rule), None, 5) for rule in ("sma", "asert"))
     assert sma.part / sma.whole == pytest.approx(0.054, abs=0.012)
     assert 0 < asert.part / asert.whole < 0.01
 

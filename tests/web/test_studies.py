@@ -22,7 +22,7 @@ def _jobs(experiment, **values):
 
 
 def _fleet(jobs):
-    return StudyFleet(jobs, 1, ["point"] * len(jobs), lambda _point, seed: f"again {seed}")
+    return StudyFleet(jobs[0].experiment.name, jobs, 1)
 
 
 def _picture(fleet):
@@ -49,7 +49,7 @@ async def test_a_run_is_shown_beside_the_plot_and_can_be_watched_again():
     assert "300 blocks of seed 1000002" in await fleet.play(0, 2)
     shown = _picture(fleet)
     assert shown["study"]["study"]["state"] == "one point"
-    assert shown["history"]["study"]["command"] == "again 1000002"
+    assert shown["history"]["study"]["command"].endswith(" --history 1000002 --serve")
     assert len(shown["blocks"]) == 301
     assert shown["nodes"]["attacker"]["share_expected"] == pytest.approx(0.4)
 

@@ -13,7 +13,7 @@ from nonsuch.study.finding import find
 from nonsuch.study.jobs import Here, Job
 from nonsuch.study.running import FIRST_RUNS, ONE_LOOK, Study
 from nonsuch.study.values import Given, check_name, points_of
-from nonsuch.study.web.watching import Watched
+from nonsuch.study.web.fleet import StudyFleet
 from nonsuch.text.quantities import parse_number, parse_quantity
 
 REST_SECONDS = 0.06
@@ -44,21 +44,20 @@ def study_show(name: str, given: Mapping[str, str], own: Path | None) -> Show:
     study = Study(
         jobs, parse_quantity(precision, "precision", unit) if precision else ONE_LOOK, seed
     )
-    watched = Watched(name if own is None else own.name, jobs, seed, lambda draw: draw())
-    fleet = watched.fleet
+    fleet = StudyFleet(name if own is None else own.name, jobs, seed)
 
     async def run() -> None:
         fleet.draw("The first run is being played …", {})
         try:
             await asyncio.sleep(REST_SECONDS)
             for progress in study.play(Here(jobs)):
-                watched.tell(progress)
+                fleet.tell(progress)
                 await asyncio.sleep(REST_SECONDS)
                 await fleet.rest()
         except BaseException:
             fleet.draw("The study has stopped before its end.", fleet.feed.drawn.panels)
             raise
-        watched.finish(study.results())
+        fleet.finish(study.results())
 
     return Show(fleet, fleet.feed, run, fleet.close, settings)
 

@@ -169,11 +169,6 @@ def csv_text(rows: Sequence[Mapping[str, Cell]]) -> str:
     return text.getvalue()
 
 
-def cells_of(entry: Entry, decimals: int = 0) -> tuple[str, str]:
-    """The best value of an entry, and that of theory, which has at least these decimal places."""
-    return estimate_text(entry.best), theory_text(entry, decimals)
-
-
 def estimate_text(found: Estimate | None) -> str:
     """A value and its interval, with two digits of uncertainty: `0.3361 ± 0.0019`."""
     if found is None:

@@ -64,10 +64,6 @@ class _Printed(NamedTuple):
     text: str
 
 
-class _Unsent(LocalError):
-    """The reason why other processes cannot play the jobs."""
-
-
 class Workers(WorkerPool):
     """Plays runs in processes of their own."""
 
@@ -157,7 +153,7 @@ def _order_of(jobs: Sequence[Job]) -> _Order:
     try:
         _Pickler(written).dump((list(jobs), members_of(_experiments(jobs))))
     except Exception as error:  # noqa: BLE001 (it calls the reader's code)
-        raise _Unsent(f"{error}; make such an object in the method that uses it") from None
+        raise LocalError(f"{error}; make such an object in the method that uses it") from None
     pickled = written.getvalue()
     return _Order(
         pickled, loaded_file() if MODULE.encode() in pickled else None, sys.path, sys.argv
@@ -209,7 +205,7 @@ _outputs = _Output("stdout"), _Output("stderr")
 
 
 def _load(order: _Order) -> None:
-    """Import what the jobs need. Raises `_Unsent`."""
+    """Import what the jobs need. Raises `LocalError`."""
     global _stage
     os.dup2(2, 1)  # Code in C may print, and standard output is for the parent's table.
     if isinstance(sys.stdout, io.TextIOWrapper):  # The parent has shown what the imports print.
@@ -221,14 +217,16 @@ def _load(order: _Order) -> None:
         _jobs[:], members = pickle.loads(order.pickled)
         changed = next((each for each in members if each.differs), None)
     except SystemExit:
-        raise _Unsent(_UNGUARDED) from None
+        raise LocalError(_UNGUARDED) from None
     except Exception as error:  # noqa: BLE001 (it imports the reader's code)
-        raise _Unsent(f"{type(error).__name__}: {error}") from None
+        raise LocalError(f"{type(error).__name__}: {error}") from None
     finally:
         sys.stdout, sys.stderr = _outputs
     if changed:
         name = f"{getattr(changed.owner, '__name__', changed.owner)}.{changed.name}"
-        raise _Unsent(f"{name} is not as in its file: reload the file, or set that in a subclass")
+        raise LocalError(
+            f"{name} is not as in its file: reload the file, or set that in a subclass"
+        )
     _stage = "playing"
 
 

@@ -7,7 +7,7 @@ import contextlib
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from functools import partial
 from pathlib import Path
-from typing import Annotated
+from typing import TYPE_CHECKING, Annotated
 
 import typer
 
@@ -19,11 +19,16 @@ from nonsuch.cli.inputs import check_processes
 from nonsuch.cli.options import argument, flag, option
 from nonsuch.cli.terminal import errors, output, print_result
 from nonsuch.live.run import run_until_signal
+from nonsuch.search.engines.loop import Loop
 from nonsuch.study.cli.arguments import Plan, planned, planned_paper, single_point, split
 from nonsuch.study.cli.output import Outputs
-from nonsuch.study.cli.papers import paper_report
-from nonsuch.study.cli.serving import StudyPage
-from nonsuch.study.cli.tables import checks_table, description_of, history_table, names_table
+from nonsuch.study.cli.tables import (
+    checks_table,
+    description_of,
+    history_table,
+    names_table,
+    paper_report,
+)
 from nonsuch.study.code import code_hash, program_text
 from nonsuch.study.finding import built_in
 from nonsuch.study.history import play_history
@@ -38,10 +43,14 @@ from nonsuch.study.values import Given
 from nonsuch.study.verify import OFF, is_wrong
 from nonsuch.study.verify import verify as verify_all
 from nonsuch.system.storing import state_folder
+from nonsuch.system.waiting import result_of
 from nonsuch.text.bars import command_bar
 from nonsuch.text.program import program
 from nonsuch.text.words import plural
 from nonsuch.web.access import Access
+
+if TYPE_CHECKING:
+    from nonsuch.study.web.fleet import StudyFleet
 
 HISTORY_MAX = (SEED_MAX + 1) * SEED_STRIDE - 1
 
@@ -133,10 +142,8 @@ def study(
         return 0
     access = Access(host, tuple(alias or ()), read_token(token_file))
     dashboards = Dashboards(access, port, Say(json=json))
-    with StudyPage(name, plan.jobs, plan.seed, dashboards) as page:
-        if history is not None:
-            page.play(history % SEED_STRIDE)
-        else:
+    with _page(name, plan, dashboards, history) as page:
+        if history is None:
             _play(plan, processes, finish, page)
         run_until_signal(partial(_offer_to_stop, Say(json=json)))
     return 0
@@ -155,6 +162,29 @@ def _play_paper(
     plan = planned_paper(paper, precision, seed)
     outputs.check(plan)
     _play(plan, processes, partial(outputs.give, plan, partial(paper_report, paper)))
+
+
+@contextlib.contextmanager
+def _page(
+    name: str, plan: Plan, dashboards: Dashboards, history: int | None
+) -> Iterator[StudyFleet]:
+    """Serve the page of a study. With `history`, it shows the run of that seed.
+
+    The dashboard has a thread of its own. So the study runs as it does without one, and Ctrl-C and
+    the terminal stay with the command.
+    """
+    from nonsuch.study.web.fleet import StudyFleet  # It imports much.
+
+    with contextlib.closing(Loop("nonsuch-dashboard")) as loop:
+        fleet = StudyFleet(name, plan.jobs, plan.seed, loop.call)
+        served = result_of(loop.start(dashboards.serve(fleet.feed, fleet)))
+        try:
+            if history is not None:
+                result_of(loop.start(fleet.play(0, history % SEED_STRIDE)))
+            yield fleet
+        finally:
+            result_of(loop.start(fleet.close()))
+            result_of(loop.start(served.close()))
 
 
 async def _offer_to_stop(say: Say) -> None:
@@ -209,7 +239,7 @@ def _play(
     plan: Plan,
     processes: int | None,
     finish: Callable[[Sequence[Result]], None],
-    page: StudyPage | None = None,
+    page: StudyFleet | None = None,
 ) -> None:
     """Play the study, and `finish` with its results. Until then they are kept for the next start.
 
@@ -221,7 +251,7 @@ def _play(
             def observe(now: Progress) -> None:
                 show(now)
                 if page is not None:
-                    page.watched.tell(now)
+                    page.tell(now)
 
             results = play(
                 plan.jobs,
@@ -232,7 +262,7 @@ def _play(
                 observe=observe,
             )
         if page is not None:
-            page.watched.finish(results)
+            page.finish(results)
         finish(results)
         if kept is not None:
             kept.remove()

@@ -1,4 +1,4 @@
-"""What `nonsuch study` prints besides results: checks, blocks, experiments and parameters."""
+"""What `nonsuch study` prints besides results: checks, blocks, experiments, and papers' numbers."""
 
 from __future__ import annotations
 
@@ -7,19 +7,32 @@ from collections.abc import Mapping, Sequence
 
 from nonsuch.study.experiment import Experiment, Value
 from nonsuch.study.history import History
-from nonsuch.study.reports.tables import UNWRITTEN, distance_text, setting_text, titled
+from nonsuch.study.paper import Comparison, Number, Paper, Part, compared, paper_rows
+from nonsuch.study.reports.report import (
+    UNWRITTEN,
+    Report,
+    distance_text,
+    notes_of,
+    parameters_of,
+    setting_text,
+    titled,
+)
 from nonsuch.study.table import Entry, Result, estimate_text, theory_text
-from nonsuch.study.values import chosen
+from nonsuch.study.values import chosen, value_text
 from nonsuch.study.verify import is_wrong
 from nonsuch.text.encodings import escape_controls
 from nonsuch.text.program import option_of
-from nonsuch.text.rows import aligned
+from nonsuch.text.rows import Table, aligned
+from nonsuch.text.words import format_count
 
 HELP_WIDTH = 78
 OPTION_WIDTH = 22
 
 ID_DIGITS = 6
 """Digits of a block's ID, as on the dashboard."""
+
+DECIMALS = 5
+"""Of a formula, if the paper has no number whose digits it could have."""
 
 
 def checks_table(entries: Sequence[Entry]) -> str:
@@ -86,3 +99,54 @@ def parameters_table(experiment: Experiment) -> str:
 def _plain(value: Value) -> str:
     """A value as an option takes it in a list."""
     return value if isinstance(value, str) else f"{value:.6g}"
+
+
+def paper_report(paper: Paper, results: Sequence[Result]) -> Report:
+    """A table for each part of the paper, after its source and before the differences."""
+    tables = [_table(paper, part, compared(paper, part, results)) for part in paper.parts]
+    differences = [_wrapped(f"- {each}", "  ") for each in paper.differences]
+    after = "\n".join(["What differs:", *differences])
+    return Report(paper_rows(paper, results), tables, [_wrapped(paper.source)], [after])
+
+
+def _table(paper: Paper, part: Part, comparisons: Sequence[Comparison]) -> Table:
+    """Columns that are empty in all rows are left out."""
+    parameters, same = parameters_of(paper.experiment, [each.point for each in comparisons])
+    titles = ["", *map(titled, parameters), "published", "formula", "measured", "theory", "z"]
+    lines = [[*titles, "runs"]]
+    for each in comparisons:
+        values = [value_text(each.point[parameter.name]) for parameter in parameters]
+        number = each.number
+        lines.append([number.label, *values, _published(number), _formula(number), *_ours(each)])
+    columns = [column for column in zip(*lines, strict=True) if any(column[1:])]
+    notes = notes_of([each.entry for each in comparisons if each.entry is not None])
+    head = [f"{part.place[:1].upper()}{part.place[1:]}: {part.title}", *same]
+    return Table(head, list(zip(*columns, strict=True)), notes)
+
+
+def _published(number: Number) -> str:
+    if number.published and number.upper:
+        return f"{number.published} to {number.upper}"
+    return f"< {number.upper}" if number.upper else number.published
+
+
+def _formula(number: Number) -> str:
+    """With the digits of the published number, so that a reader sees whether both are equal."""
+    decimals = len(number.published.partition(".")[2]) if number.published else DECIMALS
+    return "" if number.formula is None else f"{number.formula:.{decimals}f}"
+
+
+def _ours(comparison: Comparison) -> tuple[str, ...]:
+    """The measured value, that of theory, their distance, and the runs."""
+    number, entry = comparison
+    if entry is None:
+        return "", f"{number.exact:g}", "", ""
+    decimals = len(number.published.partition(".")[2])
+    runs = format_count(len(entry.result.runs))
+    return estimate_text(entry.best), theory_text(entry, decimals), distance_text(entry), runs
+
+
+def _wrapped(text: str, indent: str = "") -> str:
+    return textwrap.fill(
+        text, HELP_WIDTH, subsequent_indent=indent, break_on_hyphens=False, break_long_words=False
+    )

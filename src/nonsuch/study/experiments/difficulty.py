@@ -21,9 +21,16 @@ from nonsuch.chain.retarget import Retarget
 from nonsuch.errors import LocalError
 from nonsuch.study.experiment import Experiment, Measure, Parameter, Point, Ratio, Run, Theory
 from nonsuch.study.plan import stream
-from nonsuch.study.retargeting import steadiness
 from nonsuch.study.retargeting import theory as ruletheory
-from nonsuch.study.retargeting.chain import PERIOD, SPACING, Hoppers, RuleChain
+from nonsuch.study.retargeting.chain import (
+    PERIOD,
+    SPACING,
+    Hoppers,
+    RuleChain,
+    deviation,
+    gain,
+    slow,
+)
 from nonsuch.study.retargeting.rules import RULES
 
 STEADY_PERIODS = 10
@@ -97,9 +104,9 @@ class Difficulty(Experiment):
         measures = {
             "interval": Ratio(steady.seconds, len(steady.blocks)),
             "ahead": Ratio(len(after.blocks) - after.seconds / SPACING, 1),
-            "deviation": steadiness.deviation(steady.blocks, mean),
-            "slow": steadiness.slow(steady.blocks),
-            "gain": steadiness.gain(steady.blocks, mean, hoppers.hash_rate),
+            "deviation": deviation(steady.blocks, mean),
+            "slow": slow(steady.blocks),
+            "gain": gain(steady.blocks, mean, hoppers.hash_rate),
         }
         return Run(measures, PERIOD + len(steady.blocks) + len(after.blocks))
 

@@ -18,8 +18,7 @@ from nonsuch.study.code import code_hash
 from nonsuch.study.experiment import Experiment, Point, Run, Theory
 from nonsuch.study.plots import graph
 from nonsuch.study.plots.file import svg_text
-from nonsuch.study.reports.report import TABLE_SUFFIXES, Report
-from nonsuch.study.reports.tables import results_table
+from nonsuch.study.reports.report import TABLE_SUFFIXES, Report, results_table
 from nonsuch.study.table import Cell, Entry, Result, entries_of, origins_of, row_of
 from nonsuch.study.values import check_name, varied
 from nonsuch.text.drawing import SUFFIXES, Drawing, check_file, check_picture

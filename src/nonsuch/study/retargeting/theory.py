@@ -11,9 +11,8 @@ from nonsuch.chain.retarget import CLAMP
 from nonsuch.chain.validation import MEDIAN_BLOCKS
 from nonsuch.study import theory
 from nonsuch.study.experiment import Theory
-from nonsuch.study.retargeting.chain import PERIOD, SPACING, Hoppers, RuleChain
+from nonsuch.study.retargeting.chain import PERIOD, SLOW_INTERVALS, SPACING, Hoppers, RuleChain
 from nonsuch.study.retargeting.rules import DAMPING, DIGISHIELD_WINDOW, SLOW_MAX, SMA_WINDOW, WINDOW
-from nonsuch.study.retargeting.steadiness import SLOW_INTERVALS
 
 HALF_LIFE = 172_800
 """Seconds, as in ASERT."""

@@ -10,17 +10,25 @@ from __future__ import annotations
 import asyncio
 import contextlib
 from collections.abc import Callable, Iterator, Sequence
+from functools import partial
 
 import msgspec
 
 from nonsuch.errors import LocalError
 from nonsuch.study.experiment import Experiment, Point, Run
+from nonsuch.study.files import is_statement
 from nonsuch.study.history import History, play_history, why_no_history
 from nonsuch.study.jobs import Job
 from nonsuch.study.plots.graph import title_of
-from nonsuch.study.running import seed_of
+from nonsuch.study.running import Progress, seed_of
+from nonsuch.study.table import Result
+from nonsuch.study.values import chosen
 from nonsuch.study.web import rows
 from nonsuch.study.web.picture import BlockSent, BlockWithheld, HistoryBegun, StudyDrawn
+from nonsuch.study.web.plot import StudyPlot
+from nonsuch.system import quoting
+from nonsuch.system.clock import monotonic
+from nonsuch.text.program import option_of, program
 from nonsuch.text.scripts import failure
 from nonsuch.web.feed import Feed
 from nonsuch.web.fleet import Fleet
@@ -35,6 +43,12 @@ BLOCK_SECONDS = 0.6
 
 FLEET = ""
 """The node that reports what no miner does."""
+
+DRAWN_SECONDS = 1.0
+"""Least time between two drawings of the plot."""
+
+DRAWING_SHARE = 0.05
+"""Largest part of the time that drawing may take."""
 
 
 class _StudyFeed(Feed):
@@ -54,26 +68,29 @@ class _StudyFeed(Feed):
 
 
 class StudyFleet(Fleet):
-    """A study as a fleet: it can play runs, and replay the one that is shown.
+    """A study as a fleet: its plot grows, and it can play runs and replay the one that is shown.
 
-    `names` says what distinguishes each point, and `command` gives the command line that shows a
-    run again. Call all methods in the event loop of the dashboard.
+    `name` is what the reader gave for the experiment. Call all methods in the event loop of the
+    dashboard. Only `tell` and `finish` may run in another thread, if `in_loop` calls a function in
+    that loop.
     """
 
     def __init__(
         self,
+        name: str,
         jobs: Sequence[Job],
         seed: int,
-        names: Sequence[str],
-        command: Callable[[Point, int], str],
+        in_loop: Callable[[Callable[[], None]], object] = lambda draw: draw(),
     ) -> None:
         experiment = jobs[0].experiment
         title = f"{experiment.name}: {experiment.question}" if experiment.question else ""
         super().__init__(About("study", title=title or experiment.name, virtual=True))
         self._jobs = jobs
         self._seed = seed
-        self._names = names
-        self._command = command
+        self._name = name
+        self._plot = StudyPlot(jobs, seed)
+        self._in_loop = in_loop
+        self._draw_at = 0.0
         self._history: Replay | None = None
         self._clock: asyncio.Task[None] | None = None
         self._playing = asyncio.Lock()
@@ -85,6 +102,25 @@ class StudyFleet(Fleet):
     def at(self) -> float:
         """The present time in the history that is shown, in virtual seconds."""
         return 0.0 if self._history is None else self._history.at
+
+    def tell(self, now: Progress) -> None:
+        """Draw the plot again if it is time."""
+        begun = monotonic()
+        if begun >= self._draw_at:
+            state = now.told
+            self._draw_runs(f"{state[:1].upper()}{state[1:]}", now.known())
+            took = monotonic() - begun
+            self._draw_at = begun + max(DRAWN_SECONDS, took / DRAWING_SHARE)
+
+    def finish(self, results: Sequence[Result]) -> None:
+        """Draw the results as the table has them."""
+        runs = sum(len(result.runs) for result in results)
+        self._draw_runs(
+            f"The study is done after {runs:,} runs.", [result.runs for result in results]
+        )
+
+    def _draw_runs(self, state: str, runs: Sequence[Sequence[Run]]) -> None:
+        self._in_loop(partial(self.draw, state, self._plot.panels(runs)))
 
     def draw(self, state: str, panels: dict[str, rows.Panel]) -> None:
         """Show the plot as it is now. `state` says how far the study is."""
@@ -101,8 +137,8 @@ class StudyFleet(Fleet):
             history, recording = await self._prepared(point, run)
             async with self._showing:
                 await self._show(recording, history.interval)
-        seed = seed_of(self._seed, run)
-        return f"{len(history.blocks)} blocks of seed {seed} at {self._names[point]} are shown."
+        seed, name = seed_of(self._seed, run), self._plot.names[point]
+        return f"{len(history.blocks)} blocks of seed {seed} at {name} are shown."
 
     async def rest(self) -> None:
         """Wait while a chosen run is prepared. A study that shares this thread would delay it."""
@@ -124,8 +160,9 @@ class StudyFleet(Fleet):
         return history, _recorded(history, self._begun(point, run, history), self._about.title)
 
     def _begun(self, point: int, run: int, history: History) -> HistoryBegun:
-        job, name, seed = self._jobs[point], self._names[point], seed_of(self._seed, run)
-        command, measures = self._command(job.point, seed), _measures(job.experiment, history.run)
+        job, name, seed = self._jobs[point], self._plot.names[point], seed_of(self._seed, run)
+        command = command_of(self._name, job.experiment, job.point, seed)
+        measures = _measures(job.experiment, history.run)
         blocks, plotters = len(history.blocks), tuple(history.plotters)
         row = rows.History(point, run, seed, name, command, blocks, plotters, dict(measures))
         return HistoryBegun(row, history.shares)
@@ -194,3 +231,17 @@ def _observations(history: History) -> Iterator[Observation]:
             yield observed_fact(BlockWithheld(block.block), block.finder, block.found)
         if block.was_secret and block.sent is not None:
             yield observed_fact(BlockSent(block.block), block.finder, block.sent)
+
+
+def command_of(name: str, experiment: Experiment, point: Point, seed: int) -> str:
+    """The command line that shows a run again. `name` is what the reader gave for the experiment.
+
+    A parameter with its only usual value is left out, unless a file may state another one.
+    """
+    words = ["study", name]
+    stated = experiment.parameters if is_statement(name) else chosen(experiment, point)
+    for parameter in stated:
+        value = point[parameter.name]
+        text = value if isinstance(value, str) else f"{value:.15g}"
+        words += [option_of(parameter.name), text]
+    return f"{program()} {quoting.join([*words, '--history', str(seed), '--serve'])}"

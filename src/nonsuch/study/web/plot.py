@@ -11,7 +11,14 @@ from collections.abc import Iterator, Sequence
 from nonsuch.study.experiment import Measure, Run
 from nonsuch.study.jobs import Job
 from nonsuch.study.plots import graph
-from nonsuch.study.table import Entry, Result, best_estimate, cells_of, theories_of
+from nonsuch.study.table import (
+    Entry,
+    Result,
+    best_estimate,
+    estimate_text,
+    theories_of,
+    theory_text,
+)
 from nonsuch.study.values import chosen, varied
 from nonsuch.study.web import rows
 
@@ -101,7 +108,6 @@ class StudyPlot:
         point, best, scale = entry.result.point, entry.best, frame.y_scale
         assert best is not None
         number = self._numbers[tuple(point.values())]
-        value, theory = cells_of(entry)
         is_off = best.value <= 0 and scale.is_log
         return rows.Mark(
             number,
@@ -111,8 +117,8 @@ class StudyPlot:
             low=_place(scale.place(best.low)),
             high=_place(scale.place(best.high)),
             name=self.names[number],
-            value=value,
-            theory=theory,
+            value=estimate_text(best),
+            theory=theory_text(entry),
         )
 
 
