@@ -8,8 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from nonsuch.checking.lines import details
-from nonsuch.checking.results import PROGRAM, Message, Report, Result, Verdict
+from nonsuch.checking.results import PROGRAM, Message, Report, Result, Verdict, details
 from nonsuch.checking.running import Order, check
 from nonsuch.cli.commands.check import role_named
 from tests.test_docs import ROOT

@@ -6,8 +6,7 @@ from xml.etree import ElementTree
 
 import msgspec
 
-from nonsuch.checking.lines import details, summary
-from nonsuch.checking.results import Report, Result, Verdict
+from nonsuch.checking.results import Report, Result, Verdict, details, summary
 from nonsuch.text.encodings import escape_controls
 
 _UNDECIDED = "Steps that cannot tell have no points yet. Submit again, or ask your lecturer."

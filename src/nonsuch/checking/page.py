@@ -5,12 +5,10 @@ The page needs no other file and has no script. All that a program has sent or w
 
 from __future__ import annotations
 
-import html
 from collections.abc import Iterator, Sequence
 
-from nonsuch.checking.lines import evidence, points, summary
-from nonsuch.checking.results import PROGRAM, Message, Report, Result
-from nonsuch.text.encodings import escape_controls
+from nonsuch.checking.results import PROGRAM, Message, Report, Result, evidence, points, summary
+from nonsuch.text.rows import markup
 
 _BEGINNING = """<!doctype html>
 <html lang="en">
@@ -54,27 +52,23 @@ PAUSE_SECONDS = 0.5
 
 def page_of(report: Report) -> str:
     """The page of a report."""
-    title = _text(f"Check of a program in the role {report.role}")
+    title = markup(f"Check of a program in the role {report.role}")
     return (
         f"{_BEGINNING}<title>{title}</title>\n<main>\n<h1>{title}</h1>\n"
-        f"<p><code>{_text(report.command)}</code>\n<p><b>{_text(summary(report))}</b>\n"
+        f"<p><code>{markup(report.command)}</code>\n<p><b>{markup(summary(report))}</b>\n"
         "<p>Open a step to see its messages. Time runs down, and blue arrows are the checker's.\n"
         f"{''.join(map(_step, report.steps))}</main>\n</html>\n"
     )
 
 
-def _text(text: str) -> str:
-    return html.escape(escape_controls(text))
-
-
 def _step(result: Result) -> str:
-    rows = (f"<dt>{name}<dd><pre>{_text(text)}</pre>" for name, text in evidence(result).items())
-    found = f"<p>{_text(result.text)}" if result.text else ""
+    rows = (f"<dt>{name}<dd><pre>{markup(text)}</pre>" for name, text in evidence(result).items())
+    found = f"<p>{markup(result.text)}" if result.text else ""
     found += f"<dl>{''.join(rows)}</dl>" if result.is_finding else ""
     return (
         f'<details class="{result.verdict}"{" open" * result.is_finding}><summary>'
         f'<small>{points(result)}</small><b class="verdict">{result.verdict}</b>'
-        f" <b>{_text(result.step)}</b> {_text(result.claim)}</summary>\n"
+        f" <b>{markup(result.step)}</b> {markup(result.claim)}</summary>\n"
         f"{found}{_diagram(result) if result.messages else ''}</details>\n"
     )
 
@@ -90,7 +84,7 @@ def _diagram(result: Result) -> str:
     rows = list(_rows(result.messages, result.messages_left_out))
     width, height = left + _LABEL_CHARACTERS_MAX * _CHARACTER_WIDTH, _ROW_HEIGHT * (len(rows) + 1.5)
     parts = [
-        f'<text x="{x}" y="12" text-anchor="middle">{_text(name)}</text>'
+        f'<text x="{x}" y="12" text-anchor="middle">{markup(name)}</text>'
         f'<path class="lane" d="M{x} 18V{height}"/>'
         for name, x in lanes.items()
     ]
@@ -98,7 +92,7 @@ def _diagram(result: Result) -> str:
         drawn = _row(row, lanes, left)
         parts.append(f'<g transform="translate(0 {number * _ROW_HEIGHT - 6})">{drawn}</g>\n')
     return (
-        f'<figure tabindex="0" aria-label="Messages of the step {_text(result.step)}">'
+        f'<figure tabindex="0" aria-label="Messages of the step {markup(result.step)}">'
         f'<svg width="{width:.0f}" height="{height:.0f}">\n{"".join(parts)}</svg></figure>'
     )
 
@@ -126,8 +120,8 @@ def _row(row: Message | str, lanes: dict[str, int], left: int) -> str:
         drawn = f'<path d="M{start} 0H{end}"/><path d="M{end} 0l{back} -3v6z"/>'
     cut = len(row.text) > _LABEL_CHARACTERS_MAX
     label = f"{row.text[: _LABEL_CHARACTERS_MAX - 1]}…" if cut else row.text
-    whole = f"<title>{_text(row.text)}</title>" if cut else ""
+    whole = f"<title>{markup(row.text)}</title>" if cut else ""
     return (
         f'<text class="time" x="{_TIME_WIDTH}" y="4" text-anchor="end">{row.seconds:.3f} s</text>'
-        f'<g class="{kind}">{drawn}<text x="{left}" y="4">{whole}{_text(label)}</text></g>'
+        f'<g class="{kind}">{drawn}<text x="{left}" y="4">{whole}{markup(label)}</text></g>'
     )

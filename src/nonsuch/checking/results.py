@@ -1,4 +1,4 @@
-"""What a check finds: the verdict of each step, with its evidence. `--json` prints these fields."""
+"""What a check finds: each step's verdict and evidence, as `--json` fields and as text."""
 
 from __future__ import annotations
 
@@ -6,6 +6,8 @@ from enum import StrEnum
 from typing import ClassVar
 
 import msgspec
+
+from nonsuch.text.words import plural
 
 PROGRAM = "your program"
 """The name of the checked program in messages and diagrams."""
@@ -19,6 +21,9 @@ class Verdict(StrEnum):
     ADVICE = "advice"
     CANNOT_TELL = "cannot tell"
     SKIPPED = "skipped"
+
+
+VERDICT_WIDTH = max(map(len, Verdict)) + 2
 
 
 class Finding(Exception):
@@ -113,3 +118,35 @@ class Report(msgspec.Struct, frozen=True):
     def is_open(self) -> bool:
         """Whether a step with points cannot tell, so that the program may deserve more."""
         return any(each.is_required and each.verdict is Verdict.CANNOT_TELL for each in self.steps)
+
+
+def evidence(result: Result) -> dict[str, str]:
+    """What a finding shows beside its text, by the names that people read."""
+    names = ("sent", "came", "output", "again")
+    return {name: text for name in names if (text := getattr(result, name))}
+
+
+def points(result: Result) -> str:
+    """The points of a step; empty if it has none to give."""
+    return f"{result.points:g} of {result.points_max:g}" if result.points_max else ""
+
+
+def details(result: Result) -> list[str]:
+    """The `evidence` as lines."""
+    return [
+        f"{'' if number else name:8}{line}"
+        for name, text in evidence(result).items()
+        for number, line in enumerate(text.splitlines())
+    ]
+
+
+def summary(report: Report) -> str:
+    """One line with the verdict and the points."""
+    counts = (
+        (sum(each.verdict is verdict for each in report.steps), verdict) for verdict in Verdict
+    )
+    steps = ", ".join(f"{count} {verdict}" for count, verdict in counts if count)
+    return (
+        f"{report.verdict.capitalize()}: {report.points:g} of {report.points_max:g} points."
+        f" {plural(len(report.steps), 'step')} in {report.seconds:.0f} s: {steps}."
+    )

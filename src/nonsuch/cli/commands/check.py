@@ -15,10 +15,9 @@ import typer
 from nonsuch import LocalError, registry
 from nonsuch.checking import Role
 from nonsuch.checking.graders import gradescope_of, junit_of
-from nonsuch.checking.lines import VERDICT_WIDTH, details, summary
 from nonsuch.checking.page import page_of
 from nonsuch.checking.program import swept
-from nonsuch.checking.results import Report, Result, Verdict
+from nonsuch.checking.results import VERDICT_WIDTH, Report, Result, Verdict, details, summary
 from nonsuch.checking.running import SECONDS_MAX, Order
 from nonsuch.checking.running import check as checked
 from nonsuch.cli import EXIT_NO, EXIT_SIGNAL, options

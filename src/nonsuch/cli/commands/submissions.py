@@ -12,12 +12,11 @@ from pathlib import Path
 import msgspec
 
 from nonsuch import LocalError
-from nonsuch.checking.lines import VERDICT_WIDTH
 from nonsuch.checking.marking.folders import Submission, submissions_in
 from nonsuch.checking.marking.marks import Marking, points_text
 from nonsuch.checking.page import page_of
 from nonsuch.checking.program import swept
-from nonsuch.checking.results import Verdict
+from nonsuch.checking.results import VERDICT_WIDTH, Verdict
 from nonsuch.checking.running import Order
 from nonsuch.cli.terminal import errors, output, print_result, printable
 from nonsuch.errors import os_errors_told
