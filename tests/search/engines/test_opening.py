@@ -19,8 +19,7 @@ import pytest
 from nonsuch.errors import LocalError
 from nonsuch.search.engines import executors
 from nonsuch.search.engines.engine import Piece, PieceEngine, perform
-from nonsuch.search.engines.executors import ExecutorEngine
-from nonsuch.search.engines.halts import HaltFolder, perform_watched
+from nonsuch.search.engines.executors import ExecutorEngine, HaltFolder, perform_watched
 from nonsuch.search.engines.local import ProcessEngine, ThreadEngine
 from nonsuch.search.engines.opening import open_engine
 from nonsuch.search.engines.spread import search_on

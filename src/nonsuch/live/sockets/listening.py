@@ -3,6 +3,10 @@
 The core, which limits its peers, hears of a peer only after the TLS handshake. So handshakes need a
 limit of their own, and event loops have none. Therefore a connection is first accepted without TLS,
 and then given to the loop again for its handshake if there is room.
+
+When a program closes its connections first, Linux remembers them for a minute. Until then no other
+program can listen on the port, unless both programs have set SO_REUSEADDR. Ours set it; many others
+do not. So this module waits for such a port, and blames no program that has ended.
 """
 
 from __future__ import annotations
@@ -13,10 +17,10 @@ import functools
 import logging
 import socket
 import ssl
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from dataclasses import dataclass
-from typing import NamedTuple, cast
+from typing import NamedTuple, TypeVar, cast
 
 from nonsuch.errors import LocalError
 from nonsuch.live.sockets.connecting import checked_port
@@ -28,7 +32,6 @@ from nonsuch.live.sockets.connections import (
     is_plain,
     reason_of,
 )
-from nonsuch.live.sockets.ports import when_free
 from nonsuch.node import Wire
 from nonsuch.protocols import services
 from nonsuch.system.sockets import (
@@ -37,6 +40,7 @@ from nonsuch.system.sockets import (
     check_unshared,
     denied_as_taken,
     error_text,
+    have_ended,
     taken_advice,
 )
 from nonsuch.text.addresses import Place, unmapped
@@ -54,6 +58,16 @@ HANDSHAKE_SECONDS = 1.0
 
 HOSTS_TOLD_MAX = 100
 """How many hosts that call without TLS are named in the log."""
+
+T = TypeVar("T")
+
+KEPT_SECONDS = 60.0
+"""How long Linux keeps a closed connection (TCP_TIMEWAIT_LEN)."""
+
+WAITED_SECONDS = KEPT_SECONDS + 10.0
+"""How long to wait for the port: the other side may close its end later than the program."""
+
+LOOK_SECONDS = 0.25
 
 _log = logging.getLogger("nonsuch")
 
@@ -243,3 +257,31 @@ def _hint(error: BaseException, port: int) -> str:
     """What to do about a port that is not available."""
     is_taken = isinstance(error, OSError) and error.errno == errno.EADDRINUSE
     return taken_advice(port) if is_taken else ""
+
+
+async def when_free(port: int, listen: Callable[[], Awaitable[T]]) -> T:
+    """The result of `listen`, which is called again while only ended connections keep the port.
+
+    Raises the error of `listen` if a program uses the port, or if it does not get free in time.
+    """
+    clock = asyncio.get_running_loop().time
+    began = clock()
+    told = was_unused = False
+    while True:
+        try:
+            return await listen()
+        except OSError as error:
+            ended = list(have_ended(port))
+            waits = clock() < began + WAITED_SECONDS and all(ended)
+            if error.errno != errno.EADDRINUSE or not waits or (was_unused and not ended):
+                raise
+        was_unused = not ended
+        if was_unused:  # It got free just now, or a program has it and does not listen.
+            continue
+        if not told:
+            told = True
+            _log.warning(
+                f"port {port}: the program that used it has ended, and the system frees the port"
+                " within a minute; waiting"
+            )
+        await asyncio.sleep(LOOK_SECONDS)

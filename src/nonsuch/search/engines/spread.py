@@ -2,7 +2,7 @@
 
 For all searches together, twice as many pieces as slots are in flight: each slot works on one, and
 another one waits for it. So a slot is never idle, and a lost slot costs little. `pieces.py` cuts
-the searches, and `answers.py` checks and merges the answers.
+the searches, and checks and merges the answers.
 
 **A piece that does not come back is sent to another slot.** Executors themselves repeat pieces that
 they know to be lost. They do not notice a worker that is frozen or hangs. So a piece that takes ten
@@ -24,7 +24,6 @@ from contextlib import suppress
 
 from nonsuch.basics.recent import Recent
 from nonsuch.errors import LocalError
-from nonsuch.search.engines.answers import checked
 from nonsuch.search.engines.engine import (
     SLOTS_MAX,
     Answer,
@@ -35,7 +34,7 @@ from nonsuch.search.engines.engine import (
     reason_of,
     submitted,
 )
-from nonsuch.search.engines.pieces import WINDOW, Flight, Spread, WorkerSpeed
+from nonsuch.search.engines.pieces import WINDOW, Flight, Spread, WorkerSpeed, checked
 from nonsuch.search.halt import Halt
 from nonsuch.search.machine import hash_memory
 from nonsuch.search.progress import Progress
