@@ -16,8 +16,8 @@ from nonsuch.networks.contest.cli.audit import read_task
 from nonsuch.networks.contest.cli.folder import MarksFiles
 from nonsuch.networks.contest.cli.marks import CHAIN, GRADEBOOK, JOURNAL, POINTS, SCORES, tables_of
 from nonsuch.networks.contest.controls import Finish, NewRound
-from nonsuch.networks.contest.identity import Person
 from nonsuch.networks.contest.marks import FAST, Results
+from nonsuch.networks.contest.matching import Person
 from nonsuch.networks.contest.namechain import NameChainWire
 from nonsuch.networks.contest.records import decode_record, encode_record
 from nonsuch.node import Persist

@@ -14,8 +14,8 @@ from nonsuch.live.driver import Node
 from nonsuch.live.tcp import Address, Listener
 from nonsuch.networks.contest.contest import Contest
 from nonsuch.networks.contest.facts import BlockAccepted
-from nonsuch.networks.contest.identity import Person
 from nonsuch.networks.contest.lines import LineWire, PlayerWire
+from nonsuch.networks.contest.matching import Person
 from nonsuch.networks.contest.settings import ContestSettings
 from nonsuch.networks.contest.web.mining import ContestMining
 from nonsuch.web.access import Access

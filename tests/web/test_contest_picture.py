@@ -9,7 +9,7 @@ from msgspec.structs import replace
 
 from nonsuch.networks.contest import controls, facts
 from nonsuch.networks.contest.contest import Contest
-from nonsuch.networks.contest.identity import Person
+from nonsuch.networks.contest.matching import Person
 from nonsuch.networks.contest.settings import ContestSettings
 from nonsuch.networks.contest.statistics import ContestStatistics
 from nonsuch.networks.contest.web.directing import control_of, reports_of

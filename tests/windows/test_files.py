@@ -23,7 +23,7 @@ from nonsuch.networks.bitcoin.bitcoind.kept import KeptBlocks
 from nonsuch.networks.contest.cli.check import check
 from nonsuch.networks.contest.cli.folder import MarksFiles
 from nonsuch.networks.contest.cli.marks import CHAIN, SCORES
-from nonsuch.networks.contest.identity import Person
+from nonsuch.networks.contest.matching import Person
 from nonsuch.networks.race.ledgers import open_ledger
 from nonsuch.node import Persist
 from nonsuch.search.cache import CACHE_VARIABLE, read_cache, write_cache

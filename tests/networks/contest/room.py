@@ -7,8 +7,8 @@ from hashlib import sha256
 
 from nonsuch.networks.contest import controls
 from nonsuch.networks.contest.contest import Contest
-from nonsuch.networks.contest.identity import Person
 from nonsuch.networks.contest.lines import LineWire
+from nonsuch.networks.contest.matching import Person
 from nonsuch.networks.contest.people import Listing
 from nonsuch.networks.contest.settings import ContestSettings
 from nonsuch.node import LOCAL, Connected, Disconnected, Received, Started

@@ -9,8 +9,8 @@ import pytest
 
 from nonsuch.networks.contest import controls, facts
 from nonsuch.networks.contest.activity import Activities
-from nonsuch.networks.contest.identity import Person
 from nonsuch.networks.contest.marks import FAST, Marks
+from nonsuch.networks.contest.matching import Person
 from nonsuch.text.lists.identity import Identity
 from tests.networks.contest.room import EASY, Room, found
 

@@ -9,8 +9,8 @@ from statistics import mean
 
 import pytest
 
-from nonsuch.networks.contest.identity import Person
 from nonsuch.networks.contest.lines import PlayerWire
+from nonsuch.networks.contest.matching import Person
 from nonsuch.networks.contest.messages import Hello, Refused, Welcome, Work
 from nonsuch.networks.contest.pace import BITS_MIN, Pace
 from nonsuch.networks.contest.player import AnswerFailed, ContestPlayer

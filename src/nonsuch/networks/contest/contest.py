@@ -22,10 +22,10 @@ from nonsuch.chain.budget import Budget
 from nonsuch.core import Server
 from nonsuch.networks.contest import controls, facts
 from nonsuch.networks.contest.blocks import Refusal, split
-from nonsuch.networks.contest.identity import Person
 from nonsuch.networks.contest.judge import Judge
 from nonsuch.networks.contest.lesson import Lesson
 from nonsuch.networks.contest.marks import TASKS, Marks, Results, unlisted
+from nonsuch.networks.contest.matching import Person
 from nonsuch.networks.contest.messages import (
     Ask,
     Block,

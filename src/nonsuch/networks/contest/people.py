@@ -19,8 +19,8 @@ from nonsuch.basics.recent import Recent
 from nonsuch.chain.budget import Budget
 from nonsuch.networks.contest import facts, matching
 from nonsuch.networks.contest.blocks import Refusal
-from nonsuch.networks.contest.identity import Person
 from nonsuch.networks.contest.lines import shown
+from nonsuch.networks.contest.matching import Person
 from nonsuch.networks.contest.records import Enrolled
 from nonsuch.networks.contest.settings import ContestSettings
 from nonsuch.text.lists.cells import word_of

@@ -11,6 +11,7 @@ import msgspec
 import typer
 
 from nonsuch.cli import options
+from nonsuch.cli.access import read_token
 from nonsuch.cli.joining import Way, joined
 from nonsuch.cli.logs import fact_logger
 from nonsuch.cli.options import flag, is_typed, option, refuse_useless
@@ -24,21 +25,22 @@ from nonsuch.cli.serving import (
     serve_metrics,
     tell_time,
 )
+from nonsuch.cli.watching import Page
 from nonsuch.errors import LocalError
 from nonsuch.live.driver import Node
 from nonsuch.live.tcp import Address, Listener
 from nonsuch.networks.contest import namechain as mit
 from nonsuch.networks.contest import records
 from nonsuch.networks.contest.cli.audit import read_task
-from nonsuch.networks.contest.cli.dashboard import contest_page
+from nonsuch.networks.contest.cli.dashboard import Directed, lasting_token
 from nonsuch.networks.contest.cli.folder import MarksFiles
 from nonsuch.networks.contest.cli.marks import JOURNAL, title_of
 from nonsuch.networks.contest.cli.students import Chosen, facts_of, read_people
 from nonsuch.networks.contest.contest import Contest
-from nonsuch.networks.contest.identity import Person
 from nonsuch.networks.contest.judge import ANSWERS_MAX
 from nonsuch.networks.contest.lines import LineWire, PlayerWire
 from nonsuch.networks.contest.marks import MINE, TASKS
+from nonsuch.networks.contest.matching import Person
 from nonsuch.networks.contest.people import Listing
 from nonsuch.networks.contest.player import ContestPlayer
 from nonsuch.networks.contest.settings import ContestSettings
@@ -171,17 +173,12 @@ def contest(
             Listener(host, mit.PORT, mit.NameChainWire),
             Listener(host, mit.SCORES_PORT, mit.NameChainScoresWire),
         ]
-    watching = contest_page(
-        core,
-        None if headless else dashboard,
-        title=title_of(data.resolve().name) if data is not None else "Contest",
-        host=host,
-        token_file=token_file,
-        folder=data,
-        log=log,
-        json=json,
-        full_names=full_names,
+    title = title_of(data.resolve().name) if data is not None else "Contest"
+    token = read_token(token_file) or lasting_token(host, data)
+    page = Page(
+        "contest", "contest", "pool", title, host, token, control=True, json=json, is_open=True
     )
+    watching = Directed(core, None if headless else dashboard, page, log, full_names=full_names)
     return Service(core, log, *jobs, watching=watching, listeners=listeners, journal=kept).run()
 
 

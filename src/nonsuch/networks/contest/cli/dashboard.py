@@ -40,34 +40,11 @@ TOKEN = "token"
 _TYPED = "start, pause, next task, task NUMBER, new round, finish, mute NAME, unmute NAME"
 
 
-def contest_page(
-    core: Contest,
-    dashboard: str | None,
-    *,
-    title: str,
-    host: str,
-    token_file: Path | None,
-    folder: Path | None,
-    log: Logger,
-    json: bool = False,
-    full_names: bool = False,
-) -> Watching:
-    """The dashboard of a contest, for its `Service`.
-
-    If other machines can open it and the lecturer has no token, it makes one, and keeps it in
-    `folder`. With `full_names`, readers without the token see all that the lecturer sees.
-    """
-    token = read_token(token_file) or lasting_token(host, folder)
-    page = Page(
-        "contest", "contest", "pool", title, host, token, control=True, json=json, is_open=True
-    )
-    if not full_names:
-        page = page._replace(public=partial(public_facts, core.people))
-    return _Directed(core, dashboard, page, log)
-
-
 def lasting_token(host: str, folder: Path | None) -> str:
-    """A token that stays the same, so the lecturer's page still works after a restart."""
+    """A token that stays the same, so the lecturer's page still works after a restart.
+
+    It is made only if other machines can open the page, and is kept in `folder`.
+    """
     token = new_token(host)
     if not token or folder is None:
         return token
@@ -78,16 +55,21 @@ def lasting_token(host: str, folder: Path | None) -> str:
     return token
 
 
-class _Directed(Watching):
-    """The dashboard, and the node that it directs."""
+class Directed(Watching):
+    """The dashboard of a contest, and the node that it directs.
 
-    def __init__(self, core: Contest, dashboard: str | None, page: Page, log: Logger) -> None:
+    With `full_names`, readers without the token see all that the lecturer sees.
+    """
+
+    def __init__(
+        self, core: Contest, dashboard: str | None, page: Page, log: Logger, *, full_names: bool
+    ) -> None:
         self._core = core
         self._node: Node | None = None
         self._is_headless = dashboard is None
         super().__init__(
             dashboard,
-            page,
+            page if full_names else page._replace(public=partial(public_facts, core.people)),
             log,
             look=partial(reports_of, core),
             fleet=lambda about, _: _Director(about, self),
@@ -152,7 +134,7 @@ class _Directed(Watching):
 class _Director(Fleet):
     """Does what the buttons of the page say."""
 
-    def __init__(self, about: About, directed: _Directed) -> None:
+    def __init__(self, about: About, directed: Directed) -> None:
         super().__init__(about)
         self._directed = directed
 

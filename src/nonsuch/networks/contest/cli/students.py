@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
+from html import escape
 from pathlib import Path
 from typing import Annotated
 
@@ -13,11 +14,12 @@ from nonsuch.cli.options import argument, option
 from nonsuch.cli.terminal import output, printable
 from nonsuch.errors import os_errors_told
 from nonsuch.networks.contest.cli.lists.people import Listed, read_people
-from nonsuch.networks.contest.cli.lists.slips import slips_page
+from nonsuch.networks.contest.matching import Person
 from nonsuch.protocols import services
 from nonsuch.reporting import Fact
 from nonsuch.system import quoting
 from nonsuch.system.storing import write_private
+from nonsuch.text.addresses import Place
 from nonsuch.text.lists.columns import Chosen
 from nonsuch.text.program import as_typed
 from nonsuch.text.rows import aligned
@@ -26,6 +28,23 @@ __all__ = ["Chosen", "Listed", "read_people"]
 
 FIRST_NAMES = 3
 """A start shows this number of names."""
+
+_BEGINNING = """<!doctype html>
+<html lang="en">
+<meta charset="utf-8">
+<meta http-equiv="Content-Security-Policy" content="default-src 'none'; style-src 'unsafe-inline'">
+<title>Codes for the contest</title>
+<style>
+@page { margin: 12mm }
+body { margin: 0; font: 10pt system-ui, sans-serif; color: #000; background: #fff }
+main { display: grid; grid-template-columns: 1fr 1fr; max-width: 190mm }
+section { break-inside: avoid; overflow: hidden; padding: 5mm; border: 0.2mm dashed #888 }
+h2 { margin: 0; font-size: 13pt; overflow-wrap: anywhere }
+p { margin: 2mm 0 0 }
+code { display: block; font: bold 13pt ui-monospace, monospace; overflow-wrap: anywhere }
+</style>
+<main>
+"""
 
 
 class StudentsRead(Fact, frozen=True):
@@ -126,3 +145,19 @@ def _lines(listed: Listed) -> Iterator[str]:
         yield f"left out   row {each.row}{f' ({each.name})' if each.name else ''}: {each.why}"
     for remark in account.remarks:
         yield f"check      {remark}"
+
+
+def slips_page(people: Iterable[Person], address: Place | None) -> str:
+    """The page. It needs no other file, and has no script."""
+    connect = "<p>Connect to the contest, and type:"
+    if address is not None:
+        call = escape(f"nc {address.host} {address.port}")
+        connect = f"<p>Connect (on Windows, py talk.py in place of nc):<code>{call}</code>"
+        connect += "<p>Then type:"
+    slips = (
+        f"<section><h2><bdi>{escape(each.name)}</bdi></h2>{connect}"
+        f"<code>HELLO <bdi>{escape(each.code)}</bdi></code>"
+        "<p>The word after HELLO is your code. Keep it secret.</section>\n"
+        for each in people
+    )
+    return "".join([_BEGINNING, *slips, "</main>\n</html>\n"])

@@ -24,7 +24,7 @@ from functools import partial
 
 from nonsuch.networks.contest import controls, facts
 from nonsuch.networks.contest.contest import Contest
-from nonsuch.networks.contest.identity import Person
+from nonsuch.networks.contest.matching import Person
 from nonsuch.networks.contest.plan import PLAN
 from nonsuch.networks.contest.player import AnswerCounted, ContestPlayer
 from nonsuch.networks.contest.records import BROWSER, Answer

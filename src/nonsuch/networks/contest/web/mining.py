@@ -21,14 +21,12 @@ from nonsuch.networks.contest.player import (
     ContestPlayer,
     ContestReached,
 )
+from nonsuch.networks.contest.records import BROWSER
 from nonsuch.networks.contest.web.projector import aliases
 from nonsuch.text.lists.cells import word_of
 from nonsuch.web.fleet import NotAdmitted
 from nonsuch.web.mining.messages import State, Visit
 from nonsuch.web.mining.tabs import MinerCore, Mining, Tab
-
-AGENT = "browser"
-"""How the contest marks these people."""
 
 
 class ContestTab(Tab):
@@ -48,7 +46,7 @@ class ContestTab(Tab):
 
     def _core(self, size: int) -> MinerCore:
         rng = random.Random(secrets.randbits(64))
-        self._player = ContestPlayer(self.code, rng, agent=AGENT)
+        self._player = ContestPlayer(self.code, rng, agent=BROWSER)
         return self._player
 
     def _observe(self, fact: object) -> None:

@@ -19,7 +19,7 @@ from typing import NamedTuple
 import msgspec
 
 from nonsuch import LocalError
-from nonsuch.networks.contest.identity import check_steady
+from nonsuch.networks.contest.matching import check_steady
 from nonsuch.system.storing import write_private
 from nonsuch.text.lists.cells import first_name_first
 from nonsuch.text.lists.columns import GUESSED, Column, Roles, columns_of, roles_of

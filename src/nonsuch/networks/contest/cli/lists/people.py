@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from nonsuch.networks.contest.cli.lists import codes
-from nonsuch.networks.contest.identity import Person
+from nonsuch.networks.contest.matching import Person
 from nonsuch.text.lists.columns import (
     GUESSED,
     NONE,
