@@ -383,7 +383,7 @@ IGNORED = {
     "pool.client.Client": {"on_local", "on_advanced"},
     "pool.miner.Miner": set(),
     "pool.relay.Relay": {"on_local"},
-    "pool.pool.Pool": {"on_advanced", "on_stopping"},
+    "pool.relay.GatheringPool": {"on_advanced", "on_stopping"},
     "race.keeper.Keeper": {"on_started", "on_searched", "on_advanced", "on_stopping"},
     "race.node.RaceNode": {"on_advanced"},
 }

@@ -89,7 +89,9 @@ DEADLINE_SECONDS_MAX = 1e9
 """Deadlines that are more than thirty years away need no timer."""
 
 OWN_SECONDS_MAX = 0.02
-"""Longest search that a node with workers does itself. A busy worker is free only after seconds."""
+OWN_NONCES = 32
+"""A node with workers does an urgent search itself if it is this short, or has no more nonces. A
+busy worker is free only after seconds."""
 
 FIRST_CONTACT_SECONDS = 30.0
 """How long a client tries to reach a server for the first time. This is enough for a server that is
@@ -245,8 +247,8 @@ class Search(msgspec.Struct, frozen=True, omit_defaults=True):
     @property
     def needs_no_worker(self) -> bool:
         """Whether it is urgent, and so short that the node's own process should do it."""
-        count = self.nonces.stop - self.nonces.start
-        return self.at_once and count * self.puzzle.function.seconds <= OWN_SECONDS_MAX
+        count, seconds = self.nonces.stop - self.nonces.start, self.puzzle.function.seconds
+        return self.at_once and (count <= OWN_NONCES or count * seconds <= OWN_SECONDS_MAX)
 
 
 class Cancel(msgspec.Struct, frozen=True):

@@ -53,6 +53,12 @@ def test_the_numbers_of_a_pool_have_their_words(capsys: pytest.CaptureFixture[st
     )
 
 
+def test_each_hash_function_has_its_own_rate(capsys):
+    now = Pool(PoolSettings(), random.Random(1)).statistics(1.0)
+    status._print_pool(PLACE, replace(now, rate=4e7, rates={"sha256": 4e7, "argon2id": 12.5}))
+    assert "idle, 40.0 MH/s of sha256 and 12.5 H/s of argon2id\n" in capsys.readouterr().out
+
+
 def test_a_relay_says_whether_the_pool_above_answers(capsys: pytest.CaptureFixture[str]) -> None:
     now = replace(Pool(PoolSettings(), random.Random(1)).statistics(1.0), is_relay=True)
     for reached, silent, words in (

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import threading
 from collections.abc import AsyncIterator
 
 import pytest
@@ -150,3 +151,19 @@ async def test_the_threads_of_this_process_share_a_whole_search() -> None:
     assert desk.ended[1] == Searched(1, 300_000, (lowest.nonce,))
     desk.searches.close()
     engine.close()
+
+
+async def test_an_urgent_search_of_a_few_nonces_needs_no_free_worker() -> None:
+    engine = open_engine("concurrent.futures:ThreadPoolExecutor?slots=1")
+    desk, is_free = Desk(engine), threading.Event()
+    try:
+        for _ in range(32):  # The most threads that this executor starts.
+            engine.executor.submit(is_free.wait)
+        desk.searches.start(Search(1, PUZZLE, range(11), Lowest()))
+        desk.searches.start(Search(2, PUZZLE, range(11), Lowest(), at_once=True))
+        await desk.until(ended=1)
+        assert list(desk.ended) == [2]
+    finally:
+        is_free.set()
+        desk.searches.close()
+        engine.close()
