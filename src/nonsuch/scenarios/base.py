@@ -145,7 +145,7 @@ class Scenario(ABC, Generic[S]):
         """From now on, raise `Broken` if a wait lasts longer than `seconds`.
 
         `waits` describes each wait that no fault excuses at present, such as "node-1 stays at
-        height 7". A wait ends when its text changes or is missing. The trace stays the same.
+        height 7". A wait ends when its text changes or is missing.
         """
 
         def check(began: Mapping[str, float]) -> None:
@@ -220,3 +220,15 @@ class Scenario(ABC, Generic[S]):
         for name in names:
             self.restart(name)
             self.world.thaw(name)
+
+
+def play_seed(kind: type[Scenario[BaseStory]], seed: int) -> BaseStory | str:
+    """Run a seed. Returns the story, or the text of the error: any exception is a finding.
+
+    The workers of `simulate` call this. They start sooner without the modules of the command line.
+    """
+    try:
+        return kind(seed).run()
+    except Exception as error:  # noqa: BLE001
+        notes = "\n".join(getattr(error, "__notes__", ()))
+        return f"{type(error).__name__}: {error}\n{notes}"

@@ -1,4 +1,4 @@
-"""Cores on which scenarios build, and whether a fault keeps cores apart.
+"""Cores on which scenarios build.
 
 There is a simple client, a core whose messages are changed, and a wire that passes bytes on.
 """
@@ -6,21 +6,9 @@ There is a simple client, a core whose messages are changed, and a wire that pas
 from __future__ import annotations
 
 from collections.abc import Sequence
-from functools import partial
-from itertools import permutations
 
 from nonsuch import node
 from nonsuch.core import BaseCore
-from nonsuch.sim.world import World
-
-
-def in_touch(world: World, *names: str) -> bool:
-    """Whether these nodes run, none is frozen, and no partition separates any two."""
-    awake: list[str] = []
-    for name in filter(world.is_up, names):
-        world.when_awake(name, partial(awake.append, name))
-    cuts = (world.network.between(*pair) for pair in permutations(names, 2))
-    return len(awake) == len(names) and not any(cuts)
 
 
 class Plain:

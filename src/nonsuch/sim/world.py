@@ -24,6 +24,7 @@ import math
 import random
 from collections.abc import Callable, Mapping, Sequence, Set
 from functools import partial
+from itertools import permutations
 from typing import NamedTuple, TypeVar
 
 from nonsuch.errors import LocalError, NonsuchError, plain_number, takes_numbers
@@ -174,6 +175,11 @@ class World:
     def is_up(self, name: str) -> bool:
         """Whether the node runs. A frozen node counts as running."""
         return self._node(name).up
+
+    def in_touch(self, *names: str) -> bool:
+        """Whether these nodes run, none is frozen, and no partition separates any two."""
+        cuts = (self.network.between(*pair) for pair in permutations(names, 2))
+        return all(node.up and not node.frozen for node in map(self._node, names)) and not any(cuts)
 
     def records(self, name: str) -> tuple[object, ...]:
         """The records on its disk."""

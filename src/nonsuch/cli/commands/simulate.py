@@ -17,8 +17,7 @@ from nonsuch.cli import options
 from nonsuch.cli.inputs import check_processes
 from nonsuch.cli.options import option
 from nonsuch.cli.terminal import errors, output, print_json
-from nonsuch.scenarios import play_seed
-from nonsuch.scenarios.base import BaseStory, Scenario
+from nonsuch.scenarios.base import BaseStory, Scenario, play_seed
 from nonsuch.search.machine import default_threads
 from nonsuch.search.workerpool import WorkerPool, result_of_seed
 from nonsuch.text.program import as_typed

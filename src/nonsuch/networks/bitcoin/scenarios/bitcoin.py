@@ -39,7 +39,6 @@ from nonsuch.networks.bitcoin.scenarios.miners import PLAIN_WIRES, LoggedMiner, 
 from nonsuch.networks.bitcoin.scenarios.node import Follower, SimulatedNode
 from nonsuch.networks.bitcoin.stratum2.keys import PoolAddress
 from nonsuch.scenarios.base import SYNC_SECONDS, BaseStory, Broken, Scenario, some_clock
-from nonsuch.scenarios.cores import in_touch
 from nonsuch.sim.connection import Wires
 from nonsuch.sim.world import Ranks, Told
 from nonsuch.work.target import Target
@@ -247,11 +246,11 @@ class Play(Scenario[Story]):
 
     def _waits(self, *, jobless: bool = False) -> Iterator[str]:
         """Miners on an old tip, or else the `jobless` ones, and blocks that the node lacks."""
-        if not self._node.answers or not in_touch(self.world, POOL):
+        if not self._node.answers or not self.world.in_touch(POOL):
             return
         for name in self.progress():
             parent = self.world.core_of(name, LoggedMiner).parent
-            if bool(parent) != jobless and in_touch(self.world, name, POOL):
+            if bool(parent) != jobless and self.world.in_touch(name, POOL):
                 yield f"{name} stays on {parent[::-1].hex()}" if parent else f"{name} has no job"
         if not self._settings.is_regtest:
             for block in sorted(self._log.blocks - self._node.mined.keys()):

@@ -33,7 +33,6 @@ from nonsuch.networks.contest.scenarios.referee import ATTACK, FAST, FIND, FIND_
 from nonsuch.networks.contest.settings import ContestSettings
 from nonsuch.node import LOCAL, Received
 from nonsuch.scenarios.base import SYNC_SECONDS, BaseStory, Broken, Scenario, some_clock
-from nonsuch.scenarios.cores import in_touch
 from nonsuch.scenarios.plans import ORIGIN_SECONDS
 from nonsuch.sim.world import Ranks, Told
 
@@ -168,7 +167,7 @@ class Play(Scenario[Story]):
             player = self.world.core_of(name, ContestPlayer)
             is_done = marks.stage.task == FIND and len(marks.found(name).texts) == len(FIND_BITS)
             waits = not (player.is_searching or is_done or marks.stage.paused)
-            if waits and in_touch(self.world, name, CONTEST):
+            if waits and self.world.in_touch(name, CONTEST):
                 yield f"{name} does not search after {player.statistics().hashes} hashes"
 
     @property

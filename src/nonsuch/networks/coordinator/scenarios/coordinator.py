@@ -126,7 +126,6 @@ class Play(Scenario[Story]):
             period_blocks=PERIOD_BLOCKS,
             half_life_seconds=HALF_LIFE_SECONDS,
         )
-        self._thaws_at: dict[str, float] = {}
         self._add_nodes()
 
     def _add_nodes(self) -> None:
@@ -207,19 +206,13 @@ class Play(Scenario[Story]):
         if isinstance(told.fact, facts.Solved):
             self.decided(COORDINATOR)
 
-    def freeze(self, name: str, seconds: float) -> None:
-        """See `Scenario`."""
-        self._thaws_at[name] = self.world.seconds + seconds
-        super().freeze(name, seconds)
-
     # Checks.
 
     def _waits(self, *, searching: bool) -> Iterator[str]:
         world, joined = self.world, {each.address for each in self._coordinator.sessions.values()}
         for name in sorted(joined.intersection(self._agents)):
-            ends, agent = (name, COORDINATOR), world.core_of(name, Agent).statistics()
-            runs = (world.is_up(end) and self._thaws_at.get(end, 0) < world.seconds for end in ends)
-            is_linked = agent.coordinator and all(runs) and not world.network.between(*ends)
+            agent = world.core_of(name, Agent).statistics()
+            is_linked = agent.coordinator and world.in_touch(name, COORDINATOR)
             if is_linked and agent.searching == searching:
                 yield f"{name} waits for header {agent.headers + 1}"
 

@@ -28,7 +28,6 @@ from nonsuch.networks.gossip.settings import GossipSettings
 from nonsuch.networks.gossip.wire import GossipWire
 from nonsuch.node import Core
 from nonsuch.scenarios.base import STREAMS, BaseStory, Broken, Scenario, some_clock
-from nonsuch.scenarios.cores import in_touch
 from nonsuch.sim.network import TORTURE, Conditions
 from nonsuch.sim.world import Ranks, World
 from nonsuch.work.target import Target
@@ -189,14 +188,14 @@ class Play(Scenario[Story]):
         world, group = self.world, self._group
         for name in group.names:
             miner = group.miner(name)
-            is_idle = miner.tree.tip and not miner.searches and in_touch(world, name)
+            is_idle = miner.tree.tip and not miner.searches and world.in_touch(name)
             # A cheat that poses as a published miner can cause a pause; see `gaps.py`.
             if is_idle and not (self.cheats and name in dict(self.facts_of(MiningPaused))):
                 yield f"{name} does not search"
             for other in group.names:
                 moved = world.network.has_moved(name) and world.network.has_moved(other)
                 is_behind = self._work(name) < self._work(other)
-                if is_behind and not moved and in_touch(world, name, other):
+                if is_behind and not moved and world.in_touch(name, other):
                     tree = group.miner(other).tree
                     known = sum(each.block.id in miner.tree for each in filter(tree.on_best, tree))
                     yield f"{name} lacks the blocks of {other} after the first {known}"

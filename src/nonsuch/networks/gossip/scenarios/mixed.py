@@ -51,7 +51,7 @@ from nonsuch.networks.gossip.scenarios.published import FIELDS, Published, Publi
 from nonsuch.networks.gossip.settings import GossipSettings
 from nonsuch.node import LOCAL, Core, Received
 from nonsuch.scenarios.base import WATCH_SECONDS, BaseStory, Broken, S, Scenario, some_clock
-from nonsuch.scenarios.cores import Plain, in_touch
+from nonsuch.scenarios.cores import Plain
 from nonsuch.scenarios.shares import Share, is_likely
 from nonsuch.sim.conditions import LAN, Conditions
 from nonsuch.sim.datagrams import Datagrams
@@ -249,7 +249,7 @@ class Mixed(Scenario[S]):
         """Those of ours that have a chain, but do not search."""
         for name in self._ours:
             miner = self.world.core_of(name, Miner)
-            if not miner.searches and miner.tree.tip and in_touch(self.world, name):
+            if not miner.searches and miner.tree.tip and self.world.in_touch(name):
                 yield f"{name} does not search{when}"
 
     def _check_replaced(self, name: str, before: bytes, tip: bytes) -> None:

@@ -47,7 +47,7 @@ from nonsuch.networks.peer.scenarios.published import (
 from nonsuch.networks.peer.settings import PeerSettings
 from nonsuch.node import LOCAL, Core, Received, Wire
 from nonsuch.scenarios.base import BaseStory, Broken, Scenario
-from nonsuch.scenarios.cores import Plain, in_touch
+from nonsuch.scenarios.cores import Plain
 from nonsuch.scenarios.plans import ORIGIN_SECONDS
 from nonsuch.scenarios.shares import Share, is_likely
 from nonsuch.sim.connection import Wires
@@ -336,11 +336,11 @@ class Play(Scenario[Story]):
         for name in self._ours:
             peer = self.world.core_of(name, DialectPeer)
             stays = f"{name} stays at height {peer.chain.height}"
-            if in_touch(self.world, name) and len(peer.waiting) >= BLOCK_TRANSACTIONS:
+            if self.world.in_touch(name) and len(peer.waiting) >= BLOCK_TRANSACTIONS:
                 yield f"{stays}, although transactions wait"
             for other in peer.links:
                 is_longer = len(self._contents(other)) > len(peer.chain.blocks)
-                if is_longer and in_touch(self.world, name, other):
+                if is_longer and self.world.in_touch(name, other):
                     yield f"{stays}, behind {other}"
 
     def _contents(self, name: str) -> list[tuple[str, ...]]:

@@ -27,7 +27,6 @@ from nonsuch.networks.peer.scenarios.cheats import CHEATS, Cheat
 from nonsuch.networks.peer.settings import PeerSettings
 from nonsuch.node import LOCAL, Clock, Core, Received
 from nonsuch.scenarios.base import BaseStory, Broken, Scenario, some_clock
-from nonsuch.scenarios.cores import in_touch
 from nonsuch.scenarios.plans import ORIGIN_SECONDS
 from nonsuch.work.target import Target
 
@@ -181,16 +180,16 @@ class Play(Scenario[Story]):
     def _waits(self) -> Iterator[str]:
         """Clients without an answer, peers that do not mine, and peers behind a neighbour."""
         for name, (whom, _) in self._clients.items():
-            if self._verdict(name) is None and in_touch(self.world, name, whom):
+            if self._verdict(name) is None and self.world.in_touch(name, whom):
                 yield f"{name} has no answer"
         peers = {name: self.world.core_of(name, Peer) for name in self._honest}
         for name, peer in peers.items():
             ours, is_idle = peer.ledger, not peer.standing().mining
-            if is_idle and ours.template(peer.unix) and in_touch(self.world, name):
+            if is_idle and ours.template(peer.unix) and self.world.in_touch(name):
                 yield f"{name} does not mine"
             for other in sorted(peer.links.keys() & peers):
                 theirs = peers[other].ledger
-                is_due = in_touch(self.world, name, other) and not theirs.is_ahead_of(peer.unix)
+                is_due = self.world.in_touch(name, other) and not theirs.is_ahead_of(peer.unix)
                 if is_due and ours.is_better(theirs.tip.chainwork, theirs.tip.block.id):
                     chain = filter(theirs.tree.on_best, theirs.tree)
                     known = sum(each.block.id in ours.tree for each in chain)

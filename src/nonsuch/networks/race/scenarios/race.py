@@ -111,7 +111,6 @@ class Play(Scenario[Story]):
         )[0]
         self._by_hand = self._replaced or self._went_back  # Entries may be gone.
         self._texts = rng.sample(TEXTS, rng.randint(1, 4))
-        self._thaws_at: dict[str, float] = {}
         self._clients: dict[str, tuple[str, str]] = {}
         olds = [_old_entry(rng.choice(self._texts)) for _ in range(rng.choice([0, 0, 1, 3]))]
         self._file = LedgerFile(self.world, olds)
@@ -237,19 +236,12 @@ class Play(Scenario[Story]):
         ]
         return rng.choice(acts)
 
-    def freeze(self, name: str, seconds: float) -> None:
-        """See `Scenario`."""
-        self._thaws_at[name] = self.world.seconds + seconds
-        super().freeze(name, seconds)
-
     # What must hold.
 
     def _waits(self) -> Iterator[str]:
-        world = self.world
         for name in NODES:
-            ends, races = (name, KEEPER if self._keeper else name), self._core(name).races
-            runs = (world.is_up(end) and self._thaws_at.get(end, 0) < world.seconds for end in ends)
-            if all(runs) and not world.network.between(*ends):
+            races = self._core(name).races
+            if self.world.in_touch(name, KEEPER if self._keeper else name):
                 # A text may wait in the queue while others are searched.
                 for text in races.claims if races.searches else races.waiting:
                     yield f"{name} waits in race {races.history.number(text)} for {text:.40}"
