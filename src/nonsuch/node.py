@@ -35,7 +35,7 @@ from typing import Protocol, runtime_checkable
 import msgspec
 
 from nonsuch.work.goals import Goal
-from nonsuch.work.puzzle import Puzzle
+from nonsuch.work.puzzle import BLOCK_SIZE, Puzzle
 
 __all__ = [
     "DATAGRAM_BYTES_MAX",
@@ -247,7 +247,8 @@ class Search(msgspec.Struct, frozen=True, omit_defaults=True):
     @property
     def needs_no_worker(self) -> bool:
         """Whether it is urgent, and so short that the node's own process should do it."""
-        count, seconds = self.nonces.stop - self.nonces.start, self.puzzle.function.seconds
+        count, puzzle = self.nonces.stop - self.nonces.start, self.puzzle
+        seconds = puzzle.function.seconds * (1 + len(puzzle.suffix) // BLOCK_SIZE)
         return self.at_once and (count <= OWN_NONCES or count * seconds <= OWN_SECONDS_MAX)
 
 

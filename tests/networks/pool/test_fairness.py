@@ -147,6 +147,18 @@ def test_a_short_job_does_not_wait_for_a_frozen_miner(frozen):
     assert network.answers(network.submits("quick", 10), 1.0)
 
 
+def test_audits_of_new_short_jobs_starve_no_older_one():
+    network = Network(settings=PoolSettings(audit_fraction=1.0))
+    network.world.set_hash_rate("pool", RATE / 5)
+    network.miner()
+    network.submits("long")
+    clients = []
+    for number in range(100):
+        network.runs(1.0)
+        clients.append(network.submits(f"short-{number}", 150))
+    assert all(client.answer for client in clients[:3])
+
+
 def test_the_audit_of_a_short_job_waits_for_no_busy_miner():
     network = Network(settings=PoolSettings(audit_fraction=1.0))
     for name in "ab":

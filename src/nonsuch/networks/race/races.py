@@ -13,7 +13,7 @@ texts are independent. The queue contains texts, not races, so a text that arriv
 does not delay the others.
 
 **What is on disk when.** An arrival is on disk before its client gets the reply, and the end of a
-race before it is reported. A claim is sent while it is written, or else the fastest disk would win.
+race before it is reported. A claim does not wait for the disk, or the fastest disk would win.
 After a crash the node sends the same claim again. If the crash came before the claim was on disk,
 the node recognises its win by its name.
 """

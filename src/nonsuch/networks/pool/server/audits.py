@@ -184,9 +184,11 @@ class AuditDesk:
     def add(self, audit: Audit, *, is_urgent: bool = False) -> None:
         """Add an audit; its job waits for it. The pool does an urgent one if no miner is idle."""
         audit.job.audits += 1
+        # It passes no audit that has waited too long, or urgent ones could starve the others.
+        is_behind = bool(self.waiting) and self.patient_until(self.waiting[0]) <= audit.since
+        self.waiting.insert(0 if is_urgent and not is_behind else len(self.waiting), audit)
         if is_urgent:
             audit.since = -math.inf
-        self.waiting.insert(0 if is_urgent else len(self.waiting), audit)
         self._doubt(audit, 1)
 
     def done(self, audit: Audit) -> None:

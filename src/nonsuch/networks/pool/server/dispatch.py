@@ -10,12 +10,13 @@ next lease is then in turn again, so that a stream of new jobs cannot starve the
 
 **Short jobs** do not wait for a miner's present leases. A job is short if all miners together could
 finish it in one shard time. Each busy miner takes one small *express* lease of such a job, the
-shortest first, and searches it at once, beside its other leases.
+shortest first, and searches it at once, beside its other leases. This costs the job no credit.
 
-**Size.** A shard should take its miner `shard_seconds`, and longer on a slow line. Toward the end
-of a job shards shrink: a miner then gets its part of half of what is left, down to `TAIL_SECONDS`,
-so that all miners finish together. While many nonces are left, a miner also gets its next lease in
-advance, so that it is not idle while a result travels.
+**Size.** A miner searches one shard in each of its *slots*; most miners have one. A shard should
+take `shard_seconds`, and longer on a slow line. Toward the end of a job shards shrink, down to
+`TAIL_SECONDS`: the miners divide half of the free nonces by their rates, so that they finish
+together. While many nonces are left, a miner also gets its next lease in advance, so that it is not
+idle while a result travels.
 """
 
 from __future__ import annotations
@@ -47,7 +48,7 @@ TASKS_A_SECOND_MAX = 300.0
 """Shards that one miner should finish in a second: one process hands them all to its workers."""
 
 COUNT_BITS = 6
-"""A shard's size keeps only this many leading bits. So sizes repeat, and share limits with them."""
+"""A shard's size keeps only this many leading bits. So sizes repeat, which helps a cache."""
 
 PLENTY = 3.0
 """Leases are given ahead while this many shards for each miner are free."""
@@ -241,7 +242,7 @@ class Dispatcher:
             return self._free(job) > PLENTY * count * self._roster.slots
         if speed.measured and not speed.pace(job):
             return False  # Its first shard of this kind must show how long one takes.
-        # Not its own long leases: between the last ones, its workers would be idle.
+        # Count in usual shards, or a miner with long leases would be idle between its last ones.
         return self._free(job) > PLENTY * self._shard_seconds(speed) * self._everyone(job, speed)
 
 

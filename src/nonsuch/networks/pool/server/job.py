@@ -92,7 +92,7 @@ class Job:
     def merge(self, shares: Sequence[int], best: Merit | None) -> list[int]:
         """Take checked shares; `best` is the rank and the nonce of the lowest.
 
-        Nonces behind one that meets the target are not needed. Returns the leases that have them.
+        Nonces above one that meets the target are not needed. Returns the leases that have them.
         """
         if best is None:
             return []

@@ -30,7 +30,7 @@ AUDITORS_LOOK_MAX = 8
 """Idle miners that are considered for an audit that another miner, or the pool, is doing."""
 
 MISSES_MAX = 16
-"""Idle miners without suitable work after which the search for further ones stops."""
+"""Idle miners without suitable work, or short jobs without a miner, after which serving stops."""
 
 
 class Serving:
@@ -92,12 +92,15 @@ class Serving:
 
     def _serve_short(self) -> None:
         """Give express leases. If all miners have one, the jobs stay for the next free miner."""
-        short, roster = self._pool.dispatcher.short, self._pool.roster
+        short, roster, misses = self._pool.dispatcher.short, self._pool.roster, 0
         while short and (roster.express or not short[0][2].queued):
             job = heapq.heappop(short)[2]
             miners = roster.express_takers(job)
             while job.queued and (miner := next(miners, None)):
                 self._pool.lease_express(job, miner)
+            misses += job.queued and roster.able_for(job) > 0
+            if misses >= MISSES_MAX:
+                short.clear()  # The next round finds them again.
 
     # One miner.
 

@@ -10,10 +10,10 @@
 2. **Give back.** A lease is lost if its miner disconnects, is silent for `patience_seconds`, omits
    it in a heartbeat, declines the job, or takes far too long. Its nonces are then free again, and
    the pool ignores a later result for it.
-3. **Merge.** The pool hashes every nonce that a result names. If they are true, the shard is done,
+3. **Merge.** The pool hashes every nonce that a result names. If all are shares, the shard is done,
    and the job keeps the best nonce.
-4. **Search again.** Some shards get an *audit*: another miner or the pool searches them too. If a
-   miner has lied, its shards that no audit has confirmed are free again.
+4. **Search again.** Random shards, and those with too few shares, get an *audit*: another miner or
+   the pool searches them too. If a miner has lied, its unconfirmed shards are free again.
 5. **Answer.** When all needed nonces are done and no audit is open, the job has its answer.
 
 Other files only decide when to call these methods: `jobs.py` for clients, `serving.py` for idle
@@ -49,7 +49,7 @@ WAKE_SECONDS = 0.5
 """How often watchers get progress reports, and idle miners are compared with slow ones."""
 
 OVERDUE_FACTOR = 10.0
-"""A lease is lost if it takes this many times as long as it should, even if its miner beats."""
+"""A lease is lost if it takes this many times as long as it should, in spite of heartbeats."""
 
 
 class State(Server[Peer]):
@@ -57,9 +57,9 @@ class State(Server[Peer]):
 
     `roster` has the miners, `desk` the open audits, and `checks` the results not yet hashed.
 
-    Left for the end of the event: miners that are `gone`, with the cause; `news` of jobs, with
-    their records; and the miner that `asks` for work. `changed` means that idle miners may find
-    something to do, and `is_round` that a *round* begins, as it does twice a second.
+    At the end of each event, the pool gives back the leases of miners that are `gone`, serves the
+    miner that `asks` for work, and handles the `news` of jobs. If anything has `changed`, it serves
+    idle miners too. Twice a second the event `is_round`, and the pool looks at all jobs.
     """
 
     def __init__(self, settings: PoolSettings, rng: random.Random) -> None:
@@ -186,7 +186,7 @@ class State(Server[Peer]):
             self._offer(job)
         else:
             self.desk.put_back(audit)
-        miner.owed += 1
+        miner.owed += 1  # Its result may still arrive.
         # The message with the puzzle may be lost, so the next lease sends the puzzle again.
         miner.known.pop(job.id, None)
         self.requeues[cause] += 1
@@ -300,7 +300,7 @@ class State(Server[Peer]):
         if miner.can_stop:
             self.roster.place(miner)
         else:
-            miner.draining += 1
+            miner.draining += 1  # It gets no lease until it has finished this one.
         return audit
 
     def close_lease(self, lease: LeaseRecord) -> Audit | None:
@@ -350,7 +350,7 @@ class State(Server[Peer]):
 
     def _close_job(self, job: Job) -> None:
         if job.best is None and job.target is None and job.share_limit is None and not job.ended:
-            # Each job has some 32 shares. No miner has named one, so none has searched.
+            # A job has at least about 32 shares. No miner has named one, so none has searched.
             count = self.search_again(job, job.book.start, job.book.stop)
             self.wake(0.0)
             job.keep(ShardVoided(job.id, job.book.start, count))
