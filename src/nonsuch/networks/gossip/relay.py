@@ -13,7 +13,7 @@ one it knows. Such a list of blocks is what Bitcoin calls a *locator*.
   sender gets the blocks that follow on our best chain, one batch at a time.
 
 These messages go only to peers that *repeat*: those that have sent an old block themselves, or were
-reached over TCP (`links.py`). Other programs would stop mining; they get new blocks, and a
+reached over TCP (`links.py`). Other programs would stop mining; they get our own blocks, and a
 subclass in `published.py` decides what else.
 
 **Silent peers.** A peer that repeats gets an echo each second while it is heard. Afterwards it gets

@@ -88,18 +88,18 @@ class Dispatcher:
         self.queue: list[Job] = []
         self.versions = Counter[int]()
         self.short: list[tuple[float, int, Job]] = []
-        self._new: dict[Job, None] = {}
+        self._new: dict[Job, bool] = {}
         self._latest_turn = 0
 
     def update(self, job: Job) -> None:
         """The job's free nonces have changed. A job that gets some back counts as new."""
-        if job.queued == bool(job.book.free):
+        if job.queued == (job.book.free > 0):
             return
         job.queued = not job.queued
         self.versions[job.puzzle_version] += 1 if job.queued else -1
         if job.queued:
             insort(self.queue, job, key=_order)
-            self._new[job] = None
+            self._new[job] = True
             self.note_if_short(job)
         else:
             del self.queue[bisect_left(self.queue, job.order, key=_order)]
@@ -130,11 +130,12 @@ class Dispatcher:
         return None
 
     def charge(self, job: Job, miner: MinerRecord, count: int) -> None:
-        """The miner gets `count` nonces of its `next_job`. A job that is alone pays nothing."""
-        miner.was_out_of_turn = job in self._new and len(self.queue) > 1
-        self._new.pop(job, None)
-        if len(self.queue) > 1:
-            cost = miner.speed.slot_seconds(job, count) / self.seconds(miner.speed)
+        """The miner gets up to `count` nonces of its `next_job`. A lone job pays nothing."""
+        is_new, has_rivals = self._new.pop(job, False), len(self.queue) > 1
+        miner.was_out_of_turn = is_new and has_rivals
+        if has_rivals:
+            seconds = miner.speed.slot_seconds(job, min(count, job.book.free))
+            cost = seconds / self.seconds(miner.speed)
             credit = miner.credits.get(job.id, FIRST_CREDIT) - max(COST_MIN, cost)
             miner.credits[job.id] = max(-COST_MAX, credit)
 
@@ -226,12 +227,8 @@ class Dispatcher:
 
         So it counts only if it was faster than expected, or slower than a whole shard.
         """
-        speed, expected, fixed = (
-            lease.miner.speed,
-            lease.expected_seconds,
-            self._settings.shard_nonces,
-        )
-        if not speed.measured or lease.stop - lease.start == fixed:
+        speed, expected = lease.miner.speed, lease.expected_seconds
+        if not speed.measured or lease.stop - lease.start == self._settings.shard_nonces:
             return True
         whole = self.seconds(speed)
         return not (0 < expected < SMALL_PART * whole and expected < now - lease.since < whole)

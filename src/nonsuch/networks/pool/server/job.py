@@ -13,6 +13,7 @@ lowest share of all results is the lowest hash of the job.
 
 from __future__ import annotations
 
+import math
 from collections import deque
 from collections.abc import Iterable, Sequence
 
@@ -68,6 +69,8 @@ class Job:
         # The search.
         self.book = LeaseBook(opened.first, opened.last + 1, done)
         self.best: Proof | None = None
+        self._merit: tuple[float, int] = (math.inf, 0)
+        self.best_nonce: int | None = None
         self.found: int | None = None
         """The first known nonce that meets the target."""
         self.audits = 0
@@ -97,19 +100,12 @@ class Job:
         if best is None:
             return []
         rank, nonce = best
-        if self.best is None or best < self.best.merit:
-            proof = self.hasher.prove(nonce)
-            if self.best is None or proof.merit < self.best.merit:
-                self.best = proof
+        if best < self._merit and (proof := self.hasher.prove(nonce)).merit < self._merit:
+            self.best, self.best_nonce, self._merit = proof, nonce, proof.merit
         if self.target is None or not self.target.admits(rank):
             return []
         self.found = nonce if self.found is None else min(nonce, self.found)
         return self.book.truncate(self.found + 1)
-
-    @property
-    def best_nonce(self) -> int | None:
-        """The nonce with the lowest hash so far."""
-        return None if self.best is None else self.best.nonce
 
     @property
     def so_far(self) -> int | None:

@@ -261,7 +261,7 @@ class Speed(msgspec.Struct, eq=False):
 
     def follow_delay(self, seconds: float) -> None:
         """A round trip took this long. The median of three counts: one pause is no slow line."""
-        if seconds > 0 or self.delay_seconds or any(self._delays):
+        if seconds > 0 or self.delay_seconds or self._delays != (0.0, 0.0):
             latest = max(0.0, min(seconds, DELAY_SECONDS_MAX))
             median = sorted((*self._delays, latest))[1]
             self.delay_seconds = max(median, self.delay_seconds - DELAY_FALL_SECONDS)
@@ -321,7 +321,8 @@ class MinerRecord(msgspec.Struct, eq=False):
     beats said `reconsidered`. It has `returned` leases whose results wait for their check.
 
     For `evidence` and `can_stop` see `Peer`. It must still finish `draining` revoked leases. One of
-    its leases may be `express`, and needs no slot. `turn` and `credits` belong to `dispatch`.
+    its leases may be `express`, and needs no slot; `load` counts the others. `turn` and `credits`
+    belong to `dispatch`.
     """
 
     peer: int
@@ -334,6 +335,7 @@ class MinerRecord(msgspec.Struct, eq=False):
     can_stop: bool = True
     takes_express: bool = False
     express: LeaseRecord | None = None
+    load: int = 0
     turn: int = 0
     was_out_of_turn: bool = False
     credits: dict[str, float] = {}
@@ -395,11 +397,6 @@ class MinerRecord(msgspec.Struct, eq=False):
         return self.speed.slots * (2 if self.speed.measured and self.evidence else 1)
 
     @property
-    def load(self) -> int:
-        """How many of its leases need a slot."""
-        return len(self.leases) - (self.express is not None)
-
-    @property
     def wants_express(self) -> bool:
         """Whether it may get an express lease now."""
         is_well = self.state == "ready" and self.speed.slots > 0 and not self.standing.doubted
@@ -408,10 +405,9 @@ class MinerRecord(msgspec.Struct, eq=False):
     @property
     def has_room(self) -> bool:
         """Whether one of its slots is idle and should get work."""
-        is_full = self.load >= self.speed.slots
-        return not (
-            is_full or self.standing.doubted or self.state == "silent" or self.must_finish_one
-        )
+        if self.load >= self.speed.slots:
+            return False
+        return not (self.standing.doubted or self.state == "silent" or self.must_finish_one)
 
     # Which puzzles it knows.
 
@@ -435,7 +431,8 @@ class MinerRecord(msgspec.Struct, eq=False):
         A miner names a lease within `beat_seconds` after it has arrived. Any further time was spent
         on the line. As in TCP, one lease at a time is measured, also if the pool has taken it back.
         """
-        self.has_read(latest := max(leases))
+        latest = leases[0] if len(leases) == 1 else max(leases)
+        self.has_read(latest)
         if self._probe is not None and latest >= self._probe[0]:
             (number, given_at), self._probe = self._probe, None
             if number in leases:
@@ -455,17 +452,19 @@ class MinerRecord(msgspec.Struct, eq=False):
             self.busy_since = lease.given_at
             self.speed.begin()
         self.leases[lease.number] = lease
+        self.load += not lease.is_express
         self._probe = self._probe or (lease.number, lease.given_at)
         if lease.is_express:
             self.express, lease.began_at = lease, lease.given_at
-        elif self.ahead or self.load > max(1, self.speed.slots):
+        elif self.ahead or self.load > (self.speed.slots or 1):
             self.ahead[lease.number] = lease
         else:
             lease.began_at = lease.given_at
 
     def release(self, lease: LeaseRecord) -> None:
         """Remove a lease. `begin_next` gives its slot to the next one."""
-        self.leases.pop(lease.number, None)
+        if self.leases.pop(lease.number, None) and not lease.is_express:
+            self.load -= 1
         self.ahead.pop(lease.number, None)
         if lease is self.express:
             self.express = None
@@ -486,7 +485,7 @@ class MinerRecord(msgspec.Struct, eq=False):
         """Give free slots to waiting leases. A miner without slots counts as having one."""
         if not self.ahead:
             return
-        idle = max(1, self.speed.slots) - (self.load - len(self.ahead))
+        idle = (self.speed.slots or 1) - (self.load - len(self.ahead))
         while self.ahead and idle > 0:
             self.ahead.pop(next(iter(self.ahead))).began_at = now
             idle -= 1

@@ -345,6 +345,7 @@ class Roster:
         for number, miner in self.miners.items():
             idle = number in self._idle_of(miner)
             assert idle <= miner.has_room, "an idle miner has no free slot"
+            assert miner.load == len(miner.leases) - (miner.express is not None)
             assert miner.ahead.keys() <= miner.leases.keys()
             assert all(lease.began_at is None for lease in miner.ahead.values())
         assert all(miner.peer in self.miners for miner in self.all_idle)

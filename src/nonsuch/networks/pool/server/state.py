@@ -22,6 +22,7 @@ miners, and `trust.py` for results.
 
 from __future__ import annotations
 
+import math
 import random
 from collections import Counter, deque
 from collections.abc import Iterable
@@ -85,6 +86,7 @@ class State(Server[Peer]):
         self.news: list[tuple[Job, Record | None]] = []
         self.asks: MinerRecord | None = None
         self.changed = self.is_round = False
+        self._round_at = math.inf
 
     def open_job(self, job: Job, record: JobOpened | None = None) -> None:
         """Add a job. Miners may get leases of it before its record is on disk."""
@@ -109,7 +111,7 @@ class State(Server[Peer]):
         count = self.checks.checkable(job, miner, dispatcher.shard_nonces(job, miner.speed))
         if not miner.has_room and not dispatcher.is_plenty(job, miner.speed, count):
             return False
-        dispatcher.charge(job, miner, min(count, job.book.free))
+        dispatcher.charge(job, miner, count)
         self._send(job, self._cut(job, count), miner)
         return True
 
@@ -340,7 +342,7 @@ class State(Server[Peer]):
             if record is not None:
                 job.keep(record)
         for job, _ in news:
-            if job.complete and self.jobs.get(job.id) is job:
+            if not job.queued and job.complete and self.jobs.get(job.id) is job:
                 self._close_job(job)
         if self.is_round:
             for job in self.jobs.values():
@@ -384,12 +386,13 @@ class State(Server[Peer]):
 
     def wake(self, seconds: float = WAKE_SECONDS) -> None:
         """Start the next round within this time."""
-        if self.now + seconds < self.planned_at(self.start_round):
-            self.at(self.now + seconds, self.start_round)
+        if self.now + seconds < self._round_at:
+            self._round_at = self.now + seconds
+            self.at(self._round_at, self.start_round)
 
     def start_round(self) -> None:
         """Compare idle miners with slow ones, and report progress."""
-        self.is_round = True
+        self.is_round, self._round_at = True, math.inf
 
     def serve_on(self) -> None:
         """Serve further idle miners in this event."""

@@ -178,8 +178,7 @@ class Trust:
         if pool.desk.full:
             miner.standing.forget_oldest(UNAUDITED_MAX)
             return None
-        is_due = self._audit_is_due(miner, fraction, pieces, entry)
-        if not is_due and not doubtful:
+        if not self._audit_is_due(miner, fraction, pieces, entry) and not doubtful:
             return None
         place = pool.rng.randrange(pieces) if pieces > 1 else 0
         begin, end = count * place // pieces, count * (place + 1) // pieces
