@@ -1,6 +1,6 @@
 """Measure the pool on this machine: real processes, real sockets, a real journal.
 
-    python3 dev.py bench pool                all of it, about 25 minutes
+    python3 dev.py bench pool                all of it, about half an hour
     python3 dev.py bench pool crowd          one part: crowd, results, beats, rate, relay, requeue,
                                              restart, slow, fair
 

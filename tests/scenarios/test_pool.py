@@ -231,7 +231,7 @@ class Forgetful(Pool):
 
 
 class ForgetfulAndBlind(Forgetful):
-    """The same, and nobody checks: then its job only stands still."""
+    """The same without its own checks: then its job only stands still."""
 
     def check_invariants(self) -> None:
         pass
