@@ -141,7 +141,7 @@ class Client(Caller):
         self.status = status
         if status.is_last and (self._stays or isinstance(self._request, messages.Watch)):
             return  # The answer follows, and says how many nonces were needed.
-        self.emit(_progressed(status))
+        self.emit(facts.progress_of(status))
         if not self._stays and not isinstance(self._request, messages.Withdraw):
             self._finish()
 
@@ -174,7 +174,7 @@ class Client(Caller):
         self.answer = answer
         if self.status is not None:
             done = min(answer.hashes, self.status.total)
-            latest = _progressed(self.status)
+            latest = facts.progress_of(self.status)
             self.emit(msgspec.structs.replace(latest, done=done, nonce=answer.nonce, finished=True))
         self.emit(facts.Answered(answer.job, answer.nonce, answer.hashes, answer.seconds))
         self._finish()
@@ -205,8 +205,3 @@ class Client(Caller):
     def check_invariants(self) -> None:
         """Assert every invariant."""
         assert self.answer is None or self.failure is None
-
-
-def _progressed(status: messages.Status) -> facts.Progressed:
-    """The fact has fields of the same names."""
-    return msgspec.convert(status, facts.Progressed, from_attributes=True)

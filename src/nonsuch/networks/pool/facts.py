@@ -5,7 +5,10 @@ The name of the class is the event, its fields are the values. Counters are in `
 
 from __future__ import annotations
 
+import msgspec
+
 from nonsuch import reporting
+from nonsuch.networks.pool.messages import Status
 
 
 class _OfJob(reporting.Fact, frozen=True):
@@ -383,6 +386,11 @@ class Progressed(_OfJob, frozen=True):
         if self.silent == self.miners:
             return "all miners of the pool are silent"
         return "no miner of the pool can do this job now" + (f" ({self.why})" if self.why else "")
+
+
+def progress_of(status: Status) -> Progressed:
+    """The fact for a pool's report, which has fields of the same names."""
+    return msgspec.convert(status, Progressed, from_attributes=True)
 
 
 class Answered(_OfJob, frozen=True):

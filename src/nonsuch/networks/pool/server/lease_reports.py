@@ -10,8 +10,6 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from itertools import islice
 
-import msgspec
-
 from nonsuch.chain.budget import Budget
 from nonsuch.core import BaseCore
 from nonsuch.networks.pool import facts
@@ -146,7 +144,7 @@ class Reports:
 
     def statistics(self, job: Job, watchers: int, now: float) -> JobStatistics:
         """The job's entry in the pool's statistics."""
-        progress = msgspec.convert(self.status(job), facts.Progressed, from_attributes=True)
+        progress = facts.progress_of(self.status(job))
         return JobStatistics(
             job=job.id,
             first=job.opened.first,
