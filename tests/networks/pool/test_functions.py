@@ -277,6 +277,27 @@ def test_a_miner_whose_results_wait_gets_other_jobs_until_the_job_is_withdrawn()
     assert (client.answers, table.statistics.results_unchecked) == ([lowest(PUZZLE, 0, 700)], 0)
 
 
+def test_an_auditor_keeps_its_rate_while_its_result_waits_for_the_pools_check() -> None:
+    table = Table(structs.replace(THOROUGH, shard_nonces=32))
+    miners = [up_to_date(table, name) for name in "ab"]
+    table.client().says(submit(63, puzzle=SLOW))
+    stranger = up_to_date(table, "stranger")
+    while not any(number in table.pool.desk.given for number in stranger.leases):
+        table.now += 0.01
+        next(miner for miner in miners if miner.leases).works()
+        while table.searches:
+            table.searches_itself()
+    audit = stranger.lease
+    table.now += 0.01
+    for miner in (stranger, *miners):
+        while miner.leases:
+            miner.works()
+    rate = table.statistics.miners_described[-1].rate
+    table.passes(table.now + 1)
+    assert audit.start in [start for miner in miners for start, _ in miner.ranges], "not taken over"
+    assert table.statistics.miners_described[-1].rate == rate > 0
+
+
 def test_a_job_of_which_no_share_was_named_is_searched_again() -> None:
     table = Table(structs.replace(TRUSTING, shard_nonces=4))
     client = table.client()

@@ -177,7 +177,8 @@ class Serving:
             for miner in pool.roster.first_idle(AUDITORS_LOOK_MAX):
                 if miner is not lease.miner and self._gains(miner, audit, remaining):
                     audit.losses += 1  # This limits how often the audit changes hands.
-                    if pool.now - lease.since > lease.expected_seconds:  # Or it would win it back.
+                    is_late = pool.now - lease.since > lease.expected_seconds
+                    if is_late and lease.returned_at is None:  # Or the miner would win it back.
                         pool.roster.slow_down(lease, pool.now)
                     pool.revoke(number)
                     self._give_audit(audit, miner)
