@@ -293,7 +293,7 @@ def test_an_auditor_keeps_its_rate_while_its_result_waits_for_the_pools_check() 
         while miner.leases:
             miner.works()
     rate = table.statistics.miners_described[-1].rate
-    table.passes(table.now + 1)
+    table.ticks()
     assert audit.start in [start for miner in miners for start, _ in miner.ranges], "not taken over"
     assert table.statistics.miners_described[-1].rate == rate > 0
 
