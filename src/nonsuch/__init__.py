@@ -28,7 +28,7 @@ from nonsuch.errors import KernelUnavailable, LocalError, NonsuchError, RemoteEr
 from nonsuch.version import __version__ as __version__
 from nonsuch.work import presets
 from nonsuch.work.goals import First, Goal, Lowest, Shares
-from nonsuch.work.nonce import Decimal, Hex, NonceEncoding, Raw, SquareDifference
+from nonsuch.work.nonce import Alphabet, Decimal, Hex, NonceEncoding, Raw, SquareDifference
 from nonsuch.work.presets import PRESETS
 from nonsuch.work.puzzle import Proof, Puzzle
 from nonsuch.work.ranges import RangeSet
@@ -46,6 +46,7 @@ if TYPE_CHECKING:
 
 __all__ = [
     "PRESETS",
+    "Alphabet",
     "Decimal",
     "First",
     "Goal",

@@ -36,7 +36,7 @@ def test_other_braces_are_text() -> None:
         ("block {Nonce}", "has it nowhere"),
         ("{nonce} and {nonce:02x}", "has it more than once"),
         ("{nonce:8x}", "write {nonce} for decimal digits, or {nonce:08x}"),
-        ("{nonce:08X}", "lower-case hex digits"),
+        ("{nonce:08o}", "lower-case hex digits"),
         ("{nonce:065x}", "1 to 64 digits, not 65"),
     ],
 )

@@ -4,19 +4,23 @@ An encoding is a small frozen value with two members: `count`, how many nonces i
 are 0 up to, not including, `count`), and `encode(nonce) -> bytes`. Encodings do not know where in
 the preimage they stand; `Puzzle` does.
 
-`Decimal`, `Hex` and `Raw` are *positional*: adding to a nonce adds to some digits of its encoding.
-That is what lets the generated kernel walk them from tables. `SquareDifference` is not, and is
-searched with `hashlib`. `Versions` is searched as four puzzles with a `Raw` nonce each.
+`Decimal`, `Hex`, `Alphabet` and `Raw` are *positional*: they write a number digit by digit.
+`Digits` describes each of them, and is all that generated code knows of an encoding.
+`SquareDifference` and the classes of other programs are searched with `hashlib`. `Versions` is
+searched as four puzzles with a `Raw` nonce each.
 """
 
 from __future__ import annotations
 
+import functools
+from bisect import bisect_right
 from collections.abc import Sequence
 from dataclasses import dataclass
-from itertools import repeat
-from typing import Literal
+from itertools import accumulate, product, repeat
+from typing import Literal, Protocol
 
 from nonsuch.errors import LocalError, make_whole, shown, whole_number
+from nonsuch.work.pickles import added_field
 
 NONCE_COUNT_MAX = 2**64
 """No network here has a nonce of more than 64 bits (LiteMiner's is a Go uint64)."""
@@ -24,59 +28,273 @@ NONCE_COUNT_MAX = 2**64
 RAW_SIZE_MAX = 8
 """Bytes of the widest binary nonce: gossip's proof of work field."""
 
-HEX_WIDTH_MAX = 64
-"""Digits of the widest hex nonce: a field of 32 bytes."""
+WIDTH_MAX = HEX_WIDTH_MAX = 64
+"""Characters of the widest nonce: a field of 32 bytes in hex."""
+
+ENCODINGS_KEPT_MAX = 64
+"""Encodings whose tables are kept: a search has one, and a pool those of some jobs in turn."""
+
+ENDINGS_MAX = 1024
+"""Entries of the table with which an `Alphabet` writes the last characters of nonces: 40 KB."""
 
 VERSION_COUNT = 4
 """Versions of a header that are searched together. Sixteen were hardly faster."""
 
 _HEADER_MIDDLE_SIZE = 72
+_BYTES = bytes(range(256))
+
+
+class OwnEncoding(Protocol):
+    """What a program's own way to write a nonce must have."""
+
+    @property
+    def count(self) -> int:
+        """How many nonces there are."""
+
+    def encode(self, nonce: int, /) -> bytes:
+        """The bytes of a nonce from 0 to `count - 1`."""
 
 
 @dataclass(frozen=True, slots=True)
+class Digits:
+    """How a positional encoding writes nonces. The digit d is the byte `characters[d]`.
+
+    The nonces before `stops[0]` have `width` digits, those before `stops[1]` one more, and so on.
+    If it `restarts`, each width counts from zero again: "aa" follows "z", but "10" follows "9".
+    With `is_little`, the lowest digit comes first.
+    """
+
+    characters: bytes
+    width: int
+    stops: tuple[int, ...]
+    restarts: bool
+    is_little: bool
+
+    def width_of(self, nonce: int) -> int:
+        """How many digits this nonce has."""
+        return self.width + bisect_right(self.stops, nonce)
+
+    def nonces(self, width: int) -> range:
+        """The nonces that have this many digits."""
+        index = width - self.width
+        return range(self.stops[index - 1] if index else 0, self.stops[index])
+
+    def zero(self, width: int) -> int:
+        """The digits of a nonce of this width show the nonce minus this number."""
+        return self.nonces(width).start if self.restarts else 0
+
+    def written(self, number: int, width: int) -> bytes:
+        """The lowest `width` digits of a number."""
+        text = bytearray(width)
+        for place in range(width):
+            number, digit = divmod(number, len(self.characters))
+            text[place] = self.characters[digit]
+        return bytes(text if self.is_little else text[::-1])
+
+
+@functools.lru_cache(ENCODINGS_KEPT_MAX)
+def _digits(
+    characters: bytes, width: int, widest: int, *, restarts: bool = False, is_little: bool = False
+) -> Digits:
+    powers = [len(characters) ** each for each in range(width, widest + 1)]
+    stops = {min(stop, NONCE_COUNT_MAX) for stop in (accumulate(powers) if restarts else powers)}
+    return Digits(characters, width, tuple(sorted(stops)), restarts, is_little)
+
+
+@added_field("width")
+@dataclass(frozen=True)  # Without slots: the oldest pickle protocols then find the default.
 class Decimal:
-    """ASCII decimal digits without leading zeros: nonce 7 is `b"7"`, nonce 0 is `b"0"`."""
+    """ASCII decimal digits, at least `width` (1 to 64): nonce 7 is `b"7"`, or `b"007"` with 3."""
+
+    width: int = 1
+
+    def __post_init__(self) -> None:
+        _check_width(self, "width", "a decimal nonce", "digits")
+
+    def __repr__(self) -> str:
+        return f"{type(self).__qualname__}({f'width={self.width}' if self.width > 1 else ''})"
 
     @property
     def count(self) -> int:
         """How many nonces there are: 2**64."""
         return NONCE_COUNT_MAX
 
+    @property
+    def digits(self) -> Digits:
+        """How it writes nonces."""
+        return _digits(b"0123456789", self.width, WIDTH_MAX)
+
     def encode(self, nonce: int) -> bytes:
-        """1 to 20 ASCII digits. Raises `LocalError` unless 0 <= nonce < 2**64."""
-        return b"%d" % _nonce(nonce, self.count)
+        """The ASCII digits. Raises `LocalError` unless 0 <= nonce < 2**64."""
+        return (b"%d" % _nonce(nonce, self.count)).zfill(self.width)
 
     def encode_all(self, nonces: Sequence[int]) -> list[bytes]:
         """`encode` of each, which must ascend, in a third of the time."""
-        return [b"%d" % nonce for nonce in _nonces(nonces, self.count)]
+        form = b"%d" if self.width == 1 else b"%%0%dd" % self.width
+        return [form % nonce for nonce in _nonces(nonces, self.count)]
 
 
+@added_field("upper")
 @dataclass(frozen=True, slots=True)
 class Hex:
-    """Exactly `width` (1 to 64) lower-case hex digits: with width 4, nonce 255 is `b"00ff"`."""
+    """Exactly `width` (1 to 64) hex digits: with width 4, nonce 255 is `b"00ff"`.
 
-    width: int
+    Without a width, a nonce has no leading zeros. With `upper`, the letters are A to F.
+    """
+
+    width: int | None = None
+    upper: bool = False
 
     def __post_init__(self) -> None:
-        make_whole(self, "width")
-        if self.width not in range(1, HEX_WIDTH_MAX + 1):
-            raise LocalError(
-                f"a hex nonce has 1 to {HEX_WIDTH_MAX} digits, not {shown(self.width)}"
-            )
+        if self.width is not None:
+            _check_width(self, "width", "a hex nonce", "digits")
+        if type(self.upper) is not bool:
+            raise LocalError(f"upper must be True or False, not {self.upper!r:.40}")
+
+    def __repr__(self) -> str:
+        parts = [f"width={self.width}"] * bool(self.width) + ["upper=True"] * self.upper
+        return f"{type(self).__qualname__}({', '.join(parts)})"
 
     @property
     def count(self) -> int:
         """How many nonces there are: 16**width, but at most 2**64."""
-        return min(1 << 4 * self.width, NONCE_COUNT_MAX)
+        return min(1 << 4 * (self.width or WIDTH_MAX), NONCE_COUNT_MAX)
+
+    @property
+    def digits(self) -> Digits:
+        """How it writes nonces."""
+        characters = b"0123456789ABCDEF" if self.upper else b"0123456789abcdef"
+        return _digits(characters, self.width or 1, self.width or WIDTH_MAX)
 
     def encode(self, nonce: int) -> bytes:
-        """Exactly `width` ASCII digits. Raises `LocalError` unless 0 <= nonce < `count`."""
-        return b"%0*x" % (self.width, _nonce(nonce, self.count))
+        """The ASCII digits. Raises `LocalError` unless 0 <= nonce < `count`."""
+        return self._form % _nonce(nonce, self.count)
 
     def encode_all(self, nonces: Sequence[int]) -> list[bytes]:
         """`encode` of each, which must ascend, in a third of the time."""
-        form = b"%%0%dx" % self.width
+        form = self._form
         return [form % nonce for nonce in _nonces(nonces, self.count)]
+
+    @property
+    def _form(self) -> bytes:
+        return (b"%%0%dX" if self.upper else b"%%0%dx") % (self.width or 1)
+
+
+@dataclass(frozen=True, slots=True, init=False)
+class Alphabet:
+    """All texts of `length` (1 to 64) of these `characters`, then longer ones up to `length_max`.
+
+    `characters` is ASCII text or any bytes, 2 to 256 different ones. Nonce n is entry n of
+    `itertools.product(characters, repeat=length)`: `Alphabet("ab", 1, 2)` counts a, b, aa, ab …
+    """
+
+    characters: bytes
+    length: int
+    length_max: int
+
+    def __init__(self, characters: bytes | str, length: int, length_max: int | None = None) -> None:
+        object.__setattr__(self, "characters", _characters(characters))
+        object.__setattr__(self, "length", length)
+        object.__setattr__(self, "length_max", length if length_max is None else length_max)
+        for name in ("length", "length_max"):
+            _check_width(self, name, "a nonce from an alphabet", "characters")
+        if self.length_max < self.length:
+            raise LocalError(
+                f"a nonce cannot have {self.length} to {self.length_max} characters: write the"
+                " smaller length first"
+            )
+
+    def __repr__(self) -> str:
+        characters = self.characters.decode() if self.characters.isascii() else self.characters
+        longest = f", length_max={self.length_max}" if self.length_max > self.length else ""
+        return f"{type(self).__qualname__}({characters!r}, length={self.length}{longest})"
+
+    @property
+    def count(self) -> int:
+        """How many nonces there are: one for each text, but at most 2**64."""
+        return self.digits.stops[-1]
+
+    @property
+    def digits(self) -> Digits:
+        """How it writes nonces."""
+        return _digits(self.characters, self.length, self.length_max, restarts=True)
+
+    def encode(self, nonce: int) -> bytes:
+        """The text of a nonce. Raises `LocalError` unless 0 <= nonce < `count`."""
+        nonce, digits = _nonce(nonce, self.count), self.digits
+        width = digits.width_of(nonce)
+        return digits.written(nonce - digits.zero(width), width)
+
+    def encode_all(self, nonces: Sequence[int]) -> list[bytes]:
+        """`encode` of each, which must ascend; of a range, in much less time."""
+        nonces = _nonces(nonces, self.count)
+        if not isinstance(nonces, range) or nonces.step != 1:
+            return [*map(self.encode, nonces)]
+        texts: list[bytes] = []
+        while (nonce := nonces.start + len(texts)) < nonces.stop:
+            text = self.encode(nonce)
+            endings = _endings(self.characters, len(text))
+            head = text[: -len(endings[0])]
+            first = (nonce - self.digits.zero(len(text))) % len(endings)
+            texts += [head + each for each in endings[first : first + nonces.stop - nonce]]
+        return texts
+
+    def decode(self, text: bytes | str) -> int:
+        """The nonce of this text. Raises `LocalError` if no nonce is written like it."""
+        data, base = _ascii(text, "a nonce"), len(self.characters)
+        if data.strip(self.characters) or not self.length <= len(data) <= self.length_max:
+            longest = f" to {self.length_max}" if self.length_max > self.length else ""
+            raise LocalError(
+                f"the nonce must be {self.length}{longest} of the characters"
+                f" {_quoted(self.characters)}, not {_quoted(data):.80}"
+            )
+        nonce: int = sum(base**length for length in range(self.length, len(data)))
+        nonce += sum(self.characters.index(each) * base**n for n, each in enumerate(data[::-1]))
+        if nonce >= self.count:
+            raise LocalError(
+                f"only the first 2**64 texts of an alphabet are nonces, and {_quoted(data)} comes"
+                " later: make its first characters a part of the text before the nonce"
+            )
+        return nonce
+
+
+@functools.lru_cache(ENCODINGS_KEPT_MAX)
+def _endings(characters: bytes, width: int) -> list[bytes]:
+    """The last characters of the texts of this width, in their order."""
+    places = max(n for n in range(1, width + 1) if len(characters) ** n <= ENDINGS_MAX)
+    return [*map(bytes, product(characters, repeat=places))]
+
+
+def _characters(given: object) -> bytes:
+    characters = _ascii(given, "an alphabet")
+    if len(characters) < 2:
+        raise LocalError(f"an alphabet needs at least two characters, not {_quoted(characters)}")
+    if repeated := bytes(each for each in sorted({*characters}) if characters.count(each) > 1):
+        raise LocalError(
+            f"the alphabet has {_quoted(repeated):.80} more than once: list each character once"
+        )
+    return characters
+
+
+def _ascii(given: object, what: str) -> bytes:
+    if isinstance(given, bytes | bytearray | memoryview):
+        return bytes(given)
+    if not isinstance(given, str) or not given.isascii():
+        raise LocalError(
+            f"{what} must be ASCII text or bytes, one byte for each character, not {given!r:.80}"
+        )
+    return given.encode()
+
+
+def _quoted(characters: bytes) -> str:
+    return repr(characters).removeprefix("b")
+
+
+def _check_width(encoding: object, name: str, what: str, unit: str) -> None:
+    if type(getattr(encoding, name)) is not int:
+        make_whole(encoding, name)
+    if not 1 <= (width := getattr(encoding, name)) <= WIDTH_MAX:
+        raise LocalError(f"{what} has 1 to {WIDTH_MAX} {unit}, not {shown(width)}")
 
 
 @dataclass(frozen=True, slots=True)
@@ -98,6 +316,11 @@ class Raw:
     def count(self) -> int:
         """How many nonces there are: 256**size."""
         return 1 << 8 * self.size
+
+    @property
+    def digits(self) -> Digits:
+        """How it writes nonces."""
+        return _digits(_BYTES, self.size, self.size, is_little=self.order == "little")
 
     def encode(self, nonce: int) -> bytes:
         """Exactly `size` bytes. Raises `LocalError` unless 0 <= nonce < 256**size."""
@@ -188,8 +411,37 @@ class Versions:
         return [prefixes[n % count] + (n // count).to_bytes(4, "little") for n in nonces]
 
 
-Positional = Decimal | Hex | Raw
-NonceEncoding = Decimal | Hex | Raw | SquareDifference | Versions
+Positional = Decimal | Hex | Alphabet | Raw
+NonceEncoding = Decimal | Hex | Alphabet | Raw | SquareDifference | Versions
+
+_BUILT_IN = frozenset(each.encode for each in NonceEncoding.__args__)
+
+
+def is_built_in(encoding: OwnEncoding) -> bool:
+    """Whether a class of this file writes its nonces. A subclass may have its own `encode`."""
+    return getattr(type(encoding), "encode", None) in _BUILT_IN
+
+
+def digits_of(encoding: OwnEncoding) -> Digits | None:
+    """How an encoding writes nonces; None unless it is positional."""
+    return encoding.digits if isinstance(encoding, Positional) and is_built_in(encoding) else None
+
+
+def encoded(encoding: NonceEncoding, nonces: Sequence[int]) -> list[bytes]:
+    """The bytes of each nonce, also with a class of the program's own. Raises `LocalError`."""
+    if is_built_in(encoding):
+        return encoding.encode_all(nonces)
+    texts = map(encoding.encode, _nonces(nonces, encoding.count))
+    return [text if type(text) is bytes else _returned(encoding, text) for text in texts]
+
+
+def _returned(encoding: OwnEncoding, text: object) -> bytes:
+    if not isinstance(text, bytes | bytearray | memoryview):
+        raise LocalError(
+            f"{type(encoding).__name__}.encode must return bytes, not {text!r:.40}: for text,"
+            " return text.encode()"
+        )
+    return bytes(text)
 
 
 def _nonces(nonces: Sequence[int], count: int) -> Sequence[int]:

@@ -48,7 +48,7 @@ from nonsuch.search.generators.hashes.algorithm import BLOCK_WORDS, Algorithm, S
 from nonsuch.search.generators.midstates import midstate
 from nonsuch.search.generators.trace import Layout
 from nonsuch.work.nonce import Decimal, Hex, Positional, Raw
-from nonsuch.work.puzzle import BLOCK_SIZE, DIGEST_BITS, Puzzle
+from nonsuch.work.puzzle import BLOCK_SIZE, DIGEST_BITS, DIGITS_SWAPPED, Puzzle
 
 BLOCKS_MAX = 8
 """Blocks that one kernel hashes for each nonce: enough for a suffix of 430 to 490 bytes.
@@ -82,7 +82,8 @@ def word_of(puzzle: Puzzle, digest: bytes) -> int:
     It is the first 32 bits of the rank, or one more: the code does not compute the other bits, from
     whose subtraction a borrow may come.
     """
-    first = int.from_bytes(digest, puzzle.order) >> 8 * len(digest) - WORD_BITS
+    digest = digest.translate(DIGITS_SWAPPED) if puzzle.backwards else digest
+    first = int.from_bytes(digest, puzzle.rank_order) >> 8 * len(digest) - WORD_BITS
     return first + offset_of(puzzle) & WORD_MASK
 
 

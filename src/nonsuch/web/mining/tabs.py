@@ -212,7 +212,7 @@ class Tab(ABC):
 
     def _found(self, puzzle: Puzzle, merit: Merit) -> None:
         # With an origin, the best hash of a job is not a low one.
-        if not puzzle.origin and (self._best is None or merit < self._best[0]):
+        if puzzle.prefers_low and (self._best is None or merit < self._best[0]):
             self._best = merit, puzzle.prove(merit[1]).hexdigest
 
 

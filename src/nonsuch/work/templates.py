@@ -1,0 +1,97 @@
+r"""Templates: texts in which `{nonce}` shows where the nonce stands, and how it is written.
+
+    {nonce}  {nonce:06d}  {nonce:x}  {nonce:08X}    as in Python's f-strings
+    {nonce:[a-zA-Z0-9]{4}}  {nonce:[a-z]{1,6}}      as in a regular expression
+
+The characters between the brackets count in the order in which they are written. `\d` stands for
+0-9 and `\xNN` for any byte. A backslash before a sign, as in `\]` and `\-`, stands for that sign.
+"""
+
+from __future__ import annotations
+
+import re
+import string
+
+from nonsuch.errors import LocalError
+from nonsuch.work.nonce import Alphabet, Decimal, Hex
+
+# Between the brackets there is room for all 256 bytes as `\xNN`.
+_PLACE = re.compile(
+    r"\{nonce(:\[(?:\\.|[^\\\]]){0,1024}\](?:\{[^{}]{0,16}\}|[+*?]?)|:[^{}]{0,16})?\}", re.DOTALL
+)
+_NUMBER = re.compile(r"(?::(?:0([0-9]+))?([dxX]?))?")
+_ALPHABET = re.compile(r":\[(.*)\]\{([0-9]+)(?:,([0-9]+))?\}", re.DOTALL)
+_CHARACTER = r"(\\x[0-9a-fA-F]{2}|\\.|.)"
+_RANGE = re.compile(rf"\\d|{_CHARACTER}(?:-{_CHARACTER})?", re.DOTALL)
+
+_FORMS = (
+    "write {nonce} for decimal digits, or {nonce:08x} for 8 lower-case hex digits; other forms are"
+    " {nonce:06d}, {nonce:x}, {nonce:08X}, {nonce:[a-zA-Z0-9]{4}} and {nonce:[a-z]{1,6}}"
+)
+
+
+def split_template(template: bytes) -> tuple[bytes, Decimal | Hex | Alphabet, bytes]:
+    """The prefix, the encoding and the suffix. Raises `LocalError` for an invalid template."""
+    text = template.decode("latin-1")  # one character for each byte
+    before, *rest = _PLACE.split(text, maxsplit=2)
+    if not rest and "{nonce:" in text:
+        raise _unknown(text[text.index("{nonce:") :])
+    if len(rest) != 2:
+        raise LocalError(
+            f"a template must have {{nonce}} exactly once, as in 'block {{nonce}} of Anna';"
+            f" this one has it {'more than once' if rest else 'nowhere'}"
+        )
+    form, after = rest
+    return before.encode("latin-1"), _encoding(form or ""), after.encode("latin-1")
+
+
+def _encoding(form: str) -> Decimal | Hex | Alphabet:
+    if number := _NUMBER.fullmatch(form):
+        width, kind = number.groups()
+        if kind in ("x", "X"):
+            return Hex(int(width) if width else None, upper=kind == "X")
+        return Decimal(int(width or 1))
+    if alphabet := _ALPHABET.fullmatch(form):
+        listed, length, length_max = alphabet.groups()
+        return Alphabet(_characters(listed), int(length), int(length_max or length))
+    raise _unknown(f"{{nonce{form}}}")
+
+
+def _unknown(place: str) -> LocalError:
+    return LocalError(f"unknown form of a nonce, {place[:60]!a}: {_FORMS}")
+
+
+def _characters(listed: str) -> bytes:
+    if not listed.isascii():
+        typed = listed.encode("latin-1").decode(errors="replace")
+        raise LocalError(
+            rf"the alphabet {typed[:40]!r} is not ASCII: write each other byte as \xNN"
+        )
+    if listed.startswith("^"):
+        raise LocalError(
+            r"an alphabet cannot begin with ^: list the characters that it has, and write \^ for ^"
+        )
+    return b"".join(map(_range, _RANGE.finditer(listed)))
+
+
+def _range(found: re.Match[str]) -> bytes:
+    if found[1] is None:
+        return string.digits.encode()
+    first, last = _byte(found[1]), _byte(found[2] or found[1])
+    if first > last:
+        raise LocalError(
+            rf"the range {found[0]!a} of the alphabet is empty: write its lower end first, or \-"
+            " for a minus sign"
+        )
+    return bytes(range(first, last + 1))
+
+
+def _byte(written: str) -> int:
+    if len(written) == len(r"\xNN"):
+        return int(written[-2:], 16)
+    if written[1:].isalnum():
+        raise LocalError(
+            rf"an alphabet cannot have {written} here: list characters and ranges, as in"
+            r" [a-zA-Z0-9_], or write \xNN for a byte"
+        )
+    return ord(written[-1])
