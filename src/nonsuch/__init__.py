@@ -1,15 +1,17 @@
 """Nonsuch: distributed proof of work. *Find the nonce such that…*
 
 >>> import nonsuch
->>> proof = nonsuch.solve(b"hello", upto=100_000)
->>> proof.verify()
+>>> target = nonsuch.Target.from_zero_digits(4)
+>>> proof = nonsuch.first(b"hello", target)
+>>> proof.verify(target)
 True
 
 A `Puzzle` says what is hashed, a `Target` how low the hash must be, and a `Proof` is a nonce with
 its puzzle and its hash. `solve` finds the lowest hash of a range, `first` the first nonce that
-meets a target, and `search` does either with all options. `solve_async`, `first_async` and
-`search_async` are the same functions for asyncio. `submit` and `submit_async` let a pool search.
-`stamp` makes a Hashcash stamp, and a `Simulation` is a whole network in virtual time.
+meets a target, and `proofs` all such nonces in order; `search` has all options. `solve_async`,
+`first_async` and `search_async` are the same functions for asyncio. `submit`, `submit_async` and
+`submit_proofs` let a pool search. `stamp` makes a Hashcash stamp, and a `Simulation` is a whole
+network in virtual time.
 """
 
 from __future__ import annotations
@@ -37,12 +39,11 @@ from nonsuch.work.target import Target
 if TYPE_CHECKING:
     from nonsuch.fleets.stepped import Simulation
     from nonsuch.live.solving import first_async, search_async, solve_async
-    from nonsuch.networks.pool.submitting import submit, submit_async
+    from nonsuch.networks.pool.submitting import submit, submit_async, submit_proofs
     from nonsuch.search.halt import Halt
     from nonsuch.search.progress import Progress
     from nonsuch.search.searcher import Outcome, search
-    from nonsuch.search.solve import first, solve
-    from nonsuch.search.stamps import stamp
+    from nonsuch.search.solve import first, proofs, solve, stamp
 
 __all__ = [
     "PRESETS",
@@ -71,6 +72,7 @@ __all__ = [
     "first",
     "first_async",
     "presets",
+    "proofs",
     "search",
     "search_async",
     "solve",
@@ -78,6 +80,7 @@ __all__ = [
     "stamp",
     "submit",
     "submit_async",
+    "submit_proofs",
 ]
 
 _LATER = {
@@ -87,13 +90,15 @@ _LATER = {
     "Simulation": "nonsuch.fleets.stepped",
     "first": "nonsuch.search.solve",
     "first_async": "nonsuch.live.solving",
+    "proofs": "nonsuch.search.solve",
     "search": "nonsuch.search.searcher",
     "search_async": "nonsuch.live.solving",
     "solve": "nonsuch.search.solve",
     "solve_async": "nonsuch.live.solving",
-    "stamp": "nonsuch.search.stamps",
+    "stamp": "nonsuch.search.solve",
     "submit": "nonsuch.networks.pool.submitting",
     "submit_async": "nonsuch.networks.pool.submitting",
+    "submit_proofs": "nonsuch.networks.pool.submitting",
 }
 """Names whose modules are imported at the first use: they take most of the import time."""
 

@@ -2,29 +2,19 @@
 
 from __future__ import annotations
 
-import msgspec
 import pytest
 
-from nonsuch import PRESETS
-from nonsuch.cli.puzzles import Subject, Wanted
 from nonsuch.cli.serving import is_news
 from nonsuch.networks.pool import facts
-from nonsuch.networks.pool.cli import status, submit
-from nonsuch.networks.pool.messages import Answer
+from nonsuch.networks.pool.cli import status
 
 NONCE = 2**53 + 1
 """The first number that programs round that have floating-point numbers alone."""
 
 
 def test_a_nonce_is_told_as_text_too() -> None:
-    task = Subject(PRESETS["plain"], b"message ").task(Wanted())
-    question = task.question(None, str(2**64 - 1))
-    answer = Answer("job", NONCE, 10, 1.0)
-    latest = facts.Progressed("job", 10, 10, 1.0, 1, NONCE)
-    values = status._as_values(latest)
-    for report in (submit._report(task, question, answer), values):
-        told = msgspec.json.decode(msgspec.json.encode(report))
-        assert (told["nonce"], told["nonce_text"]) == (NONCE, str(NONCE))
+    told = status._as_values(facts.Progressed("job", 10, 10, 1.0, 1, NONCE))
+    assert (told["nonce"], told["nonce_text"]) == (NONCE, str(NONCE))
 
 
 def test_a_job_without_an_answer_has_no_text_for_it() -> None:

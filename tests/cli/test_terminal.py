@@ -25,7 +25,7 @@ from nonsuch.cli.logs import fact_logger
 from nonsuch.networks.bitcoin.pool import facts as bitcoin
 from nonsuch.networks.pool.cli import submit
 from nonsuch.networks.pool.cli.progress import _describe_job, format_miners, format_silence
-from nonsuch.networks.pool.client import Client
+from nonsuch.networks.pool.client import Client, request_of
 from nonsuch.networks.pool.facts import (
     BestImproved,
     ConnectionLost,
@@ -36,14 +36,13 @@ from nonsuch.networks.pool.facts import (
     ShardSearched,
 )
 from nonsuch.networks.pool.messages import Hello, Watch
-from nonsuch.networks.pool.submitting import request_of
 from nonsuch.search.progress import describe_search
-from nonsuch.search.solve import lowest_question
 from nonsuch.system import quoting
 from nonsuch.text import words
 from nonsuch.text.bars import command_bar
 from nonsuch.text.rows import aligned
 from nonsuch.text.streams import Stream
+from nonsuch.work.questions import Subject
 from tests.rates import RATES
 
 if TYPE_CHECKING:
@@ -164,7 +163,7 @@ def _unseen(_progress: object, _silent_seconds: float) -> None:
 
 
 def test_a_client_that_stops_waiting_says_what_became_of_the_job() -> None:
-    wish = request_of(lowest_question(b"hello", 9, "plain"))
+    wish = request_of(Subject.of("hello").ask(None, stop=10), "job")
     asked = submit.Asked(Client(Hello("client"), Watch("a"), random.Random(1)), PLACE, _unseen)
 
     access = Access(PLACE, options=("--token-file", "the token"))

@@ -4,6 +4,7 @@ import asyncio
 import contextlib
 import json
 import os
+import re
 import socket
 import ssl
 import subprocess
@@ -147,9 +148,9 @@ def test_an_invalid_job_or_a_missing_pool_is_an_error(options, advice, monkeypat
         nonsuch.submit(f"127.0.0.1:{free_port()}", "hello", **options)
 
 
-# Answers that are very unlikely to be the best.
+# Answers that are wrong, or very unlikely to be the best.
 
-LATE = next(n for n in range(100_000, 200_000) if Puzzle("hello").prove(n).verify(EASY))
+LATE = next(n for n in range(2_000_000, 2_100_000) if Puzzle("hello").prove(n).verify(EASY))
 
 
 @contextlib.contextmanager
@@ -170,6 +171,14 @@ def hasty_pool(answer):
         yield f"127.0.0.1:{server.getsockname()[1]}"
 
 
+def pool_that_answers(nonce):
+    def answer(heard: bytes) -> bytes:
+        job = re.search(rb"submit.([0-9a-f]{16})", heard)
+        return framed(Answer(job[1].decode(), nonce, 1, 1.0)) if job else b""
+
+    return hasty_pool(answer)
+
+
 def liteminer_answer(heard: bytes) -> bytes:
     """Nonce 9898, the lowest up to 9999: the bytes of Go's encoder, in docs/networks/pool.md."""
     proof = "1cff8201060108627261646669747a04f9050b0af9732d6c01fe26aa00"
@@ -177,7 +186,7 @@ def liteminer_answer(heard: bytes) -> bytes:
     return descriptor + bytes.fromhex(proof) if b"bradfitz" in heard else b""
 
 
-@pytest.mark.parametrize(("upto", "chance"), [(9999, ""), (150_000, ""), (600_000, "1e-20")])
+@pytest.mark.parametrize(("upto", "chance"), [(9999, ""), (2_000_000, "1e-66")])
 def test_submit_warns_of_a_liteminer_pool_that_answers_too_early(upto: int, chance: str) -> None:
     """One hash in 12,997 is lower than that of nonce 9898."""
     arguments = "bradfitz", "--upto", str(upto), "--liteminer"
@@ -186,6 +195,7 @@ def test_submit_warns_of_a_liteminer_pool_that_answers_too_early(upto: int, chan
     with hasty_pool(liteminer_answer) as pool:
         report = json.loads(run_here("submit", pool, *arguments, "--json").output)
     assert (plain.code, plain.facts["nonce"], report["nonce"]) == (0, "9898", 9898)
+    assert report["verified"] == ("checked" in plain.facts) == (not chance)
     if chance:
         assert f"the lowest of the range is below {chance};" in report["warning"]
         assert f"warning: {report['warning']}" in plain.errors
@@ -203,10 +213,42 @@ def test_submit_warns_of_a_liteminer_pool_that_answers_too_early(upto: int, chan
     ],
 )
 def test_python_logs_a_warning_for_an_unlikely_answer(target, nonce, claim, caplog) -> None:
-    def answer(heard: bytes) -> bytes:
-        return framed(Answer("mine", nonce, 1, 1.0)) if b"mine" in heard else b""
-
-    with hasty_pool(answer) as pool:
-        proof = nonsuch.submit(pool, "hello", target, upto=1_000_000, job="mine")
+    with pool_that_answers(nonce) as pool:
+        proof = nonsuch.submit(pool, "hello", target, upto=10_000_000)
     assert (proof and proof.nonce) == nonce
     assert f"the chance that {claim}" in caplog.text
+
+
+@pytest.mark.parametrize(
+    ("message", "zeros", "upto", "nonce", "why"),
+    [
+        ("x", None, 1000, 84, "names nonce 84, but a search on this machine finds nonce 919"),
+        ("hello", 3, 20_000, None, "names no nonce, but .* finds nonce 10284"),
+        ("hello", 3, 2**60, 100_004, "names nonce 100004, but .* finds nonce 10284"),
+        ("hello", 3, 2**60, LATE + 1, "does not meet the target"),
+    ],
+)
+def test_a_wrong_answer_is_refused(message, zeros, upto, nonce, why) -> None:
+    options = "--upto", str(upto), *(("--zeros", str(zeros)) if zeros else ())
+    with pool_that_answers(nonce) as pool:
+        done = run_here("submit", pool, message, *options)
+    assert (done.code, done.output) == (2, "")
+    assert re.search(why, done.errors)
+    with pool_that_answers(nonce) as pool, pytest.raises(LocalError, match=why):
+        nonsuch.submit(pool, message, zeros and Target.from_zero_digits(zeros), upto=upto)
+
+
+@pytest.mark.parametrize(
+    ("options", "nonce", "checked", "trusted"),
+    [
+        ("--upto 200000", 156_056, "a search on this machine", None),
+        ("--upto 2000000", 156_056, "the hash is about as low", "this hash is the lowest"),
+        ("--zeros 3", LATE, "the hash meets the target", "no earlier nonce"),
+        ("--zeros 20 --upto 1e9", None, None, "no nonce of the range"),
+    ],
+)
+def test_submit_says_what_it_has_checked_and_what_it_trusts(options, nonce, checked, trusted):
+    with pool_that_answers(nonce) as pool:
+        facts = run_here("submit", pool, "hello", *options.split()).facts
+    for line, words in (("checked", checked), ("trusted", trusted)):
+        assert words in facts[line] if words else line not in facts

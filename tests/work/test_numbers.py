@@ -26,6 +26,7 @@ from nonsuch.networks.pool import submitting
 from nonsuch.sim.network import Conditions
 from nonsuch.sim.world import World
 from nonsuch.study import Network, theory
+from nonsuch.work.questions import Subject
 
 KINDS = [
     *(np.int8, np.uint8, np.int16, np.uint16, np.int32, np.uint32, np.int64, np.uint64),
@@ -49,7 +50,7 @@ def ranges(n):
 
 
 def job(n):
-    question = submitting._question("hello", None, n(5), n(127), "plain", None)
+    question = submitting._question(Subject.of("hello"), None, n(5), n(127))
     return msgspec.json.encode(submitting.request_of(question, "job"))
 
 

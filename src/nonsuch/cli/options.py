@@ -23,6 +23,9 @@ if TYPE_CHECKING:
 
 S = TypeVar("S", bound="Settings")
 
+COUNT_MAX = 1_000_000
+"""Proofs of `--count`, which are all in memory. The iterator in Python has no limit."""
+
 
 def is_typed(context: typer.Context, name: str) -> bool:
     """Whether the parameter of this name was given on the command line."""
@@ -164,7 +167,9 @@ def preset_table(_words: Sequence[str]) -> str:
 Message = Annotated[
     str | None, argument("MESSAGE", "Text to hash with the nonce, or '-'", usual="standard input")
 ]
-Template = Annotated[str | None, option("TEXT", "Text with {nonce} or {nonce:08x} in it, or '-'")]
+Template = Annotated[
+    str | None, option("TEXT", "Text with {nonce}, {nonce:08x} or {nonce:[a-z]{4}}, or '-'")
+]
 File = Annotated[Path | None, option("PATH", "File with the message", "--file", "-f")]
 Hexadecimal = Annotated[bool, flag("Message in hex digits", "--hex")]
 Binary = Annotated[bool, flag("Message as raw bytes from a file or standard input", "--binary")]
@@ -175,14 +180,20 @@ HashName = Annotated[
 ]
 Upto = Annotated[str | None, option("N", "Last nonce of the range", "--upto", "-n")]
 Start = Annotated[str | None, option("N", "First nonce of the range", usual="the preset's first")]
+Count = Annotated[
+    int | None, option("N", "Number of proofs to find, in order", least=1, most=COUNT_MAX)
+]
 Zeros = Annotated[int | None, option("N", "Target: number of leading zero hex digits, 0 to 63")]
 ZeroBits = Annotated[int | None, option("N", "Target: number of leading zero bits, 0 to 255")]
-Bits = Annotated[str | None, option("HEX", "Target in Bitcoin's compact form, such as 1d00ffff")]
+Bits = Annotated[
+    str | None, option("HEX", "Target in Bitcoin's compact form: 1d00ffff or 486604799")
+]
 TargetText = Annotated[
     str | None, option("NUMBER", 'Target: 64 hex digits, 0x…, "2**235" or decimal')
 ]
 Difficulty = Annotated[float | None, option("NUMBER", "Target as Bitcoin's difficulty, above 0")]
 Begins = Annotated[str | None, option("HEX", "Target: hex digits that the hash begins with")]
+Ends = Annotated[str | None, option("HEX", "Target: hex digits that the hash ends with")]
 Least = Annotated[str | None, option("NUMBER", "Target: number that the hash must reach")]
 Equals = Annotated[str | None, option("HEX", "Target: the exact hash, in hex digits")]
 Threads = Annotated[int | None, threads(usual="one per processor")]

@@ -34,6 +34,11 @@ def print_result(result: object, tell: Callable[[], None], *, json: bool) -> Non
     print_json(encode(result).decode())
 
 
+def warn(text: str) -> None:
+    """Print a warning on standard error."""
+    errors.print(f"nonsuch: warning: {printable(text)}")
+
+
 def print_json(text: str) -> None:
     """Print JSON on standard output."""
     output.print(printable_json(text))

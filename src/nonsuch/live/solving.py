@@ -13,14 +13,15 @@ import inspect
 from collections.abc import Callable
 
 from nonsuch.errors import LocalError
+from nonsuch.search.asking import first_question, lowest_question, subject_of
 from nonsuch.search.halt import Halt
 from nonsuch.search.machine import refusals_told
 from nonsuch.search.progress import Progress
 from nonsuch.search.searcher import PROGRESS_SECONDS, Outcome, search
-from nonsuch.search.solve import first_question, lowest_question
 from nonsuch.work.goals import Goal
 from nonsuch.work.hashes import OwnFunction
 from nonsuch.work.puzzle import Proof, Puzzle
+from nonsuch.work.questions import Question
 from nonsuch.work.target import Target
 
 
@@ -89,18 +90,18 @@ async def solve_async(
     threads: int | None = None,
     progress: Callable[[Progress], None] | bool | None = None,
 ) -> Proof:
-    """`nonsuch.solve`, awaited: the nonce in [0, upto] whose hash is the lowest."""
-    question = lowest_question(subject, upto, preset, hash)
-    outcome = await search_async(*question, threads=threads, progress=progress)
-    assert outcome.proof is not None, "a non-empty range has a lowest hash"
-    return outcome.proof
+    """`nonsuch.solve`, awaited: the nonce up to `upto` whose hash is the lowest."""
+    question = lowest_question(subject_of(subject, preset, hash), upto)
+    proof = await _answer(question, threads, progress)
+    assert proof is not None, "a non-empty range has a lowest hash"
+    return proof
 
 
 async def first_async(
     subject: Puzzle | bytes | str,
-    target: Target,
+    target: Target | None = None,
     *,
-    start: int = 0,
+    start: int | None = None,
     stop: int | None = None,
     preset: str = "plain",
     hash: str | OwnFunction | None = None,  # noqa: A002  # as in `Puzzle`
@@ -108,5 +109,12 @@ async def first_async(
     progress: Callable[[Progress], None] | bool | None = None,
 ) -> Proof | None:
     """`nonsuch.first`, awaited: the first nonce in [start, stop) that the target admits."""
-    question = first_question(subject, target, start, stop, preset, hash)
-    return (await search_async(*question, threads=threads, progress=progress)).proof
+    question = first_question(subject_of(subject, preset, hash), target, start, stop)
+    return await _answer(question, threads, progress)
+
+
+async def _answer(
+    question: Question, threads: int | None, progress: Callable[[Progress], None] | bool | None
+) -> Proof | None:
+    puzzle, nonces, goal = question.puzzle, question.nonces, question.goal
+    return (await search_async(puzzle, nonces, goal, threads=threads, progress=progress)).proof

@@ -1,58 +1,18 @@
-"""The two questions people ask, in one call each."""
+"""The questions that people ask, in one call each."""
 
 from __future__ import annotations
 
-from collections.abc import Callable
-from typing import NamedTuple
+from collections.abc import Callable, Iterator
+from functools import partial
 
-from nonsuch.errors import LocalError, shown, whole_number
+from nonsuch.search.asking import begun, first_question, lowest_question, subject_of
 from nonsuch.search.progress import Progress
 from nonsuch.search.searcher import search
-from nonsuch.work.goals import First, Goal, Lowest
+from nonsuch.search.series import Series
 from nonsuch.work.hashes import OwnFunction
-from nonsuch.work.presets import puzzle_of
 from nonsuch.work.puzzle import Proof, Puzzle
+from nonsuch.work.questions import Question, Subject
 from nonsuch.work.target import Target
-
-
-class Question(NamedTuple):
-    """What to ask of `search`: its first three arguments."""
-
-    puzzle: Puzzle
-    nonces: range
-    goal: Goal
-
-
-def lowest_question(
-    subject: Puzzle | bytes | str, upto: int, preset: str, function: str | OwnFunction | None = None
-) -> Question:
-    """Which nonce in [0, upto] has the lowest hash? Raises `LocalError` as `solve` does."""
-    upto = whole_nonce(upto, "upto")
-    if upto < 0:
-        raise LocalError(f"the upper end of the range is a nonce, 0 or more; {shown(upto)} is not")
-    return Question(puzzle_of(subject, preset, None, function), range(upto + 1), Lowest())
-
-
-def first_question(
-    subject: Puzzle | bytes | str,
-    target: Target,
-    start: int,
-    stop: int | None,
-    preset: str,
-    function: str | OwnFunction | None = None,
-) -> Question:
-    """Which is the first nonce in [start, stop) that the target admits?"""
-    goal = First(target)
-    puzzle = puzzle_of(subject, preset, target, function)
-    stop = puzzle.nonce.count if stop is None else whole_nonce(stop, "stop")
-    return Question(puzzle, range(whole_nonce(start, "start"), stop), goal)
-
-
-def whole_nonce(value: object, what: str) -> int:
-    """An end of a range; `1e6` is one too. Raises `LocalError` for what is not a whole number."""
-    if isinstance(value, Target):
-        raise LocalError(f"{what} must be a nonce, not a target: write first(message, target)")
-    return whole_number(value, what, may_round=True)
 
 
 def solve(
@@ -64,26 +24,25 @@ def solve(
     threads: int | None = None,
     progress: Callable[[Progress], None] | bool | None = None,
 ) -> Proof:
-    """The nonce in [0, upto], inclusive, whose hash is the lowest; on a tie the smallest nonce.
+    """The nonce up to `upto`, inclusive, whose hash is the lowest; on a tie the smallest nonce.
 
     `subject` is a message, or a `Puzzle` for anything that no preset describes. `hash` replaces
     its function: a name such as "sha1" or "scrypt:n=1024", or a function from bytes to bytes.
     `threads` defaults to the processors this process may use; `progress=True` shows a bar, and a
     function is called some ten times a second.
 
-    Raises `LocalError` where `upto` is negative or does not fit the puzzle's nonce field.
+    Raises `LocalError` if `upto` is negative or does not fit the puzzle's nonce field.
     """
-    question = lowest_question(subject, upto, preset, hash)
-    outcome = search(*question, threads=threads, progress=progress)
-    assert outcome.proof is not None, "a range that is not empty has a lowest hash"
-    return outcome.proof
+    proof = _answer(lowest_question(subject_of(subject, preset, hash), upto), threads, progress)
+    assert proof is not None, "a range that is not empty has a lowest hash"
+    return proof
 
 
 def first(
     subject: Puzzle | bytes | str,
-    target: Target,
+    target: Target | None = None,
     *,
-    start: int = 0,
+    start: int | None = None,
     stop: int | None = None,
     preset: str = "plain",
     hash: str | OwnFunction | None = None,  # noqa: A002  # as in `Puzzle`
@@ -92,10 +51,55 @@ def first(
 ) -> Proof | None:
     """The first nonce in [start, stop) whose hash the target admits, or None if no nonce has one.
 
-    It is the first however many threads search. `stop` defaults to the end of the nonce field.
+    It is the first however many threads search. `target` defaults to that of the preset, `start`
+    to its first nonce (0, but 1 for "peer"), and `stop` to the end of the nonce field.
     The bar of `progress=True` fills with the expected work, `target.work`; a search may need more.
 
     Raises `LocalError` for a range that does not fit the nonce field.
     """
-    question = first_question(subject, target, start, stop, preset, hash)
-    return search(*question, threads=threads, progress=progress).proof
+    question = first_question(subject_of(subject, preset, hash), target, start, stop)
+    return _answer(question, threads, progress)
+
+
+def proofs(
+    subject: Puzzle | bytes | str,
+    target: Target | None = None,
+    *,
+    start: int | None = None,
+    stop: int | None = None,
+    preset: str = "plain",
+    hash: str | OwnFunction | None = None,  # noqa: A002  # as in `Puzzle`
+    threads: int | None = None,
+) -> Iterator[Proof]:
+    """All proofs in [start, stop), in ascending order of their nonces; the arguments of `first`.
+
+    It searches only while the caller waits for the next proof, so a loop may end at any time.
+    """
+    question = first_question(subject_of(subject, preset, hash), target, start, stop)
+    return Series(question).proofs(partial(search, question.puzzle, threads=threads))
+
+
+def stamp(
+    resource: str,
+    zero_bits: int | None = None,
+    *,
+    threads: int | None = None,
+    progress: Callable[[Progress], None] | bool | None = None,
+) -> str:
+    """A new Hashcash stamp for a resource, such as a mail address, with 20 or `zero_bits` bits.
+
+    `resource` may also be a stamp without a counter, such as `1:22::anna@example.org:a=1::`; an
+    empty date and an empty random field are filled in. Raises `LocalError` for an invalid one.
+    """
+    subject = begun(Subject.of(resource, "hashcash"))
+    target = None if zero_bits is None else Target.from_zero_bits(zero_bits)
+    proof = _answer(first_question(subject, target, None, None), threads, progress)
+    assert proof is not None, "a search of 2**64 nonces does not end without one"
+    return proof.puzzle.preimage(proof.nonce).decode()
+
+
+def _answer(
+    question: Question, threads: int | None, progress: Callable[[Progress], None] | bool | None
+) -> Proof | None:
+    puzzle, nonces, goal = question.puzzle, question.nonces, question.goal
+    return search(puzzle, nonces, goal, threads=threads, progress=progress).proof

@@ -31,10 +31,9 @@ from nonsuch.errors import LocalError
 from nonsuch.work import hashcash as stamps
 from nonsuch.work import namechain as blocks
 from nonsuch.work import nostr as events
-from nonsuch.work.hashes import OwnFunction
 from nonsuch.work.nonce import Decimal, Raw, SquareDifference
 from nonsuch.work.puzzle import Proof, Puzzle, as_bytes, sha256d
-from nonsuch.work.target import Target, check_unpacked
+from nonsuch.work.target import Target
 
 __all__ = [
     "PRESETS",
@@ -173,7 +172,9 @@ class Preset:
     message, or None if the network only wants the lowest hash. Both raise `LocalError` for
     a message that the network could not have sent. `first_nonce` is where its searches begin.
     `nonce_of` reads the nonce of a whole header. `id_of` gives the id of a block from its
-    preimage, if the network names blocks by another hash than that of the proof.
+    preimage, if the network names blocks by another hash than that of the proof. `read` turns
+    a message as people have it into the one that `build` takes, and `fields` has lines that show a
+    preimage field by field.
     """
 
     name: str
@@ -184,6 +185,8 @@ class Preset:
     document: Document | None = None
     nonce_of: Callable[[bytes], int | None] | None = None
     id_of: Callable[[bytes], str] | None = None
+    read: Callable[[bytes], bytes] | None = None
+    fields: Callable[[bytes], list[str]] | None = None
 
     def puzzle_for(self, message: bytes, target: Target | None) -> Puzzle:
         """The puzzle of a message that is searched for this target, or without one."""
@@ -197,26 +200,6 @@ def preset_named(name: str) -> Preset:
     if name not in PRESETS:
         raise LocalError(f"there is no preset {name!r}; choose from {', '.join(PRESETS)}")
     return PRESETS[name]
-
-
-def puzzle_of(
-    subject: Puzzle | bytes | str,
-    preset: str,
-    target: Target | None = None,
-    function: str | OwnFunction | None = None,
-) -> Puzzle:
-    """The puzzle itself, or the preset's puzzle of a message that is searched for this target.
-
-    `function` replaces the hash function of either. Raises `LocalError` for an unknown preset or
-    function, and for a message that the preset cannot take.
-    """
-    if not isinstance(subject, Puzzle):
-        check_unpacked(subject)
-        subject = preset_named(preset).puzzle_for(as_bytes(subject), target)
-    puzzle = subject if function is None else replace(subject, hash=function)
-    if preset == "nostr" and puzzle.hash != "sha256":
-        raise LocalError(f"the id of a Nostr event is its sha256, not its {puzzle.function.name}")
-    return puzzle
 
 
 def _binary(value: object, what: str) -> bytes:

@@ -10,11 +10,13 @@ import msgspec
 
 from nonsuch import Hex, LocalError, Proof, Puzzle, Raw
 from nonsuch.cli import EXIT_NO, options
+from nonsuch.cli.inputs import parse_nonce
 from nonsuch.cli.options import option
-from nonsuch.cli.puzzles import Subject, Task, Wanted
+from nonsuch.cli.puzzles import Task, Wanted, read_subject
 from nonsuch.cli.terminal import output, print_result, printable
 from nonsuch.work.hashcash import Stamp
 from nonsuch.work.presets import preset_named
+from nonsuch.work.questions import Subject
 
 _DECIMAL = "0|[1-9][0-9]*"
 
@@ -37,6 +39,7 @@ def verify(
     target: options.TargetText = None,
     difficulty: options.Difficulty = None,
     begins: options.Begins = None,
+    ends: options.Ends = None,
     least: options.Least = None,
     equals: options.Equals = None,
     template: options.Template = None,
@@ -59,23 +62,25 @@ def verify(
     if nonce is None and chosen.document is None and chosen.nonce_of is None:
         raise LocalError("add --nonce N: the nonce to check")
     function, claimed = _function_and_claim(hashes or [])
-    subject = Subject.read(
+    subject = read_subject(
         message, template, preset, file, function, hexadecimal=hexadecimal, binary=binary
     )
-    wanted = Wanted(zeros, zero_bits, bits, target, difficulty, begins, least, equals)
+    wanted = Wanted(zeros, zero_bits, bits, target, difficulty, begins, least, equals, ends)
     document = subject.preset.document
     own = None if document is None else document.claim(subject.message)
     if own is None or nonce not in (None, own[0]):
-        task = subject.task(wanted)
+        task = Task.to_verify(subject, wanted)
         proof = task.puzzle.prove(_nonce(nonce, task))
         report = _report(task, proof, claimed, wanted)
-        report.text = task.text(proof) if document is None or report.valid else None
+        report.text = task.question.text(proof) if document is None or report.valid else None
     elif subject.is_stamp:
         task, report = _checked_stamp(subject, claimed, wanted)
     else:
         # A finished text is checked as it is, with the target that it names.
-        task = subject.task(wanted, commits=False)
-        proof = task.puzzle.prove(task.nonce(_decimal(own[0]), "its nonce"))
+        task = Task.to_verify(subject, wanted, commits=False)
+        proof = task.puzzle.prove(
+            parse_nonce(_decimal(own[0]), "its nonce", task.puzzle.nonce.count)
+        )
         report = _report(task, proof, claimed or own[1] or None, wanted)
     print_result(report, lambda: _print_report(report, task, claimed), json=json)
     return 0 if report.valid else EXIT_NO
@@ -106,6 +111,7 @@ class _Report(msgspec.Struct, omit_defaults=True):
     target: str | None
     valid: bool
     origin: str | None = None
+    ends: str | None = None
     text: str | None = None
     function: str | None = None
     id: str | None = None
@@ -120,8 +126,8 @@ def _function_and_claim(values: list[str]) -> tuple[str | None, str | None]:
 
 def _nonce(typed: str | None, task: Task) -> int:
     if typed is not None:
-        return task.nonce(_unambiguous(typed, task), "--nonce")
-    preset, message, _ = task.subject
+        return parse_nonce(_unambiguous(typed, task), "--nonce", task.puzzle.nonce.count)
+    preset, message, _ = task.question.subject
     own = None if preset.nonce_of is None else preset.nonce_of(message)
     if own is None:
         raise LocalError("the message has no nonce yet: add --nonce N, or find one with `solve`")
@@ -137,12 +143,16 @@ def _checked_stamp(subject: Subject, claimed: str | None, wanted: Wanted) -> tup
     text = str(stamp).encode()
     puzzle = Puzzle(text[:-1], Raw(1, "big"), hash="sha1")
     preset = replace(subject.preset, build=lambda _: puzzle)
-    task = subject._replace(preset=preset).task(wanted, commits=False)
+    task = Task.to_verify(subject._replace(preset=preset), wanted, commits=False)
     proof = task.puzzle.prove(text[-1])
     report = _report(task, proof, claimed, wanted)
     named, zero_bits = int(stamp.bits), 8 * len(proof.digest)
     zero_bits -= int(proof.hexdigest, 16).bit_length()
-    asked = 0 if task.words or task.target is None else task.target.zero_bits
+    asked = (
+        0
+        if wanted.words(task.puzzle) or task.question.target is None
+        else task.question.target.zero_bits
+    )
     # Zero bits beyond those that a stamp names are luck, and do not count.
     if not asked <= named <= zero_bits:
         report.meets_target = report.valid = False
@@ -180,7 +190,7 @@ def _claimed_hash(claimed: str, task: Task) -> str:
 
 
 def _report(task: Task, proof: Proof, claimed: str | None, wanted: Wanted) -> _Report:
-    target, block = task.target, task.id(proof)
+    target, block = task.question.target, task.question.id(proof)
     matches = None if claimed is None else _claimed_hash(claimed, task) in (proof.hexdigest, block)
     meets = None if target is None else target.admits(proof.rank)
     if wanted.equals is not None:  # A rank has only the first 256 bits of a longer hash.
@@ -195,14 +205,16 @@ def _report(task: Task, proof: Proof, claimed: str | None, wanted: Wanted) -> _R
         target=None if target is None else str(target),
         valid=matches is not False and meets is not False,
         origin=task.origin,
+        ends=task.ends,
         function=task.function,
         id=block,
     )
 
 
 def _print_report(report: _Report, task: Task, claimed: str | None) -> None:
-    task.print_text(report.text)
-    lines = [] if report.nonce is None else [task.nonce_line(report.nonce)]
+    lines = task.text_lines(report.text)
+    if report.nonce is not None:
+        lines += [*task.field_lines(report.nonce), task.nonce_line(report.nonce)]
     if report.stamp is not None:
         lines += _stamp_lines(report.stamp)
     lines += task.hash_lines(report.hash, report.id)

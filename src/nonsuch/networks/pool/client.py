@@ -2,8 +2,8 @@
 
 The request is a message: submit a job, watch one, withdraw one, or ask for the pool's statistics.
 The client sends it again if the pool is silent for a while, and on each new connection. That does
-no harm, because the client chose the job's id. It hashes the answer again before it reports it;
-a slow function is left to the driver.
+no harm, because the client chose the job's id. An answer is only a nonce: the client checks that it
+lies in the range and meets the target. A slow function is left to the driver.
 """
 
 from __future__ import annotations
@@ -19,8 +19,8 @@ from nonsuch.networks.pool.link import Link
 from nonsuch.networks.pool.liteminer import LITEMINER
 from nonsuch.node import Connected, Disconnected, Search, Searched, Started
 from nonsuch.work.goals import Lowest
-from nonsuch.work.presets import plain
 from nonsuch.work.puzzle import Proof
+from nonsuch.work.questions import Question, Subject
 
 RESEND_SECONDS = 5.0
 """If the pool is silent for this long, the request is sent again. A pool reports a job's progress
@@ -32,10 +32,17 @@ SHORT_JOB_BYTES = 4
 Wish = messages.Request
 
 
+def request_of(question: Question, job: str) -> messages.Submit:
+    """The message that asks a pool this question."""
+    _, puzzle, target, nonces = question
+    sent = None if target is None else messages.target_bytes(target)
+    return messages.Submit(job, messages.PuzzleForm.of(puzzle), nonces.start, nonces.stop - 1, sent)
+
+
 def job_for(message: str, upto: int, rng: random.Random) -> messages.Submit:
     """A dashboard's job for the lowest hash of nonces 0 to `upto`."""
-    puzzle = messages.PuzzleForm.of(plain(message.encode(errors="replace")))
-    return messages.Submit(rng.randbytes(SHORT_JOB_BYTES).hex(), puzzle, 0, upto, None)
+    question = Subject.of(message.encode(errors="replace")).ask(None, stop=upto + 1)
+    return request_of(question, rng.randbytes(SHORT_JOB_BYTES).hex())
 
 
 class Client(Caller):

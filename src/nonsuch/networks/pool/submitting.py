@@ -1,6 +1,6 @@
 """A pool's client for Python programs: submit a job, watch it, and get the answer.
 
-`nonsuch submit` runs the same core (`networks/pool/client.py`), and makes its request here.
+`nonsuch submit` runs the same core (`networks/pool/client.py`), and judges the answer here.
 """
 
 from __future__ import annotations
@@ -13,7 +13,9 @@ import random
 import secrets
 import socket
 import ssl
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from functools import partial
+from typing import NamedTuple
 
 import msgspec
 
@@ -23,27 +25,25 @@ from nonsuch.live.run import answered_in_time
 from nonsuch.live.solving import check_progress
 from nonsuch.live.tcp import STOPPING, Address
 from nonsuch.networks.pool import facts
-from nonsuch.networks.pool.client import Client
+from nonsuch.networks.pool.client import Client, request_of
 from nonsuch.networks.pool.messages import (
     NAME_CHARACTERS_MAX,
     WITH_HASH,
     Hello,
-    PuzzleForm,
     Submit,
     Withdraw,
-    target_bytes,
 )
 from nonsuch.networks.pool.wire import PoolWire
 from nonsuch.node import FIRST_CONTACT_SECONDS
 from nonsuch.protocols import services
+from nonsuch.search.asking import first_question, question_of, stop_after, subject_of
 from nonsuch.search.engines.loop import run_beside
 from nonsuch.search.progress import Progress, search_observer
-from nonsuch.search.searcher import check_range, until_of
-from nonsuch.search.solve import Question, first_question, lowest_question, whole_nonce
+from nonsuch.search.searcher import search
 from nonsuch.text.addresses import Place, read_place
-from nonsuch.work.goals import First
 from nonsuch.work.hashes import OwnFunction
 from nonsuch.work.puzzle import Proof, Puzzle
+from nonsuch.work.questions import Question, Subject
 from nonsuch.work.shares import UNSEARCHED_ODDS, expected_lower, expected_shares
 from nonsuch.work.target import Target
 
@@ -53,11 +53,20 @@ PERSON_BYTES = 16
 WITHDRAW_SECONDS = 2.0
 """How long a call that is interrupted tries to tell the pool."""
 
+OWN_SEARCH_SECONDS = 1.05
+"""A client searches a range again if a plain loop would take at most this long: a million fast
+hashes, which generated code has in some hundredths of a second."""
+
+SUFFIX_BYTE_SECONDS = 4e-9
+"""What each byte after the nonce adds to a hash, with the slower functions of `hashlib`."""
+
 CHANCE_DIGITS_MAX = 99
 """A warning names no smaller chance than 1e-99."""
 
 _UNKNOWN_NONCE = ("unknown nonce encoding", "no nonce is written")
 """How pools of earlier releases refuse a puzzle that they do not know."""
+
+_TRUSTED = "the pool and its audits, that {}"
 
 _NOT_WITHDRAWN = "the job may go on; to end it: nonsuch cancel %s %s"
 
@@ -70,7 +79,7 @@ def submit(
     target: Target | None = None,
     *,
     upto: int | None = None,
-    start: int = 0,
+    start: int | None = None,
     preset: str = "plain",
     hash: str | OwnFunction | None = None,  # noqa: A002  # as in `Puzzle`
     token: str = "",
@@ -80,10 +89,13 @@ def submit(
 ) -> Proof | None:
     """Have the pool at `pool`, `"HOST:PORT"`, search the nonces from `start` to `upto`, inclusive.
 
-    With a `target`, the answer is the first nonce that meets it, or None if no nonce does. Without
-    one, it is the lowest hash, and `upto` is needed. The answer is hashed again here. If the pool
-    has very likely missed a better one, a warning is logged. `hash` replaces the puzzle's function
-    by the one of this name; a pool takes no function of your own.
+    With a `target`, the answer is the first nonce that meets it, or None if no nonce does. With
+    `upto` alone it is the lowest hash, and with neither the preset's target counts. `hash` replaces
+    the puzzle's function by the one of this name; a pool takes no function of your own.
+
+    The call checks that the answer meets the target. If that takes only a moment, it also searches
+    the range itself. Otherwise it trusts the pool that no nonce is better, and logs a warning if
+    that is very unlikely.
 
     `token` is the pool's token or key. `tls` is True for a certificate that the system trusts, or a
     context that trusts another one. `progress=True` shows a bar; a function is called in the
@@ -93,7 +105,8 @@ def submit(
     limit, also while the pool restarts. If it is interrupted, it withdraws the job. But a job with
     an id of your own, `job`, goes on: the same call fetches its answer later.
 
-    Raises `LocalError` for an invalid job, and if the pool refuses it or cannot be reached.
+    Raises `LocalError` for an invalid job, for a wrong answer, and if the pool refuses the job or
+    cannot be reached.
     """
     check_progress(progress)
     return run_beside(
@@ -120,7 +133,7 @@ async def submit_async(
     target: Target | None = None,
     *,
     upto: int | None = None,
-    start: int = 0,
+    start: int | None = None,
     preset: str = "plain",
     hash: str | OwnFunction | None = None,  # noqa: A002  # as in `Puzzle`
     token: str = "",
@@ -131,14 +144,16 @@ async def submit_async(
     """`nonsuch.submit`, awaited. Cancelling the task withdraws a job without an id of your own."""
     check_progress(progress)
     place = read_place(str(pool), "the pool's address", services.POOL.port)
-    question = _question(subject, target, start, upto, preset, hash)
-    request = request_of(question, None if job is None else _name(job, "a job's id", least=1))
+    question = _question(subject_of(subject, preset, hash), target, start, upto)
+    request = request_of(
+        question, new_job_id() if job is None else _name(job, "a job's id", least=1)
+    )
     address = Address(*place, lambda: PoolWire(accepts_puzzles=True), _context(tls))
     # With a key, the pool lets only the same person withdraw the job.
     person, token = secrets.token_hex(PERSON_BYTES), _name(token, "a token")
     hello = Hello("client", token=token, name=socket.gethostname(), person=person)
     core = Client(hello, request, random.Random(), contact_seconds=FIRST_CONTACT_SECONDS)
-    with search_observer(progress, question.puzzle, until_of(question.goal)) as observe:
+    with search_observer(progress, question.puzzle, question.target) as observe:
         watcher = _Watcher(core, place, question, observe)
         try:
             await Node(core, dial=address, observe=watcher).run()
@@ -151,9 +166,37 @@ async def submit_async(
         assert answer is not None, "a client that stays ends with an answer or a failure"
         proof = None if answer.nonce is None else await _proved(question.puzzle, answer.nonce)
         watcher.report(answer.hashes, answer.seconds, proof)
-    if doubt := doubt_of(question, proof):
-        _log.warning("the pool at %s: %s", place, doubt)
+        verdict = await asyncio.to_thread(judge, question, proof, place)
+    if verdict.warning:
+        _log.warning("the pool at %s: %s", place, verdict.warning)
     return proof
+
+
+def submit_proofs(
+    pool: str,
+    subject: Puzzle | bytes | str,
+    target: Target | None = None,
+    *,
+    upto: int | None = None,
+    start: int | None = None,
+    preset: str = "plain",
+    hash: str | OwnFunction | None = None,  # noqa: A002  # as in `Puzzle`
+    token: str = "",
+    tls: bool | ssl.SSLContext = False,
+) -> Iterator[Proof]:
+    """`nonsuch.proofs` at a pool, with the arguments of `submit`. Each proof is one job."""
+    stop = None if upto is None else stop_after(upto)
+    _, puzzle, target, nonces = first_question(
+        subject_of(subject, preset, hash), target, start, stop
+    )
+    ask = partial(submit, pool, puzzle, target, upto=nonces.stop - 1, token=token, tls=tls)
+
+    def proofs(start: int) -> Iterator[Proof]:
+        while start < nonces.stop and (proof := ask(start=start)):
+            yield proof
+            start = proof.nonce + 1
+
+    return proofs(nonces.start)
 
 
 async def _proved(puzzle: Puzzle, nonce: int) -> Proof:
@@ -163,20 +206,65 @@ async def _proved(puzzle: Puzzle, nonce: int) -> Proof:
     return puzzle.prove(nonce)
 
 
-def doubt_of(question: Question, proof: Proof | None) -> str:
+class Verdict(NamedTuple):
+    """In words: what a client has checked of an answer, what it trusts, and why it doubts that."""
+
+    checked: str = ""
+    trusted: str = ""
+    warning: str = ""
+
+    def joined(self, later: Verdict) -> Verdict:
+        """The verdict on several proofs in order: the weaker one counts."""
+        if not (self.trusted or later.trusted):
+            return self
+        trusted = _TRUSTED.format("no proof is left out")
+        return Verdict("each hash meets the target", trusted, self.warning or later.warning)
+
+
+def judge(question: Question, proof: Proof | None, place: Place) -> Verdict:
+    """Judge an answer that a `Client` has accepted. Raises `LocalError` if a nonce is better."""
+    nonces, claim = question.needed(proof), _claim(question, proof)
+    if _loop_seconds(question.puzzle, nonces) <= OWN_SEARCH_SECONDS:
+        own = search(question.puzzle, nonces, question.goal, threads=1).proof
+        if own is not None and own != proof:
+            told = "no nonce" if proof is None else f"nonce {proof.nonce}"
+            raise LocalError(
+                f"the pool at {place}: the pool's answer is wrong: it names {told}, but a search on"
+                f" this machine finds nonce {own.nonce}; check its miners, or use another pool"
+            )
+        return Verdict("a search on this machine gives the same answer")
+    doubt = _doubt(question, proof)
+    if question.target is not None:
+        checked = "the hash meets the target" if proof else ""
+    else:
+        checked = "" if doubt else "the hash is about as low as a full search makes likely"
+    return Verdict(checked, _TRUSTED.format(claim), doubt)
+
+
+def _loop_seconds(puzzle: Puzzle, nonces: range) -> float:
+    function, before, after = puzzle.function, len(puzzle.prefix), len(puzzle.suffix)
+    each = function.seconds + function.byte_seconds * (before + after) + SUFFIX_BYTE_SECONDS * after
+    return each * (nonces.stop - nonces.start)
+
+
+def _claim(question: Question, proof: Proof | None) -> str:
+    if question.target is None:
+        return "this hash is the lowest of the range"
+    return f"no {'earlier ' if proof else ''}nonce of the range meets the target"
+
+
+def _doubt(question: Question, proof: Proof | None) -> str:
     """Why a pool's answer is very likely not the best of its range; empty if it may well be.
 
     Hashing one nonce cannot show that the others were searched. But if `better` nonces should beat
     the answer on average, a full search finds none of them with a chance of at most e**-better.
     """
-    _, nonces, goal = question
-    if isinstance(goal, First):
+    nonces, claim = question.nonces, _claim(question, proof)
+    if question.target is not None:
         stop = nonces.stop if proof is None else proof.nonce
-        better = expected_shares(stop - nonces.start, goal.target)
-        claim = f"no {'earlier ' if proof else ''}nonce of the range meets the target"
+        better = expected_shares(stop - nonces.start, question.target)
     else:
         better = 0.0 if proof is None else expected_lower(nonces.stop - nonces.start, proof.rank)
-        claim = "this hash is the lowest of the range"
     if math.exp(-better) >= UNSEARCHED_ODDS:
         return ""
     digits = min(int(better / math.log(10)), CHANCE_DIGITS_MAX)
@@ -186,12 +274,9 @@ def doubt_of(question: Question, proof: Proof | None) -> str:
     )
 
 
-def request_of(question: Question, job: str | None = None) -> Submit:
-    """The message that asks a pool this question. The job has a random id, unless it is given."""
-    puzzle, nonces, goal = question
-    target = target_bytes(goal.target) if isinstance(goal, First) else None
-    job = job or secrets.token_hex(JOB_BYTES)
-    return Submit(job, PuzzleForm.of(puzzle), nonces.start, nonces.stop - 1, target)
+def new_job_id() -> str:
+    """An id that others cannot guess."""
+    return secrets.token_hex(JOB_BYTES)
 
 
 def check_answered(core: Client, place: Place) -> None:
@@ -208,32 +293,20 @@ def check_answered(core: Client, place: Place) -> None:
         )
     why = f"the pool at {place}: {core.failure}"
     if core.failure.startswith(_UNKNOWN_NONCE):
-        raise LocalError(f"{why}; update the pool for jobs with an origin or a hex nonce")
+        raise LocalError(f"{why}; update the pool for this kind of nonce or target")
     raise LocalError(why if core.heard else f"{why}; check that a pool runs there")
 
 
 def _question(
-    subject: Puzzle | bytes | str,
-    target: Target | None,
-    start: int,
-    upto: int | None,
-    preset: str,
-    function: str | OwnFunction | None,
+    subject: Subject, target: Target | None, start: int | None, upto: int | None
 ) -> Question:
-    if target is not None:
-        stop = None if upto is None else whole_nonce(upto, "upto") + 1
-        question = first_question(subject, target, start, stop, preset, function)
-    elif upto is not None:
-        puzzle, nonces, goal = lowest_question(subject, upto, preset, function)
-        question = Question(puzzle, range(whole_nonce(start, "start"), nonces.stop), goal)
-    else:
+    if target is None and upto is None and (target := subject.target) is None:
         raise LocalError(
             "a job needs an end: pass a target for the first nonce that meets it, or upto=N for the"
             " lowest hash of the nonces up to N"
         )
-    check_range(question.puzzle, question.nonces)
-    if not question.nonces:
-        raise LocalError(f"the range is empty: start={start} is above its last nonce")
+    question = question_of(subject, target, start, None if upto is None else stop_after(upto))
+    question.check()
     return question
 
 
@@ -289,7 +362,7 @@ class _Watcher(msgspec.Struct, eq=False):
 
     def _latest(self, nonce: int | None) -> Proof | None:
         """The proof of the best nonce so far. With a slow function, it comes some reports later."""
-        puzzle, nonces, _ = self._question
+        _, puzzle, _, nonces = self._question
         if self._progress is None or nonce is None or nonce not in nonces:
             return None
         if not puzzle.function.is_slow:

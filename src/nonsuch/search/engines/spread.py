@@ -38,10 +38,11 @@ from nonsuch.search.engines.pieces import WINDOW, Flight, Spread, WorkerSpeed, c
 from nonsuch.search.halt import Halt
 from nonsuch.search.machine import hash_memory
 from nonsuch.search.progress import Progress
-from nonsuch.search.searcher import PROGRESS_SECONDS, Findings, Outcome, check_range
+from nonsuch.search.searcher import PROGRESS_SECONDS, Findings, Outcome
 from nonsuch.system.clock import monotonic
 from nonsuch.work.goals import Goal
 from nonsuch.work.puzzle import Puzzle
+from nonsuch.work.questions import check_range
 
 PROBES_MAX = 64
 """Pieces in flight while they still grow: more would only keep a scheduler busy."""

@@ -6,36 +6,39 @@ import asyncio
 import random
 import secrets
 from collections.abc import Callable
+from dataclasses import dataclass, field
 from typing import Annotated
 
 import msgspec
 
-from nonsuch import First, LocalError
-from nonsuch.cli import EXIT_NO, EXIT_SIGNAL, options
+from nonsuch import Goal, LocalError, Outcome, Proof, RangeSet
+from nonsuch.cli import EXIT_SIGNAL, options
 from nonsuch.cli.access import Access
+from nonsuch.cli.answers import Answer, Source
 from nonsuch.cli.inputs import MessageMissing
 from nonsuch.cli.options import flag
 from nonsuch.cli.person import own_name, own_person
-from nonsuch.cli.puzzles import Subject, Task, Wanted
-from nonsuch.cli.terminal import errors, output, print_result, printable
+from nonsuch.cli.puzzles import Task, Wanted, read_subject
+from nonsuch.cli.terminal import errors, output, printable
 from nonsuch.live.driver import Node
 from nonsuch.live.run import run
 from nonsuch.networks.pool import facts
 from nonsuch.networks.pool.cli.options import LiteMiner, PoolAddress
 from nonsuch.networks.pool.cli.progress import job_progress
-from nonsuch.networks.pool.client import Client, Wish
+from nonsuch.networks.pool.client import Client, Wish, request_of
 from nonsuch.networks.pool.liteminer import LiteMinerClientWire
-from nonsuch.networks.pool.messages import Answer, Hello, Submit, target_of
-from nonsuch.networks.pool.submitting import check_answered, doubt_of, request_of
+from nonsuch.networks.pool.messages import Hello, Submit, target_of
+from nonsuch.networks.pool.submitting import Verdict, check_answered, judge, new_job_id
 from nonsuch.networks.pool.wire import PoolWire
 from nonsuch.node import FIRST_CONTACT_SECONDS
 from nonsuch.search.progress import expected_work
-from nonsuch.search.solve import Question
+from nonsuch.search.series import Series
 from nonsuch.system import quoting
 from nonsuch.text.addresses import Place
 from nonsuch.text.program import program
-from nonsuch.text.words import format_count, format_duration, format_rate
+from nonsuch.text.words import plural
 from nonsuch.work.presets import liteminer as liteminer_puzzle
+from nonsuch.work.questions import Question
 
 LOOK_SECONDS = 0.5
 """How often to check whether the pool still answers."""
@@ -46,12 +49,14 @@ def submit(
     message: options.Message = None,
     upto: options.Upto = None,
     start: options.Start = None,
+    count: options.Count = None,
     zeros: options.Zeros = None,
     zero_bits: options.ZeroBits = None,
     bits: options.Bits = None,
     target: options.TargetText = None,
     difficulty: options.Difficulty = None,
     begins: options.Begins = None,
+    ends: options.Ends = None,
     least: options.Least = None,
     equals: options.Equals = None,
     template: options.Template = None,
@@ -72,61 +77,104 @@ def submit(
 ) -> int:
     """With --upto alone, the answer is the nonce with the lowest hash.
 
-    With a target it is the first nonce that meets the target. The command hashes the answer again
-    to check it, and warns if the pool has very likely missed a better one. If the pool cannot be
-    reached, the command tries for 30 seconds; if the connection breaks later, it waits for the
-    pool. Ctrl-C does not stop the job, and prints the command that shows its answer. The exit code
-    is 1 if no nonce of the range meets the target.
+    With a target it is the first nonce that meets the target; --count N asks for the first N, with
+    one job for each. The exit code is 1 if the range has too few. The command checks the target,
+    and searches a short range itself. For a longer one it trusts the pool, and warns if the pool
+    has very likely missed a better nonce.
+
+    If the pool cannot be reached, the command tries for 30 seconds; if the connection breaks later,
+    it waits for the pool. Ctrl-C does not stop the job, and prints the command that shows its
+    answer.
 
     Example: nonsuch submit 192.0.2.7 "Your transaction data" --upto 1e9
     """
     if liteminer and preset == "plain" and template is None:
         preset = "liteminer"
     try:
-        subject = Subject.read(
+        subject = read_subject(
             message, template, preset, file, function, hexadecimal=hexadecimal, binary=binary
-        ).begun()
+        )
     except MessageMissing as error:
         raise LocalError(
             f"{error}; {pool[:80]!r} is taken for the pool's address: nonsuch submit HOST:PORT"
             " MESSAGE"
         ) from None
-    wanted = Wanted(zeros, zero_bits, bits, target, difficulty, begins, least, equals)
-    task = subject.task(wanted, own_target=upto is None)
-    question = task.question(start, upto)
+    wanted = Wanted(zeros, zero_bits, bits, target, difficulty, begins, least, equals, ends)
+    task = Task.to_search(subject, wanted, start, upto, count)
     access = Access.found(pool, token_file, key=key, tls=tls, authority=tls_ca)
-    return submit_question(task, question, access, json=json, detach=detach, liteminer=liteminer)
+    if liteminer:
+        _check_liteminer(task.question, detach=detach)
+    if detach and count not in (None, 1):
+        raise LocalError("each job of --count begins at the answer to the last: remove --detach")
+    return submit_question(task, access, json=json, detach=detach, liteminer=liteminer)
 
 
 def submit_question(
-    task: Task,
-    question: Question,
-    access: Access,
-    *,
-    json: bool = False,
-    detach: bool = False,
-    liteminer: bool = False,
+    task: Task, access: Access, *, json: bool = False, detach: bool = False, liteminer: bool = False
 ) -> int:
-    """Submit a job, wait for the answer, check and print it. Returns the exit code."""
-    wish = request_of(question)
-    if liteminer:
-        _check_liteminer(question, detach=detach)
-    asked = ask_pool(
-        wish, access, stays=not detach, liteminer=liteminer, contact_seconds=FIRST_CONTACT_SECONDS
-    )
-    if asked.signal:
-        code = asked.left(_left_behind(asked, wish, access, liteminer=liteminer))
-        if asked.reached:
-            _print_prefix(task)
-        return code
-    if asked.core.answer is None:
-        _print_job(wish, access, task, json=json)
-        return 0
-    report = _report(task, question, asked.core.answer)
-    print_result(report, lambda: _print_report(report, task), json=json)
-    if report.warning:
-        errors.print(f"nonsuch: warning: {report.warning}")
-    return 0 if report.found else EXIT_NO
+    """Submit a job for each proof, wait for the answers, and print them. Returns the exit code."""
+    series = Series(task.question, task.proofs or 1)
+    jobs, proofs = _Jobs(task, access, json, detach, liteminer), list[Proof]()
+    try:
+        proofs.extend(series.proofs(jobs, in_batches=False))
+    except (LocalError, KeyboardInterrupt):
+        if proofs:  # Those of the earlier jobs may have taken hours.
+            series.stopped = True
+            Answer(task, series, proofs, jobs.source).print(json=json)
+        raise
+    if series.stopped and not proofs:
+        return jobs.exit_code
+    code = Answer(task, series, proofs, jobs.source).print(json=json)
+    return jobs.exit_code or code
+
+
+@dataclass
+class _Jobs:
+    """Has a pool run the searches of a series. A job that goes on without the client stops it."""
+
+    task: Task
+    access: Access
+    json: bool
+    detach: bool
+    liteminer: bool
+    exit_code: int = 0
+    answered: int = 0
+    job: str = ""
+    verdict: Verdict = field(default_factory=Verdict)
+
+    def __call__(self, nonces: range, _goal: Goal) -> Outcome:
+        question = self.task.question._replace(nonces=nonces)
+        answer = self._asked(request_of(question, new_job_id())).core.answer
+        if answer is None or self.exit_code:
+            return Outcome(None, None, RangeSet(), 0, 0.0, stopped=True)
+        proof = None if answer.nonce is None else question.puzzle.prove(answer.nonce)
+        verdict = judge(question, proof, self.access.place)
+        self.verdict = self.verdict.joined(verdict) if self.answered else verdict
+        self.job, self.answered = answer.job, self.answered + 1
+        covered = RangeSet([question.needed(proof)])
+        return Outcome(proof, proof, covered, answer.hashes, answer.seconds, stopped=False)
+
+    def _asked(self, wish: Submit) -> Asked:
+        asked = ask_pool(
+            wish,
+            self.access,
+            stays=not self.detach,
+            liteminer=self.liteminer,
+            contact_seconds=FIRST_CONTACT_SECONDS,
+        )
+        if asked.signal:
+            why = _left_behind(asked, wish, self.access, liteminer=self.liteminer)
+            self.exit_code = asked.left(why)
+            if asked.reached:
+                _print_prefix(self.task)
+        elif asked.core.answer is None:
+            _print_job(wish, self.access, self.task, json=self.json)
+        return asked
+
+    @property
+    def source(self) -> Source:
+        words = f"job {self.job}" if self.answered == 1 else plural(self.answered, "job")
+        return Source("pool", words, job=self.job, **self.verdict._asdict())
 
 
 def _left_behind(asked: Asked, wish: Submit, access: Access, *, liteminer: bool) -> str:
@@ -247,8 +295,8 @@ def _expected_work(wish: Wish) -> int | None:
 
 
 def _check_liteminer(question: Question, *, detach: bool) -> None:
-    puzzle, nonces, goal = question
-    if puzzle != liteminer_puzzle(puzzle.prefix[:-1]) or isinstance(goal, First):
+    _, puzzle, target, nonces = question
+    if puzzle != liteminer_puzzle(puzzle.prefix[:-1]) or target is not None:
         raise LocalError(
             "a LiteMiner pool only finds the lowest hash of the preset liteminer: use --upto, and"
             " no target, other preset or --hash"
@@ -263,69 +311,9 @@ def _check_liteminer(question: Question, *, detach: bool) -> None:
         raise LocalError("a LiteMiner pool drops the job when its client leaves: remove --detach")
 
 
-class _Report(msgspec.Struct, omit_defaults=True):
-    """The output of `--json`. The range is [first, last], both included.
-
-    `nonce_text` is for programs that would round the number: see `add_nonce_text`. `text` is the
-    template, event or block with the answer in it. `warning` says why the answer is unlikely.
-    """
-
-    job: str
-    nonce: int | None
-    nonce_text: str | None
-    hash: str | None
-    found: bool
-    verified: bool
-    range: tuple[int, int]
-    hashes: int
-    seconds: float
-    origin: str | None = None
-    text: str | None = None
-    warning: str = ""
-    function: str | None = None
-    id: str | None = None
-
-
-def _report(task: Task, question: Question, answer: Answer) -> _Report:
-    proof = None if answer.nonce is None else question.puzzle.prove(answer.nonce)
-    return _Report(
-        job=answer.job,
-        nonce=answer.nonce,
-        nonce_text=None if answer.nonce is None else str(answer.nonce),
-        hash=None if proof is None else proof.hexdigest,
-        found=proof is not None,
-        verified=proof is not None and proof.verify(),
-        range=(question.nonces.start, question.nonces.stop - 1),
-        hashes=answer.hashes,
-        seconds=answer.seconds,
-        origin=task.origin,
-        text=task.text(proof),
-        warning=doubt_of(question, proof),
-        function=task.function,
-        id=task.id(proof),
-    )
-
-
-def _print_report(report: _Report, task: Task) -> None:
-    lines = []
-    if report.nonce is None:
-        errors.print("nonsuch: no nonce of this range meets the target")
-    else:
-        lines += [task.nonce_line(report.nonce), *task.hash_lines(report.hash, report.id)]
-    first, last = report.range
-    lines.append(f"range    {format_count(first)} to {format_count(last)}")
-    if report.verified:
-        checker = "hashlib" if report.function is None else task.checker
-        lines.append(f"checked  {checker} gives the same hash")
-    rate = report.hashes / report.seconds if report.seconds else 0.0
-    took = f" in {format_duration(report.seconds)}, {format_rate(rate)}" if rate else ""
-    lines.append(f"work     {format_count(report.hashes)} hashes{took}, job {report.job}")
-    task.print_answer(lines, report.text)
-
-
 def _print_job(wish: Submit, access: Access, task: Task, *, json: bool) -> None:
     if json:
-        stamp = {"prefix": task.puzzle.prefix.decode()} if task.subject.is_stamp else {}
+        stamp = {"prefix": task.puzzle.prefix.decode()} if task.question.subject.is_stamp else {}
         output.print(msgspec.json.encode({"job": wish.job, **stamp}).decode())
         return
     output.print(wish.job)
@@ -335,6 +323,6 @@ def _print_job(wish: Submit, access: Access, task: Task, *, json: bool) -> None:
 
 def _print_prefix(task: Task) -> None:
     """`status` shows only the nonce, and no other command knows the random field of a stamp."""
-    if task.subject.is_stamp:
+    if task.question.subject.is_stamp:
         prefix = task.puzzle.prefix.decode()
         errors.print(f"nonsuch: the stamp is this text, followed by the nonce: {prefix}")

@@ -1,0 +1,197 @@
+"""From what people ask to what is searched. Commands, dashboards and Python all come this way.
+
+    subject = Subject.of("hello", "plain", "md5")          what is hashed
+    question = subject.ask(target, start, stop)            which hashes count, of which nonces
+
+So a preset's first nonce, its own target and its forms of input are the same for all of them, and
+so is what they refuse.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from dataclasses import replace
+from typing import NamedTuple
+
+from nonsuch.errors import LocalError, shown
+from nonsuch.work.goals import First, Goal, Lowest
+from nonsuch.work.hashes import OwnFunction
+from nonsuch.work.nonce import NONCE_COUNT_MAX, SquareDifference
+from nonsuch.work.presets import PRESETS, Preset, preset_named
+from nonsuch.work.puzzle import DIGEST_BITS, Proof, Puzzle, as_bytes
+from nonsuch.work.target import Target, check_unpacked
+
+SLOW_HASH_SECONDS = 30
+HASH_SECONDS_MAX = 3600
+"""One hash cannot be interrupted, and shows no progress. Those for passwords take a second."""
+
+TEMPLATE = Preset("template", "text with {nonce} in it", Puzzle.from_template)
+
+Pattern = Callable[[Puzzle], tuple[Puzzle, Target]]
+"""Asks for other hashes than low ones: calls `Puzzle.begins`, `ends`, `least` or `equals`."""
+
+
+class Subject(NamedTuple):
+    """What is hashed: a message, the preset that makes a puzzle of it, and another function."""
+
+    preset: Preset
+    message: bytes
+    function: str | OwnFunction | None = None
+
+    @classmethod
+    def of(
+        cls,
+        given: Puzzle | bytes | str,
+        preset: str = "plain",
+        function: str | OwnFunction | None = None,
+    ) -> Subject:
+        """The subject of a message, or of a finished puzzle, for which `preset` has no meaning."""
+        if isinstance(given, Puzzle):
+            rules = PRESETS["peer" if isinstance(given.nonce, SquareDifference) else "plain"]
+            return cls(replace(rules, build=lambda _: given, target=None), b"", function)
+        check_unpacked(given)
+        chosen, message = preset_named(preset), as_bytes(given)
+        return cls(chosen, message if chosen.read is None else chosen.read(message), function)
+
+    @property
+    def is_stamp(self) -> bool:
+        """Whether it is one of Hashcash."""
+        return self.preset.name == "hashcash"
+
+    @property
+    def puzzle(self) -> Puzzle:
+        """The puzzle of the message as it is."""
+        return self._with_function(self.preset.build(self.message))
+
+    @property
+    def target(self) -> Target | None:
+        """The target that the preset's network asks of this message."""
+        return None if self.preset.target is None else self.preset.target(self.message)
+
+    def ask(
+        self,
+        wanted: Target | Pattern | None,
+        start: int | None = None,
+        stop: int | None = None,
+        *,
+        commits: bool = True,
+    ) -> Question:
+        """The first `wanted` hash of the nonces from `start` to before `stop`; None is the lowest.
+
+        If it `commits`, a format that hashes its target gets this one, or none for other goals.
+        Raises `LocalError` for a message, a function or a range that cannot be searched.
+        """
+        target = None if callable(wanted) else wanted
+        preset, message, _ = self
+        puzzle = self._with_function(preset.puzzle_for(message, target)) if commits else self.puzzle
+        if callable(wanted):
+            puzzle, target = wanted(puzzle)
+        nonces = range(
+            preset.first_nonce if start is None else start,
+            puzzle.nonce.count if stop is None else stop,
+        )
+        check_range(puzzle, nonces)
+        return Question(self, puzzle, target, nonces)
+
+    def _with_function(self, puzzle: Puzzle) -> Puzzle:
+        puzzle = puzzle if self.function is None else replace(puzzle, hash=self.function)
+        name, seconds = puzzle.function.name, puzzle.function.seconds
+        if self.preset.name == "nostr" and puzzle.hash != "sha256":
+            raise LocalError(f"the id of a Nostr event is its sha256, not its {name}")
+        if seconds > HASH_SECONDS_MAX:
+            raise LocalError(
+                f"one hash of {name} would take about {seconds / 3600:,.1f} hours: choose smaller"
+                " parameters"
+            )
+        return puzzle
+
+
+class Question(NamedTuple):
+    """Which of these nonces is the first to meet the target; without one, has the lowest hash?"""
+
+    subject: Subject
+    puzzle: Puzzle
+    target: Target | None
+    nonces: range
+
+    @property
+    def goal(self) -> Goal:
+        """What a search is asked for."""
+        return Lowest() if self.target is None else First(self.target)
+
+    def check(self) -> None:
+        """Raise `LocalError` if a search has nothing to do, or would never end."""
+        if not self.nonces:
+            first, last = shown(self.nonces.start), shown(self.nonces.stop - 1)
+            raise LocalError(
+                f"the range is empty: its first nonce, {first}, is above its last one, {last}"
+            )
+        if self.nonces.stop == NONCE_COUNT_MAX and (why := self.too_many_zeros or self._compact):
+            raise LocalError(why)
+
+    @property
+    def too_many_zeros(self) -> str:
+        """Why the target is too long for the hash function; empty if it is not."""
+        name, bits = self.puzzle.function.name, 8 * self.puzzle.function.size
+        if self.target is None or self.puzzle.origin or self.target.zero_bits <= bits:
+            return ""
+        return (
+            f"the target asks for {self.target.zero_bits} zero bits, but {name} has only {bits}"
+            f" bits: ask for fewer, or write the target as {bits // 4} hex digits, like a hash (in"
+            f" Python, Target(NUMBER << {DIGEST_BITS - bits}))"
+        )
+
+    @property
+    def _compact(self) -> str:
+        if self.target is None or self.puzzle.origin or not self.target.looks_compact:
+            return ""
+        bits = f"{self.target.value:08x}"
+        return (
+            f"the target 0x{bits} asks for {self.target.zero_bits} zero bits, which no search can"
+            f" find: if it is in Bitcoin's compact form, write --bits {bits} (in Python,"
+            f" Target.from_bits(0x{bits}))"
+        )
+
+    def warnings(self) -> Iterator[str]:
+        """What has a true answer, but is probably not meant."""
+        if why := self.too_many_zeros or self._compact:
+            yield why
+        preset, function = self.subject.preset, self.puzzle.function
+        if self.nonces.start < preset.first_nonce:
+            yield (
+                f"the range begins at {self.nonces.start}, but the {preset.name} network refuses"
+                f" nonces below {preset.first_nonce}"
+            )
+        if function.seconds > SLOW_HASH_SECONDS:
+            yield f"one hash of {function.name} takes about {function.seconds:,.0f} seconds"
+
+    def needed(self, proof: Proof | None) -> range:
+        """The nonces that a search must try to know that this is the answer."""
+        if proof is None or self.target is None:
+            return self.nonces
+        return range(self.nonces.start, proof.nonce + 1)
+
+    def text(self, proof: Proof) -> str | None:
+        """The template or the document with this nonce in it; None for other subjects."""
+        preset, message, _ = self.subject
+        if preset is TEMPLATE:
+            return proof.puzzle.preimage(proof.nonce).decode(errors="replace")
+        return None if preset.document is None else preset.document.write(message, proof)
+
+    def id(self, proof: Proof) -> str | None:
+        """The id of the block with this nonce, if that is not the hash of its proof."""
+        id_of = self.subject.preset.id_of
+        return None if id_of is None else id_of(proof.puzzle.preimage(proof.nonce))
+
+
+def check_range(puzzle: Puzzle, nonces: range) -> None:
+    """Raise `LocalError` for what cannot be searched: a step, or nonces that do not fit."""
+    if nonces.step != 1:
+        raise LocalError("a search goes through every nonce: the range must have step 1")
+    if nonces.start < 0:
+        raise LocalError(f"nonces are not negative; the range begins at {shown(nonces.start)}")
+    if nonces.stop > puzzle.nonce.count:
+        raise LocalError(
+            f"nonce {shown(nonces.stop - 1)} is too large: this puzzle has room for nonces up to"
+            f" {puzzle.nonce.count - 1}"
+        )
