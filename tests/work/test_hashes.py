@@ -114,3 +114,14 @@ def test_a_function_of_the_program_hashes_whole_messages():
     assert proof.verify(Target(proof.rank))
     with pytest.raises(LocalError, match="must return always 44 bytes"):
         Puzzle("text", hash=lambda message: message).prove(1)
+
+
+@pytest.mark.parametrize("number", ["2**14", "2^14", "16_384", "16,384", "0x4000", "1.6384e4"])
+def test_a_parameter_is_a_number_as_in_any_option(number):
+    name = Puzzle(hash=f"scrypt:n={number},r=8,salt=0xab").hash
+    assert name == "scrypt:n=16384,r=8,p=1,size=32,salt=ab"
+
+
+def test_a_power_that_python_cannot_print_is_refused():
+    with pytest.raises(LocalError, match="must be a number"):
+        Puzzle(hash="scrypt:n=999**9999")

@@ -7,6 +7,7 @@ import re
 from collections.abc import Mapping
 from decimal import Decimal
 
+from nonsuch.basics.numerals import NUMERAL_DIGITS_MAX, whole_numeral
 from nonsuch.errors import LocalError, shown
 
 UNITS: Mapping[str, Mapping[str, str]] = {
@@ -43,23 +44,20 @@ UNITS: Mapping[str, Mapping[str, str]] = {
 }
 """Units that people may write, by the unit in which the program counts, and their sizes."""
 
-_NUMBER_DIGITS_MAX = 100
-_POWER = re.compile(r"(\d{1,3})(?:\*\*|\^)(\d{1,4})")
-_SCALED = re.compile(r"(\d+)(?:\.(\d+))?[eE]\+?(\d{1,2})")
 _GROUPS = re.compile(r"[+-]?\d{1,3}(,\d{3})+(?!\d)")
 _WITH_UNIT = re.compile(r"(.*[\d.])\s*([^\d\s.][^\d]{0,40})")
 
 
 def parse_number(text: str, what: str) -> int:
     """Read a whole number: `1000000`, `1,000,000`, `1e6`, `2**20`, `0xff`."""
-    number = _whole_number(_without_groups(text, what))
+    number = whole_numeral(_without_groups(text, what))
     if number is None:
         raise LocalError(
             f"{what} must be a whole number such as 1000000, 1_000_000, 1e6 or 2**20,"
             f" not {text[:40]!r}"
         )
-    if number >= 10**_NUMBER_DIGITS_MAX:  # Python cannot even print the largest powers.
-        raise LocalError(f"{what} must have at most {_NUMBER_DIGITS_MAX} digits, not {text[:40]}")
+    if number >= 10**NUMERAL_DIGITS_MAX:  # Python cannot even print the largest powers.
+        raise LocalError(f"{what} must have at most {NUMERAL_DIGITS_MAX} digits, not {text[:40]}")
     return number
 
 
@@ -67,7 +65,7 @@ def parse_decimal(text: str, what: str) -> float:
     """Read a number, whole or not: `0.5`, `1,000.5`, `2**32`."""
     compact = _without_groups(text, what)
     try:
-        number = float(_whole_number(compact) or compact)
+        number = float(whole_numeral(compact) or compact)
     except (ValueError, OverflowError):
         number = math.nan
     if not math.isfinite(number):
@@ -111,22 +109,6 @@ def _without_groups(text: str, what: str) -> str:
             " write 1,500,000 or 1.5"
         )
     return compact
-
-
-def _whole_number(compact: str) -> int | None:
-    """Read a whole number without separators; None if the text is not one."""
-    if len(compact) > _NUMBER_DIGITS_MAX:
-        return None
-    if power := _POWER.fullmatch(compact):
-        return int(pow(int(power[1]), int(power[2])))
-    if scaled := _SCALED.fullmatch(compact):
-        fraction = scaled[2] or ""
-        zeros = int(scaled[3]) - len(fraction)
-        return int(scaled[1] + fraction + "0" * zeros) if zeros >= 0 else None
-    try:
-        return int(compact, 16 if compact.lower().startswith("0x") else 10)
-    except ValueError:
-        return None
 
 
 def check_bounds(

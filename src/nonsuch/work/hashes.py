@@ -17,6 +17,7 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import NamedTuple, Protocol
 
+from nonsuch.basics.numerals import whole_numeral
 from nonsuch.errors import LocalError, extra_advice
 
 NAME_CHARACTERS_MAX = 400
@@ -252,20 +253,36 @@ class _Values(NamedTuple):
 def _values(name: str, text: str, defaults: Mapping[str, int | None]) -> _Values:
     """Read `n=1024,r=1`. `defaults` has the names; that of the salt has None."""
     given: dict[str, str] = {}
-    for part in filter(None, text.lower().replace(" ", "").split(",")):
+    compact = re.sub(r"[ _]|(?<=\d),(?=\d{3}\b)", "", text.lower())  # A comma as in 16,384.
+    for part in filter(None, compact.split(",")):
         key, _, value = part.partition("=")
         if key not in defaults or key in given:
             raise LocalError(
                 f"{name} takes the parameters {', '.join(defaults)}, each at most once and written"
                 f" as NAME=VALUE; {part!r:.40} is not one of them"
             )
-        form = f"([0-9a-f]{{2}}){{0,{SALT_SIZE_MAX}}}" if key == "salt" else "[0-9]{1,19}"
-        if not re.fullmatch(form, value):
-            wanted = f"up to {SALT_SIZE_MAX} bytes as hex digits" if key == "salt" else "a number"
-            raise LocalError(f"{key} of {name} must be {wanted}, not {value!r:.40}")
         given[key] = value
-    numbers = {key: int(given.get(key, each)) for key, each in defaults.items() if each is not None}
-    return _Values(numbers, bytes.fromhex(given["salt"]) if "salt" in given else None)
+    usual = {key: str(each) for key, each in defaults.items() if each is not None}
+    salt = _salt(name, given.pop("salt")) if "salt" in given else None
+    return _Values({key: _number(name, key, each) for key, each in (usual | given).items()}, salt)
+
+
+def _number(name: str, key: str, text: str) -> int:
+    number = whole_numeral(text) if text.isascii() else None
+    if number is None or not 0 <= number < 2**64:
+        raise LocalError(
+            f"{key} of {name} must be a number such as 16384 or 2**14, not {text!r:.40}"
+        )
+    return number
+
+
+def _salt(name: str, text: str) -> bytes:
+    digits = text.removeprefix("0x")
+    if not re.fullmatch(f"([0-9a-f]{{2}}){{0,{SALT_SIZE_MAX}}}", digits):
+        raise LocalError(
+            f"salt of {name} must be up to {SALT_SIZE_MAX} bytes as hex digits, not {text!r:.40}"
+        )
+    return bytes.fromhex(digits)
 
 
 def _blake2(name: str, values: _Values) -> HashFunction:
