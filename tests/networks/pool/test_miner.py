@@ -60,7 +60,7 @@ from nonsuch.work.target import Target
 
 HELLO = Hello("miner", name="m")
 LIFE = random.Random(0).getrandbits(LIFE_BITS)
-SAID = Hello("miner", name="m", wants_answers=True, life=LIFE, puzzle_version=3, takes_express=True)
+SAID = Hello("miner", name="m", wants_answers=True, life=LIFE, puzzle_version=4, takes_express=True)
 PUZZLE = plain(b"message ")
 FORM = PuzzleForm.of(PUZZLE)
 LIMIT = share_limit(1000)

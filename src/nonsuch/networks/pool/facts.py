@@ -129,7 +129,8 @@ class JobAccepted(_OfJob, frozen=True):
 class BestImproved(_OfJob, frozen=True):
     """The pool found a better nonce than all before for this job.
 
-    `rank` is the hash minus the puzzle's origin, in hex digits; it is empty without an origin.
+    `rank` is the distance from the wanted hash, in hex digits; it is empty if the job wants a low
+    hash. `characters` is the nonce as it stands in the text, if that is not the plain number.
     """
 
     is_frequent = True
@@ -137,15 +138,17 @@ class BestImproved(_OfJob, frozen=True):
     nonce: int
     hash: str
     rank: str = ""
+    characters: str = ""
 
 
 class JobFinished(_OfJob, frozen=True):
-    """A job has its answer."""
+    """A job has its answer. For `characters` see `BestImproved`."""
 
     nonce: int | None
     hashes: int
     seconds: float
     hash: str = ""
+    characters: str = ""
 
 
 class JobEnded(_OfJob, frozen=True):
@@ -363,7 +366,8 @@ class Progressed(_OfJob, frozen=True):
 
     Of the pool's `miners`, some are `silent`, and some are `unable` to search this job. A
     `finished` job may have nonces that are not done: those behind the first that meets its target.
-    `why` says why no miner searches the job now, if the pool knows it.
+    `why` says why no miner searches the job now, if the pool knows it. For `characters` see
+    `BestImproved`.
     """
 
     done: int
@@ -375,6 +379,7 @@ class Progressed(_OfJob, frozen=True):
     unable: int = 0
     finished: bool = False
     why: str = ""
+    characters: str = ""
 
     @property
     def why_waiting(self) -> str:

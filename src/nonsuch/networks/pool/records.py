@@ -13,7 +13,9 @@ from collections.abc import Iterable
 
 import msgspec
 
+from nonsuch.errors import LocalError
 from nonsuch.networks.pool.messages import COUNT_MAX, Answer, PuzzleForm, Status
+from nonsuch.networks.pool.nonces import characters_of
 from nonsuch.protocols.frames import record_codec
 from nonsuch.work.ranges import RangeSet
 
@@ -94,7 +96,11 @@ class JobClosed(_Record, frozen=True, tag=5):
         """The final progress report. Clients know it by `done`; the answer has the true count."""
         opened = self.opened
         total = min(COUNT_MAX, opened.last + 1 - opened.first)
-        return Status(opened.job, total, total, 0.0, 0, self.seconds, nonce=self.nonce)
+        try:
+            text = characters_of(opened.puzzle.encoding(), self.nonce)
+        except LocalError:  # A later release has written this record.
+            text = ""
+        return Status(opened.job, total, total, 0.0, 0, self.seconds, self.nonce, characters=text)
 
 
 Record = Life | JobOpened | ShardDone | ShardVoided | JobSnapshot | JobClosed

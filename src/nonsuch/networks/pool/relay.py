@@ -18,8 +18,8 @@ lease of the pool above becomes express leases for the miners here.
 **What is lost when.** A relay keeps nothing on disk. If it dies or is disconnected, the pool above
 gives its leases to other miners. The relay's own miners wait until the pool above is back. If all
 miners leave or are silent, the relay keeps its leases for `lease_seconds`; then it disconnects,
-which gives them back. It asks for no leases until a miner comes. If none of its miners has a
-job's hash function, it declines that job until another miner comes.
+which gives them back. It asks for no leases until a miner comes. If none of its miners knows a
+job's puzzle, it declines that job until another miner comes.
 
 **Trust.** The pool above does not trust a relay, and a relay answers for the results of its miners.
 It disconnects a miner that cheats, but cannot take back results that it has already sent up. The
@@ -148,7 +148,7 @@ class Relay(BaseCore):
         """Do what follows from the event in both cores, and plan their next ticks."""
         self._exchange()
         self._look_for_miners()
-        self._look_for_functions()
+        self._look_for_puzzles()
         self._exchange()
         self._look_above()
         for core in (self._miner, self._pool):
@@ -205,7 +205,7 @@ class Relay(BaseCore):
         elif self.planned_at(self._hang_up) == math.inf:
             self.at_silence(self.now + self._lease_seconds, self._hang_up)
 
-    def _look_for_functions(self) -> None:
+    def _look_for_puzzles(self) -> None:
         """Decline the jobs that no miner here can search, and ask for them again if one comes."""
         roster = self._pool.roster
         if roster.arrivals != self._arrivals:
@@ -213,7 +213,8 @@ class Relay(BaseCore):
             self._tell_miner(Reconsider())
         for task, job in self._pool.gathers.items():
             # Only a pool with such jobs is sure to know the message.
-            if (job.function or job.search.at_once) and roster.evident and not roster.able_for(job):
+            may_decline = job.puzzle_version >= messages.DECLINE_VERSION or job.search.at_once
+            if may_decline and roster.evident and not roster.able_for(job):
                 self._tell_miner(Unable(task, roster.cause_against(job)))
 
     def _tell_miner(self, message: object) -> None:

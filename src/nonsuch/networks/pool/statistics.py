@@ -18,6 +18,7 @@ class JobStatistics(msgspec.Struct, frozen=True, kw_only=True):
     """A job that runs or waits. `done` of `total` nonces; `returned` shards wait in its queue.
 
     `function` names its hash function. `why` says why it waits; it is empty if it runs.
+    `characters` is the best `nonce` as it stands in the text, if that is not the plain number.
     """
 
     job: str
@@ -34,6 +35,7 @@ class JobStatistics(msgspec.Struct, frozen=True, kw_only=True):
     seconds: float
     function: str = "sha256"
     why: str = ""
+    characters: str = ""
 
 
 class MinerStatistics(msgspec.Struct, frozen=True, kw_only=True):

@@ -26,6 +26,11 @@ def format_miners(miners: int, silent: int, unable: int = 0) -> str:
     return ", ".join(parts)
 
 
+def format_characters(characters: str) -> str:
+    """A nonce's characters. If some cannot be seen, they are in quotes, as Python writes them."""
+    return characters if all("!" <= each <= "~" for each in characters) else ascii(characters)
+
+
 @contextmanager
 def job_progress(expected: int | None) -> Iterator[Callable[[Progressed | None, float], None]]:
     """A callback that shows the bar of a job; `expected` is its `expected_work`.
@@ -47,7 +52,7 @@ def _describe_job(progress: Progressed, expected: int | None) -> State:
     miners = format_miners(progress.miners, progress.silent, progress.unable)
     details = [printable(progress.why) or miners, format_hashes(progress.done)]
     if progress.nonce is not None:
-        details.append(f"best nonce {progress.nonce}")
+        details.append(f"best nonce {format_characters(progress.characters) or progress.nonce}")
     state = how_far(progress.done, progress.total, progress.rate, expected, details)
     if why := progress.why_waiting:
         return State(state.part, f"{printable(why)}; the job waits for one")

@@ -18,7 +18,7 @@ from nonsuch.cli.terminal import output, print_result, printable
 from nonsuch.errors import check_text
 from nonsuch.networks.pool import facts
 from nonsuch.networks.pool.cli.options import JobName, PoolAddress
-from nonsuch.networks.pool.cli.progress import format_miners
+from nonsuch.networks.pool.cli.progress import format_characters, format_miners
 from nonsuch.networks.pool.cli.submit import ask_pool
 from nonsuch.networks.pool.messages import Ask, JobId, Watch, Withdraw
 from nonsuch.networks.pool.statistics import PoolStatistics
@@ -168,7 +168,7 @@ def _jobs_table(now: PoolStatistics) -> str:
     named = any(job.function != "sha256" for job in now.jobs_described)
     lines = [["job", "done", "nonces", "best nonce", *(["hash"] if named else [])]]
     for job in now.jobs_described:
-        best = "" if job.nonce is None else str(job.nonce)
+        best = "" if job.nonce is None else format_characters(job.characters) or str(job.nonce)
         done, total = format_part(job.done, job.total), format_count(job.total)
         lines.append([job.job, done, total, best, *([job.function] if named else [])])
     return aligned(lines, left=["job"])
@@ -213,6 +213,8 @@ def _as_values(latest: facts.Progressed) -> dict[str, object]:
     values = {_JSON_NAMES.get(name, name): value for name, value in asdict(latest).items()}
     first: dict[str, object] = {name: values[name] for name in ("job", "finished", "nonce")}
     first["nonce_text"] = None if latest.nonce is None else str(latest.nonce)
+    if not latest.characters:
+        del values["characters"]
     return first | values
 
 
@@ -221,6 +223,8 @@ def _print_job(latest: facts.Progressed) -> None:
     name = "nonce" if latest.finished else "best"
     nonce = "none" if latest.nonce is None else latest.nonce
     output.print(f"{name:9}{nonce}")
+    if latest.characters:
+        output.print(f"written  {format_characters(latest.characters)}")
     is_early = latest.finished and latest.done < latest.total
     part = "the rest is not needed" if is_early else format_part(latest.done, latest.total)
     output.print(f"done     {format_count(latest.done)} of {format_count(latest.total)}, {part}")

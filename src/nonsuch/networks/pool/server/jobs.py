@@ -304,11 +304,14 @@ class ClientJob(Job):
         pool.replace(self._subject, closed)
         pool.counts["finished"] += 1
         self._jobs.keep_answer(closed)
-        self._tell(closed.status, closed.answer)
+        status = closed.status
+        self._tell(status, closed.answer)
         if self.watchers and self.id in self._jobs.finished:
             self._jobs.heard[self.id] = None
         digest = "" if nonce is None else self.hasher.prove(nonce).hexdigest
-        pool.emit(facts.JobFinished(self.id, nonce, hashes, closed.seconds, digest))
+        pool.emit(
+            facts.JobFinished(self.id, nonce, hashes, closed.seconds, digest, status.characters)
+        )
 
     def _tell(self, *news: object) -> None:
         for watcher in self.watchers:

@@ -14,12 +14,12 @@ from nonsuch.chain.budget import Budget
 from nonsuch.core import BaseCore
 from nonsuch.networks.pool import facts
 from nonsuch.networks.pool.messages import CAUSES, COUNT_MAX, Status
+from nonsuch.networks.pool.nonces import characters_of, form_of
 from nonsuch.networks.pool.server.job import Job
 from nonsuch.networks.pool.server.profiles import LeaseRecord
 from nonsuch.networks.pool.server.roster import Roster
 from nonsuch.networks.pool.statistics import JobStatistics
 from nonsuch.reporting import Fact
-from nonsuch.work.nonce import Hex
 from nonsuch.work.presets import liteminer, plain
 
 LEASES_A_SECOND_MAX = 1_000
@@ -54,17 +54,17 @@ def described(job: Job) -> tuple[str, str]:
         if preset(message) == job.puzzle:
             text = message.decode(errors="replace")[:MESSAGE_CHARACTERS_MAX]
             return text, preset.__name__ if text.encode() == message else ""
-    nonce, suffix = job.puzzle.nonce, job.puzzle.suffix
-    place = b"{nonce:0%dx}" % nonce.width if isinstance(nonce, Hex) else b"{nonce}"
-    template = prefix + place + suffix if suffix else prefix
+    form, suffix = form_of(job.puzzle.nonce).encode(), job.puzzle.suffix
+    template = prefix + b"{nonce%s}" % form + suffix if form or suffix else prefix
     return template.decode(errors="replace")[:MESSAGE_CHARACTERS_MAX], ""
 
 
 def best_so_far(job: Job) -> facts.BestImproved:
     """The fact that tells people of the best nonce, which it must have."""
     assert job.best is not None
-    rank = f"{job.best.rank:064x}" if job.puzzle.origin else ""
-    return facts.BestImproved(job.id, job.best.nonce, job.best.hexdigest, rank)
+    rank = "" if job.puzzle.prefers_low else f"{job.best.rank:064x}"
+    characters = characters_of(job.puzzle.nonce, job.best.nonce)
+    return facts.BestImproved(job.id, job.best.nonce, job.best.hexdigest, rank, characters)
 
 
 class Reports:
@@ -126,6 +126,7 @@ class Reports:
             silent=roster.silent,
             unable=len(roster.miners) - roster.silent - able,
             why=self._why(job),
+            characters=characters_of(job.puzzle.nonce, job.best_nonce),
         )
 
     def _why(self, job: Job) -> str:
@@ -160,6 +161,7 @@ class Reports:
             seconds=now - job.began_at,
             function=job.puzzle.function.name,
             why=progress.why or progress.why_waiting,
+            characters=progress.characters,
         )
 
     def continued(self, job: Job) -> None:

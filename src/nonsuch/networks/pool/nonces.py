@@ -1,0 +1,104 @@
+"""The encodings of nonces that a pool knows: their names on the wire, and how people see them.
+
+    decimal  decimal6    hex  hex8  HEX  HEX8    alphabet4-6    big4  little8    square
+
+Every release refuses a name that it does not know. So a new encoding gets a new name, and never
+only a new field: earlier releases would ignore that field, and search another puzzle.
+"""
+
+from __future__ import annotations
+
+import re
+from itertools import groupby
+from typing import Literal
+
+from nonsuch.errors import LocalError
+from nonsuch.work.nonce import (
+    RAW_SIZE_MAX,
+    WIDTH_MAX,
+    Alphabet,
+    Decimal,
+    Hex,
+    NonceEncoding,
+    Raw,
+    SquareDifference,
+    is_built_in,
+)
+
+
+def name_of(encoding: NonceEncoding) -> str:
+    """The name of an encoding. Raises `LocalError` if a pool would need its code."""
+    match encoding if is_built_in(encoding) else None:
+        case Decimal(width):
+            return "decimal" if width == 1 else f"decimal{width}"
+        case Hex(digits, upper):
+            return f"{'HEX' if upper else 'hex'}{digits or ''}"
+        case Alphabet(length=length, length_max=length_max):
+            return f"alphabet{length}-{length_max}"
+        case Raw(size, order):
+            return f"{order}{size}"
+        case SquareDifference():
+            return "square"
+        case _:
+            raise LocalError(
+                f"a pool cannot search nonces that are written by {type(encoding).__name__},"
+                " because it never gets code: use Decimal, Hex, Alphabet or Raw, or search without"
+                " a pool"
+            )
+
+
+_ORDERS: tuple[Literal["big", "little"], ...] = ("big", "little")
+_WIDTHS = range(1, WIDTH_MAX + 1)
+_FIXED: list[NonceEncoding] = [
+    *map(Decimal, _WIDTHS),
+    *(Hex(width, upper) for width in (None, *_WIDTHS) for upper in (False, True)),
+    *(Raw(size, order) for order in _ORDERS for size in range(1, RAW_SIZE_MAX + 1)),
+]
+_BY_NAME = {name_of(encoding): encoding for encoding in _FIXED}
+_ALPHABET = re.compile("alphabet([1-9][0-9]?)-([1-9][0-9]?)")
+
+
+def encoding_of(name: str, previous: int, characters: bytes) -> NonceEncoding | None:
+    """The encoding with this name, if there is one. Raises `LocalError` for invalid values."""
+    if lengths := _ALPHABET.fullmatch(name):
+        return Alphabet(characters, int(lengths[1]), int(lengths[2]))
+    encoding = SquareDifference(previous) if name == "square" else _BY_NAME.get(name)
+    if encoding is not None and characters:
+        raise LocalError(f"only an alphabet has characters, not the nonce encoding {name!r}")
+    return encoding
+
+
+def characters_of(encoding: NonceEncoding, nonce: int | None) -> str:
+    """The nonce as it stands in the text, one character for each byte.
+
+    It is empty without a nonce, for plain decimal digits, and for an encoding that writes no text.
+    """
+    if nonce is None or not isinstance(encoding, Decimal | Hex | Alphabet) or encoding == Decimal():
+        return ""
+    return encoding.encode(nonce).decode("latin-1")
+
+
+def form_of(encoding: NonceEncoding) -> str:
+    """What a template has behind `{nonce` for this encoding, such as `:08x`. It may be empty."""
+    match encoding:
+        case Decimal(width) if width > 1:
+            return f":0{width}d"
+        case Hex(digits, upper):
+            return (f":0{digits}" if digits else ":") + ("X" if upper else "x")
+        case Alphabet(characters=characters, length=length, length_max=length_max):
+            longest = f",{length_max}" if length_max > length else ""
+            return f":[{_ranges(characters)}]{{{length}{longest}}}"
+        case _:
+            return ""
+
+
+def _ranges(characters: bytes) -> str:
+    """The characters as a regular expression lists them: `a-z` for bytes that follow each other."""
+    runs = groupby(enumerate(characters), key=lambda each: each[1] - each[0])
+    texts = ([_escaped(byte) for _, byte in run] for _, run in runs)
+    return "".join(f"{each[0]}-{each[-1]}" if len(each) > 3 else "".join(each) for each in texts)
+
+
+def _escaped(byte: int) -> str:
+    sign = chr(byte)
+    return sign if " " <= sign <= "~" and sign not in r"\]^-" else rf"\x{byte:02x}"
