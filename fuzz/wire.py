@@ -39,6 +39,7 @@ from nonsuch.networks.pool.messages import (
     Welcome,
     Withdraw,
 )
+from nonsuch.networks.pool.nonces import characters_of
 from nonsuch.networks.pool.wire import FRAME_BYTES_MAX, HELLO_BYTES_MAX, PoolWire
 from nonsuch.protocols.frames import LENGTH_BYTES
 
@@ -50,6 +51,12 @@ PIECES = (b"\x91" * 3000, b"\xdd\xff\xff\xff\xff", b"\x81\xa1a")
 
 EDGES = (0x00, 0x7F, 0x80, 0x90, 0xC0, 0xC1, 0xC4, 0xC6, 0xCA, 0xCB, 0xCF, 0xD3, 0xD9, 0xDD, 0xFF)
 """The first and last bytes of MessagePack's formats."""
+
+NONCES = (
+    *("decimal", "decimal64", "hex", "HEX8", "alphabet1-64", "alphabet4-4", "big1", "little8"),
+    *("square", "big9", "alphabet9-1", ""),
+)
+"""Names of nonce encodings; the last three are invalid."""
 
 
 def fuzz_one(data: bytes) -> None:
@@ -97,7 +104,10 @@ def assert_a_puzzle_or_none(form: PuzzleForm) -> None:
     except LocalError:
         return
     assert PuzzleForm.of(puzzle).puzzle() == puzzle
-    assert 0 <= puzzle.prove(0).rank < 2**256
+    for nonce in (0, puzzle.nonce.count - 1):
+        assert 0 <= puzzle.prove(nonce).rank < 2**256
+        characters = characters_of(puzzle.nonce, nonce)
+        encoded_again(Status("job", 0, 1, 0.0, 0, 0.0, nonce, characters=characters))
 
 
 def inputs(seed: int) -> Iterator[bytes]:
@@ -147,14 +157,17 @@ def numbers(random: Random, at_most: int) -> tuple[int, ...]:
 
 
 def form(random: Random) -> PuzzleForm:
+    name = random.choice(NONCES) + random.choice(("", "", "+backwards", "+backwards+origin"))
     return PuzzleForm(
         random.randbytes(random.choice((0, 5, 80))),
-        random.choice(("decimal", "big1", "little8", "square", "big9", "")),
+        name,
         random.randbytes(random.choice((0, 5))),
         random.choice(("sha256", "sha256d")),
         random.choice(("big", "little")),
         random.choice((256, 64, 1, 0, -1, 257)),
         number(random),
+        origin=b"\x80" + bytes(31) if "origin" in name else b"",
+        characters=random.choice((b"a", b"a]", bytes(range(256)))) if "alphabet" in name else b"",
     )
 
 

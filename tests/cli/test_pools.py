@@ -22,6 +22,12 @@ def test_a_job_without_an_answer_has_no_text_for_it() -> None:
     assert status._as_values(latest)["nonce_text"] is None
 
 
+@pytest.mark.parametrize(("characters", "shown"), [("a ", "'a '"), ("\x1b\xff", r"'\x1b\xff'")])
+def test_characters_that_cannot_be_seen_are_in_quotes(characters, shown, capsys) -> None:
+    status._print_job(facts.Progressed("job", 5, 10, 1.5, 3, 7, characters=characters))
+    assert f"written  {shown}\n" in capsys.readouterr().out
+
+
 def test_programs_get_the_progress_of_a_job_under_clear_names() -> None:
     latest = facts.Progressed("job", 5, 10, 1.5, 3, 7, silent=1, unable=2)
     assert list(status._as_values(latest).items()) == [

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import hashlib
 import json
 import os
 import random
@@ -78,6 +79,19 @@ def test_a_target_is_met_by_the_first_nonce_that_meets_it(network: Network) -> N
     first = nonsuch.first("hello", nonsuch.Target.from_zero_digits(5))
     assert first is not None
     assert client.facts["nonce"] == str(first.nonce)
+
+
+def test_status_shows_the_letters_of_a_detached_job_after_a_kill(network: Network) -> None:
+    pool, end = network.pool(), hashlib.sha256(b"my cat sleeps").hexdigest()[-11:]
+    question = "--template", "my {nonce:[a-z]{1,4}} sleeps", "--ends", end
+    job = run_here("submit", network.address, *question, "--detach").output.strip()
+    assert "zzzz" in run_here("status", network.address).output
+    pool.kill()
+    network.pool()
+    network.miner()
+    assert run_here("status", network.address, job, "--wait").facts["written"] == "cat"
+    shown = json.loads(run_here("status", network.address, job, "--json").output)
+    assert (shown["nonce"], shown["characters"]) == (2073, "cat")
 
 
 def test_a_job_waits_for_miners_and_its_client_is_told(network: Network) -> None:

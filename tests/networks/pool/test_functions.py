@@ -382,6 +382,6 @@ def test_a_relay_declines_a_job_until_a_miner_comes_that_has_its_function() -> N
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("seed", [0, 1, 4, 118, 557])
+@pytest.mark.parametrize("seed", [0, 1, 3, 4, 7, 118, 557])
 def test_the_scenario_ends_well(seed: int) -> None:
     assert Play(seed).run().seconds < 400

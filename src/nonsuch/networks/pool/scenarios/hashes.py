@@ -2,7 +2,8 @@
 
 This is the scenario of the pool or that of relays, with other jobs. Some miners lack the slow
 functions, and some are of an earlier release. The same must hold, but two liars may agree here:
-with one or two shares in a shard, they often leave out the same.
+with one or two shares in a shard, they often leave out the same. In some runs, jobs also have other
+nonces than decimal ones, or rank a hash by its end.
 
 A fast function stands in for the slow ones, and only the virtual time passes. If a core computed a
 slow hash itself, it would get another digest, and accuse an honest miner.
@@ -25,6 +26,7 @@ from nonsuch.node import Core, Effect, Event, Received, Send
 from nonsuch.scenarios.base import Broken
 from nonsuch.scenarios.cores import Edited
 from nonsuch.sim.world import Ranks
+from nonsuch.work.nonce import Alphabet, Decimal, Hex
 from nonsuch.work.presets import plain
 from nonsuch.work.puzzle import Puzzle
 
@@ -38,6 +40,12 @@ LAST_OF = {
     "scrypt:n=131072,r=8": 40,
 }
 """The functions, and the last nonce of their longest jobs: at most 15 seconds at the usual rate."""
+
+ENCODINGS = (Decimal(), Decimal(3), Hex(), Hex(16, upper=True), Alphabet("zb7", 1, 40))
+"""Each has enough nonces for an endless job."""
+
+ENCODINGS_SEEDS = 4
+"""The last of this many seeds in a row draws encodings. The others share their computed hashes."""
 
 USUAL_RATE = 1000.0
 """A machine of this hash rate needs the time for a slow hash that its function says."""
@@ -62,7 +70,7 @@ class StandIns(Ranks):
 
 
 class EarlierMiner(Edited):
-    """A miner of a release that knows only SHA-256."""
+    """A miner of a release that knows only SHA-256, and of these jobs only decimal ones."""
 
     def edit(self, send: Send) -> Sequence[Effect]:
         """Say so in the hello."""
@@ -77,8 +85,9 @@ class EarlierMiner(Edited):
     def handle(self, event: Event, now: float) -> list[Effect]:
         """Raises `Broken` if it gets a puzzle that it could not read."""
         lease = event.message if isinstance(event, Received) else None
-        if isinstance(lease, Lease) and lease.puzzle is not None and lease.puzzle.function:
-            raise Broken(f"a miner of an earlier release got a job with {lease.puzzle.function}")
+        form = lease.puzzle if isinstance(lease, Lease) else None
+        if form is not None and form.nonce != "decimal":
+            raise Broken(f"a miner of an earlier release got a job with {form.nonce}")
         return super().handle(event, now)
 
 
@@ -97,6 +106,8 @@ class Play(relay.Play):
         rng = self.rng
         name, most = rng.choice(list(LAST_OF.items()))
         puzzle = replace(plain(b"message %d " % rng.randrange(pool.MESSAGES)), hash=name)
+        if (self.seed + 1) % ENCODINGS_SEEDS == 0:
+            puzzle = replace(puzzle, nonce=rng.choice(ENCODINGS), backwards=rng.random() < 0.5)
         last = rng.choice([0, 1, rng.randint(2, most), most])
         return puzzle, _ranks(puzzle, max(RANKS_MIN, most + 1)), last
 
