@@ -96,6 +96,12 @@ def test_a_preset_beside_a_puzzle_gets_a_warning(caplog):
     assert "preset='liteminer' has no effect" in caplog.text
 
 
+def test_a_least_hash_that_was_meant_for_a_shorter_function_gets_a_warning(run, caplog):
+    nonsuch.first(*Puzzle("x").least(0xFF00000000000000), hash="blake2b:size=8")
+    done = run("solve", "x", "--hash", "blake2b", "--least", "0xff00000000000000")
+    assert all("every hash reaches" in each for each in (caplog.text, done.errors))
+
+
 def test_a_start_that_the_network_refuses_gets_a_warning(run, caplog):
     assert nonsuch.first("117", EASY, preset="peer", start=0).nonce == 0
     done = run("solve", "117", "--preset", "peer", "--start", "0")

@@ -25,6 +25,9 @@ SLOW_HASH_SECONDS = 30
 HASH_SECONDS_MAX = 3600
 """One hash cannot be interrupted, and shows no progress. Those for passwords take a second."""
 
+TINY_HASH = 2**192
+"""Only one hash in 2**64 is lower."""
+
 TEMPLATE = Preset("template", "text with {nonce} in it", Puzzle.from_template)
 
 Pattern = Callable[[Puzzle], tuple[Puzzle, Target]]
@@ -161,6 +164,12 @@ class Question(NamedTuple):
             yield (
                 f"the range begins at {self.nonces.start}, but the {preset.name} network refuses"
                 f" nonces below {preset.first_nonce}"
+            )
+        if self.target and self.target.work == 1 and 0 < self.puzzle.origin < TINY_HASH:
+            yield (
+                f"every hash reaches {self.puzzle.origin:#x}, because this number counts on a scale"
+                " of 256 bits: append zeros up to 64 hex digits, or choose the shorter function"
+                " first (in Python, Puzzle(…, hash=…).least(…))"
             )
         if function.seconds > SLOW_HASH_SECONDS:
             yield f"one hash of {function.name} takes about {function.seconds:,.0f} seconds"
