@@ -299,7 +299,9 @@ def test_a_header_of_another_length_is_refused_with_a_way_out(
     preset = PRESETS[name]
     assert preset.target is not None
     for use in (preset.build, preset.target):
-        with pytest.raises(LocalError, match=f"{expected}; this one has {size} .*--hex"):
+        with pytest.raises(
+            LocalError, match=f"{expected}; this one has {size},? .*give hex digits"
+        ):
             use(bytes(size))
 
 

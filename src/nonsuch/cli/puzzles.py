@@ -147,7 +147,8 @@ class Task(NamedTuple):
         needs_target = upto is None or count is not None
         target = wanted.read(subject) or (subject.target if needs_target else None)
         if target is None and needs_target:
-            raise LocalError(_NO_GOAL if count is None else f"--count needs a target: {_TARGETS}")
+            why = _NO_GOAL if count is None else f"--count needs a target: {_TARGETS}"
+            raise LocalError(subject.missing_preset or why)
         nonces = subject.puzzle.nonce.count
         first = None if start is None else parse_nonce(start, "--start", nonces)
         stop = None if upto is None else parse_nonce(upto, "--upto", nonces) + 1

@@ -15,6 +15,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, replace
 
 from nonsuch.errors import LocalError, plain_number
+from nonsuch.work.json_text import loaded
 from nonsuch.work.puzzle import Proof, Puzzle
 from nonsuch.work.target import ZERO_BITS_MAX, Target
 
@@ -105,7 +106,7 @@ def mined(event: Event, proof: Proof) -> dict[str, object]:
     A signature is dropped unless the id stays the same. Raises `LocalError` if the proof is one of
     another event, or has fewer zero bits than the tag names.
     """
-    checked, nonce = _checked(event), str(proof.nonce)
+    checked, nonce = _checked(event), proof.puzzle.nonce.encode(proof.nonce).decode("latin-1")
     # `with_target` may have changed the tag for the search.
     named = re.match(rb'","([0-9]{1,3})"', proof.puzzle.suffix)
     if named is not None:
@@ -146,7 +147,10 @@ def _compact(value: object) -> bytes:
 
 
 def _checked(event: Event) -> _Checked:
-    fields = _unwrapped(_loaded(event)) if isinstance(event, str | bytes) else event
+    advice = 'give one object, {"pubkey": …}, in a file or as text'
+    fields = (
+        _unwrapped(loaded(event, "the event", advice)) if isinstance(event, str | bytes) else event
+    )
     if not isinstance(fields, Mapping):
         raise LocalError(
             f"a Nostr event is one JSON object with {', '.join(_FORMS)}, not {fields!r:.40}"
@@ -178,18 +182,6 @@ def _unwrapped(message: object) -> object:
             return event
         case _:
             return message
-
-
-def _loaded(text: str | bytes) -> object:
-    try:
-        return json.loads(text)
-    except json.JSONDecodeError as error:
-        why = f"{error.msg} at line {error.lineno}, column {error.colno}"
-    except (ValueError, RecursionError):
-        why = "it is not UTF-8, or has a number or a nesting that is too large"
-    raise LocalError(
-        f'the event is not JSON ({why}): give one object, {{"pubkey": …}}, in a file or as text'
-    )
 
 
 def _is_valid(name: str, value: object) -> bool:

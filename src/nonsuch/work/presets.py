@@ -29,10 +29,11 @@ from types import MappingProxyType
 
 from nonsuch.errors import LocalError
 from nonsuch.work import hashcash as stamps
+from nonsuch.work import headers
 from nonsuch.work import namechain as blocks
 from nonsuch.work import nostr as events
 from nonsuch.work.nonce import Decimal, Raw, SquareDifference
-from nonsuch.work.puzzle import Proof, Puzzle, as_bytes, sha256d
+from nonsuch.work.puzzle import Proof, Puzzle, as_bytes
 from nonsuch.work.target import Target
 
 __all__ = [
@@ -60,9 +61,8 @@ PEER_GENESIS_PROOF = 100
 
 PARENT_SIZE = 32
 PROOF_DIGITS_MAX = 20
-HEADER_NONCE_SIZE = 4
-BITCOIN_HEADER_SIZE = 80
-BITCOIN_BITS_OFFSET = 72
+HEADER_NONCE_SIZE = headers.NONCE_SIZE
+BITCOIN_HEADER_SIZE = headers.SIZE
 COORDINATOR_HEADER_SIZE = 108
 COORDINATOR_TARGET_OFFSET = 72
 
@@ -97,18 +97,22 @@ def gossip(data: bytes | str, parent: bytes = bytes(PARENT_SIZE)) -> Puzzle:
 
 def coordinator(header: bytes) -> Puzzle:
     """A coordinator's header of 108 bytes (its nonce is disregarded) or its first 104."""
-    prefix = _header_prefix(header, COORDINATOR_HEADER_SIZE)
+    prefix = _coordinator_prefix(header)
     return Puzzle(prefix=prefix, nonce=Raw(HEADER_NONCE_SIZE, "little"), hash="sha256d")
 
 
-def bitcoin(header: bytes) -> Puzzle:
-    """A Bitcoin block header of 80 bytes (its nonce is disregarded) or its first 76."""
-    prefix = _header_prefix(header, BITCOIN_HEADER_SIZE)
+def bitcoin(header: headers.Block) -> Puzzle:
+    """A Bitcoin block header of 80 bytes (its nonce is disregarded) or its first 76.
+
+    It may also be a whole block, hex digits, or what a node or an explorer says about a block, as
+    JSON or as a dictionary. Raises `LocalError` for anything else.
+    """
+    prefix = headers.read(header)[: headers.NONCE.place.start]
     nonce = Raw(HEADER_NONCE_SIZE, "little")
     return Puzzle(prefix=prefix, nonce=nonce, hash="sha256d", order="little")
 
 
-def litecoin(header: bytes) -> Puzzle:
+def litecoin(header: headers.Block) -> Puzzle:
     """A Litecoin block header: like Bitcoin's, but its proof is scrypt; only its id is sha256d."""
     return replace(bitcoin(header), hash="scrypt:n=1024,r=1,p=1")
 
@@ -188,6 +192,11 @@ class Preset:
     read: Callable[[bytes], bytes] | None = None
     fields: Callable[[bytes], list[str]] | None = None
 
+    @property
+    def takes_blocks(self) -> bool:
+        """Whether its messages are headers with the fields of Bitcoin's."""
+        return self.read is headers.read
+
     def puzzle_for(self, message: bytes, target: Target | None) -> Puzzle:
         """The puzzle of a message that is searched for this target, or without one."""
         if self.document is not None and self.document.commit is not None:
@@ -209,8 +218,8 @@ def _binary(value: object, what: str) -> bytes:
     return as_bytes(value, what)
 
 
-def _header_prefix(header: bytes, size: int) -> bytes:
-    header = _binary(header, "a header")
+def _coordinator_prefix(header: bytes) -> bytes:
+    header, size = _binary(header, "a header"), COORDINATOR_HEADER_SIZE
     if len(header) not in (size, size - HEADER_NONCE_SIZE):
         raise LocalError(
             f"a header has {size} bytes, or {size - HEADER_NONCE_SIZE} without its nonce;"
@@ -224,13 +233,8 @@ def _header_nonce(header: bytes) -> int | None:
     return int.from_bytes(header[-HEADER_NONCE_SIZE:], "little") if is_whole else None
 
 
-def _bitcoin_target(header: bytes) -> Target:
-    prefix = _header_prefix(header, BITCOIN_HEADER_SIZE)
-    return Target.from_bits(int.from_bytes(prefix[BITCOIN_BITS_OFFSET:], "little"))
-
-
 def _coordinator_target(header: bytes) -> Target:
-    prefix = _header_prefix(header, COORDINATOR_HEADER_SIZE)
+    prefix = _coordinator_prefix(header)
     return Target(int.from_bytes(prefix[COORDINATOR_TARGET_OFFSET:], "big"))
 
 
@@ -273,7 +277,9 @@ _ALL = (
         "bitcoin",
         "80-byte block header hashed twice; the target stands in its bits",
         bitcoin,
-        _bitcoin_target,
+        headers.target_of,
+        read=headers.read,
+        fields=headers.lines_of,
         nonce_of=_header_nonce,
     ),
     Preset(
@@ -313,9 +319,11 @@ _ALL = (
         "litecoin",
         "like bitcoin, but hashed with scrypt",
         litecoin,
-        _bitcoin_target,
+        headers.target_of,
+        read=headers.read,
+        fields=headers.lines_of,
         nonce_of=_header_nonce,
-        id_of=lambda header: sha256d(header)[::-1].hex(),
+        id_of=headers.id_of,
     ),
 )
 

@@ -16,6 +16,7 @@ from typing import NamedTuple
 from nonsuch.errors import LocalError, shown
 from nonsuch.work.goals import First, Goal, Lowest
 from nonsuch.work.hashes import OwnFunction
+from nonsuch.work.headers import is_json_of_block
 from nonsuch.work.nonce import NONCE_COUNT_MAX, SquareDifference
 from nonsuch.work.presets import PRESETS, Preset, preset_named
 from nonsuch.work.puzzle import DIGEST_BITS, Proof, Puzzle, as_bytes
@@ -70,6 +71,16 @@ class Subject(NamedTuple):
     def target(self) -> Target | None:
         """The target that the preset's network asks of this message."""
         return None if self.preset.target is None else self.preset.target(self.message)
+
+    @property
+    def missing_preset(self) -> str:
+        """Advice if the message is a block's JSON, but is hashed as text; otherwise empty."""
+        if self.preset.name != "plain" or not is_json_of_block(self.message):
+            return ""
+        return (
+            "the message is the JSON of a block, and is hashed as text: to hash its header, add"
+            ' --preset bitcoin or --preset litecoin (in Python, preset="bitcoin")'
+        )
 
     def ask(
         self,
@@ -158,6 +169,8 @@ class Question(NamedTuple):
     def warnings(self) -> Iterator[str]:
         """What has a true answer, but is probably not meant."""
         if why := self.too_many_zeros or self._compact:
+            yield why
+        if why := self.subject.missing_preset:
             yield why
         preset, function = self.subject.preset, self.puzzle.function
         if self.nonces.start < preset.first_nonce:

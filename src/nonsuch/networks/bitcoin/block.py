@@ -13,7 +13,6 @@ zeros there, and so `offered_version` clears these bits.
 
 from __future__ import annotations
 
-import struct
 from collections.abc import Callable, Sequence
 from typing import TypeAlias
 
@@ -23,13 +22,12 @@ from nonsuch.networks.bitcoin.coinbase import Coinbase, Outputs, compact_size
 from nonsuch.networks.bitcoin.merkle import merkle_root
 from nonsuch.networks.bitcoin.pool.split import Split
 from nonsuch.networks.bitcoin.template import BYTE_WEIGHT, Template
+from nonsuch.work.headers import LAYOUT
 
-HEADER_BYTES = 80
+HEADER_BYTES = LAYOUT.size
 
 VERSION_MASK = 0x1FFFE000
 """BIP 320: the bits of a version that miners may change."""
-
-_HEADER = struct.Struct("<I32s32sIII")
 
 HashShare: TypeAlias = Callable[[bytes, bytes, Sequence[bytes]], bytes]
 """Takes a header without its Merkle root, a coinbase and its branches; returns the block's hash."""
@@ -62,14 +60,14 @@ class Job(msgspec.Struct, frozen=True):
         """The 80 bytes that a miner hashed. All three numbers have 32 bits."""
         template = self.template
         root = merkle_root(self.coinbase.id(extranonces), template.branches)
-        return _HEADER.pack(version, template.parent, root, timestamp, template.bits, nonce)
+        return LAYOUT.pack(version, template.parent, root, timestamp, template.bits, nonce)
 
     def digest(
         self, extranonces: bytes, timestamp: int, nonce: int, version: int, hash_share: HashShare
     ) -> bytes:
         """The hash of that header, if `hash_share` is right."""
         template = self.template
-        header = _HEADER.pack(version, template.parent, b"", timestamp, template.bits, nonce)
+        header = LAYOUT.pack(version, template.parent, b"", timestamp, template.bits, nonce)
         return hash_share(header, self.coinbase.transaction(extranonces), template.branches)
 
     def block(self, header: bytes, extranonces: bytes) -> str:
