@@ -67,7 +67,7 @@ def test_a_hex_nonce_is_read_as_it_is_printed_and_never_guessed(run) -> None:
     assert (facts["nonce"], facts["hash"]) == (f"0x{digits}", sha256(f"<{digits}>"))
     for nonce in (facts["nonce"], str(int(digits, 16))):
         assert run("verify", *ask, "--nonce", nonce).facts["hash"] == facts["hash"]
-    assert "write 0x000234" in run("verify", *ask, "--nonce", "000234").errors
+    assert run("verify", *ask, "--nonce", "000234").facts["hash"] == sha256("<000234>")
 
 
 def test_a_binary_template_keeps_its_line_endings(run) -> None:

@@ -2,11 +2,22 @@
 
 from __future__ import annotations
 
+import hashlib
+import itertools
 import json
+import random
+import shutil
+import subprocess
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 import msgspec
+import pytest
+
+from nonsuch import Target
+from nonsuch.work.causes import cause_of_hash, cause_of_work
+from nonsuch.work.questions import Subject
+from tests.needs import lacks
 
 if TYPE_CHECKING:
     from tests.cli.conftest import Run
@@ -90,3 +101,190 @@ def test_the_short_number_of_liteminer_s_wire(run: Run) -> None:
     nonce = str(vector["nonce"])
     answer = run("verify", vector["message"], "-p", "liteminer", "--nonce", nonce, "--json")
     assert msgspec.json.decode(answer.output, type=Report).compared == vector["value"]
+
+
+def sha256(text):
+    return hashlib.sha256(text.encode("latin-1")).hexdigest()
+
+
+def test_a_check_that_was_not_made_is_named(run):
+    ask = "verify", "x", "--nonce", "1"
+    assert run(*ask).facts["note"].startswith("nothing was checked")
+    assert "nothing was checked" in run(*ask, "--json").errors
+    assert (
+        run(*ask, "--hash", f"0x{sha256('x1')}").facts["note"].startswith("not checked: the work")
+    )
+    assert "note" not in run(*ask, "--zeros", "0").facts
+
+
+def test_a_nonce_that_the_network_refuses_is_invalid(run):
+    answer = run("verify", "117", "-p", "peer", "--nonce", "0")
+    assert (answer.code, answer.facts["hash"][:2]) == (1, "00")
+    assert "refuses nonces below 1" in answer.facts["cause"]
+
+
+# A nonce as it stands in the text.
+
+
+def test_leading_zeros_count_if_only_they_make_the_proof(run):
+    answer = run("verify", "hello", "--nonce", "00004568", "--zeros", "3")
+    assert (answer.code, answer.facts["text"]) == (0, "hello00004568")
+    assert "but not in 'hello4568'" in answer.errors
+    answer = run("verify", "hello", "--nonce", "00004568", "--zeros", "0")
+    assert (answer.code, answer.facts["hash"]) == (0, sha256("hello4568"))
+    assert answer.errors.endswith("the hashed text is 'hello4568'\n")
+    answer = run("verify", "hello", "--nonce", "00004568", "--zeros", "4")
+    assert (answer.code, "'hello00004568' is invalid too" in answer.errors) == (1, True)
+
+
+def test_a_network_that_sends_numbers_never_hashes_leading_zeros(run):
+    answer = run("verify", "hello", "-p", "race", "--nonce", "00004568", "--zeros", "3")
+    assert (answer.code, "the hashed text is 'hello4568'" in answer.errors) == (1, True)
+
+
+@pytest.mark.parametrize(
+    ("form", "typed", "hashed", "warns"),
+    [
+        ("06d", "000042", "000042", False),
+        ("06d", "42", "000042", False),
+        ("06d", "00000042", "000042", True),
+        ("x", "1234", "1234", False),
+        ("x", "1e3", "1e3", False),
+        ("x", "0x1234", "1234", False),
+        ("x", "00FF", "ff", True),
+        ("08X", "12345678", "12345678", False),
+        ("08X", "0000BEEF", "0000BEEF", False),
+        ("08X", "0000beef", "0000BEEF", True),
+        ("04x", "1234", "04d2", True),
+        ("04x", "1e3", "03e8", True),
+        ("[a-z0-9]{4}", "1234", "1234", False),
+        ("[a-z0-9]{4}", "0x1f", "0x1f", False),
+        ("[a-z]{1,3}", "ab", "ab", False),
+        ("[a-z]{2}", "27", "bb", True),
+    ],
+)
+def test_a_nonce_is_never_misread_silently(run, form, typed, hashed, warns):
+    answer = run("verify", "--template", f"<{{nonce:{form}}}>", "--nonce", typed)
+    assert answer.facts["hash"] == sha256(f"<{hashed}>")
+    assert f"'<{hashed}>'" in answer.errors if warns else not answer.errors
+
+
+@pytest.mark.parametrize(("form", "hashed"), [("04x", "1234"), ("x", "4d2")])
+def test_the_other_reading_of_hex_digits_is_tried_too(run, form, hashed):
+    ask = "--template", f"{{nonce:{form}}}", "--nonce", "1234", "--hash", sha256(hashed)
+    answer = run("verify", *ask)
+    assert (answer.code, answer.facts["text"], f"'{hashed}'" in answer.errors) == (0, hashed, True)
+
+
+@pytest.mark.parametrize("typed", ["123", "abcD", "", "٣"])
+def test_other_characters_than_those_of_the_alphabet_are_refused(run, typed):
+    answer = run("verify", "--template", "{nonce:[a-z0-9]{4}}", "--nonce", typed)
+    assert (answer.code, "nonce must be" in answer.errors) == (2, True)
+
+
+def test_finished_texts_keep_their_leading_zeros(run):
+    block = f"{'0' * 64} anna 007"
+    assert run("verify", "-p", "namechain", block).facts["hash"] == sha256(block)
+    event = {"pubkey": "a" * 64, "created_at": 1, "kind": 1, "tags": [["nonce", "007"]]}
+    event["content"] = ""
+    right = sha256(json.dumps([0, *event.values()], separators=(",", ":")))
+    ask = "verify", "-p", "nostr"
+    assert run(*ask, json.dumps(event | {"id": right})).code == 0
+    assert run(*ask, json.dumps(event | {"id": right, "tags": [["nonce", "07"]]})).code == 1
+    answer = run(*ask, json.dumps(event | {"tags": []}), "--nonce", "007", "--hash", right)
+    assert json.loads(answer.facts["text"]) == event | {"id": right}
+
+
+# Causes.
+
+
+@pytest.mark.parametrize(
+    ("claimed", "cause"),
+    [
+        (bytes.fromhex(sha256("cafe77"))[::-1].hex(), "has its bytes reversed"),
+        (sha256("cafe77\n"), "a line end is hashed too"),
+        (sha256("cafe\n77"), "the message has a line end"),
+        (sha256("cafe 77"), "blanks stand between"),
+        (sha256("77cafe"), "the order is the nonce and the message"),
+        (sha256("\xca\xfe77"), "Add --hex"),
+    ],
+)
+def test_a_wrong_hash_gets_its_cause(run, claimed, cause):
+    ask = "verify", "cafe", "--nonce", "77", "--hash", claimed
+    answer = run(*ask)
+    assert (answer.code, cause in answer.facts["cause"]) == (1, True)
+    assert json.loads(run(*ask, "--json").output)["cause"] == answer.facts["cause"]
+
+
+def test_a_hash_that_was_compared_backwards_is_named_unless_luck_explains_it(run):
+    nonce = next(n for n in itertools.count() if sha256(f"x{n}").endswith("0000"))
+    ask = "verify", "x", "--nonce", str(nonce), "--zeros"
+    assert "read little-endian" in run(*ask, "4").facts["cause"]
+    assert "cause" not in run(*ask, "2").facts
+
+
+@pytest.mark.parametrize("function", [None, "blake2b:size=4"])
+def test_random_work_gets_no_cause(function):
+    rng = random.Random(1)
+    for bits in range(1, 200):
+        subject = Subject.of(rng.randbytes(9), "plain", function)
+        proof = subject.puzzle.prove(rng.getrandbits(32))
+        assert cause_of_work(subject, proof, Target.from_zero_bits(bits % 24)) is None
+        assert cause_of_hash(subject, proof, rng.randbytes(len(proof.digest)).hex()) is None
+
+
+# Mails. The stamps are the example of hashcash's manual, and one that has lost its work.
+
+STAMP = "1:24:040806:foo::511801694b4cd6b0:1e7297a"
+GOOD, BAD = f"X-Hashcash: {STAMP}\n", f"X-Hashcash: {STAMP.replace('foo', 'bar')}\n"
+MAILS = {
+    "plain": (f"To: foo\n{GOOD}Subject: hello\n\nText\n", 0),
+    "mbox": (f"From anna@example.org Fri Aug  6 10:00:00 2004\n{GOOD}\nText\n", 0),
+    "folded": (f"To: foo\nx-hashcash:\n {STAMP[:20]}\n\t{STAMP[20:]}\nCc: a\n\n", 0),
+    "latin-1": (f"Subject: Grüße\n{GOOD}\nGrüße\n", 0),
+    "multipart": (f"Content-Type: multipart/mixed; boundary=a\n{GOOD}\n--a\n\n--a--\n", 0),
+    "other name": (f"To: foo\nHashcash: {STAMP}\n\n", 0),
+    "second is valid": (f"{BAD}{GOOD}\n", 0),
+    "first is no stamp": (f"X-Hashcash: nonsense\n{GOOD}\n", 0),
+    "invalid": (f"To: foo\n{BAD}{BAD}\n", 1),
+    "none": ("To: foo\n\nText\n", 2),
+    "quoted": (f"To: foo\n{BAD}\n> {GOOD}", 1),
+}
+
+
+@pytest.mark.parametrize("end", ["\n", "\r\n"], ids=["LF", "CRLF"])
+@pytest.mark.parametrize("name", MAILS)
+def test_a_mail_gets_the_verdict_of_the_real_program(run, name, end):
+    text, code = MAILS[name]
+    mail = text.replace("\n", end).encode("latin-1")
+    assert run("verify", "-p", "hashcash", "--zero-bits", "20", stdin=mail).code == code
+    if shutil.which("hashcash") is None:
+        lacks("hashcash", "the program hashcash is not installed")
+    command = ["hashcash", "-cqyX", "-e", "0", "-b", "20"]
+    done = subprocess.run(command, input=mail, capture_output=True, check=False)
+    assert (done.returncode == 0) == (code == 0)
+
+
+@pytest.mark.parametrize(
+    ("mail", "advice"),
+    [
+        (f"To: foo\n\n{GOOD}", "a stamp in the body does not count"),
+        (f"To: foo,\nbar\n{GOOD}", "ends at the invalid line 'bar'"),
+        (f"To: foo\n{GOOD.replace('foo', 'jörg')}", "must be UTF-8"),
+        (GOOD * 1001, "at most 1000"),
+        ("To: foo\n" * 2**17 + GOOD, "give only its stamp"),
+    ],
+    ids=lambda each: each[-12:],
+)
+def test_a_mail_without_a_readable_stamp_is_refused(run, mail, advice):
+    answer = run("verify", "-p", "hashcash", stdin=mail.encode("latin-1"))
+    assert (answer.code, advice in answer.errors) == (2, True)
+
+
+def test_each_stamp_of_a_mail_has_its_own_verdict(run):
+    ask = "verify", "-p", "hashcash", BAD + GOOD
+    report = json.loads(run(*ask, "--json").output)
+    verdicts = [(each["stamp"]["resource"], each["valid"]) for each in (report, *report["stamps"])]
+    assert verdicts == [("foo", True), ("bar", False), ("foo", True)]
+    assert "stamps   1 of 2 valid" in run(*ask).output
+    assert run(*ask[:-1], f"X-Hashcash:\n{STAMP}").code == 0

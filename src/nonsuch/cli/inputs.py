@@ -14,6 +14,7 @@ from nonsuch.cli.terminal import warn
 from nonsuch.errors import os_errors_told, shown
 from nonsuch.text.encodings import Guess, decode_text, saved_here
 from nonsuch.text.quantities import check_bounds, parse_number
+from nonsuch.work.mails import is_mail
 from nonsuch.work.puzzle import DIGEST_DIGITS
 
 MESSAGE_BYTES_MAX = 64 * 2**20
@@ -55,14 +56,15 @@ def check_processes(processes: int | None) -> None:
 
 
 def read_message(
-    message: str | None, file: Path | None, *, hexadecimal: bool, binary: bool
+    message: str | None, file: Path | None, *, hexadecimal: bool, binary: bool, mail: bool = False
 ) -> bytes:
     """Read the message from the argument, a file, or standard input.
 
     An argument must be UTF-8. Text from a file or from standard input is converted to UTF-8, and
     its last line ending is removed, so that the way in which it was saved does not matter.
     `hexadecimal` decodes hex digits, `binary` keeps the bytes as they are. Empty standard input is
-    an error, unless '-' asked for it: most likely the message was forgotten.
+    an error, unless '-' asked for it: most likely the message was forgotten. If it may be a
+    `mail`, a mail keeps its bytes too: each of its parts has an encoding of its own.
     """
     if hexadecimal and binary:
         raise LocalError("use --hex or --binary, not both")
@@ -73,7 +75,7 @@ def read_message(
     content, source = _read_source(file)
     if not content and message is None and file is None:
         raise MessageMissing(_NO_MESSAGE + '; use "" for an empty one')
-    if binary:
+    if binary or (mail and not hexadecimal and is_mail(content)):
         return content
     if hexadecimal:
         return _from_hex(decode_text(content, source), source)

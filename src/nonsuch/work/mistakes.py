@@ -77,7 +77,7 @@ class Attempt:
 
     def _preimages(self) -> Iterator[tuple[Mistake, bytes]]:
         parts = {**self.fields, self.nonce_name: self.puzzle.nonce.encode(self.nonce)}
-        end, everything = self.puzzle.suffix, f"The task hashes {_listed(list(parts))}."
+        end, everything = self.puzzle.suffix, f"The task hashes {listed(list(parts))}."
         for name, value in parts.items():
             changes = self._nonces() if name == self.nonce_name else _written(name, value)
             for mistake, other in ((Mistake(f"{name} is left out", everything), b""), *changes):
@@ -91,7 +91,7 @@ class Attempt:
         yield Mistake("blanks stand between the fields", everything), b" ".join(parts.values())
         for names in itertools.permutations(parts) if len(parts) <= ORDERED_FIELDS_MAX else ():
             other = b"".join(parts[name] for name in names) + end
-            yield Mistake(f"the order is {_listed(names)}", everything), other
+            yield Mistake(f"the order is {listed(names)}", everything), other
 
     def _nonces(self) -> Iterator[tuple[Mistake, bytes]]:
         """Other bytes in place of the nonce."""
@@ -132,8 +132,14 @@ def _sha256(data: bytes) -> bytes:
     return hashlib.sha256(data).digest()
 
 
-def _listed(names: Sequence[str]) -> str:
+def listed(names: Sequence[str]) -> str:
+    """The names as a sentence has them: "a, b and c"."""
     return f"{', '.join(names[:-1])} and {names[-1]}" if len(names) > 1 else names[0]
+
+
+def is_sure(target: Target, mistakes: int, proofs: int = 1) -> bool:
+    """Whether luck cannot explain that these proofs meet the target with one of these mistakes."""
+    return proofs * math.log2(target.work) >= SURE_BITS + math.log2(mistakes)
 
 
 def mistake_in_work(attempts: Sequence[Attempt], target: Target) -> Mistake | None:
@@ -148,8 +154,8 @@ def mistake_in_work(attempts: Sequence[Attempt], target: Target) -> Mistake | No
     )
     for mistake in mistakes:
         proofs = {(puzzle, digests[mistake]) for puzzle, digests in tried}
-        is_sure = len(proofs) * math.log2(target.work) >= SURE_BITS + math.log2(len(mistakes))
-        if is_sure and all(target.admits(puzzle.rank(digest)) for puzzle, digest in proofs):
+        meets = all(target.admits(puzzle.rank(digest)) for puzzle, digest in proofs)
+        if meets and is_sure(target, len(mistakes), len(proofs)):
             return mistake
     return None
 

@@ -8,17 +8,19 @@ from typing import Annotated
 
 import msgspec
 
-from nonsuch import Hex, LocalError, Proof, Puzzle, Raw
+from nonsuch import LocalError, Puzzle, Raw
 from nonsuch.cli import EXIT_NO, options
-from nonsuch.cli.inputs import parse_nonce
+from nonsuch.cli.inputs import parse_nonce, read_message
+from nonsuch.cli.nonces import as_written, doubt, readings
 from nonsuch.cli.options import option
 from nonsuch.cli.puzzles import Task, Wanted, read_subject
-from nonsuch.cli.terminal import output, print_result, printable
+from nonsuch.cli.terminal import output, print_result, warn
+from nonsuch.cli.verdicts import NOTHING_CHECKED, Report, StampReport, Verdict
+from nonsuch.work import headers, mails
 from nonsuch.work.hashcash import Stamp
+from nonsuch.work.hashes import hash_function
 from nonsuch.work.presets import preset_named
 from nonsuch.work.questions import Subject
-
-_DECIMAL = "0|[1-9][0-9]*"
 
 _CLAIM = "(?i)(0x)?[0-9a-f]*|[^:]{32,}"
 """A value of --hash that is meant as a hash. No name has only hex digits, or is that long."""
@@ -27,7 +29,8 @@ _CLAIM = "(?i)(0x)?[0-9a-f]*|[^:]{32,}"
 def verify(
     message: options.Message = None,
     nonce: Annotated[
-        str | None, option("N", "Nonce to check", usual="the one in the message")
+        str | None,
+        option("N", "Nonce to check: a number, or its characters", usual="the one in the message"),
     ] = None,
     hashes: Annotated[
         list[str] | None,
@@ -52,89 +55,131 @@ def verify(
     """The hash of message and nonce is compared with the target, and with --hash HEX.
 
     Without a target option, the target of the preset counts, if it has one. The exit code is 0 if
-    both checks pass, and 1 if one fails. A whole header, event, block or stamp needs no --nonce:
-    the command takes its own, and compares the hash with the id of an event. Of a Hashcash stamp it
-    checks only the work: not the date, the resource, or whether the stamp was used before.
+    both checks pass, and 1 if one fails; then the command names the cause, if it finds one. A whole
+    header, block, event or stamp needs no --nonce: the command takes its own, and compares the hash
+    with the id in its JSON. Of a Hashcash stamp, alone or in a mail, it checks only the work: not
+    the date, the resource, or whether the stamp was used before.
 
     Example: nonsuch verify "Your transaction data" --nonce 154 --zeros 2
     """
     chosen = preset_named(preset)
     if nonce is None and chosen.document is None and chosen.nonce_of is None:
-        raise LocalError("add --nonce N: the nonce to check")
-    function, claimed = _function_and_claim(hashes or [])
-    subject = read_subject(
-        message, template, preset, file, function, hexadecimal=hexadecimal, binary=binary
-    )
-    wanted = Wanted(zeros, zero_bits, bits, target, difficulty, begins, least, equals, ends)
-    document = subject.preset.document
-    own = None if document is None else document.claim(subject.message)
-    if own is None or nonce not in (None, own[0]):
-        task = Task.to_verify(subject, wanted)
-        proof = task.puzzle.prove(_nonce(nonce, task))
-        report = _report(task, proof, claimed, wanted)
-        report.text = task.question.text(proof) if document is None or report.valid else None
-    elif subject.is_stamp:
-        task, report = _checked_stamp(subject, claimed, wanted)
-    else:
-        # A finished text is checked as it is, with the target that it names.
-        task = Task.to_verify(subject, wanted, commits=False)
-        proof = task.puzzle.prove(
-            parse_nonce(_decimal(own[0]), "its nonce", task.puzzle.nonce.count)
+        raise LocalError(
+            "add --nonce N: the nonce to check; for a block or a mail that has its own, add"
+            " --preset bitcoin or --preset hashcash"
         )
-        report = _report(task, proof, claimed or own[1] or None, wanted)
-    print_result(report, lambda: _print_report(report, task, claimed), json=json)
-    return 0 if report.valid else EXIT_NO
-
-
-class _StampReport(msgspec.Struct):
-    """What a stamp says. It names `bits` zero bits, and its hash has `zero_bits`."""
-
-    resource: str
-    date: str
-    extension: str
-    bits: int
-    zero_bits: int
-
-
-class _Report(msgspec.Struct, omit_defaults=True):
-    """The output of `--json`. `nonce_text` is for programs that would round the number.
-
-    The counter of a stamp is any text, so it is only in `nonce_text`.
-    """
-
-    nonce: int | None
-    nonce_text: str
-    hash: str
-    compared: int
-    hash_matches: bool | None
-    meets_target: bool | None
-    target: str | None
-    valid: bool
-    origin: str | None = None
-    ends: str | None = None
-    text: str | None = None
-    function: str | None = None
-    id: str | None = None
-    stamp: _StampReport | None = None
+    function, claimed = _function_and_claim(hashes or [])
+    wanted = Wanted(zeros, zero_bits, bits, target, difficulty, begins, least, equals, ends)
+    if template is None:
+        mail = preset == "hashcash"
+        given = read_message(message, file, hexadecimal=hexadecimal, binary=binary, mail=mail)
+        verdicts = _of_message(Subject.of(given, preset, function), given, nonce, claimed, wanted)
+    else:
+        subject = read_subject(
+            message, template, preset, file, function, hexadecimal=hexadecimal, binary=binary
+        )
+        verdicts = [_of_subject(subject, nonce, claimed, wanted)]
+    print_result(_as_json(verdicts), lambda: _print(verdicts), json=json)
+    if json and verdicts[0].note == NOTHING_CHECKED:
+        warn(NOTHING_CHECKED)
+    return 0 if _best(verdicts).report.valid else EXIT_NO
 
 
 def _function_and_claim(values: list[str]) -> tuple[str | None, str | None]:
     """The last name and the last hash among the values of --hash."""
     last = {re.fullmatch(_CLAIM, each.strip()) is not None: each for each in values}
-    return last.get(False), last.get(True)
+    # An invalid name is refused before the command waits for standard input.
+    return hash_function(last[False]).name if False in last else None, last.get(True)
 
 
-def _nonce(typed: str | None, task: Task) -> int:
+def _best(verdicts: list[Verdict]) -> Verdict:
+    """The first valid one, or else the first one."""
+    return next((each for each in verdicts if each.report.valid), verdicts[0])
+
+
+def _of_message(
+    subject: Subject, given: bytes, nonce: str | None, claimed: str | None, wanted: Wanted
+) -> list[Verdict]:
+    """The verdict on a message as it was `given`; for a mail, one for each stamp."""
+    if subject.preset.takes_blocks:
+        return [_of_block(subject, given, nonce, claimed, wanted)]
+    if not (subject.is_stamp and mails.is_mail(given)):
+        return [_of_subject(subject, nonce, claimed, wanted)]
+    verdicts, errors = [], []
+    for stamp in mails.stamps_of(given):
+        try:
+            verdicts.append(_of_subject(subject._replace(message=stamp), nonce, claimed, wanted))
+        except LocalError as error:
+            errors.append(error)
+    if not verdicts:
+        raise errors[0]
+    for each in errors:
+        warn(f"a stamp of the mail is left out: {each}")
+    return verdicts
+
+
+def _of_subject(
+    subject: Subject, nonce: str | None, claimed: str | None, wanted: Wanted
+) -> Verdict:
+    document = subject.preset.document
+    own = None if document is None else document.claim(subject.message)
+    if own is None or nonce not in (None, own[0]):
+        return _of_nonce(Task.to_verify(subject, wanted), _nonce(subject, nonce), claimed)
+    if subject.is_stamp:
+        return _of_stamp(subject, claimed, wanted)
+    # A finished text is checked as it is, with the target that it names.
+    task = Task.to_verify(subject, wanted, commits=False)
+    return Verdict.of(task, as_written(own[0], task.puzzle), claimed or own[1] or None)
+
+
+def _nonce(subject: Subject, typed: str | None) -> str:
     if typed is not None:
-        return parse_nonce(_unambiguous(typed, task), "--nonce", task.puzzle.nonce.count)
-    preset, message, _ = task.question.subject
-    own = None if preset.nonce_of is None else preset.nonce_of(message)
+        return typed
+    nonce_of = subject.preset.nonce_of
+    own = None if nonce_of is None else nonce_of(subject.message)
     if own is None:
         raise LocalError("the message has no nonce yet: add --nonce N, or find one with `solve`")
-    return own
+    return str(own)
 
 
-def _checked_stamp(subject: Subject, claimed: str | None, wanted: Wanted) -> tuple[Task, _Report]:
+def _of_nonce(task: Task, typed: str, claimed: str | None) -> Verdict:
+    proofs = readings(typed, task.question)
+    verdict = _best([Verdict.of(task, each, claimed) for each in proofs])
+    proof, report = verdict.proof, verdict.report
+    if task.question.subject.preset.document is None or report.valid:
+        report.text = task.question.text(proof)
+    if report.text is None and proof is not proofs[0]:
+        report.text = proof.puzzle.preimage(proof.nonce).decode(errors="replace")
+    if warning := doubt(typed, proof, proofs, is_valid=report.valid):
+        warn(warning)
+    return verdict
+
+
+def _of_block(
+    subject: Subject, given: bytes, nonce: str | None, claimed: str | None, wanted: Wanted
+) -> Verdict:
+    puzzle = subject.puzzle
+    proof = puzzle.prove(parse_nonce(_nonce(subject, nonce), "--nonce", puzzle.nonce.count))
+    # The id in the JSON says nothing about another nonce or function.
+    is_same = subject.function is None and puzzle.preimage(proof.nonce).startswith(subject.message)
+    if claimed is None and is_same:
+        claimed = headers.claim_of(given)
+    try:
+        task = Task.to_verify(subject, wanted)
+    except LocalError:
+        if wanted != Wanted():
+            raise
+        # The bits are invalid. That is an error, unless a wrong byte order explains it.
+        task = Task.to_verify(subject._replace(preset=replace(subject.preset, target=None)), wanted)
+        verdict = Verdict.of(task, proof, claimed)
+        verdict.refuse()
+        if verdict.report.cause is None:
+            raise
+        return verdict
+    return Verdict.of(task, proof, claimed)
+
+
+def _of_stamp(subject: Subject, claimed: str | None, wanted: Wanted) -> Verdict:
     """Check a finished stamp as `hashcash -c -b BITS` checks its work."""
     stamp = Stamp.read(subject.message)
     if not stamp.date:
@@ -144,94 +189,28 @@ def _checked_stamp(subject: Subject, claimed: str | None, wanted: Wanted) -> tup
     puzzle = Puzzle(text[:-1], Raw(1, "big"), hash="sha1")
     preset = replace(subject.preset, build=lambda _: puzzle)
     task = Task.to_verify(subject._replace(preset=preset), wanted, commits=False)
-    proof = task.puzzle.prove(text[-1])
-    report = _report(task, proof, claimed, wanted)
-    named, zero_bits = int(stamp.bits), 8 * len(proof.digest)
-    zero_bits -= int(proof.hexdigest, 16).bit_length()
-    asked = (
-        0
-        if wanted.words(task.puzzle) or task.question.target is None
-        else task.question.target.zero_bits
-    )
+    verdict = Verdict.of(task, task.puzzle.prove(text[-1]), claimed)
+    report, target = verdict.report, task.question.target
+    named, zero_bits = int(stamp.bits), verdict.proof.zero_bits
+    asked = 0 if wanted.words(task.puzzle) or target is None else target.zero_bits
     # Zero bits beyond those that a stamp names are luck, and do not count.
     if not asked <= named <= zero_bits:
-        report.meets_target = report.valid = False
+        verdict.refuse()
     report.nonce, report.nonce_text = None, stamp.counter
-    report.stamp = _StampReport(stamp.resource, stamp.time, stamp.extension, named, zero_bits)
-    return task, report
+    report.stamp = StampReport(stamp.resource, stamp.time, stamp.extension, named, zero_bits)
+    return verdict
 
 
-def _unambiguous(nonce: str, task: Task) -> str:
-    """Refuse hex digits that were copied from a text: 0234 and 1e03 are decimal numbers too."""
-    encoding, digits = task.puzzle.nonce, nonce.strip().lower()
-    is_copied = isinstance(encoding, Hex) and re.fullmatch(f"[0-9a-f]{{{encoding.width}}}", digits)
-    if is_copied and not re.fullmatch(_DECIMAL, digits):
-        raise LocalError(f"--nonce {digits} looks like hex digits: write 0x{digits}")
-    return nonce
+def _as_json(verdicts: list[Verdict]) -> Report:
+    stamps = [each.report for each in verdicts] if len(verdicts) > 1 else None
+    return msgspec.structs.replace(_best(verdicts).report, stamps=stamps)
 
 
-def _decimal(nonce: str) -> str:
-    if not re.fullmatch(_DECIMAL, nonce):
-        raise LocalError(
-            f"the message has the nonce {nonce[:40]!r}; only decimal numbers without leading zeros"
-            " can be checked here"
-        )
-    return nonce
-
-
-def _claimed_hash(claimed: str, task: Task) -> str:
-    digits, function = claimed.strip().lower(), task.puzzle.function
-    if not re.fullmatch(f"[0-9a-f]{{{2 * function.size}}}", digits):
-        raise LocalError(
-            f"--hash must be {2 * function.size} hex digits for {function.name}, not"
-            f" {claimed[:70]!r}; a second --hash, such as --hash sha1, chooses the function"
-        )
-    return digits
-
-
-def _report(task: Task, proof: Proof, claimed: str | None, wanted: Wanted) -> _Report:
-    target, block = task.question.target, task.question.id(proof)
-    matches = None if claimed is None else _claimed_hash(claimed, task) in (proof.hexdigest, block)
-    meets = None if target is None else target.admits(proof.rank)
-    if wanted.equals is not None:  # A rank has only the first 256 bits of a longer hash.
-        meets = wanted.equals.strip().lower().endswith(proof.hexdigest)
-    return _Report(
-        nonce=proof.nonce,
-        nonce_text=str(proof.nonce),
-        hash=proof.hexdigest,
-        compared=proof.puzzle.compared(proof.digest),
-        hash_matches=matches,
-        meets_target=meets,
-        target=None if target is None else str(target),
-        valid=matches is not False and meets is not False,
-        origin=task.origin,
-        ends=task.ends,
-        function=task.function,
-        id=block,
-    )
-
-
-def _print_report(report: _Report, task: Task, claimed: str | None) -> None:
-    lines = task.text_lines(report.text)
-    if report.nonce is not None:
-        lines += [*task.field_lines(report.nonce), task.nonce_line(report.nonce)]
-    if report.stamp is not None:
-        lines += _stamp_lines(report.stamp)
-    lines += task.hash_lines(report.hash, report.id)
-    if report.hash_matches is not None:
-        is_id = claimed is not None and claimed.strip().lower() == report.id
-        same = "the same as the id" if is_id else "the same"
-        lines.append(f"claimed  {same if report.hash_matches else 'a different hash'}")
-    for line in task.target_lines():
-        lines += [line, f"meets it {'yes' if report.meets_target else 'no'}"]
-    if report.stamp is not None:
-        lines.append("note     not checked: resource, date, and whether the stamp was used before")
+def _print(verdicts: list[Verdict]) -> None:
+    lines = ["\n\n".join("\n".join(each.lines()) for each in verdicts)]
+    if len(verdicts) > 1:
+        valid = sum(each.report.valid for each in verdicts)
+        lines += ["", f"stamps   {valid} of {len(verdicts)} valid"]
+    if note := verdicts[0].note:
+        lines.append(f"note     {note}")
     output.print("\n".join(lines))
-
-
-def _stamp_lines(stamp: _StampReport) -> list[str]:
-    return [
-        f"resource {printable(stamp.resource)}",
-        f"date     {stamp.date} (UTC)",
-        f"bits     {stamp.bits} named, {stamp.zero_bits} in the hash; only named bits count",
-    ]

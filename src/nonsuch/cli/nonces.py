@@ -1,0 +1,101 @@
+"""What `verify --nonce` may mean: a number, or characters that were copied from the hashed text.
+
+`00004568` is the number 4568, or eight characters. In the place of `{nonce:04x}`, `1234` is a
+decimal number, or four hex digits. `verify` tries each reading, and says which one it shows.
+"""
+
+from __future__ import annotations
+
+import re
+from contextlib import suppress
+from dataclasses import replace
+
+from nonsuch import Alphabet, Decimal, Hex, LocalError, Proof, Puzzle
+from nonsuch.cli.inputs import parse_nonce
+from nonsuch.work.nonce import WIDTH_MAX
+from nonsuch.work.questions import TEMPLATE, Question
+
+_PADDED = f"0[0-9]{{1,{WIDTH_MAX - 1}}}"
+
+SHOWN_BYTES_MAX = 30
+"""What a warning shows of the text on each side of the nonce."""
+
+
+def readings(typed: str, question: Question) -> list[Proof]:
+    """The one or two proofs that this nonce may mean. If neither is valid, the first is shown."""
+    puzzle, preset = question.puzzle, question.subject.preset
+    if isinstance(puzzle.nonce, Alphabet):
+        return [puzzle.prove(_from_alphabet(typed, puzzle.nonce))]
+    if isinstance(puzzle.nonce, Hex):
+        return [*map(puzzle.prove, dict.fromkeys(_from_hex(typed.strip(), puzzle.nonce)))]
+    number = puzzle.prove(parse_nonce(typed, "--nonce", puzzle.nonce.count))
+    # The other networks send a nonce as a number, so they never hash leading zeros.
+    is_text = preset.name == "plain" or preset is TEMPLATE or preset.document is not None
+    if is_text and puzzle.nonce == Decimal() and re.fullmatch(_PADDED, typed.strip()):
+        return [number, as_written(typed.strip(), puzzle)]
+    return [number]
+
+
+def as_written(digits: str, puzzle: Puzzle) -> Proof:
+    """The proof that has exactly these decimal digits in the place of the nonce."""
+    if not re.fullmatch("[0-9]+", digits):
+        raise LocalError(
+            f"the message has the nonce {digits[:40]!r}; only decimal numbers can be checked here"
+        )
+    nonce = parse_nonce(digits, "its nonce", puzzle.nonce.count)
+    return replace(puzzle, nonce=Decimal(len(digits))).prove(nonce)
+
+
+def doubt(typed: str, shown: Proof, proofs: list[Proof], *, is_valid: bool) -> str:
+    """A warning if the user may expect another text than that of the shown proof; else empty."""
+    encoding, digits = shown.puzzle.nonce, typed.strip()
+    if not isinstance(encoding, Decimal | Hex | Alphabet):
+        return ""
+    if encoding.encode(shown.nonce).decode() in (typed, digits):
+        if shown is proofs[0]:
+            return ""
+        return f"--nonce {digits} is valid in {_text(shown)}, but not in {_text(proofs[0])}"
+    if len(proofs) == 1 and not _looks_copied(digits, encoding):
+        return ""
+    other = f"; {_text(proofs[1])} is invalid too" if len(proofs) > 1 and not is_valid else ""
+    return f"--nonce {digits} is read as a number, so the hashed text is {_text(shown)}{other}"
+
+
+def _looks_copied(digits: str, encoding: Decimal | Hex | Alphabet) -> bool:
+    if isinstance(encoding, Alphabet) or re.fullmatch("0[0-9]+", digits):
+        return True
+    is_hex = isinstance(encoding, Hex) and re.fullmatch("[0-9a-fA-F]+", digits) is not None
+    return is_hex and not digits.isdecimal()
+
+
+def _text(proof: Proof) -> str:
+    """The hashed text around the nonce, in quotes."""
+    puzzle, most = proof.puzzle, SHOWN_BYTES_MAX
+    text = puzzle.prefix[-most:] + puzzle.nonce.encode(proof.nonce) + puzzle.suffix[:most]
+    before, after = ("…" * (len(each) > most) for each in (puzzle.prefix, puzzle.suffix))
+    return repr(before + text.decode(errors="replace") + after)
+
+
+def _from_alphabet(typed: str, alphabet: Alphabet) -> int:
+    """Its characters; or else its number, as `status` and --json show it."""
+    try:
+        return alphabet.decode(typed)
+    except LocalError:
+        # With digits in the alphabet, a number is more likely a nonce of the wrong length.
+        if re.fullmatch("[0-9]+", typed) and typed.encode().strip(alphabet.characters):
+            with suppress(LocalError):
+                return parse_nonce(typed, "--nonce", alphabet.count)
+        raise
+
+
+def _from_hex(typed: str, encoding: Hex) -> list[int]:
+    width = f"{{{encoding.width}}}" if encoding.width else "+"
+    if not re.fullmatch(f"[0-9a-fA-F]{width}", typed):
+        return [parse_nonce(typed, "--nonce", encoding.count)]
+    if not re.fullmatch("[1-9][0-9]*", typed):
+        return [parse_nonce(f"0x{typed}", "--nonce", encoding.count)]
+    numbers = [parse_nonce(typed, "--nonce", encoding.count), int(typed, 16)]
+    # Scripts rely on the decimal number for `{nonce:08x}`, the one form of earlier versions.
+    if encoding.width is None or encoding.upper:
+        numbers.reverse()
+    return [each for each in numbers if each < encoding.count]
