@@ -82,7 +82,15 @@ def test_a_killed_miners_shards_go_back(stage: Stage, visit: Visit) -> None:
     expect(page.locator(".nodes li", has_text="miner-1")).to_contain_text("dead")
 
 
-def test_a_job_ends_with_its_answer_verified(stage: Stage, visit: Visit) -> None:
+def test_a_failed_audit_is_not_shown_as_passed(stage: Stage, visit: Visit) -> None:
+    stage.tell(STARTED + 33, pool())
+    page = visit()
+    expect(page.get_by_role("row", name="2 of 31 were left out")).to_contain_text("✕ failed")
+    expect(page.get_by_text("✓ passed")).to_have_count(6)
+    expect(page.get_by_text("6 audits found nothing missing, 1 failed.")).to_be_visible()
+
+
+def test_a_job_ends_with_an_answer_that_is_not_called_verified(stage: Stage, visit: Visit) -> None:
     tables = pool()
     stage.tell(STARTED + 33, tables)
     page = visit()
@@ -100,7 +108,7 @@ def test_a_job_ends_with_its_answer_verified(stage: Stage, visit: Visit) -> None
     expect(result).to_contain_text("Answer")
     expect(result).to_contain_text("nonce 830,111,222")
     expect(result).to_contain_text(proof("the answer", 30))
-    expect(result).to_contain_text("✓ verified")
+    expect(page.get_by_text("verified")).to_have_count(0)
     expect(page.locator(".progress")).to_have_text("100 %searched in 41.5 s")
     expect(page.get_by_role("img", name=", free")).to_have_count(0)  # all of it was searched
 

@@ -236,11 +236,29 @@ def test_a_job_is_shared_searched_and_answered() -> None:
     )
 
 
-def test_an_answer_with_another_hash_is_not_verified() -> None:
+@pytest.mark.parametrize("order", [1, -1], ids=["pool first", "client first"])
+@pytest.mark.parametrize(
+    ("preset", "hashed", "received", "verified"),
+    [
+        ("liteminer", 7, [7], True),
+        ("liteminer", 8, [], False),
+        ("liteminer", 8, [7], False),
+        ("liteminer", 7, [8], False),
+        ("", 7, [7], True),
+        ("", 7, [8], False),
+        ("", 7, [None], False),
+        ("", 7, [], False),
+    ],
+)
+def test_an_answer_is_verified_only_if_its_reports_agree(order, preset, hashed, received, verified):
     story = pool_story()
-    story.tells("pool", pool.JobAccepted(JOB, 0, 999, 2, MESSAGE, "liteminer"))
-    story.tells("pool", pool.JobFinished(JOB, 7, 1000, 3.0, "00" * 32))
-    assert not story.table("jobs", pool_rows.Job)[JOB].verified
+    story.tells("pool", pool.JobAccepted(JOB, 0, 999, 2, MESSAGE, preset))
+    digits = liteminer(MESSAGE.encode()).prove(hashed).hexdigest
+    reports = [("pool", pool.JobFinished(JOB, 7, 1000, 3.0, digits))]
+    reports += [("client", pool.Answered(JOB, nonce, 1000, 3.0)) for nonce in received]
+    for node, fact in reports[::order]:
+        story.tells(node, fact)
+    assert story.table("jobs", pool_rows.Job)[JOB].verified == verified
 
 
 def test_a_miner_is_killed_and_its_leases_go_back() -> None:

@@ -8,9 +8,12 @@ from __future__ import annotations
 from collections import deque
 from typing import NamedTuple
 
+from nonsuch.errors import LocalError
+from nonsuch.networks.pool.facts import Answered
 from nonsuch.networks.pool.web.rows import Job, Shard
 from nonsuch.networks.pool.web.spans import Spans
 from nonsuch.web.tables import Table, whole
+from nonsuch.work.presets import PRESETS
 from nonsuch.work.ranges import RangeSet
 
 DONE_RANGES_MAX = 10_000
@@ -50,6 +53,7 @@ class WatchedJob:
         self.latest: deque[Searched] = deque()
         self.latest_nonces = 0
         self.best = 0
+        self.answered: Answered | None = None
 
     @property
     def over(self) -> bool:
@@ -103,3 +107,21 @@ class WatchedJob:
         """Update the expected time until all nonces are done."""
         left, rate = max(0, self.total - done), self.row.rate
         self.row.seconds_left = left / rate if rate > 0 and not self.over else None
+
+    def compare_reports(self) -> None:
+        """Set `verified` of the row. The reports of pool and client come in any order."""
+        if self.row.nonce is None:
+            return
+        nonce = int(self.row.nonce)
+        agreements = [self._gives_hash(nonce)] if self.preset in PRESETS else []
+        if self.answered is not None:
+            agreements.append(self.answered.nonce == nonce)
+        self.row.verified = bool(agreements) and all(agreements)
+
+    def _gives_hash(self, nonce: int) -> bool:
+        """Whether the message and this nonce have the hash that the pool has reported."""
+        try:
+            puzzle = PRESETS[self.preset].build(self.row.message.encode())
+            return puzzle.prove(nonce).hexdigest == self.row.hash
+        except LocalError:
+            return False

@@ -29,7 +29,6 @@ from nonsuch.web.pictures.board import Board, Part, Rates
 from nonsuch.web.pictures.sentences import Again, general
 from nonsuch.web.rows import GONE, Kind, Node, NodeState, PoolTotals, Weight
 from nonsuch.web.tables import TOTALS, Table, whole
-from nonsuch.work.presets import PRESETS
 
 JOBS_MAX = 200
 """Jobs with a row. Finished jobs are removed first, and of these the ones without an answer."""
@@ -225,7 +224,7 @@ class PoolPart(Part):
         row = job.row
         row.nonce = None if fact.nonce is None else whole(fact.nonce)
         row.hash = fact.hash or None
-        row.verified = row.verified or _verified(job, fact)
+        job.compare_reports()
         self._end(job, "done", now.at)
         row.done = whole(min(job.total, fact.hashes) if job.total else fact.hashes)
         after = f"after {plural(fact.hashes, 'nonce')} in {fact.seconds:.1f} s"
@@ -488,8 +487,8 @@ class PoolPart(Part):
 
     def _answered(self, now: Observation, fact: facts.Answered) -> None:
         job = self._job(fact.job)
-        nonce = None if fact.nonce is None else whole(fact.nonce)
-        job.row.verified = job.row.verified or job.row.nonce in (None, nonce)
+        job.answered = fact
+        job.compare_reports()
 
     def _submit_refused(self, now: Observation, fact: facts.SubmitRefused) -> None:
         text = f"The pool refused a job: {fact.reason}."
@@ -561,17 +560,6 @@ class PoolPart(Part):
 
 def _shard(start: int, stop: int) -> str:
     return f"nonces {start:,}–{stop - 1:,}"
-
-
-def _verified(job: WatchedJob, fact: facts.JobFinished) -> bool:
-    """Whether the answer has the reported hash. The job's message is enough to compute it."""
-    preset = PRESETS.get(job.preset)
-    if preset is None or fact.nonce is None:
-        return False
-    try:
-        return preset.build(job.row.message.encode()).prove(fact.nonce).hexdigest == fact.hash
-    except LocalError:
-        return False
 
 
 def _progress(job: rows.Job) -> str:

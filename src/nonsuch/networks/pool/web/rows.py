@@ -17,6 +17,10 @@ class Job(msgspec.Struct):
     """A job, and its answer if there is one. `function` is empty for SHA-256.
 
     `why` says why no miner can search it, if the pool knows that.
+
+    `verified` says only that the reports of the answer agree, as far as they can be compared: the
+    hash is that of the message and the nonce, and the client got the same nonce. It is also true
+    if a miner has hidden a better nonce, so the page does not show it.
     """
 
     job: str

@@ -78,7 +78,7 @@ function resultOf(store, job) {
   const shard = [...store.owned("shards", job.job).values()].find(isThere);
   const isFinder = shard?.node && !shard.lost_by;
   const found = `nonce ${count(nonce)}${isFinder ? `, in a shard of ${shard.node}` : ""}`;
-  if (job.hash) return `★ Answer: ${found}${job.verified ? " ✓ verified" : ""}`;
+  if (job.hash) return `★ Answer: ${found}`;
   const best = store.owned("best", job.job).values().next().value?.rank ? "Closest" : "Lowest";
   if (job.state === "done") return `No nonce meets the target. ★ ${best} hash: ${found}`;
   return `★ ${best} hash so far: ${found}`;

@@ -84,7 +84,6 @@ function showBefore(box, job) {
     html("span", {}, `“${job.message.slice(0, MESSAGE_CHARACTERS)}”`),
     html("b", {}, `nonce ${count(job.nonce)}`),
     hash(job.hash),
-    job.verified ? html("span", { class: "verified" }, "✓ verified") : "",
   );
 }
 
