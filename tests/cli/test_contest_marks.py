@@ -25,7 +25,7 @@ from nonsuch.text.tables import as_text, from_text
 from tests.networks.bench import Disk
 from tests.networks.contest.room import EASY, Room, found
 
-RIGHT = "verdict  all marks are right\n"
+RIGHT = " follow from chain.txt\n"
 
 EARLIER = Path(__file__).parent.parent / "data" / "journals" / "contest"
 """Commit 025c70cf wrote this folder, with `nonsuch contest --task 4 --zero-bits 4`. A late block in
@@ -76,7 +76,33 @@ def test_a_whole_folder_is_right(lesson, run):
     scores = (lesson / SCORES).read_text(encoding="utf-8-sig").splitlines()
     assert scores[1:] == ["1,1,Anna,anna,2,0,2,0,0", "1,2,'+Bob,bob,1,0,1,0,0"]
     answer = run("contest", "check", str(lesson))
-    assert answer.output == f"answers  4\nblocks   4\npeople   2\n{RIGHT}"
+    verdict = f"verdict  the points in scores.csv and gradebook.csv{RIGHT}"
+    assert answer.output == f"answers  4\nblocks   4\npeople   2\n{verdict}"
+
+
+def test_the_verdict_leaves_out_a_gradebook_that_was_not_compared(lesson, run):
+    (lesson / JOURNAL).unlink()
+    (lesson / GRADEBOOK).write_bytes((lesson / GRADEBOOK).read_bytes().replace(b",2", b",9"))
+    answer = run("contest", "check", str(lesson))
+    assert answer.output.endswith(f"verdict  the points in scores.csv{RIGHT}")
+
+
+@pytest.mark.parametrize(
+    ("rows", "complaint"),
+    [
+        (["Anna,anna,9,0,9", "Anna,anna,2,0,2", "+Bob,bob,1,0,1"], "has 9 for points"),
+        (["Anna,anna,2,0,2", "Anna,anna,2,0,2", "+Bob,bob,1,0,1"], "scores.csv has 2 rows"),
+        (["Anna,anna,2,0,2"], "bob, round 1: scores.csv has no row"),
+        (["+Bob,anna,2,0,2", "Anna,bob,1,0,1"], "has this name in the row of Anna"),
+        (["Bob,bob,1,0,1", "Anna,anna,2,0,2"], RIGHT),
+    ],
+)
+def test_each_row_of_the_scores_is_checked(lesson, run, rows, complaint):
+    lines = [lines_of(lesson / SCORES)[0], *(f"1,1,{row},0,0" for row in rows)]
+    (lesson / SCORES).write_text("\n".join(lines), encoding="utf-8")
+    answer = run("contest", "check", str(lesson))
+    assert complaint in answer.output
+    assert answer.code == (complaint != RIGHT)
 
 
 @pytest.mark.parametrize("left", [0, 30, 100, 300])

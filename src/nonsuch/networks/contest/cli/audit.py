@@ -9,7 +9,7 @@ import re
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from pathlib import Path
-from typing import TypeAlias
+from typing import NamedTuple
 
 from nonsuch import LocalError
 from nonsuch.networks.contest.chainfile import COLUMNS, answers_of, with_header
@@ -41,8 +41,14 @@ _TOTAL = title_of("")
 NOTHING = ("0",) * (1 + len(TASKS))
 """The points of a person who has none: all together, and those of each task."""
 
-Scores: TypeAlias = Mapping[tuple[str, str], tuple[str, tuple[str, ...]]]
-"""Names and points, by round and name in blocks."""
+
+class Score(NamedTuple):
+    """A row of `scores.csv`. `word` is the person's name in blocks."""
+
+    round: str
+    name: str
+    word: str
+    points: tuple[str, ...]
 
 
 # chain.txt
@@ -98,10 +104,13 @@ def read_task(folder: Path) -> Stage | None:
 # The tables.
 
 
-def read_scores(path: Path) -> Scores:
+def read_scores(path: Path) -> list[Score]:
     """The rows of `scores.csv`. Raises `LocalError`."""
-    rows = _cells_of(path, SCORE_COLUMNS)
-    return {(row[0].removesuffix(".0"), row[3]): (row[2], tuple(row[4:])) for row in rows}
+    return list(map(_score, _cells_of(path, SCORE_COLUMNS)))
+
+
+def _score(row: Sequence[str]) -> Score:
+    return Score(row[0].removesuffix(".0"), row[2], row[3], tuple(row[4:]))
 
 
 def _cells_of(path: Path, columns: Sequence[str]) -> list[list[str]]:
@@ -116,27 +125,43 @@ def _cells_of(path: Path, columns: Sequence[str]) -> list[list[str]]:
     return [[row.cells[place].strip() for place in places] for row in table.rows]
 
 
-def score_faults(found: Scores, marks: Marks) -> Iterator[str]:
+def score_faults(found: Sequence[Score], marks: Marks) -> Iterator[str]:
     """What `scores.csv` says that does not follow from these marks."""
     names = {word: word for people in marks.rounds.values() for word in people}
-    names |= {word: name for (_, word), (name, _) in found.items()}
-    # A person without answers in a round has no points there.
-    right = {key: (name, NOTHING) for key, (name, _) in found.items()}
-    right |= {(row[0], row[3]): (row[2], tuple(row[4:])) for row in score_rows(marks, names)[1:]}
-    titles = ("points", *TASKS.values())
-    for (round_, word), (name, points) in right.items():
-        where = f"{name}, round {round_}"
-        if (round_, word) not in found:
-            if float(points[0]):
-                yield f"{where}: {SCORES} has no row, and {CHAIN} has {points[0]} points"
-            continue
-        for title, one, other in zip(titles, found[round_, word][1], points, strict=True):
-            if _number(one) != float(other):
-                yield f"{where}: {SCORES} has {one or 'nothing'} for {title}, {CHAIN} has {other}"
+    names |= {each.word: each.name for each in found}
+    computed = map(_score, score_rows(marks, names)[1:])
+    right = {(each.round, each.word): each.points for each in computed}
+    rows = Counter((each.round, each.word) for each in found)
+    for (round_, word), points in right.items():
+        if (count := rows[round_, word]) != 1 and float(points[0]):
+            where, has = f"{names[word]}, round {round_}", f"{count} rows" if count else "no row"
+            yield f"{where}: {SCORES} has {has}, and {CHAIN} has {points[0]} points"
+    for each in found:
+        # A person without answers in a round has no points there.
+        yield from _point_faults(each, right.get((each.round, each.word), NOTHING))
+
+
+def _point_faults(found: Score, right: Sequence[str]) -> Iterator[str]:
+    where = f"{found.name}, round {found.round}"
+    for title, one, other in zip(("points", *TASKS.values()), found.points, right, strict=True):
+        if _number(one) != float(other):
+            yield f"{where}: {SCORES} has {one or 'nothing'} for {title}, {CHAIN} has {other}"
+
+
+def name_faults(found: Iterable[Score], names: Mapping[str, str]) -> Iterator[str]:
+    """The rows with another person's name, as after a spreadsheet has sorted only that column.
+
+    `names` has the names of people by their names in blocks. A new spelling is no fault.
+    """
+    known = set(names.values())
+    for each in found:
+        owner = names.get(each.word, each.name)
+        if each.name != owner and each.name in known:
+            yield f"{each.name}, round {each.round}: {SCORES} has this name in the row of {owner}"
 
 
 def gradebook_faults(path: Path, marks: Marks, roster: Roster) -> Iterator[str]:
-    """The same for `gradebook.csv`. Raises `LocalError` if it cannot be read."""
+    """What `gradebook.csv` says that does not follow from these marks. May raise `LocalError`."""
     rows = _cells_of(path, [*roster.columns, _TOTAL])
     right = gradebook_rows(marks, roster, "")[1:]
     found, wanted = Counter(map(_compared, rows)), Counter(map(_compared, right))

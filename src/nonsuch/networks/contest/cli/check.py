@@ -53,7 +53,10 @@ def check(
     results = results_of(audit.read_answers(folder / CHAIN), CHAIN)
     scores = audit.read_scores(folder / SCORES)
     problems = [*audit.score_faults(scores, results.marks), *_lost(folder, kept, results.answers)]
+    problems += audit.name_faults(scores, _names(records))
+    compared = SCORES
     if (folder / GRADEBOOK).exists() and roster is not None:
+        compared += f" and {GRADEBOOK}"
         problems += audit.gradebook_faults(folder / GRADEBOOK, results.marks, roster)
         people = (each for each in records if isinstance(each, Enrolled))
         if missing := unlisted(results.marks, roster, people):
@@ -69,8 +72,9 @@ def check(
         f"answers  {len(results.answers)}" + f", {outside} outside the marks" * (outside > 0)
     )
     output.print(f"blocks   {results.marks.tip.height}")
-    output.print(f"people   {len({word for _, word in scores})}")
-    output.print("verdict  " + (f"{len(problems)} wrong" if problems else "all marks are right"))
+    output.print(f"people   {len({each.word for each in scores})}")
+    right = f"the points in {compared} follow from {CHAIN}"
+    output.print("verdict  " + (f"{len(problems)} wrong" if problems else right))
     return EXIT_NO if problems else 0
 
 
@@ -87,6 +91,11 @@ def _records_of(journal: Path) -> list[object]:
             return []
 
 
+def _names(records: Sequence[object]) -> dict[str, str]:
+    """The names of people by their names in blocks."""
+    return {each.word: each.name for each in records if isinstance(each, Enrolled)}
+
+
 def _complete(
     folder: Path, records: Sequence[object], answers: Sequence[Answer], roster: Roster | None
 ) -> None:
@@ -96,7 +105,7 @@ def _complete(
     if (written == whole and not spares) or not whole.startswith(written):
         return  # It is complete, or people have changed it.
     results = results_of(enumerate(answers, 1), JOURNAL)
-    names = {each.word: each.name for each in records if isinstance(each, Enrolled)}
+    names = _names(records)
     scores, title = folder / SCORES, title_of(folder.resolve().name)
     separator = audit.separator_of(read_table_text(scores) if scores.exists() else "")
     with os_errors_told(f"cannot complete the files in {folder}"):
