@@ -15,7 +15,7 @@ from pathlib import Path
 
 import pytest
 
-from nonsuch.study import verify
+from nonsuch.study import Ratio, Run, verify
 from nonsuch.study.cli.arguments import planned, split
 from nonsuch.study.cli.study import _kept
 from nonsuch.study.experiments import EXPERIMENTS
@@ -246,3 +246,28 @@ def test_verify_compares_experiments_with_theory_and_both_engines(run, monkeypat
     assert answer.code == 0, answer.errors
     assert "agreement" in answer.output
     assert "difficulty" in answer.output
+
+
+def test_verify_fails_if_the_engines_differ(run, monkeypatch):
+    play = verify.judge.play
+
+    def without_attacks(plan, network, _strategies, **options):
+        return play(plan, network, {}, **options)
+
+    monkeypatch.setattr(verify, "CHECKS", ())
+    monkeypatch.setattr(verify, "BLOCKS", 10)
+    monkeypatch.setattr(verify.judge, "play", without_attacks)
+    answer = run("study", "--verify", "--processes", "1")
+    assert (answer.code, answer.errors) == (1, "")
+    assert "4 rows, 3 of them wrong" in answer.output
+
+
+def test_verify_fails_if_the_simulator_measures_nothing(run, monkeypatch):
+    def measured(_self, point, _seed):
+        return Run({"differences": Ratio(0, 0 if point["strategy"] == "selfish" else 10)}, 10)
+
+    monkeypatch.setattr(verify, "CHECKS", ())
+    monkeypatch.setattr(verify.Agreement, "run", measured)
+    answer = run("study", "--verify", "--processes", "1")
+    assert (answer.code, answer.errors) == (1, "")
+    assert "4 rows, 1 of them wrong" in answer.output

@@ -123,6 +123,11 @@ class Theory(NamedTuple):
     bound: Literal["is", "at most", "at least", "about"] = "is"
     why: str = ""
 
+    @property
+    def can_judge(self) -> bool:
+        """Whether a large difference from this value is a mistake."""
+        return self.holds and self.bound != "about"
+
 
 class Experiment(ABC):
     """A question about proof of work that runs with drawn seeds can answer.

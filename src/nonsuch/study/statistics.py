@@ -86,7 +86,7 @@ def distance(measured: Estimate, theory: Theory) -> float | None:
     With few runs the standard error is uncertain itself. The result allows for that: it is as
     unlikely as the same number of standard deviations of a normal distribution.
     """
-    if not theory.holds or theory.bound == "about":
+    if not theory.can_judge:
         return None
     difference, error = measured.value - theory.value, measured.error
     if measured.tries and 0 < theory.value < measured.scale:

@@ -110,11 +110,11 @@ def verify(
     """Play all checks, or only the quick ones. The result has the rows that theory can judge."""
     jobs = list(_jobs(CHECKS, quick=quick))
     results = play(jobs, precision=ONE_LOOK, seed=seed, processes=processes, observe=observe)
-    return [entry for entry in entries_of(results) if entry.z is not None]
+    return [entry for entry in entries_of(results) if entry.theory and entry.theory.can_judge]
 
 
 def is_wrong(entry: Entry) -> bool:
-    """Whether a row cannot be chance."""
+    """Whether a row cannot be chance, or the simulator gave no number for it."""
     return entry.z is None or abs(entry.z) > OFF
 
 
