@@ -329,7 +329,7 @@ async def test_a_bitcoin_pool_outlives_its_node_and_loses_blocks_to_a_longer_bra
     assert said == "The chain was reorganised: 3 blocks gave way to a longer branch of 4."
     pool.pass_time(10)
     assert pool.bitcoin().won == won - 3
-    assert any("it lost: a longer branch has replaced it" in told.text for told in pool.told)
+    assert any("has lost: a longer branch has replaced it" in told.text for told in pool.told)
     await pool.fleet.kill("bitcoin-node")
     pool.pass_until("pool lost its Bitcoin node")
     with pytest.raises(LocalError, match="bitcoin-node is not running: restart it first"):

@@ -405,7 +405,7 @@ def test_a_bitcoin_chain_is_reorganised_from_the_page(up: Start) -> None:
     assert list(bitcoin.see().weeks) == [""]
     bitcoin.do("nodes/miner-1/freeze")
     assert "longer branch" in bitcoin.do("reorganise")
-    bitcoin.see_told("of miner-1 is valid, but it lost: a longer branch has replaced it")
+    bitcoin.see_told("of miner-1 has lost: a longer branch has replaced it")
     bitcoin.do("nodes/bitcoin-node/kill")
     bitcoin.see_told("pool lost its Bitcoin node: cannot reach the node at bitcoin-node")
     bitcoin.do("nodes/bitcoin-node/restart")

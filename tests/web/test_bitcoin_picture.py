@@ -165,7 +165,7 @@ def test_a_block_that_a_longer_branch_replaces_is_no_longer_its_finder_s() -> No
         pool.node(BlockJudged(1, result))
         assert pool.look().won == won
         assert (pool.found[0].state, pool.story.nodes["alice"].share) == (result, share)
-    assert any("it lost: a longer branch has replaced it." in each for each in pool.story.told)
+    assert any("has lost: a longer branch has replaced it." in each for each in pool.story.told)
 
 
 def test_in_a_fleet_a_worker_is_the_miner_that_was_started() -> None:

@@ -50,7 +50,7 @@ class BlockAccepted(reporting.Fact, frozen=True):
 
 
 class AnswerStale(reporting.Fact, frozen=True):
-    """A valid answer came too late: another agent had found the block at this height."""
+    """An answer with enough work came after another agent had found the block at this height."""
 
     is_frequent = True
 

@@ -46,7 +46,7 @@ class CoordinatorStatistics(msgspec.Struct, frozen=True):
     headers: Annotated[int, Counter("Headers sent")]
     answers: Annotated[int, Counter("Answers received")]
     accepted: Annotated[int, Counter("Answers that became blocks")]
-    stale: Annotated[int, Counter("Correct answers that came after another agent's")]
+    stale: Annotated[int, Counter("Answers with enough work that came after another agent's")]
     errors: Annotated[int, Counter("Invalid answers")]
     dropped: Annotated[int, Counter("Connections ended by the coordinator")]
     agents_described: tuple[SessionStatistics, ...]

@@ -179,7 +179,10 @@ class BlockWon(_Block, frozen=True):
 
 
 class BlockLost(_Block, frozen=True):
-    """The block is valid, but another one came first, or a longer branch has replaced it."""
+    """Another block came first, or a longer branch has replaced this one.
+
+    The node has not refused it, but need not check all of a block outside its best chain.
+    """
 
     why: str
 

@@ -188,7 +188,7 @@ class BitcoinPart(Part):
 
     def _block_lost(self, now: Observation, fact: facts.BlockLost) -> None:
         row = self._judged(fact, "lost", fact.why)
-        text = f"Block {fact.height:,} of {row.worker} is valid, but it lost: {row.why}."
+        text = f"Block {fact.height:,} of {row.worker} has lost: {row.why}."
         self._board.tell(now.at, row.worker, text, "bad", Weight.NOTABLE)
 
     def _block_refused(self, now: Observation, fact: facts.BlockRefused) -> None:

@@ -10,7 +10,7 @@ export default {
   shows: [
     "A coordinator sends the header of the next block to all agents.",
     "Each agent searches for its nonce, and the first correct answer ends the round.",
-    "A stale answer is correct, but came after the first one.",
+    "A stale answer meets the target, but came after the first one.",
   ],
   tries: [
     [maySteer, "Kill an agent (⋯ beside its name). The rounds go on without it."],
