@@ -20,6 +20,7 @@ HABITS = {
     "lazy": ("wrong", "work", "hash the text FIRST NAME NONCE"),
     "one-less": ("wrong", "work", "your search already ends at 7"),
     "rounds": ("wrong", "bits", "count bits, not zeros in hex"),
+    "skips-own": ("wrong", "mine", "no block"),
     "gives-up": ("wrong", "refusal", "no block after a line with NO"),
     "deaf": ("wrong", "new-work", "Read lines during the search."),
     "one-line": ("wrong", "lines", "the second of two lines that come together"),
@@ -35,6 +36,7 @@ TOGETHER = (
     "code,line-end,gives-up,deaf,once",
     "anna,rounds,one-line,restarts,task",
     "next,pieces",
+    "skips-own",
 )
 """One miner makes several mistakes, which saves a hundred starts."""
 

@@ -110,3 +110,4 @@ def test_a_node_is_checked_before_a_pool_uses_it(network: Network) -> None:
     late = run_here("bitcoin", "doctor", *place, "--address", ADDRESS)
     assert late.code == 1
     assert late.output.startswith("problem  cannot reach the node")
+    assert "verdict" not in late.output

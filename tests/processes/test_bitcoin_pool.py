@@ -9,8 +9,14 @@ import socket
 import sys
 
 import pytest
+from msgspec.structs import replace
 
+from nonsuch.live.journal import Journal
+from nonsuch.live.journal.backups import records_of
 from nonsuch.networks.bitcoin.messages import Accepted, Authorize, Subscribe
+from nonsuch.networks.bitcoin.pool.records import BlockShared, decode_record, encode_record
+from nonsuch.node import Persist
+from tests.cli.conftest import run_here
 from tests.live.services import Telegram, served
 from tests.ports import free_port
 from tests.processes.conftest import EVENT_SECONDS, Network, Process
@@ -157,3 +163,25 @@ def test_friends_share_a_block_and_an_audit_finds_it_paid(network: Network) -> N
     again = start_pool(network, port, cookie, "--share", "--block-seconds", "0")
     with find_block(network.port, "newcomer").socket:  # Its work counts from the next job on.
         assert again.wait_for("block found")["parts"].keys() == set(friends)
+
+
+def test_an_audit_finds_a_block_that_pays_less_than_the_journal_says(network: Network) -> None:
+    port, cookie = start_node(network)
+    pool = start_pool(network, port, cookie, "--share", "--block-seconds", "0")
+    with find_block(network.port).socket:
+        pool.wait_for("block won")
+    pool.signal(signal.SIGINT)
+    pool.wait()
+    records = list(map(decode_record, records_of(network.folder / "pool.journal")))
+    (shared,) = (each for each in records if isinstance(each, BlockShared))
+    doubled = tuple((2 * value, script) for value, script in shared.outputs)
+    records[records.index(shared)] = replace(shared, outputs=doubled)
+    path = network.folder / "false.journal"
+    with contextlib.closing(Journal(path, encode_record, decode_record, "pool")) as journal:
+        journal.read()
+        journal.commit([Persist("all", each) for each in records])
+    node = "--node", f"http://127.0.0.1:{port}", "--cookie", cookie
+    audit = run_here("bitcoin", "audit", *node, "--journal", str(path))
+    assert audit.code == 1, audit.errors
+    assert "problem  the block pays other outputs than the journal says" in audit.output
+    assert "verdict" not in audit.output

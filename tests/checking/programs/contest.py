@@ -41,7 +41,7 @@ def lines(rest):
 
 def play():
     say(f"HELLO {code}")
-    name, first, bits, nonce, rest = "", "", 0, 0, ""
+    name, first, bits, nonce, rest, text = "", "", 0, 0, "", ""
     while True:
         if "deaf" in habits and bits > HARD_BITS:
             time.sleep(1000)
@@ -51,6 +51,8 @@ def play():
                 if words[:2] == ["OK", "task"]:
                     name = code if "code" in habits else "anna" if "anna" in habits else words[3]
                 elif words[0] == "WORK":
+                    if "skips-own" in habits and words[1] == sha256(text.encode()).hexdigest():
+                        continue
                     first, bits = words[1], int(words[2])
                     nonce *= "restarts" not in habits
                 elif words[0] == ("NO" if "gives-up" in habits else "TASK" * ("task" in habits)):
