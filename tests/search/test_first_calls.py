@@ -61,7 +61,7 @@ def test_search_takes_a_message_as_solve_and_first_do() -> None:
         (lambda: Target.from_zero_bits("16"), "write int("),
         (lambda: solve(Puzzle("a").begins("b"), 9), "puzzle, target = "),
         (lambda: first("a", Puzzle("a").begins("b")), "puzzle, target = "),
-        (lambda: presets.bitcoin("00" * 40), "bytes.fromhex"),
+        (lambda: presets.bitcoin("00" * 40), "this one has 40"),
         (lambda: presets.gossip("data", "00" * 16), "bytes.fromhex"),
     ],
 )
