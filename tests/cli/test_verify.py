@@ -148,11 +148,11 @@ def test_a_network_that_sends_numbers_never_hashes_leading_zeros(run):
         ("06d", "000042", "000042", False),
         ("06d", "42", "000042", False),
         ("06d", "00000042", "000042", True),
-        ("x", "1234", "1234", False),
+        ("x", "1234", "4d2", True),
         ("x", "1e3", "1e3", False),
         ("x", "0x1234", "1234", False),
         ("x", "00FF", "ff", True),
-        ("08X", "12345678", "12345678", False),
+        ("08X", "12345678", "00BC614E", True),
         ("08X", "0000BEEF", "0000BEEF", False),
         ("08X", "0000beef", "0000BEEF", True),
         ("04x", "1234", "04d2", True),
@@ -160,6 +160,7 @@ def test_a_network_that_sends_numbers_never_hashes_leading_zeros(run):
         ("[a-z0-9]{4}", "1234", "1234", False),
         ("[a-z0-9]{4}", "0x1f", "0x1f", False),
         ("[a-z]{1,3}", "ab", "ab", False),
+        ("[a-z0-9]{2}", "0x25", "bb", True),
         ("[a-z]{2}", "27", "bb", True),
     ],
 )
@@ -169,11 +170,11 @@ def test_a_nonce_is_never_misread_silently(run, form, typed, hashed, warns):
     assert f"'<{hashed}>'" in answer.errors if warns else not answer.errors
 
 
-@pytest.mark.parametrize(("form", "hashed"), [("04x", "1234"), ("x", "4d2")])
-def test_the_other_reading_of_hex_digits_is_tried_too(run, form, hashed):
-    ask = "--template", f"{{nonce:{form}}}", "--nonce", "1234", "--hash", sha256(hashed)
+@pytest.mark.parametrize("form", ["04x", "x"])
+def test_a_decimal_nonce_does_not_get_the_work_of_the_same_digits_in_hex(run, form):
+    ask = "--template", f"{{nonce:{form}}}", "--nonce", "1234", "--hash", sha256("1234")
     answer = run("verify", *ask)
-    assert (answer.code, answer.facts["text"], f"'{hashed}'" in answer.errors) == (0, hashed, True)
+    assert (answer.code, "write 0x1234" in answer.errors) == (1, True)
 
 
 @pytest.mark.parametrize("typed", ["123", "abcD", "", "٣"])

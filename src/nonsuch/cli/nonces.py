@@ -1,7 +1,7 @@
 """What `verify --nonce` may mean: a number, or characters that were copied from the hashed text.
 
-`00004568` is the number 4568, or eight characters. In the place of `{nonce:04x}`, `1234` is a
-decimal number, or four hex digits. `verify` tries each reading, and says which one it shows.
+`00004568` is the number 4568, or eight characters: `verify` tries both readings, and says which one
+it shows. Digits of a hex nonce have only one reading, because the other would be another nonce.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ def readings(typed: str, question: Question) -> list[Proof]:
     if isinstance(puzzle.nonce, Alphabet):
         return [puzzle.prove(_from_alphabet(typed, puzzle.nonce))]
     if isinstance(puzzle.nonce, Hex):
-        return [*map(puzzle.prove, dict.fromkeys(_from_hex(typed.strip(), puzzle.nonce)))]
+        return [puzzle.prove(_from_hex(typed.strip(), puzzle.nonce))]
     number = puzzle.prove(parse_nonce(typed, "--nonce", puzzle.nonce.count))
     # The other networks send a nonce as a number, so they never hash leading zeros.
     is_text = preset.name == "plain" or preset is TEMPLATE or preset.document is not None
@@ -51,21 +51,24 @@ def doubt(typed: str, shown: Proof, proofs: list[Proof], *, is_valid: bool) -> s
     encoding, digits = shown.puzzle.nonce, typed.strip()
     if not isinstance(encoding, Decimal | Hex | Alphabet):
         return ""
-    if encoding.encode(shown.nonce).decode() in (typed, digits):
+    if encoding.encode(shown.nonce).decode("latin-1") in (typed, digits):
         if shown is proofs[0]:
             return ""
         return f"--nonce {digits} is valid in {_text(shown)}, but not in {_text(proofs[0])}"
     if len(proofs) == 1 and not _looks_copied(digits, encoding):
         return ""
     other = f"; {_text(proofs[1])} is invalid too" if len(proofs) > 1 and not is_valid else ""
+    if isinstance(encoding, Hex) and digits.isdecimal():
+        other = f"; for hex digits, write 0x{digits}"
     return f"--nonce {digits} is read as a number, so the hashed text is {_text(shown)}{other}"
 
 
 def _looks_copied(digits: str, encoding: Decimal | Hex | Alphabet) -> bool:
     if isinstance(encoding, Alphabet) or re.fullmatch("0[0-9]+", digits):
         return True
-    is_hex = isinstance(encoding, Hex) and re.fullmatch("[0-9a-fA-F]+", digits) is not None
-    return is_hex and not digits.isdecimal()
+    if not isinstance(encoding, Hex) or not re.fullmatch("[0-9a-fA-F]+", digits):
+        return False
+    return not digits.isdecimal() or encoding.width in (None, len(digits))
 
 
 def _text(proof: Proof) -> str:
@@ -82,20 +85,16 @@ def _from_alphabet(typed: str, alphabet: Alphabet) -> int:
         return alphabet.decode(typed)
     except LocalError:
         # With digits in the alphabet, a number is more likely a nonce of the wrong length.
-        if re.fullmatch("[0-9]+", typed) and typed.encode().strip(alphabet.characters):
+        if typed.startswith("0x") or (
+            typed.isdecimal() and typed.encode().strip(alphabet.characters)
+        ):
             with suppress(LocalError):
                 return parse_nonce(typed, "--nonce", alphabet.count)
         raise
 
 
-def _from_hex(typed: str, encoding: Hex) -> list[int]:
+def _from_hex(typed: str, encoding: Hex) -> int:
+    """The digits as they stand in the text, unless they are a plain decimal number."""
     width = f"{{{encoding.width}}}" if encoding.width else "+"
-    if not re.fullmatch(f"[0-9a-fA-F]{width}", typed):
-        return [parse_nonce(typed, "--nonce", encoding.count)]
-    if not re.fullmatch("[1-9][0-9]*", typed):
-        return [parse_nonce(f"0x{typed}", "--nonce", encoding.count)]
-    numbers = [parse_nonce(typed, "--nonce", encoding.count), int(typed, 16)]
-    # Scripts rely on the decimal number for `{nonce:08x}`, the one form of earlier versions.
-    if encoding.width is None or encoding.upper:
-        numbers.reverse()
-    return [each for each in numbers if each < encoding.count]
+    is_copied = re.fullmatch(f"(?![1-9][0-9]*$)[0-9a-fA-F]{width}", typed)
+    return parse_nonce(f"0x{typed}" if is_copied else typed, "--nonce", encoding.count)
