@@ -17,12 +17,12 @@ from pathlib import Path
 
 import pytest
 
-from nonsuch import Hex, Puzzle, Raw, presets
+from nonsuch import Alphabet, Hex, Puzzle, Raw, presets
 from nonsuch.errors import KernelUnavailable
 from nonsuch.search.backends import BACKENDS, Backend
 from nonsuch.search.generators import native
 from nonsuch.search.generators.frame import FUNCTION_NAME, Job
-from nonsuch.search.generators.layout import ROW_WORDS, Field, offset_of, word_of
+from nonsuch.search.generators.layout import Field, offset_of, word_of
 from nonsuch.search.ready import after_prefix
 from tests.search.crossing import cross_compile
 
@@ -55,6 +55,9 @@ CASES = [
     (Puzzle(bytes(20), origin=3**161), 9, 10**8),
     (Puzzle(bytes(76), Raw(4, "little"), b"", "sha256d", "little", origin=3**161), 4, 2**20),
     *((Puzzle(bytes(57), hash=name), 9, 10**8) for name in ("sha1", "md5", "blake2s")),
+    (Puzzle(bytes(3), Alphabet("ba", 20, 24)).ends("abc")[0], 21, 2**20 + 77),
+    (Puzzle(bytes(20), order="little").ends("beef")[0], 9, 10**8),
+    (Puzzle(bytes(21), Alphabet("nosuch!", 8), hash="sha1").ends("1")[0], 8, 7**7),
 ]
 
 
@@ -78,7 +81,7 @@ class Trial:
 
     @property
     def chunk(self) -> int:
-        return self.start - self.start % self.field.chunk
+        return self.field.chunk_of(self.start)
 
     @property
     def nonces(self) -> range:
@@ -115,13 +118,11 @@ class Memory:
             trial.chunk, after_prefix(field.algorithm, field.puzzle.prefix)
         )
         job.offset = offset_of(field.puzzle)
-        job.state[: len(state)] = [*state]
-        job.message[: len(message)] = [*message]
         job.row_word = field.row_word
-        job.row_base[:] = [*message[field.row_word : field.row_word + ROW_WORDS]]
+        job.lay_out(state, message)
         job.derived = self.put(bytes(field.derived_table))
         job.rows = self.put(bytes(field.row_table))
-        for column, table in enumerate(field.lane_table):
+        for column, table in enumerate(field.kernel_lane_table):
             job.low[column] = self.put(bytes(table))
         job.row, lane = divmod(trial.start - trial.chunk, field.radix.row)
         job.lane = lane - lane % trial.backend.batch

@@ -47,6 +47,7 @@ from nonsuch.search.ready import CodeLoader
 from nonsuch.search.searcher import Searcher, search
 from nonsuch.work.goals import Goal
 from tests.needs import lacks
+from tests.search import forms
 
 pytestmark = pytest.mark.usefixtures("_patient_gpus")
 
@@ -135,6 +136,30 @@ def test_gpus_give_the_answers_of_processors(choice: str, threads: int) -> None:
         assert (outcome.proof, outcome.shares) == (wanted.proof, wanted.shares)
         assert not outcome.stopped
         assert searcher.gpus or threads
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("size", "name", "order"), [(2, "md5", "little"), (26, "sha1", "big"), (62, "sha256", "big")]
+)
+def test_a_gpu_finds_ends_with_an_alphabet(gpu: Gpu, size: int, name: str, order) -> None:
+    encoding = forms.alphabet(size)
+    puzzle, _ = Puzzle(bytes(59), encoding, b"end", name, order).ends("abc")
+    field = Field(puzzle, encoding.length_max)
+    scanner = GpuScanner(field, Halt(), gpu)
+    for nonces in forms.borders(field, random.Random(size)):
+        found = scanner.candidates(nonces.start, nonces.stop, lambda: forms.LIMIT)
+        assert [*found] == forms.candidates(puzzle, nonces)
+
+
+@pytest.mark.slow
+def test_processors_search_an_alphabet_whose_rows_are_too_long(gpu: Gpu) -> None:
+    puzzle, nonces = Puzzle(b"x", forms.alphabet(95)), range(10_000)
+    searcher = Searcher(puzzle, nonces, Lowest(), threads=0, gpus=gpus_of("1"))
+    searcher.load_code()
+    assert searcher.run().proof.hexdigest == min(forms.hexdigest_of(puzzle, n) for n in nonces)
+    assert searcher.threads
+    assert not gpu.failure
 
 
 def test_two_gpus_share_a_search(adapter: webgpu.Adapter) -> None:

@@ -13,8 +13,9 @@ from hypothesis import strategies as st
 from nonsuch.errors import LocalError
 from nonsuch.search.webassembly import NONCES_MAX, REST_NONCES_MAX, Portion, module, plan, script
 from nonsuch.work import presets
-from nonsuch.work.nonce import Decimal, Hex, Raw
+from nonsuch.work.nonce import Alphabet, Decimal, Hex, Raw
 from nonsuch.work.puzzle import Puzzle
+from tests.search import forms
 from tests.search.test_algorithms import EDGES, LIMIT, OTHERS, edge
 from tests.search.test_algorithms import expected as by_hashlib
 
@@ -152,6 +153,20 @@ def test_the_code_of_other_functions_is_exact_at_every_edge(found: Found, name: 
     for key in EDGES:
         puzzle, _, nonces = edge(name, key)
         assert found(puzzle, nonces.start, nonces.stop, LIMIT) == by_hashlib(puzzle, nonces), key
+
+
+@pytest.mark.parametrize("order", ["big", "little"])
+@pytest.mark.parametrize("nonce", [Decimal(6), Hex(), Alphabet("0123456789", 5, 7)])
+def test_the_code_finds_ends_where_nonces_get_longer(found: Found, nonce, order) -> None:
+    puzzle, _ = Puzzle(b"Your transaction data!!", nonce, order=order).ends("abc")
+    longer = nonce.digits.nonces(7).start
+    start, stop = longer - 200, longer + 200
+    assert found(puzzle, start, stop, forms.LIMIT) == forms.candidates(puzzle, range(start, stop))
+
+
+@pytest.mark.parametrize("nonce", [Hex(8, upper=True), *map(forms.alphabet, (10, 16, 62, 256))])
+def test_characters_that_the_worker_cannot_write_have_no_plan(nonce) -> None:
+    assert plan(Puzzle(b"x", nonce), 0, 1_000_000) is None
 
 
 def test_ranges_that_a_browser_cannot_search_have_no_plan() -> None:

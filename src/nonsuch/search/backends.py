@@ -34,8 +34,8 @@ from nonsuch.search.generators.hashes.algorithm import Algorithm
 from nonsuch.search.generators.hashes.sha256 import SHA256
 from nonsuch.search.generators.lanes import lanes_module
 from nonsuch.search.generators.layout import (
+    BATCH_MAX,
     DERIVED_COLUMNS_MAX,
-    DERIVED_LANES,
     Words,
     aligned_words,
 )
@@ -350,8 +350,8 @@ def _rows_to_time(scan: native.Scan) -> int:
 
 @functools.cache
 def _zeros() -> Words:
-    """As large as any table. It is written, since all unwritten pages are one page in the cache."""
-    table = aligned_words(DERIVED_LANES * DERIVED_COLUMNS_MAX)
+    """Room for each table. It is written, since all unwritten pages are one page in the cache."""
+    table = aligned_words((_CALIBRATION_LANES + BATCH_MAX) * DERIVED_COLUMNS_MAX)
     ctypes.memset(table, 0, ctypes.sizeof(table))
     return table
 

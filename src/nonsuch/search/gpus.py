@@ -28,13 +28,15 @@ from functools import partial
 from typing import TypeVar
 
 from nonsuch.errors import KernelUnavailable, LocalError
+from nonsuch.search.generators.general import GeneralCode
 from nonsuch.search.generators.graph import WORD_BITS
-from nonsuch.search.generators.layout import Field, word_of
+from nonsuch.search.generators.layout import Field, radix_of, word_of
 from nonsuch.search.generators.trace import Layout
-from nonsuch.search.generators.wgsl import Shape, wgsl_source
+from nonsuch.search.generators.wgsl import FOUND_MAX, Shape, wgsl_source
 from nonsuch.search.gpu import webgpu
 from nonsuch.search.gpu.jobs import (
     CHUNKS_MAX,
+    JOB_NONCES_MAX,
     Check,
     JobSize,
     field_job,
@@ -47,6 +49,7 @@ from nonsuch.search.halt import Halt
 from nonsuch.search.ready import CodeLoader, after_prefix
 from nonsuch.search.scanners import Limit, Scanner
 from nonsuch.system.workers import after_fork
+from nonsuch.work.puzzle import Puzzle
 
 STREAMS = 2
 """Search threads for each GPU. One more would only wait longer."""
@@ -134,6 +137,12 @@ class Gpu:
         return program
 
 
+def gpus_serve(puzzle: Puzzle) -> bool:
+    """Whether GPUs can search this puzzle. A job must have room for the candidates of a row."""
+    first = puzzle.versions[0]
+    return GeneralCode.serving(first) is not None and radix_of(first).row <= FOUND_MAX
+
+
 class GpuScanner(Scanner):
     """A GPU over one field. Its code must be in memory.
 
@@ -170,8 +179,8 @@ class GpuScanner(Scanner):
         """Up to which nonce a job from `start` on may go."""
         count = min(self._size.nonces, (CANDIDATES_EXPECTED << WORD_BITS) // (limit + 1))
         count = max(self._field.radix.row, count)
-        size = self._field.chunk
-        return min(start + count, start - start % size + CHUNKS_MAX * size)
+        span = min(CHUNKS_MAX * self._field.chunk, JOB_NONCES_MAX)
+        return min(start + count, self._field.chunk_of(start) + span)
 
     def _found(self, start: int, stop: int, limit: int) -> list[tuple[int, int]] | None:
         """The nonces whose leading word is at most `limit`, ascending, each with that word.
@@ -180,7 +189,7 @@ class GpuScanner(Scanner):
         """
         field = self._field
         row, shape = field.radix.row, self._gpu.shape
-        first = start - start % row
+        first = field.row_of(start)
         rows = -(-(stop - first) // row)
         job = field_job(field, self._after_prefix, first, rows, limit)
         began = time.perf_counter()

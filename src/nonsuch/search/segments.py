@@ -40,6 +40,10 @@ class Segment:
         """The nonces of one row of its kernel."""
         return 1 if self.field is None else self.versions * self.field.radix.row
 
+    def row_of(self, nonce: int) -> int:
+        """Where the row of this nonce begins."""
+        return self.versions * self.field.row_of(nonce // self.versions) if self.field else nonce
+
     def shared(self, layout: Layout) -> Layout:
         """The field's layout for a processor, which may hash all versions at once. No GPU does."""
         return layout if self.versions == 1 else replace(layout, versions=self.versions)

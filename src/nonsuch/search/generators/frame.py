@@ -15,8 +15,8 @@ each batch of lanes. This file wraps them into one function:
     return 0
 
 So a scan returns at the first batch that holds a candidate, and calling it again after moving
-`job.lane` past that batch resumes it. The halt flag is read once a row, some 2,000 hashes, which
-takes well under a millisecond on any back end. Nothing here is told whether a candidate is any
+`job.lane` past that batch resumes it. The halt flag is read once a row, usually some 2,000
+hashes, and at most 65,536: a few milliseconds. Nothing here is told whether a candidate is any
 good: Python rehashes it.
 """
 
@@ -38,7 +38,7 @@ class Job(ctypes.Structure):
 
     _fields_: ClassVar = [
         ("state", ctypes.c_uint32 * (STATE_WORDS_MAX * VERSION_COUNT)),
-        # The length follows the blocks, and a row's last, absent word may lie past them.
+        # The length follows the blocks, and a row's last, absent words may lie past them.
         ("message", ctypes.c_uint32 * (BLOCK_WORDS * BLOCKS_MAX + ROW_WORDS)),
         ("row_base", ctypes.c_uint32 * ROW_WORDS),
         ("limit", ctypes.c_uint32),
@@ -53,6 +53,12 @@ class Job(ctypes.Structure):
         ("derived", ctypes.c_void_p),
         ("halt", ctypes.c_void_p),
     ]
+
+    def lay_out(self, states: Sequence[int], message: Sequence[int]) -> None:
+        """Write the midstates and the message of a chunk. `row_word` must be set."""
+        self.state[: len(states)] = states
+        self.message[: len(message)] = message
+        self.row_base[:] = self.message[self.row_word : self.row_word + ROW_WORDS]
 
 
 def job_address(name: str, field: str, index: int = 0, size: int = 4) -> str:
@@ -107,7 +113,7 @@ def frame(
     """The whole module.
 
     `uniform` may read `%job`; `varying` may also read the lane index `%lane`, the table addresses
-    `%low0`, `%low1` and `%derived` and the 32-bit `%limit`, and sets the i1 named by `candidate`.
+    `%low0` to `%low2`, `%derived` and the 32-bit `%limit`, and sets the i1 named by `candidate`.
     Both may branch: they begin in the blocks `next_row` and `next_batch`. `batch` is how many lanes
     one pass of `varying` covers.
 
@@ -126,8 +132,7 @@ def frame(
         *_load("%lane.begin", "lane"),
         *_load("%lane_stop", "lane_stop"),
         *_load("%rows", "rows", "ptr"),
-        *_load("%low0", "low", "ptr", 0),
-        *_load("%low1", "low", "ptr", 1),
+        *(line for k in range(TABLE_WORDS) for line in _load(f"%low{k}", "low", "ptr", k)),
         *_load("%derived", "derived", "ptr"),
         *_load("%halt", "halt", "ptr"),
         f"%pass_stop = add i64 %lane_stop, {lag * batch}",

@@ -10,7 +10,7 @@ hashes one message and takes three times as long as the hashing itself.
 
     if the nonces do not ascend: return -1
     for each eight nonces:
-        message = the prepared words, with the digits of the nonces added
+        message = the prepared words, with the digits of the nonces
         state = the prefix's; compress each block; where the hash is double, compress the digest
         for each nonce: rank, as a number of 256 bits; is it lower, or higher, than any before?
     note the lowest and the highest rank in the plan
@@ -18,8 +18,8 @@ hashes one message and takes three times as long as the hashing itself.
 
     i64 candidate(Plan *plan, u64 first, i64 count, u32 limit)
 
-    hash `count` nonces from `first` on in the same way
-    return the place of the first whose leading word is <= limit; `count` if there is none
+    hash `count` nonces from `first` on in the same way; their digits are counted up, not divided
+    return the place of the first whose leading word is <= limit; `count` or more if none is
 
     void midstate(u32 *state, u8 *blocks, i64 count)
 
@@ -36,7 +36,7 @@ import ctypes
 import functools
 import struct
 from array import array
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import replace
 from itertools import product
@@ -55,8 +55,8 @@ from nonsuch.search.generators.hashes.algorithm import (
 )
 from nonsuch.search.generators.hashes.sha256 import SHA256
 from nonsuch.search.generators.lanes import block_function, vector_attributes, vector_declarations
-from nonsuch.search.generators.trace import SECOND_HASH_PADDING
-from nonsuch.work.nonce import Hex, Positional, Raw
+from nonsuch.search.generators.trace import LOW_DIGITS, SECOND_HASH_PADDING
+from nonsuch.work.nonce import WIDTH_MAX, Alphabet, Hex, Raw, digits_of
 from nonsuch.work.puzzle import BLOCK_SIZE, DIGEST_BITS, DIGEST_SIZE, Puzzle
 from nonsuch.work.shares import Extremes, hashed_extremes
 
@@ -70,10 +70,14 @@ PREFIXES_KEPT_MAX = 16
 """Prefixes whose midstate is remembered: a miner has leases of some jobs in turn."""
 
 _ALIGNMENT = 64
-_BASES = layout.DECIMAL.base, layout.HEX.base, layout.BINARY.base
+_ANY_BASE = 0
+_BASES = 10, 16, 256, _ANY_BASE
+"""The usual bases have an `extremes` of their own: to divide by a constant is much faster."""
+
 _PROBES = (
     Puzzle(b"decimal", origin=3**161),
     Puzzle(b"hex", Hex(8)),
+    Puzzle(b"alphabet", Alphabet("nosuch", 1, 12), backwards=True),
     Puzzle(bytes(124), Raw(8, "little"), order="little"),
 )
 _PROBED = range(10**9, 10**9 + 20)
@@ -83,6 +87,7 @@ class Plan(ctypes.Structure):
     """A puzzle with nonces of one width, as generated code reads it by these offsets.
 
     Words are in vectors of `LANES`, but for those of `template`; the last three are scratch.
+    `template` is the message of the latest nonce, and `values` has its digits, the lowest first.
     """
 
     _fields_: ClassVar = [
@@ -96,6 +101,11 @@ class Plan(ctypes.Structure):
         ("length", ctypes.c_uint64),
         ("double", ctypes.c_uint64),
         ("little", ctypes.c_uint64),
+        ("backwards", ctypes.c_uint64),
+        ("base", ctypes.c_uint64),
+        ("zero", ctypes.c_uint64),
+        ("characters", ctypes.c_char_p),
+        ("values", ctypes.c_uint8 * WIDTH_MAX),
         ("word_first", ctypes.c_uint64),
         ("words", ctypes.c_uint64),
         ("digits", ctypes.c_uint64),
@@ -120,13 +130,13 @@ class PreparedPuzzle:
         self, algorithm: Algorithm, puzzle: Puzzle, width: int, after_prefix: State
     ) -> None:
         self.puzzle = puzzle
-        self.base = layout.radix_of(puzzle).base
-        nonces = layout.nonces_of(puzzle, width)
+        digits = layout.positional(puzzle)
+        base, nonces = len(digits.characters), digits.nonces(width)
+        self.base = base if base in _BASES else _ANY_BASE
         self.start, self.stop = nonces.start, nonces.stop
         first = len(puzzle.prefix) % BLOCK_SIZE
-        end = layout.padded_end(algorithm, puzzle, width)
+        end = layout.padded_end(algorithm, puzzle, bytes(width))
         self._memory = self._laid_out(after_prefix, algorithm.words_of(end.blocks))
-        rising = isinstance(puzzle.nonce, Raw) and puzzle.nonce.order == "little"
         last = first + width - 1
         words = range(first // 4, last // 4 + 1)
         self._plan = Plan(
@@ -135,12 +145,16 @@ class PreparedPuzzle:
             blocks=len(end.blocks) // BLOCK_SIZE,
             length=end.length,
             double=puzzle.hash == "sha256d",
-            little=puzzle.order == "little",
+            little=puzzle.rank_order == "little",
+            backwards=puzzle.backwards,
+            base=base,
+            zero=digits.zero(width),
+            characters=digits.characters,
             word_first=words.start,
             words=len(words),
             digits=width,
-            digit_at=first if rising else last,
-            digit_step=1 if rising else -1,
+            digit_at=first if digits.is_little else last,
+            digit_step=1 if digits.is_little else -1,
             **self._addresses,
         )
         ranked = (1 << puzzle.rank_bits) - 1 << DIGEST_BITS - puzzle.rank_bits
@@ -204,8 +218,7 @@ class GeneralCode:
         extremes = ctypes.PYFUNCTYPE(integer, pointer, pointer, integer)
         candidate = ctypes.CFUNCTYPE(integer, pointer, ctypes.c_uint64, integer, ctypes.c_uint32)
         prototypes = {"midstate": ctypes.CFUNCTYPE(None, pointer, ctypes.c_char_p, integer)}
-        for base in _BASES:
-            prototypes |= {f"extremes{base}": extremes, f"candidate{base}": candidate}
+        prototypes |= {"candidate": candidate} | {f"extremes{base}": extremes for base in _BASES}
         functions = native.compile_functions(
             general_module(algorithm), host_processor(), prototypes
         )
@@ -217,7 +230,7 @@ class GeneralCode:
     @staticmethod
     def serving(puzzle: Puzzle) -> Algorithm | None:
         """The function whose code can hash this puzzle's messages; None if no code can."""
-        fits = isinstance(puzzle.nonce, Positional) and len(puzzle.suffix) <= SUFFIX_BYTES_MAX
+        fits = digits_of(puzzle.nonce) is not None and len(puzzle.suffix) <= SUFFIX_BYTES_MAX
         return algorithm_of(puzzle) if fits else None
 
     def prepared(self, puzzle: Puzzle, nonce: int) -> PreparedPuzzle:
@@ -240,8 +253,7 @@ class GeneralCode:
 
     def candidate(self, plan: PreparedPuzzle, nonces: range, limit: int) -> int | None:
         """The first of these nonces, all the plan's, whose leading word is not above the limit."""
-        function = self._functions[f"candidate{plan.base}"]
-        place = function(plan.address, nonces.start, len(nonces), limit)
+        place = self._functions["candidate"](plan.address, nonces.start, len(nonces), limit)
         return nonces[place] if place < len(nonces) else None
 
     def _after_prefix(self, prefix: bytes) -> State:
@@ -313,6 +325,12 @@ class _Code:
         self.lines += [f"{name}:", f"ret i64 {value}", f"{name}.not:"]
         self._label = f"{name}.not"
 
+    def break_if(self, condition: str, index: str) -> None:
+        """Leave the loop that has this index."""
+        self._count += 1
+        self._label, done = f"b{self._count}", index.replace(".index", ".done")
+        self.lines += [f"br i1 {condition}, label {done}, label %{self._label}", f"{self._label}:"]
+
     @contextmanager
     def loop(self, stop: str, step: int = 1) -> Iterator[str]:
         """What is written inside is done with an index from 0 to `stop`."""
@@ -344,7 +362,7 @@ class _Code:
 
 
 def general_module(algorithm: Algorithm) -> str:
-    """LLVM IR of the module, with a function for each kind of digits."""
+    """LLVM IR of the module."""
     lines = [
         *vector_declarations(LANES, ternary=False),
         *vector_declarations(1, ternary=False),
@@ -357,25 +375,29 @@ def general_module(algorithm: Algorithm) -> str:
         *block_function("compress_one", algorithm, 1),
         *_midstate_function(algorithm),
         *(line for base in _BASES for line in _extremes_function(algorithm, base)),
-        *(line for base in _BASES for line in _candidate_function(algorithm, base)),
+        *_candidate_function(algorithm),
         f"attributes #0 = {{ nounwind {vector_attributes(LANES)} }}",
     ]
     return "\n".join(lines) + "\n"
 
 
 def _extremes_function(algorithm: Algorithm, base: int) -> list[str]:
-    """For nonces with digits of this base: 10 or 16 in ASCII, or 256."""
+    """For nonces with digits of this base; with `_ANY_BASE`, of the plan's."""
     code = _Code(algorithm)
-    code.lines.append("%rest = alloca i64, align 8")
+    nonce = _Nonce(code, base)
     code.lines.append("%place = alloca i64, align 8")
     code.store("i256", "-1", code.address("lowest"))
     code.store("i256", "0", code.address("highest"))
     code.store("i64", "0", "%place")
     with code.loop("%count", LANES) as first:
-        _write_messages(
-            code, base, first, lambda at: code.load("i64", code.element("i64", "%nonces", at))
-        )
+        last = code.set("sub i64 %count, 1")
+        with code.loop(str(LANES)) as lane:  # Lanes behind the last nonce repeat it.
+            ahead = code.set(f"add i64 {first}, {lane}")
+            index = code.set(f"call i64 @llvm.umin.i64(i64 {ahead}, i64 {last})")
+            nonce.write(code.load("i64", code.element("i64", "%nonces", index)))
+            nonce.copy_to(lane)
         _hash(code)
+        _exchange_digits(code)
         _compare(code, first)
     _ascend(code)
     place = code.load("i64", "%place")
@@ -404,18 +426,22 @@ def _end_of(code: _Code, block: str) -> str:
     return code.set(f"mul i64 {code.set(f'add i64 {block}, 1')}, {BLOCK_SIZE}")
 
 
-def _candidate_function(algorithm: Algorithm, base: int) -> list[str]:
+def _candidate_function(algorithm: Algorithm) -> list[str]:
     """For nonces one after another, as a search has them."""
     code = _Code(algorithm)
-    code.lines.append("%rest = alloca i64, align 8")
+    nonce = _Nonce(code, _ANY_BASE)
+    nonce.write("%first")
     with code.loop("%count", LANES) as first:
-        _write_messages(code, base, first, lambda place: code.set(f"add i64 %first, {place}"))
+        with code.loop(str(LANES)) as lane:
+            nonce.copy_to(lane)
+            nonce.count_up()
         _hash(code)
+        _exchange_digits(code)
         found = _flags(code)
         place = code.set(f"call i8 @llvm.cttz.i8(i8 {found}, i1 false)")
         place = code.set(f"add i64 {first}, {code.set(f'zext i8 {place} to i64')}")
         code.return_if(code.set(f"icmp ne i8 {found}, 0"), place)
-    head = f"i64 @candidate{base}(ptr %plan, i64 %first, i64 %count, i32 %limit)"
+    head = "i64 @candidate(ptr %plan, i64 %first, i64 %count, i32 %limit)"
     return code.function(head, "i64 %count")
 
 
@@ -440,47 +466,55 @@ def _in_all_lanes(code: _Code, word: str) -> str:
     return code.set(f"shufflevector {vector} {first}, {vector} poison, {vector} zeroinitializer")
 
 
-def _write_messages(code: _Code, base: int, first: str, nonce_at: Callable[[str], str]) -> None:
-    """The template with the digits of the nonces from `first` on; of the last one again, and again.
+class _Nonce:
+    """Writes code that changes the nonce in the plan's template. Make it in the entry block."""
 
-    `nonce_at` writes how the nonce at a place is found.
+    def __init__(self, code: _Code, base: int) -> None:
+        self._code = code
+        self._base = code.field("base") if base == _ANY_BASE else str(base)
+        self._rest = code.set("alloca i64, align 8")
+        self._template = code.field("template", "ptr")
 
-    Digits of different places do not meet, so they are added to their words.
-    """
-    message, template = code.field("message", "ptr"), code.field("template", "ptr")
-    last = code.set("sub i64 %count, 1")
-    begin = code.field("word_first")
-    with code.loop(str(LANES)) as lane:
-        ahead = code.set(f"add i64 {first}, {lane}")
-        index = code.set(f"call i64 @llvm.umin.i64(i64 {ahead}, i64 {last})")
-        code.store("i64", nonce_at(index), "%rest")
+    def write(self, nonce: str) -> None:
+        """Write all digits of a nonce."""
+        code = self._code
+        code.store("i64", code.set(f"sub i64 {nonce}, {code.field('zero')}"), self._rest)
+        with code.loop(code.field("digits")) as place:
+            rest = code.load("i64", self._rest)
+            quotient = code.set(f"udiv i64 {rest}, {self._base}")
+            code.store("i64", quotient, self._rest)
+            whole = code.set(f"mul i64 {quotient}, {self._base}")
+            self._set_digit(place, code.set(f"sub i64 {rest}, {whole}"))
+
+    def count_up(self) -> None:
+        """Go to the next nonce. The first of its width follows the last."""
+        code = self._code
+        with code.loop(code.field("digits")) as place:
+            before = code.load("i8", code.element("i8", code.address("values"), place), 1)
+            value = code.set(f"add i64 {code.set(f'zext i8 {before} to i64')}, 1")
+            fits = code.set(f"icmp ult i64 {value}, {self._base}")
+            self._set_digit(place, code.set(f"select i1 {fits}, i64 {value}, i64 0"))
+            code.break_if(fits, place)
+
+    def copy_to(self, lane: str) -> None:
+        """Copy the words that have digits into the message of a lane."""
+        code = self._code
+        message, begin = code.field("message", "ptr"), code.field("word_first")
         with code.loop(code.field("words")) as offset:
-            word = code.set(f"add i64 {begin}, {offset}")
-            prepared = code.load("i32", code.element("i32", template, word), 4)
-            code.store("i32", prepared, _lane_of(code, message, word, lane), 4)
-        with code.loop(code.field("digits")) as digit:
-            _add_digit(code, base, message, lane, digit)
+            index = code.set(f"add i64 {begin}, {offset}")
+            word = code.load("i32", code.element("i32", self._template, index), 4)
+            code.store("i32", word, _lane_of(code, message, index, lane), 4)
 
-
-def _add_digit(code: _Code, base: int, message: str, lane: str, digit: str) -> None:
-    """Write the lowest digit of the rest of the nonce to its place in the message."""
-    rest = code.load("i64", "%rest")
-    quotient = code.set(f"udiv i64 {rest}, {base}")
-    code.store("i64", quotient, "%rest")
-    value = code.set(f"sub i64 {rest}, {code.set(f'mul i64 {quotient}, {base}')}")
-    if base == layout.HEX.base:
-        is_letter = code.set(f"icmp ugt i64 {value}, 9")
-        gap = code.set(f"select i1 {is_letter}, i64 {layout.HEX_LETTER_GAP}, i64 0")
-        value = code.set(f"add i64 {value}, {gap}")
-    steps = code.set(f"mul i64 {digit}, {code.field('digit_step')}")
-    at = code.set(f"add i64 {code.field('digit_at')}, {steps}")
-    place = code.set(f"and i64 {at}, 3")
-    if code.algorithm.order == "big":
-        place = code.set(f"sub i64 3, {place}")
-    shift = code.set(f"shl i64 {place}, 3")
-    shifted = code.set(f"trunc i64 {code.set(f'shl i64 {value}, {shift}')} to i32")
-    word = _lane_of(code, message, code.set(f"lshr i64 {at}, 2"), lane)
-    code.store("i32", code.set(f"add i32 {code.load('i32', word, 4)}, {shifted}"), word, 4)
+    def _set_digit(self, place: str, value: str) -> None:
+        code = self._code
+        kept = code.element("i8", code.address("values"), place)
+        code.store("i8", code.set(f"trunc i64 {value} to i8"), kept, 1)
+        character = code.load("i8", code.element("i8", code.field("characters", "ptr"), value), 1)
+        steps = code.set(f"mul i64 {place}, {code.field('digit_step')}")
+        at = code.set(f"add i64 {code.field('digit_at')}, {steps}")
+        if code.algorithm.order == "big":  # All processors with generated code are little-endian.
+            at = code.set(f"xor i64 {at}, {WORD_SIZE - 1}")
+        code.store("i8", character, code.element("i8", self._template, at), 1)
 
 
 def _lane_of(code: _Code, vectors: str, index: str, lane: str) -> str:
@@ -508,6 +542,19 @@ def _hash(code: _Code) -> None:
         _copy(code, state, code.field("initial", "ptr"))
         place = f"i32 {DIGEST_SIZE}, i32 {WORD_MASK}"
         code.lines.append(f"call void @compress(ptr {state}, ptr {second}, {place})")
+
+
+def _exchange_digits(code: _Code) -> None:
+    """If the plan is `backwards`, exchange the two hex digits of each byte of the digests."""
+    vector, state = f"<{LANES} x i32>", code.field("state", "ptr")
+    words = code.set(f"mul i64 {code.field('backwards')}, {len(code.algorithm.initial)}")
+    with code.loop(words) as index:
+        at, four = code.element(vector, state, index), _in_all_lanes(code, "4")
+        word = code.load(vector, at, 32)
+        second = code.set(f"and {vector} {word}, {_in_all_lanes(code, str(LOW_DIGITS))}")
+        first = code.set(f"lshr {vector} {code.set(f'xor {vector} {word}, {second}')}, {four}")
+        second = code.set(f"shl {vector} {second}, {four}")
+        code.store(vector, code.set(f"or {vector} {first}, {second}"), at, 32)
 
 
 def _copy(code: _Code, to: str, of: str) -> None:

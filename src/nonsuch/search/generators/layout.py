@@ -18,7 +18,10 @@ below a percent; and its table is 8 KB a word, so that it lies in every first-le
 kernel's own spilled registers. (10,000 entries are 40 KB, the size of the whole cache: measured
 rates then depend on where the tables happen to lie.) The place of the thousands is shared: a lane
 adds 0 or 1 to it, a row 0, 2, 4, 6 or 8. Binary nonces do the same with rows of 2,048.
-Hex digits cannot share a place, since "a" does not follow "9" in ASCII: their rows have 4,096.
+
+Other digits cannot share a place: in hex, "a" does not follow "9". Their rows have whole places, so
+4,096 nonces in hex, and 3,844 with an alphabet of 62 characters. A table has the difference between
+a character and the zero digit, modulo 2**32, so the characters may come in any order.
 
 A `Field` is one width of nonce in one puzzle: decimal nonces of nine digits, or the four bytes of a
 header. Its `layout` is all that code generation depends on; two fields with equal layouts share
@@ -29,9 +32,12 @@ from __future__ import annotations
 
 import ctypes
 import functools
+import itertools
 import mmap
+import struct
+from collections.abc import Callable
 from dataclasses import dataclass
-from operator import xor
+from operator import sub, xor
 from typing import NamedTuple
 
 from nonsuch.errors import KernelUnavailable
@@ -47,7 +53,7 @@ from nonsuch.search.generators.hashes import algorithm_of
 from nonsuch.search.generators.hashes.algorithm import BLOCK_WORDS, Algorithm, State
 from nonsuch.search.generators.midstates import midstate
 from nonsuch.search.generators.trace import Layout
-from nonsuch.work.nonce import Decimal, Hex, Positional, Raw
+from nonsuch.work.nonce import Decimal, Digits, Raw, digits_of
 from nonsuch.work.puzzle import BLOCK_SIZE, DIGEST_BITS, DIGITS_SWAPPED, Puzzle
 
 BLOCKS_MAX = 8
@@ -56,14 +62,21 @@ BLOCKS_MAX = 8
 Compile time grows with each (up to 0.2 s). The general code searches a longer suffix.
 """
 
-HEX_LETTER_GAP = ord("a") - ord("9") - 1
-"""What a hex digit above 9 adds to the character "0", beside its value."""
+ROW_NONCES_MIN = 2**9
+"""With shorter rows, the work of each row and its last, partial batch cost more than a tenth."""
 
-ROW_WORDS = 2
-"""A row's digits are at most four adjacent bytes, which touch at most two words."""
+CHUNK_NONCES_WANTED = 2**22
+CHUNK_ROWS_MAX = 2**15
+"""A chunk should take 10 ms or more, with a table of rows of half a megabyte at most."""
 
-TABLE_WORDS = 2
-"""So do a lane's."""
+TABLE_WORDS = 3
+"""With two characters, a lane has 9 digits, which touch three words. Most touch one or two."""
+
+ROW_WORDS = 4
+"""The same for a row, which has 13 digits then."""
+
+TABLES_KEPT_MAX = 64
+"""Tables of lanes, and of rows. Most have some 10 KB, and the largest half a megabyte."""
 
 BATCH_MAX = 64
 """The widest batch of any back end: tables are longer by it, as the last batch may overhang."""
@@ -91,7 +104,7 @@ def word_of(puzzle: Puzzle, digest: bytes) -> int:
 class Radix:
     """How one kind of digit is spread over lanes, rows and chunks."""
 
-    base: int
+    characters: bytes
     row: int
     """Nonces a row."""
     chunk: int
@@ -101,18 +114,24 @@ class Radix:
     row_places: tuple[int, int]
     """Digit places that rows touch, first and past the last; the lanes may share the first."""
 
-    def digit(self, value: int, place: int) -> int:
-        """What the digit of `value` at `place`, 0 being the lowest, adds to a zero digit."""
-        digit = value // int(self.base**place) % self.base
-        return digit + HEX_LETTER_GAP if self is HEX and digit > 9 else digit
+    @property
+    def base(self) -> int:
+        """How many digits there are."""
+        return len(self.characters)
+
+    def column(self, place: int, step: int, entries: int) -> bytes:
+        """The characters at `place`, 0 being the lowest, of the numbers 0, `step`, 2 `step` …"""
+        unit: int = self.base**place
+        used, repeats = self.characters[:: max(1, step // unit)], max(1, unit // step)
+        period = b"".join(bytes([each]) * repeats for each in used)
+        return (period * -(-entries // len(period)))[:entries]
 
 
-DECIMAL = Radix(base=10, row=2_000, chunk=10**7, lane_places=4, row_places=(3, 7))
-HEX = Radix(base=16, row=4_096, chunk=2**24, lane_places=3, row_places=(3, 6))
-BINARY = Radix(base=256, row=2_048, chunk=2**24, lane_places=2, row_places=(1, 3))
+DECIMAL = Radix(Decimal().digits.characters, 2_000, 10**7, lane_places=4, row_places=(3, 7))
+BINARY = Radix(Raw(1, "big").digits.characters, 2_048, 2**24, lane_places=2, row_places=(1, 3))
 
-DERIVED_LANES = BINARY.row + BATCH_MAX
-"""Words of a column of `Field.derived_table`."""
+DERIVED_ROW_MAX = 4_096
+"""A longer row has no `Field.derived_table`: it would not fit into a second-level cache."""
 
 DERIVED_GROUP = 16
 """The table has this many lanes of each column in turn, so a kernel reads it from start to end."""
@@ -121,11 +140,26 @@ DERIVED_COLUMNS_MAX = 128
 """Lanes reach two blocks at most, and SHA-1 derives 64 words from each."""
 
 
+def positional(puzzle: Puzzle) -> Digits:
+    """How a puzzle writes its nonces. Raises `KernelUnavailable` unless they have digits."""
+    if (digits := digits_of(puzzle.nonce)) is None:
+        raise KernelUnavailable(
+            f"a {type(puzzle.nonce).__name__} nonce has no digits that a kernel could walk"
+        )
+    return digits
+
+
 def radix_of(puzzle: Puzzle) -> Radix:
     """The digits that a puzzle with a positional nonce counts with."""
-    if isinstance(puzzle.nonce, Decimal):
-        return DECIMAL
-    return HEX if isinstance(puzzle.nonce, Hex) else BINARY
+    characters = positional(puzzle).characters
+    for radix in (DECIMAL, BINARY):
+        if radix.characters == characters:
+            return radix
+    base = len(characters)
+    lanes = places = next(n for n in itertools.count() if base**n >= ROW_NONCES_MIN)
+    while base**places < CHUNK_NONCES_WANTED and base ** (places + 1 - lanes) <= CHUNK_ROWS_MAX:
+        places += 1
+    return Radix(characters, base**lanes, base**places, lanes, (lanes, places))
 
 
 class End(NamedTuple):
@@ -136,51 +170,66 @@ class End(NamedTuple):
     length: int
 
 
-def padded_end(algorithm: Algorithm, puzzle: Puzzle, width: int, nonce: int = 0) -> End:
-    """The preimage after the prefix's whole blocks; the nonce has `width` digits in it."""
-    digits = puzzle.nonce.encode(nonce).rjust(width, b"0")
+def padded_end(algorithm: Algorithm, puzzle: Puzzle, digits: bytes) -> End:
+    """The preimage after the prefix's whole blocks, with these digits for its nonce."""
     whole = len(puzzle.prefix) - len(puzzle.prefix) % BLOCK_SIZE
     message = puzzle.prefix[whole:] + digits + puzzle.suffix
     length = whole + len(message)
     return End(whole, message + algorithm.pad(length), length)
 
 
-@functools.lru_cache(maxsize=256)
-def _table(
-    radix: Radix, first: int, count: int, places: range, offsets: tuple[int, ...]
-) -> tuple[Words, ...]:
-    """Columns of words: column w, entry i holds the digits of `first * i` that fall in word w.
+Difference = Callable[[int, int], int]
+
+
+def _columns(
+    radix: Radix,
+    step: int,
+    entries: int,
+    places: range,
+    offsets: tuple[int, ...],
+    minus: Difference,
+) -> list[list[int]]:
+    """Column w, entry i is word w with the digits of `step * i`, minus that with the digits of 0.
 
     `offsets[k]` is the byte where digit place `places[k]` stands, counted from the highest byte of
     the first column.
     """
-    columns = tuple(aligned_words(count) for _ in range(max(offsets) // WORD_SIZE + 1))
+    texts = [bytearray(WORD_SIZE * entries) for _ in range(max(offsets) // WORD_SIZE + 1)]
     for place, offset in zip(places, offsets, strict=True):
-        column, shift = columns[offset // WORD_SIZE], 8 * (WORD_SIZE - 1 - offset % WORD_SIZE)
-        for entry in range(count):
-            column[entry] += radix.digit(entry * first, place) << shift
-    return columns
+        word, byte = divmod(offset, WORD_SIZE)
+        texts[word][byte::WORD_SIZE] = radix.column(place, step, entries)
+    columns = (struct.unpack(f">{entries}I", text) for text in texts)
+    return [[minus(word, column[0]) & WORD_MASK for word in column] for column in columns]
 
 
-@functools.lru_cache(maxsize=64)
-def _interleaved(
-    radix: Radix, first: int, count: int, places: range, offsets: tuple[int, ...]
-) -> Words:
-    """The same columns side by side, `ROW_WORDS` of them, missing ones zero."""
-    words = aligned_words(ROW_WORDS * count)
-    for index, column in enumerate(_table(radix, first, count, places, offsets)):
-        words[index::ROW_WORDS] = [*column]
+@functools.lru_cache(TABLES_KEPT_MAX)
+def _lane_table(radix: Radix, offsets: tuple[int, ...], minus: Difference) -> tuple[Words, ...]:
+    entries = radix.row + -radix.row % DERIVED_GROUP + BATCH_MAX
+    tables = []
+    for column in _columns(radix, 1, entries, range(radix.lane_places), offsets, minus):
+        tables.append(aligned_words(entries))
+        tables[-1][:] = column
+    return tuple(tables)
+
+
+@functools.lru_cache(TABLES_KEPT_MAX)
+def _row_table(radix: Radix, rows: int, places: range, offsets: tuple[int, ...]) -> Words:
+    """The columns side by side, `ROW_WORDS` of them, missing ones zero."""
+    words = aligned_words(ROW_WORDS * rows)
+    for index, column in enumerate(_columns(radix, radix.row, rows, places, offsets, sub)):
+        words[index::ROW_WORDS] = column
     return words
 
 
 @functools.lru_cache(maxsize=16)
 def _derived(layout: Layout, lows: tuple[bytes, ...]) -> Words:
-    """Half a megabyte for SHA-1. A whole column is computed at once, as one long number."""
+    """Up to a megabyte for SHA-1. A whole column is computed at once, as one long number."""
     if not lows:
         return aligned_words(1)
     graph, output = layout.traced(tabled=True)
     alone, tabled = graph.of_lanes(output)
-    ones = int.from_bytes(DERIVED_LANES * (1).to_bytes(WORD_SIZE, "little"), "little")
+    lanes = len(lows[0]) // WORD_SIZE
+    ones = int.from_bytes(lanes * (1).to_bytes(WORD_SIZE, "little"), "little")
     inputs = (graph.input(Kind.VARYING, f"low {index}").varying for index in layout.vary)
     columns: dict[object, int] = {
         node: int.from_bytes(low, "little") for node, low in zip(inputs, lows, strict=True)
@@ -193,10 +242,10 @@ def _derived(layout: Layout, lows: tuple[bytes, ...]) -> Words:
             wrapped = column & ones * ((1 << count) - 1)
             column = (column ^ wrapped) >> count | wrapped << WORD_BITS - count
         columns[Reference(Kind.VARYING, index)] = column
-    size, step = WORD_SIZE * DERIVED_LANES, WORD_SIZE * DERIVED_GROUP
+    size, step = WORD_SIZE * lanes, WORD_SIZE * DERIVED_GROUP
     kept = [columns[Reference(Kind.VARYING, each)].to_bytes(size, "little") for each in tabled]
     content = b"".join([each[at : at + step] for at in range(0, size, step) for each in kept])
-    table = aligned_words(DERIVED_LANES * len(tabled))
+    table = aligned_words(lanes * len(tabled))
     ctypes.memmove(table, content, len(content))
     return table
 
@@ -208,18 +257,15 @@ def aligned_words(count: int) -> Words:
 
 def nonces_of(puzzle: Puzzle, width: int) -> range:
     """The nonces whose encoding has this width, in digits or in bytes."""
-    base = radix_of(puzzle).base
-    start = base ** (width - 1) if isinstance(puzzle.nonce, Decimal) and width > 1 else 0
-    return range(start, min(base**width, puzzle.nonce.count))
+    return positional(puzzle).nonces(width)
 
 
 def width_at(puzzle: Puzzle, nonce: int) -> tuple[int, int]:
     """The width of this nonce's encoding, or 0 without digits, and the first longer nonce."""
-    if isinstance(puzzle.nonce, Decimal):
-        width = len(str(nonce))
-        return width, nonces_of(puzzle, width).stop
-    width = len(puzzle.nonce.encode(0)) if isinstance(puzzle.nonce, Positional) else 0
-    return width, puzzle.nonce.count
+    if (digits := digits_of(puzzle.nonce)) is None:
+        return 0, puzzle.nonce.count
+    width = digits.width_of(nonce)
+    return width, digits.nonces(width).stop
 
 
 @dataclass(frozen=True)
@@ -235,10 +281,6 @@ class Field:
     def __post_init__(self) -> None:
         if algorithm_of(self.puzzle) is None:
             raise KernelUnavailable(f"no code is generated for {self.puzzle.function.name}")
-        if not isinstance(self.puzzle.nonce, Positional):
-            raise KernelUnavailable(
-                f"a {type(self.puzzle.nonce).__name__} nonce has no digits that a kernel could walk"
-            )
         if self.width < self.radix.lane_places + 1:
             raise KernelUnavailable(f"nonces {self.width} wide are too few to be worth a kernel")
         if self.layout.blocks > BLOCKS_MAX:
@@ -259,8 +301,26 @@ class Field:
         return algorithm
 
     @functools.cached_property
+    def digits(self) -> Digits:
+        """How its nonces are written."""
+        return positional(self.puzzle)
+
+    @functools.cached_property
+    def zero(self) -> int:
+        """The nonce from which its rows and chunks are counted."""
+        return self.digits.zero(self.width)
+
+    def row_of(self, nonce: int) -> int:
+        """Where the row of this nonce begins."""
+        return nonce - (nonce - self.zero) % self.radix.row
+
+    def chunk_of(self, nonce: int) -> int:
+        """Where the chunk of this nonce begins."""
+        return nonce - (nonce - self.zero) % self.chunk
+
+    @functools.cached_property
     def radix(self) -> Radix:
-        """The digits that this field counts with."""
+        """How its digits are spread over lanes, rows and chunks."""
         return radix_of(self.puzzle)
 
     @functools.cached_property
@@ -273,34 +333,43 @@ class Field:
         """The key under which code for this field is compiled."""
         lane_bytes = self._offsets(range(self.radix.lane_places))
         words = {offset // WORD_SIZE - self._first_word for offset in lane_bytes}
+        puzzle, end = self.puzzle, padded_end(self.algorithm, self.puzzle, bytes(self.width))
+        last_word = puzzle.rank_order == "little"
         return Layout(
             algorithm=self.algorithm,
-            has_parts=self.algorithm.is_linear and self.radix is not HEX,  # "0" + 49 has a carry.
-            blocks=len(padded_end(self.algorithm, self.puzzle, self.width).blocks) // BLOCK_SIZE
-            - self._first_block,
+            has_parts=self.algorithm.is_linear and self.radix.row <= DERIVED_ROW_MAX,
+            blocks=len(end.blocks) // BLOCK_SIZE - self._first_block,
             vary=tuple(sorted(words)),
-            double=self.puzzle.hash == "sha256d",
-            last_word=self.puzzle.order == "little",
-            last_offset=self.puzzle.order == "little" and offset_of(self.puzzle) != 0,
+            double=puzzle.hash == "sha256d",
+            last_word=last_word,
+            last_offset=last_word and (puzzle.backwards or offset_of(puzzle) != 0),
+            backwards=puzzle.backwards,
         )
 
     @functools.cached_property
     def lane_table(self) -> tuple[Words, ...]:
         """For each word of `layout.vary`, what each lane of a row adds to it. Shared, read-only."""
-        places = range(self.radix.lane_places)
-        return _table(self.radix, 1, self.radix.row + BATCH_MAX, places, self._relative(places))
+        return self._lanes(sub)
+
+    @functools.cached_property
+    def kernel_lane_table(self) -> tuple[Words, ...]:
+        """The same for a processor. With `has_parts`, it has the bits that each lane flips."""
+        return self._lanes(xor if self.layout.has_parts else sub)
+
+    def _lanes(self, minus: Difference) -> tuple[Words, ...]:
+        return _lane_table(self.radix, self._relative(range(self.radix.lane_places)), minus)
 
     @functools.cached_property
     def derived_table(self) -> Words:
         """A column for each node that the kernel reads instead of computing it (`of_lanes`)."""
-        lows = tuple(map(bytes, self.lane_table)) if self.layout.has_parts else ()
+        lows = tuple(map(bytes, self.kernel_lane_table)) if self.layout.has_parts else ()
         return _derived(self.layout, lows)
 
     @functools.cached_property
     def row_table(self) -> Words:
         """`ROW_WORDS` words for each row of a chunk, to be added from word `row_word` on."""
         rows, places = self.chunk // self.radix.row, self._row_places
-        return _interleaved(self.radix, self.radix.row, rows, places, self._relative(places))
+        return _row_table(self.radix, rows, places, self._relative(places))
 
     @property
     def row_word(self) -> int:
@@ -319,7 +388,8 @@ class Field:
         `after_prefix` is the state after the prefix's whole blocks.
         """
         algorithm, body = self.algorithm, BLOCK_SIZE * self._first_block
-        before, blocks, length = padded_end(algorithm, self.puzzle, self.width, start)
+        digits = self.digits.written(start - self.zero, self.width)
+        before, blocks, length = padded_end(algorithm, self.puzzle, digits)
         state = midstate(algorithm, blocks[:body], after_prefix, before)
         return state, (*algorithm.words_of(blocks[body:]), length)
 
@@ -343,7 +413,7 @@ class Field:
     def _offsets(self, places: range) -> tuple[int, ...]:
         """Where the digits of these places stand, in bytes, the highest of each word first."""
         start = len(self.puzzle.prefix) % BLOCK_SIZE
-        if isinstance(self.puzzle.nonce, Raw) and self.puzzle.nonce.order == "little":
+        if self.digits.is_little:
             return tuple(self.algorithm.place_of(start + place) for place in places)
         return tuple(self.algorithm.place_of(start + self.width - 1 - place) for place in places)
 

@@ -30,7 +30,7 @@ from typing import ClassVar, NamedTuple
 from nonsuch.search.generators.frame import frame, job_address
 from nonsuch.search.generators.hashes.algorithm import BLOCK_WORDS
 from nonsuch.search.generators.hashes.sha256 import INITIAL_STATE, ROUND_CONSTANTS
-from nonsuch.search.generators.trace import SECOND_HASH_PADDING, Layout
+from nonsuch.search.generators.trace import LOW_DIGITS, SECOND_HASH_PADDING, Layout
 
 VECTOR = "<4 x i32>"
 _GROUP = 4
@@ -290,7 +290,7 @@ def _compress(
     """One block. Of the `final` one, only the word that its layout compares is meaningful."""
     last_word = final is not None and final.last_word
     constants = [_constants(group) for group in range(_GROUPS)]
-    if final is not None and not last_word:
+    if final is not None and not (last_word or final.backwards):
         # The constant of the last round is a term of the first word, so the loop adds nothing more.
         offset = emitter.insert(emitter.load_uniform("offset", 0, "i32"), _GROUP - 1)
         constants[-1] = emitter.add(constants[-1], offset)
@@ -344,7 +344,12 @@ def _compare(emitter: _Emitter, layout: Layout, state: _State) -> str:
     word = emitter.emit(f"extractelement {VECTOR} {{0}}, i32 {lane}", vector)
     if layout.last_word:
         word = emitter.emit("call i32 @llvm.bswap.i32(i32 {0})", word)
-    if layout.last_offset:
+    if layout.backwards:
+        second = emitter.emit(f"and i32 {{0}}, {LOW_DIGITS}", word)
+        first = emitter.emit("xor i32 {0}, {1}", word, second)
+        moved = emitter.emit("shl i32 {0}, 4", second), emitter.emit("lshr i32 {0}, 4", first)
+        word = emitter.emit("or i32 {0}, {1}", *moved)
+    if layout.has_offset and (layout.last_word or layout.backwards):  # Else `_compress` adds it.
         word = emitter.emit("add i32 {0}, {1}", word, emitter.load_uniform("offset", 0, "i32"))
     low = emitter.emit("icmp ule i32 {0}, %limit", word)
     emitter.end_turn()

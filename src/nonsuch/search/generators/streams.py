@@ -46,7 +46,7 @@ from nonsuch.search.generators.frame import frame
 from nonsuch.search.generators.graph import WORD_SIZE, Graph, Operand, is_varying
 from nonsuch.search.generators.hashes.sha256 import INITIAL_STATE
 from nonsuch.search.generators.lanes import uniform_vectors, vector_attributes, vector_declarations
-from nonsuch.search.generators.trace import Layout
+from nonsuch.search.generators.trace import LOW_DIGITS, Layout
 
 _XMM_SIZE = 16
 _STATE_SIZE = 2 * _XMM_SIZE
@@ -61,10 +61,11 @@ _TURNS_TOGETHER = 2
 _VERSION_SPAN = 0.9
 """The part of a version's pass that has vector instructions. The shared sums overlap the rest."""
 
+_LOWS = "rcx", "rdx", "r13"
+"""Registers for what the lanes add to the message, as many as the layout needs."""
+
 _MESSAGE_POINTERS = {
     "rdi": "%fixed",  # uniform words, and values for which no register is free
-    "rcx": "%lows0",  # what the lanes add to the message
-    "rdx": "%lows1",
     "r8": "%new",  # the sums of the message: those that this pass writes, and those that it reads
     "r9": "%old",
 }
@@ -74,7 +75,8 @@ _POINTERS = {
     "r10": "%version.new",  # the digests of this version, and their sums
     "r11": "%version.old",
 }
-"""Registers of the pass, and their values in the IR. `eax` has the lowest word; `r12d` is free."""
+"""Registers of the pass, and their values in the IR. `eax` has the lowest word; `r12d` is free,
+and for a layout that is `backwards` also `r14d`."""
 
 
 def streams_module(layout: Layout, streams: int, *, is_avx512: bool) -> str:
@@ -86,14 +88,15 @@ def streams_module(layout: Layout, streams: int, *, is_avx512: bool) -> str:
     fixed, message, digest = (area.size + -area.size % _CACHE_LINE for area in areas)
     half = message + layout.versions * digest
     shared, each = code.assembly()
+    lows = {_LOWS[k]: f"%lows{k}" for k in range(len(layout.vary))}
+    free = ["r12", "r14"] if layout.backwards else ["r12"]
     varying = [
         f"%parity = and i64 %lane, {LANES}",
         "%is_odd = icmp ne i64 %parity, 0",
         "%new = select i1 %is_odd, ptr %half0, ptr %half1",
         "%old = select i1 %is_odd, ptr %half1, ptr %half0",
-        "%lows0 = getelementptr i32, ptr %low0, i64 %lane",
-        "%lows1 = getelementptr i32, ptr %low1, i64 %lane",
-        *([f"%unused = {_call(shared, '0', _MESSAGE_POINTERS)}"] if shared else []),
+        *(f"%lows{k} = getelementptr i32, ptr %low{k}, i64 %lane" for k in range(len(lows))),
+        *([f"%unused = {_call(shared, '0', _MESSAGE_POINTERS | lows, free)}"] if shared else []),
         "br label %next_version",
         "next_version:",
         "%version = phi i64 [ 0, %next_batch ], [ %version.after, %next_version ]",
@@ -101,7 +104,7 @@ def streams_module(layout: Layout, streams: int, *, is_avx512: bool) -> str:
         f"%start = getelementptr [{2 * _STATE_SIZE} x i8], ptr %fixed, i64 %version",
         f"%version.new = getelementptr [{digest} x i8], ptr %new, i64 %version, i64 {message}",
         f"%version.old = getelementptr [{digest} x i8], ptr %old, i64 %version, i64 {message}",
-        f"%lowest = {_call(each, '%lowest.before', _POINTERS)}",
+        f"%lowest = {_call(each, '%lowest.before', _POINTERS | lows, free)}",
         "%version.after = add i64 %version, 1",
         f"%more_versions = icmp ult i64 %version.after, {layout.versions}",
         "br i1 %more_versions, label %next_version, label %versions_done",
@@ -125,9 +128,9 @@ def streams_module(layout: Layout, streams: int, *, is_avx512: bool) -> str:
     )
 
 
-def _call(lines: Sequence[str], lowest: str, pointers: Mapping[str, str]) -> str:
+def _call(lines: Sequence[str], lowest: str, pointers: Mapping[str, str], free: list[str]) -> str:
     """The IR instruction that runs this assembly. Its result is the new lowest word."""
-    changed = [*(f"ymm{number}" for number in range(32)), "r12", "flags", "memory"]
+    changed = [*(f"ymm{number}" for number in range(32)), *free, "flags", "memory"]
     constraints = ["={eax}", "0", *(f"{{{name}}}" for name in pointers)]
     constraints += [f"~{{{name}}}" for name in changed]
     text = r"\0A".join(lines)
@@ -246,7 +249,7 @@ class _Pass:
         self._streams = [_Stream(number, self.fixed) for number in range(streams)]
 
         message, digest = (LaneCode(sums.graph, self.table.repeated, is_avx512) for _ in range(2))
-        for word, register in zip(layout.vary, ("rcx", "rdx"), strict=False):
+        for word, register in zip(layout.vary, _LOWS, strict=False):
             message.inputs[f"low {word}"] = Place(register, 0)
         self._blocks = [self._pairs(message, block, self.message) for block in sums.blocks]
         if layout.double:
@@ -331,6 +334,9 @@ class _Pass:
         lines = stream.digest_word(midstate, is_last=self._layout.last_word)
         if self._layout.last_word:
             lines.append("bswap r12d")
+        if self._layout.backwards:
+            lines += ["mov r14d, r12d", f"and r14d, {LOW_DIGITS}", "xor r12d, r14d"]
+            lines += ["shl r14d, 4", "shr r12d, 4", "or r12d, r14d"]
         if self._layout.has_offset:
             lines.append(f"add r12d, {self.table.adjacent(self._sums.offset)}")
         return _Turn([*lines, "cmp r12d, eax", "cmovb eax, r12d"])

@@ -20,6 +20,9 @@ from nonsuch.work.puzzle import BLOCK_SIZE, DIGEST_SIZE
 ROUNDS_TO_LAST_WORD = 61
 """In SHA-256, H7 is the initial h plus the h of round 64, which is the e of round 61."""
 
+LOW_DIGITS = 0x0F0F0F0F
+"""The second hex digit of each byte of a word."""
+
 SECOND_HASH_PADDING = SHA256.words_of(SHA256.pad(DIGEST_SIZE))
 
 
@@ -32,7 +35,8 @@ class Layout:
     little-endian order, not at its first. With `last_offset` the code adds an offset to that last
     word. To a first word it always does, since that costs little or nothing. Each nonce is hashed
     from `versions` midstates; `Backend.shares_words` says which code can do that. With `has_parts`,
-    the function `is_linear`, and lanes add only bits that are zero in a row's words.
+    the function `is_linear`, and a processor's lanes flip bits of a row's words. With `backwards`,
+    the two hex digits of each byte of the word change places, before the offset is added.
     """
 
     blocks: int
@@ -43,6 +47,7 @@ class Layout:
     versions: int = 1
     algorithm: Algorithm = SHA256
     has_parts: bool = False
+    backwards: bool = False
 
     @property
     def has_offset(self) -> bool:
@@ -73,6 +78,8 @@ class Layout:
             state = algorithm.compress(initial, block)
         word = state[-1 if self.last_word else 0]
         word = word.swapped() if self.is_swapped else word
+        if self.backwards:
+            word = graph.word(LOW_DIGITS).choose(word.right(4), word.left(4))
         if self.has_offset:
             word += graph.input(Kind.UNIFORM, "offset 0")
         output = word.operand()

@@ -20,10 +20,13 @@ from nonsuch.search.generators.trace import SECOND_HASH_PADDING, Layout
 from nonsuch.search.generators.wgsl import FOUND_MAX, HEADER, Shape, chunk_words
 from nonsuch.search.gpu.process import Dispatch, Program
 from nonsuch.search.halt import Halt
-from nonsuch.work.puzzle import DIGEST_SIZE
+from nonsuch.work.puzzle import DIGEST_SIZE, DIGITS_SWAPPED
 
 CHUNKS_MAX = 256
 """Chunks of a job: some 2,500 million nonces, more than a GPU searches in its part of the time."""
+
+JOB_NONCES_MAX = 2**32 - FOUND_MAX
+"""The shader counts the nonces of a job, up to the end of its last row, in one word."""
 
 GROUPS_MAX = 65_535
 """Workgroups that WebGPU allows in one dimension."""
@@ -65,7 +68,7 @@ def field_job(field: Field, after_prefix: State, first: int, rows: int, limit: i
     `after_prefix` is the state after the prefix's whole blocks.
     """
     row, size = field.radix.row, field.chunk
-    chunk = first - first % size
+    chunk = field.chunk_of(first)
     offset = offset_of(field.puzzle)
     header = ((first - chunk) // row, rows, size // row, row, limit, field.row_word, offset)
     job = array("I", header)
@@ -142,7 +145,7 @@ class Check:
         state: Sequence[int]
         state, constant = self._chunks[chunk]
         message = [*constant]
-        for k in range(ROW_WORDS):
+        for k in range(min(ROW_WORDS, len(message) - layout.vary[0])):
             message[layout.vary[0] + k] += self._rows[ROW_WORDS * row + k]
         for index, column in zip(layout.vary, self._low, strict=True):
             message[index] += column[lane]
@@ -153,6 +156,7 @@ class Check:
             state = last_state(algorithm, algorithm.initial, second)
         digest = b"".join(word.to_bytes(WORD_SIZE, algorithm.order) for word in state)
         leading = (digest[::-1] if layout.last_word else digest)[:WORD_SIZE]
+        leading = leading.translate(DIGITS_SWAPPED) if layout.backwards else leading
         return int.from_bytes(leading) + self._offset & WORD_MASK
 
 

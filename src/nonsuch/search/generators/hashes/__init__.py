@@ -7,7 +7,6 @@ from nonsuch.search.generators.hashes.blake2s import BLAKE2S
 from nonsuch.search.generators.hashes.md5 import MD5
 from nonsuch.search.generators.hashes.sha1 import SHA1
 from nonsuch.search.generators.hashes.sha256 import SHA256
-from nonsuch.work.nonce import Alphabet, Decimal, Hex, is_built_in
 from nonsuch.work.puzzle import Puzzle
 
 ALGORITHMS = {each.name: each for each in (SHA256, SHA1, MD5, BLAKE2S)}
@@ -19,13 +18,6 @@ MESSAGE_BYTES_MAX = 2**31
 def algorithm_of(puzzle: Puzzle) -> Algorithm | None:
     """What generated code computes for this puzzle, twice for sha256d; None if it cannot."""
     if len(puzzle.prefix) + len(puzzle.suffix) > MESSAGE_BYTES_MAX:
-        return None
-    match puzzle.nonce:
-        case Alphabet() | Hex(width=None) | Hex(upper=True):
-            return None
-        case Decimal(width) if width > 1:
-            return None
-    if puzzle.backwards or not is_built_in(puzzle.nonce):
         return None
     name = "sha256" if puzzle.hash == "sha256d" else puzzle.hash
     return ALGORITHMS.get(name) if isinstance(name, str) else None
