@@ -199,6 +199,8 @@ def _job(job: str, message: str, done: int, total: int) -> dict[str, object]:
         "nonce": None,
         "hash": None,
         "verified": False,
+        "characters": "",
+        "prefers_low": True,
         "submitted": STARTED,
         "finished": None,
         "seconds_left": None,

@@ -261,6 +261,16 @@ def test_an_answer_is_verified_only_if_its_reports_agree(order, preset, hashed, 
     assert story.table("jobs", pool_rows.Job)[JOB].verified == verified
 
 
+def test_a_nonce_from_an_alphabet_is_shown_as_its_characters() -> None:
+    story = pool_story()
+    story.tells("pool", pool.BestImproved(JOB, 9, "ab" * 32, "01" * 32, "a\n"))
+    job = story.table("jobs", pool_rows.Job)[JOB]
+    assert (job.characters, job.prefers_low) == (r"'a\n'", False)
+    story.tells("pool", pool.JobFinished(JOB, 7, 1000, 3.0, "ac" * 32, "ah"))
+    assert job.characters == "'ah'"
+    assert story.told[-1].endswith(": nonce 'ah'.")
+
+
 def test_a_miner_is_killed_and_its_leases_go_back() -> None:
     story = pool_story()
     story.tells("pool", pool.JobAccepted(JOB, 0, 999, 2, MESSAGE, "liteminer"))

@@ -216,6 +216,9 @@ class PoolPart(Part):
         job.best += 1
         nonce = whole(fact.nonce)
         job.row.best_nonce, job.row.best_hash = nonce, fact.hash
+        job.row.prefers_low = not fact.rank
+        if job.row.nonce is None:
+            job.row.characters = _quoted(fact.characters)
         row = rows.Best(fact.job, now.at, nonce, fact.hash, fact.rank)
         self.best.put(f"{fact.job}:{job.best}", row)
 
@@ -231,7 +234,9 @@ class PoolPart(Part):
         if fact.nonce is None:
             text = f"Job {row.message[:40]!r} is over {after}: no nonce meets its target."
         else:
-            text = f"Job {row.message[:40]!r} has its answer {after}: nonce {fact.nonce:,}."
+            row.characters = _quoted(fact.characters)
+            nonce = row.characters or f"{fact.nonce:,}"
+            text = f"Job {row.message[:40]!r} has its answer {after}: nonce {nonce}."
         self._board.tell(now.at, now.node, text, "good")
 
     def _job_ended(self, now: Observation, fact: facts.JobEnded) -> None:
@@ -560,6 +565,11 @@ class PoolPart(Part):
 
 def _shard(start: int, stop: int) -> str:
     return f"nonces {start:,}–{stop - 1:,}"
+
+
+def _quoted(characters: str) -> str:
+    """A nonce's characters in quotes, since they may look like a number, or be invisible."""
+    return ascii(characters) if characters else ""
 
 
 def _progress(job: rows.Job) -> str:

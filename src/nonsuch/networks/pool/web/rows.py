@@ -16,7 +16,9 @@ ShardState = Literal["leased", "done", "returned", "redone", "audited", "failed"
 class Job(msgspec.Struct):
     """A job, and its answer if there is one. `function` is empty for SHA-256.
 
-    `why` says why no miner can search it, if the pool knows that.
+    `why` says why no miner can search it, if the pool knows that. `characters` is the answer, or
+    else the best nonce, as it stands in the text, in quotes; it is empty for a plain number.
+    `prefers_low` is false if the job wants another hash than a low one.
 
     `verified` says only that the reports of the answer agree, as far as they can be compared: the
     hash is that of the message and the nonce, and the client got the same nonce. It is also true
@@ -41,6 +43,8 @@ class Job(msgspec.Struct):
     seconds_left: float | None = None
     function: str = ""
     why: str = ""
+    characters: str = ""
+    prefers_low: bool = True
 
 
 class Shard(msgspec.Struct):

@@ -77,12 +77,15 @@ function resultOf(store, job) {
     Number(row.start) <= Number(nonce) && Number(nonce) < Number(row.stop);
   const shard = [...store.owned("shards", job.job).values()].find(isThere);
   const isFinder = shard?.node && !shard.lost_by;
-  const found = `nonce ${count(nonce)}${isFinder ? `, in a shard of ${shard.node}` : ""}`;
+  const found = `nonce ${nonceOf(job)}${isFinder ? `, in a shard of ${shard.node}` : ""}`;
   if (job.hash) return `★ Answer: ${found}`;
-  const best = store.owned("best", job.job).values().next().value?.rank ? "Closest" : "Lowest";
+  const best = job.prefers_low ? "Lowest" : "Closest";
   if (job.state === "done") return `No nonce meets the target. ★ ${best} hash: ${found}`;
   return `★ ${best} hash so far: ${found}`;
 }
+
+/** The answer, or else the best nonce, as it stands in the text. @param {Row} job */
+export const nonceOf = (job) => job.characters || count(job.nonce ?? job.best_nonce);
 
 /** Rounded down, so that only the whole is 100 %. @param {Row} job */
 export const doneOf = (job) =>

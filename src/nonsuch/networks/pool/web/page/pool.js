@@ -9,7 +9,7 @@ import { moment } from "nonsuch/moment.js";
 import { rates } from "nonsuch/draw/rates.js";
 import { hash } from "nonsuch/draw/words.js";
 import { best } from "./best.js";
-import { doneOf, jobPicture, workingMiners } from "./job.js";
+import { doneOf, jobPicture, nonceOf, workingMiners } from "./job.js";
 import { rangeFor } from "./range.js";
 
 const DRAWN_SECONDS = 0.1; // drawing thousands of shards takes long
@@ -33,7 +33,7 @@ export function pool(page, root) {
   const pair = html(
     "div",
     { class: "pair" },
-    panel("Lowest hash over time", falling.root),
+    panel("Best hash over time", falling.root),
     panel("Hash rate by miner", speeds.root),
   );
   const ask = form(page, () => (chosen = ""));
@@ -82,8 +82,8 @@ function showBefore(box, job) {
   box.replaceChildren(
     html("b", {}, "Previous answer"),
     html("span", {}, `“${job.message.slice(0, MESSAGE_CHARACTERS)}”`),
-    html("b", {}, `nonce ${count(job.nonce)}`),
-    hash(job.hash),
+    html("b", {}, `nonce ${nonceOf(job)}`),
+    job.prefers_low ? hash(job.hash) : html("span", { class: "hash" }, html("code", {}, job.hash)),
   );
 }
 
@@ -182,7 +182,7 @@ function jobTable({ store }, choose) {
             count(job.last),
             job.state,
             done,
-            job.nonce == null ? "–" : count(job.nonce),
+            job.nonce == null ? "–" : nonceOf(job),
           ];
           texts.forEach((text, index) => say(row.children[index], text));
           put(row, { "aria-current": job.job === current ? "true" : null });
