@@ -85,9 +85,8 @@ def _from_alphabet(typed: str, alphabet: Alphabet) -> int:
         return alphabet.decode(typed)
     except LocalError:
         # With digits in the alphabet, a number is more likely a nonce of the wrong length.
-        if typed.startswith("0x") or (
-            typed.isdecimal() and typed.encode().strip(alphabet.characters)
-        ):
+        is_number = re.fullmatch("[0-9]+", typed) and typed.encode().strip(alphabet.characters)
+        if is_number or typed.startswith("0x"):
             with suppress(LocalError):
                 return parse_nonce(typed, "--nonce", alphabet.count)
         raise
