@@ -33,9 +33,6 @@ class Letters:
 
     def encode(self, nonce: int) -> bytes:
         return bytes([97 + nonce])
-
-    def encode_all(self, nonces: list[int]) -> list[bytes]:
-        return [self.encode(nonce) for nonce in nonces]
 """
 
 SEARCH = """

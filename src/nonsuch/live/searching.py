@@ -74,6 +74,8 @@ class Searches:
                 loop.call_soon_threadsafe(self._ended, effect, future)
 
         way = self._own if effect.needs_no_worker else self._way
+        if isinstance(way, Spreader) and not way.serves(effect.puzzle):
+            way = self._own
         running = way.start(effect.puzzle, effect.nonces, effect.goal)
         self._running[effect.task] = running
         running.outcome.add_done_callback(tell)

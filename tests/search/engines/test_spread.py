@@ -17,7 +17,13 @@ from nonsuch.search import machine
 from nonsuch.search.engines import spread
 from nonsuch.search.engines.engine import Answer, Piece, perform
 from nonsuch.search.engines.pieces import FIRST_NONCES, GROWTH, PIECE_SECONDS, WINDOW
-from nonsuch.search.engines.spread import FAILURES_MAX, OVERDUE_A_SLOT_MAX, PROBES_MAX, Spreader
+from nonsuch.search.engines.spread import (
+    FAILURES_MAX,
+    OVERDUE_A_SLOT_MAX,
+    PROBES_MAX,
+    Spreader,
+    search_on,
+)
 from nonsuch.search.searcher import search
 from nonsuch.work import presets
 from nonsuch.work.goals import First, Goal, Lowest, Shares
@@ -468,3 +474,16 @@ def test_an_engine_says_that_it_cannot_send_a_lambda() -> None:
     puzzle = Puzzle(hash=lambda text: text.ljust(50)[:8])
     with pytest.raises(LocalError, match="table cannot send the function <lambda> to its workers"):
         Spreader(Table()).start(puzzle, range(9), Lowest())
+
+
+def test_this_process_searches_nonces_whose_class_no_worker_can_import() -> None:
+    class Digits:
+        count = 100
+
+        def encode(self, nonce: int) -> bytes:
+            return b"%d" % nonce
+
+    table = Table()
+    outcome = search_on(table, Puzzle(b"x", Digits()), range(100), Lowest())
+    assert outcome.proof.digest == min(Puzzle(b"x").digests(range(100)))
+    assert not table.sent

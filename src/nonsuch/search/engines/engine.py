@@ -138,13 +138,19 @@ def prepare_spawning() -> None:
         start_tracker()
 
 
+def can_send(engine: Engine, value: object) -> bool:
+    """Whether the workers are in this process, or can import what a value needs."""
+    if engine.slots() and not engine.workers():
+        return True
+    with suppress(Exception):  # Foreign code may raise anything.
+        return b"__main__" not in pickle.dumps(value)
+    return False
+
+
 def check_carried(engine: Engine, puzzle: Puzzle) -> None:
     """Raise `LocalError` for a function of the program's own that no worker could import."""
-    if isinstance(puzzle.hash, str) or (engine.slots() and not engine.workers()):
+    if isinstance(puzzle.hash, str) or can_send(engine, puzzle.hash):
         return
-    with suppress(Exception):  # Foreign code may raise anything.
-        if b"__main__" not in pickle.dumps(puzzle.hash):
-            return
     raise LocalError(
         f"the engine {engine.name} cannot send the function {puzzle.function.name} to its workers:"
         " search with threads, or define the function in a module that the workers can import"

@@ -29,6 +29,7 @@ from nonsuch.search.engines.engine import (
     Answer,
     Piece,
     PieceEngine,
+    can_send,
     check_carried,
     perform,
     reason_of,
@@ -38,9 +39,11 @@ from nonsuch.search.engines.pieces import WINDOW, Flight, Spread, WorkerSpeed, c
 from nonsuch.search.halt import Halt
 from nonsuch.search.machine import hash_memory
 from nonsuch.search.progress import Progress
-from nonsuch.search.searcher import PROGRESS_SECONDS, Findings, Outcome
+from nonsuch.search.searcher import PROGRESS_SECONDS, Findings, Outcome, Searcher
+from nonsuch.search.segments import notify_once
 from nonsuch.system.clock import monotonic
 from nonsuch.work.goals import Goal
+from nonsuch.work.nonce import NonceEncoding
 from nonsuch.work.puzzle import Puzzle
 from nonsuch.work.questions import check_range
 
@@ -82,6 +85,15 @@ class Spreader:
         self._overdue = 0
         self._is_filling = False
         self._is_to_fill = False
+
+    def serves(self, puzzle: Puzzle) -> bool:
+        """False if the workers cannot get the class of its nonce: this process must search then."""
+        kind = type(puzzle.nonce)
+        if kind in NonceEncoding.__args__ or can_send(self._engine, puzzle.nonce):
+            return True
+        reason = f"workers cannot import the class {kind.__name__}; define it in a module"
+        notify_once(reason, "this process alone")
+        return False
 
     def start(self, puzzle: Puzzle, nonces: range, goal: Goal) -> Spread:
         """Begin a search, which ends early if its outcome is cancelled.
@@ -312,6 +324,8 @@ def search_on(
     Raises the same as `search`, and `LocalError` if the engine fails.
     """
     spreader = Spreader(engine)
+    if not spreader.serves(puzzle):
+        return Searcher(puzzle, nonces, goal, halt=halt).run(progress)
     search = spreader.start(puzzle, nonces, goal)
     try:
         outcome = _waited(spreader, search, progress, Halt() if halt is None else halt)
