@@ -120,10 +120,9 @@ class Memory:
         job.offset = offset_of(field.puzzle)
         job.row_word = field.row_word
         job.lay_out(state, message)
-        job.derived = self.put(bytes(field.derived_table))
-        job.rows = self.put(bytes(field.row_table))
-        for column, table in enumerate(field.kernel_lane_table):
-            job.low[column] = self.put(bytes(table))
+        tables = field.kernel_tables(ternary=trial.backend.is_ternary)
+        job.rows, job.derived, *lanes = (self.put(bytes(table)) for table in tables)
+        job.low[: len(lanes)] = lanes
         job.row, lane = divmod(trial.start - trial.chunk, field.radix.row)
         job.lane = lane - lane % trial.backend.batch
         job.lane_stop = field.radix.row

@@ -63,7 +63,7 @@ def test_the_general_code_is_exact_where_nonces_get_longer(name):
 @pytest.mark.slow
 @pytest.mark.parametrize("name", FUNCTIONS)
 def test_a_kernel_is_exact_for_each_form(name):
-    sizes = range(2, 257) if name == "sha1" else (2, 3, 5, 20, 26, 62, 95, 256)
+    sizes = 2, 3, 5, 20, 26, 62, 95, 256
     for encoding in (*NUMBERS, *map(alphabet, sizes)):
         for nonce in (99_999, encoding.count - 1):
             width = len(encoding.encode(nonce))
@@ -87,6 +87,23 @@ def test_a_kernel_is_exact_at_the_end_of_a_block(name, size, end):
 def test_each_back_end_finds_ends_with_lanes_in_three_words(name, order, digits):
     field = Field(Puzzle(b"", alphabet(2), b"", name, order).ends(digits)[0], 31)
     assert len(field.layout.vary) == 3
+    for backend in available_backends(field.algorithm):
+        assert_exact(field, backend)
+
+
+@needs_code
+@pytest.mark.slow
+def test_a_kernel_is_exact_for_each_size_of_an_alphabet():
+    for encoding in map(alphabet, range(2, 257)):
+        width = encoding.length_max
+        assert_exact(Field(Puzzle(bytes(93 - width), encoding, b" end", "md5"), width))
+
+
+@needs_code
+@pytest.mark.slow
+def test_long_rows_of_sha1_are_exact_with_and_without_their_table():
+    field = Field(Puzzle(b"", alphabet(95), hash="sha1"), 5)
+    assert field.layout.has_long_parts
     for backend in available_backends(field.algorithm):
         assert_exact(field, backend)
 

@@ -108,6 +108,11 @@ class Backend:
         """Whether it can hash several versions of a header at once, with less work."""
         return self.group != "sha"
 
+    @property
+    def is_ternary(self) -> bool:
+        """Whether its vectors have logic with three inputs."""
+        return self.group == "avx512"
+
     def serves(self, algorithm: Algorithm) -> bool:
         """Whether it is worth measuring for this function.
 
@@ -124,7 +129,7 @@ class Backend:
         if self.group == "sha":
             assert layout.versions == 1, "these instructions share no message words"
             return shaext_module(layout, self.ways, architecture)
-        return lanes_module(layout, self.lanes, self.ways, ternary=self.group == "avx512")
+        return lanes_module(layout, self.lanes, self.ways, self.is_ternary)
 
 
 def _lanes(group: str, lanes: int, ways: int = 1) -> Backend:

@@ -18,7 +18,7 @@ What LLVM knows better is left to it: it fuses shifts and ors into rotations, an
 logical operations into AVX-512's `vpternlog`. It does not recognise a majority or a parity of three
 if two rounds share an `a ^ b`, so these are named by their truth tables.
 
-What depends on the lane alone is not computed, but read from a table (`Field.derived_table`). That
+What depends on the lane alone is not computed, but read from a table (`Field.kernel_tables`). That
 is the message schedule of SHA-1, a sixth of its work.
 """
 
@@ -52,7 +52,7 @@ def lanes_module(layout: Layout, lanes: int, ways: int, ternary: bool) -> str:
 
     `ternary` is for AVX-512, whose three-input logic is used by name.
     """
-    graph, output = layout.traced(ternary=ternary, tabled=True)
+    graph, output = layout.traced(ternary=ternary, tabled=layout.reads_table(ternary=ternary))
     emitter = (_ScanEmitter if layout.versions == 1 else _VersionsEmitter)(lanes, layout, ways)
     candidate = emitter.write(graph, output)
     return frame(

@@ -82,6 +82,7 @@ BATCH_MAX = 64
 """The widest batch of any back end: tables are longer by it, as the last batch may overhang."""
 
 Words = ctypes.Array[ctypes.c_uint32]
+_NO_WORDS = (ctypes.c_uint32 * 0)()
 
 
 def offset_of(puzzle: Puzzle) -> int:
@@ -130,11 +131,14 @@ class Radix:
 DECIMAL = Radix(Decimal().digits.characters, 2_000, 10**7, lane_places=4, row_places=(3, 7))
 BINARY = Radix(Raw(1, "big").digits.characters, 2_048, 2**24, lane_places=2, row_places=(1, 3))
 
-DERIVED_ROW_MAX = 4_096
-"""A longer row has no `Field.derived_table`: it would not fit into a second-level cache."""
+LONG_ROW_NONCES = 4_096
+"""The table of derived words of a longer row does not fit into a second-level cache."""
+
+DERIVED_KEPT_MAX = 8
+"""Such tables in memory: half a megabyte for decimal digits, and 16 for the largest alphabets."""
 
 DERIVED_GROUP = 16
-"""The table has this many lanes of each column in turn, so a kernel reads it from start to end."""
+"""It has this many lanes of each column in turn: a kernel reads it from start to end."""
 
 DERIVED_COLUMNS_MAX = 128
 """Lanes reach two blocks at most, and SHA-1 derives 64 words from each."""
@@ -208,7 +212,7 @@ def _lane_table(radix: Radix, offsets: tuple[int, ...], minus: Difference) -> tu
     tables = []
     for column in _columns(radix, 1, entries, range(radix.lane_places), offsets, minus):
         tables.append(aligned_words(entries))
-        tables[-1][:] = column
+        tables[-1][:] = [*column]
     return tuple(tables)
 
 
@@ -217,15 +221,13 @@ def _row_table(radix: Radix, rows: int, places: range, offsets: tuple[int, ...])
     """The columns side by side, `ROW_WORDS` of them, missing ones zero."""
     words = aligned_words(ROW_WORDS * rows)
     for index, column in enumerate(_columns(radix, radix.row, rows, places, offsets, sub)):
-        words[index::ROW_WORDS] = column
+        words[index::ROW_WORDS] = [*column]
     return words
 
 
-@functools.lru_cache(maxsize=16)
+@functools.lru_cache(DERIVED_KEPT_MAX)
 def _derived(layout: Layout, lows: tuple[bytes, ...]) -> Words:
-    """Up to a megabyte for SHA-1. A whole column is computed at once, as one long number."""
-    if not lows:
-        return aligned_words(1)
+    """A whole column is computed at once, as one long number."""
     graph, output = layout.traced(tabled=True)
     alone, tabled = graph.of_lanes(output)
     lanes = len(lows[0]) // WORD_SIZE
@@ -337,7 +339,8 @@ class Field:
         last_word = puzzle.rank_order == "little"
         return Layout(
             algorithm=self.algorithm,
-            has_parts=self.algorithm.is_linear and self.radix.row <= DERIVED_ROW_MAX,
+            has_parts=self.algorithm.is_linear,
+            has_long_parts=self.algorithm.is_linear and self.radix.row > LONG_ROW_NONCES,
             blocks=len(end.blocks) // BLOCK_SIZE - self._first_block,
             vary=tuple(sorted(words)),
             double=puzzle.hash == "sha256d",
@@ -351,19 +354,19 @@ class Field:
         """For each word of `layout.vary`, what each lane of a row adds to it. Shared, read-only."""
         return self._lanes(sub)
 
-    @functools.cached_property
-    def kernel_lane_table(self) -> tuple[Words, ...]:
-        """The same for a processor. With `has_parts`, it has the bits that each lane flips."""
-        return self._lanes(xor if self.layout.has_parts else sub)
+    def kernel_tables(self, *, ternary: bool) -> tuple[Words, ...]:
+        """For a processor's code: the tables of the rows, of derived words, and of the lanes.
+
+        The second has a column for each node that the code reads instead of computing it
+        (`of_lanes`). If there are such nodes, the lanes' tables have the bits that a lane flips.
+        """
+        if not self.layout.reads_table(ternary=ternary):
+            return self.row_table, _NO_WORDS, *self.lane_table
+        lanes = self._lanes(xor)
+        return self.row_table, _derived(self.layout, tuple(map(bytes, lanes))), *lanes
 
     def _lanes(self, minus: Difference) -> tuple[Words, ...]:
         return _lane_table(self.radix, self._relative(range(self.radix.lane_places)), minus)
-
-    @functools.cached_property
-    def derived_table(self) -> Words:
-        """A column for each node that the kernel reads instead of computing it (`of_lanes`)."""
-        lows = tuple(map(bytes, self.kernel_lane_table)) if self.layout.has_parts else ()
-        return _derived(self.layout, lows)
 
     @functools.cached_property
     def row_table(self) -> Words:

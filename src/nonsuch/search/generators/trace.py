@@ -35,8 +35,9 @@ class Layout:
     little-endian order, not at its first. With `last_offset` the code adds an offset to that last
     word. To a first word it always does, since that costs little or nothing. Each nonce is hashed
     from `versions` midstates; `Backend.shares_words` says which code can do that. With `has_parts`,
-    the function `is_linear`, and a processor's lanes flip bits of a row's words. With `backwards`,
-    the two hex digits of each byte of the word change places, before the offset is added.
+    the function `is_linear`, so a table has what the lanes change in the message schedule; with
+    `has_long_parts`, that table has megabytes. With `backwards`, the two hex digits of each byte of
+    the word change places, before the offset is added.
     """
 
     blocks: int
@@ -47,7 +48,12 @@ class Layout:
     versions: int = 1
     algorithm: Algorithm = SHA256
     has_parts: bool = False
+    has_long_parts: bool = False
     backwards: bool = False
+
+    def reads_table(self, *, ternary: bool) -> bool:
+        """Whether vectors should read the parts. AVX-512 computes long ones faster than that."""
+        return self.has_parts and not (ternary and self.has_long_parts)
 
     @property
     def has_offset(self) -> bool:
