@@ -183,6 +183,25 @@ def test_a_page_stays_for_other_jobs_if_one_has_too_many_blocks(context: Browser
     assert complaints == []
 
 
+def test_a_page_mines_other_digits_and_ends_but_declines_an_alphabet(
+    context: BrowserContext,
+) -> None:
+    complaints: list[str] = []
+    forms = ("06d", "x", "[a-zA-Z0-9]{1,4}")
+    *puzzles, letters = [Puzzle.from_template(f"<{{nonce:{form}}}>") for form in forms]
+    with a_class() as each:
+        page = opened(context, f"{each.url}mine", complaints)
+        page.get_by_role("button", name="Start").click()
+        waiting = each.ask(each.pool.lowest(letters, UPTO))
+        expect(page.get_by_role("status")).to_contain_text("browsers cannot search the jobs")
+        for puzzle in (*puzzles, puzzles[-1].ends("abc")[0]):
+            answer = each.ask(each.pool.lowest(puzzle, SHARD_NONCES)).result(100)
+            assert answer == solve(puzzle, upto=SHARD_NONCES).nonce
+        assert not [fact for fact in each.pool.facts if isinstance(fact, facts.Cheated)]
+        assert waiting.cancel()
+    assert complaints == []
+
+
 def test_a_page_mines_without_storage(context: BrowserContext) -> None:
     complaints: list[str] = []
     context.add_init_script(NO_STORAGE)

@@ -73,9 +73,12 @@ class LivePool:
 
     async def answer(self, upto: int, after: str = "", function: str = "sha256") -> int | None:
         """Submit a job, and wait for its answer. `after` is the text behind the nonce."""
+        return await self.lowest(Puzzle(MESSAGE, suffix=after.encode(), hash=function), upto)
+
+    async def lowest(self, puzzle: Puzzle, upto: int) -> int | None:
+        """The same for any puzzle."""
         answers: list[object] = []
         job = job_for(MESSAGE, upto, random.Random())
-        puzzle = Puzzle(MESSAGE, suffix=after.encode(), hash=function)
         job = replace(job, puzzle=PuzzleForm.of(puzzle))
         port = self.address.port
         await wait_for_answer(job, HOST, port, TOKEN, answers.append)
