@@ -116,11 +116,13 @@ def test_a_job_ends_with_an_answer_that_is_not_called_verified(stage: Stage, vis
 def test_other_puzzles_have_their_characters_and_no_zero_bits(stage: Stage, visit: Visit) -> None:
     tables = pool()
     tables["jobs"]["a"] |= {"characters": "'k7Qz'", "prefers_low": False}
+    tables["jobs"]["a"]["wanted"] = "a hash that ends with c0ffe"
     tables["jobs"]["b"] |= {"characters": "'0005E22D'", "prefers_low": False}
     stage.tell(STARTED + 33, tables)
     page = visit()
     expect(page.locator(".result")).to_contain_text("Closest hash so far: nonce 'k7Qz'")
     expect(page.locator(".before")).to_contain_text("nonce '0005E22D'")
+    expect(page.locator("#hero h2")).to_contain_text("Wanted: a hash that ends with c0ffe.")
     expect(page.locator(".before .hash")).to_have_text(tables["jobs"]["b"]["hash"])
     expect(page.get_by_role("cell", name="'0005E22D'")).to_be_visible()
 

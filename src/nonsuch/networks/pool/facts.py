@@ -113,7 +113,8 @@ class JobAccepted(_OfJob, frozen=True):
 
     `message` is the text that people know the job by, shortened if it is long. `preset` is set if
     that text and the preset give the job's whole puzzle. `client` has submitted it from `address`.
-    `function` names its hash function, unless that is SHA-256.
+    `function` names its hash function, unless that is SHA-256. `wanted` is its target in words,
+    if it has one.
     """
 
     first: int
@@ -124,6 +125,7 @@ class JobAccepted(_OfJob, frozen=True):
     client: str = ""
     address: str = ""
     function: str = ""
+    wanted: str = ""
 
 
 class BestImproved(_OfJob, frozen=True):
@@ -244,7 +246,7 @@ class ShardSearched(_Shard, frozen=True):
 class JobContinued(_OfJob, frozen=True):
     """A job from the journal continues. The ranges `done` are searched: first nonce, end.
 
-    For `message`, `preset` and `function` see `JobAccepted`.
+    For `message`, `preset`, `function` and `wanted` see `JobAccepted`.
     """
 
     is_frequent = True
@@ -255,6 +257,7 @@ class JobContinued(_OfJob, frozen=True):
     preset: str
     done: tuple[tuple[int, int], ...]
     function: str = ""
+    wanted: str = ""
 
 
 class JobOutlined(_OfJob, frozen=True):

@@ -24,7 +24,7 @@ from nonsuch.networks.pool import facts, messages, records
 from nonsuch.networks.pool.liteminer.adapter import adapt_job
 from nonsuch.networks.pool.server.checks import kept_digest, learn
 from nonsuch.networks.pool.server.job import Job
-from nonsuch.networks.pool.server.lease_reports import best_so_far, described
+from nonsuch.networks.pool.server.lease_reports import best_so_far, described, wanted_by
 from nonsuch.networks.pool.server.roster import Peer
 from nonsuch.networks.pool.server.state import REASON_CHARACTERS_MAX, State
 from nonsuch.networks.pool.settings import PoolSettings
@@ -269,7 +269,7 @@ class ClientJob(Job):
         pool, opened = self._pool, self.opened
         pool.counts["jobs"] += 1
         miners, client = len(pool.roster.miners), pool.sessions[self.owner]
-        named = *described(self), client.name, client.address, self.function
+        named = *described(self), client.name, client.address, self.function, wanted_by(self)
         pool.emit(facts.JobAccepted(self.id, opened.first, opened.last, miners, *named))
         self.report_best()
         self._jobs.watch(client, messages.Watch(self.id))

@@ -21,6 +21,8 @@ from nonsuch.networks.pool.server.roster import Roster
 from nonsuch.networks.pool.statistics import JobStatistics
 from nonsuch.reporting import Fact
 from nonsuch.work.presets import liteminer, plain
+from nonsuch.work.puzzle import DIGEST_MAX, Puzzle
+from nonsuch.work.target import Target
 
 LEASES_A_SECOND_MAX = 1_000
 LEASES_AT_ONCE_MAX = 4_000
@@ -57,6 +59,22 @@ def described(job: Job) -> tuple[str, str]:
     form, suffix = form_of(job.puzzle.nonce).encode(), job.puzzle.suffix
     template = prefix + b"{nonce%s}" % form + suffix if form or suffix else prefix
     return template.decode(errors="replace")[:MESSAGE_CHARACTERS_MAX], ""
+
+
+def wanted_by(job: Job) -> str:
+    """The hash that a job wants, in words; empty without a target."""
+    return "" if job.target is None else target_words(job.puzzle, job.target)
+
+
+def target_words(puzzle: Puzzle, target: Target) -> str:
+    """The hashes that meet a target, by their digits if that is exact."""
+    least, most = f"{puzzle.origin:064x}", f"{(puzzle.origin + target.value) & DIGEST_MAX:064x}"
+    digits = least[: max(len(least.rstrip("0")), len(most.rstrip("f")))]
+    if digits and most.startswith(digits):
+        side = f"ends with {digits[::-1]}" if puzzle.backwards else f"begins with {digits}"
+        return f"a hash that {side}"
+    bounds = f"from {least} to {most}" if puzzle.origin else f"of at most {most}"
+    return f"a {'reversed ' * puzzle.backwards}hash {bounds}"
 
 
 def best_so_far(job: Job) -> facts.BestImproved:
@@ -168,7 +186,7 @@ class Reports:
         """A job was read from the journal."""
         first, last = job.opened.first, job.opened.last
         done = _joined(job.book.done, 1)[:RANGES_MAX]
-        named = *described(job), tuple(done), job.function
+        named = *described(job), tuple(done), job.function, wanted_by(job)
         self.emit(facts.JobContinued(job.id, first, last, *named))
         if job.best is not None:
             self.emit(best_so_far(job))

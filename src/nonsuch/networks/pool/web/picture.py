@@ -194,7 +194,7 @@ class PoolPart(Part):
 
     def _job_accepted(self, now: Observation, fact: facts.JobAccepted) -> None:
         job = self._job(fact.job)
-        job.preset = fact.preset
+        job.preset, job.row.wanted = fact.preset, fact.wanted
         self._describe(job, fact, now.at)
         named = f"{fact.message[:40]!r}" if fact.message else fact.job
         sender = f", from {fact.client}" if fact.client else ""
@@ -345,7 +345,7 @@ class PoolPart(Part):
 
     def _job_continued(self, now: Observation, fact: facts.JobContinued) -> None:
         job = self._job(fact.job)
-        job.preset = fact.preset
+        job.preset, job.row.wanted = fact.preset, fact.wanted
         for start, stop in fact.done:
             job.add(start, stop)
             self._paint(fact.job, start, stop, "done", "", now.at)

@@ -18,7 +18,8 @@ class Job(msgspec.Struct):
 
     `why` says why no miner can search it, if the pool knows that. `characters` is the answer, or
     else the best nonce, as it stands in the text, in quotes; it is empty for a plain number.
-    `prefers_low` is false if the job wants another hash than a low one.
+    `prefers_low` is false if the job wants another hash than a low one. `wanted` is its target in
+    words, if it has one.
 
     `verified` says only that the reports of the answer agree, as far as they can be compared: the
     hash is that of the message and the nonce, and the client got the same nonce. It is also true
@@ -45,6 +46,7 @@ class Job(msgspec.Struct):
     why: str = ""
     characters: str = ""
     prefers_low: bool = True
+    wanted: str = ""
 
 
 class Shard(msgspec.Struct):

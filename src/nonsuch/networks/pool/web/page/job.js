@@ -11,6 +11,8 @@ import { shards } from "./shards.js";
 
 /** @typedef {import("nonsuch/store.js").Row} Row @typedef {import("nonsuch/store.js").Store} Store */
 
+const LONG_DIGITS = /(0*\w{8})\w{8,}(\w{4})/g; // a whole hash would leave no room for the message
+
 /** @param {import("nonsuch/views.js").Page} page */
 export function jobPicture(page) {
   const { store } = page;
@@ -56,8 +58,11 @@ function figure(name, value = html("b")) {
 }
 
 /** @param {Row} job */
-const ideaOf = ({ first, last, function: hash }) =>
-  `Nonces ${count(first)} to ${count(last)}${hash ? ` with ${hash}` : ""}, cut into shards. Each shard has its miner's colour.`;
+function ideaOf({ first, last, function: hash, wanted }) {
+  const nonces = `Nonces ${count(first)} to ${count(last)}${hash ? ` with ${hash}` : ""}`;
+  if (!wanted) return `${nonces}, cut into shards. Each shard has its miner's colour.`;
+  return `Wanted: ${wanted.replace(LONG_DIGITS, "$1…$2")}. ${nonces}.`;
+}
 
 /** What to do first, or why the job does not go on. @param {Store} store @param {Row | undefined} job */
 function adviceOf(store, job) {
