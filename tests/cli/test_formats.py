@@ -70,6 +70,14 @@ def test_a_hex_nonce_is_read_as_it_is_printed_and_never_guessed(run) -> None:
     assert run("verify", *ask, "--nonce", "000234").facts["hash"] == sha256("<000234>")
 
 
+def test_an_alphabet_may_have_bytes_that_are_not_text(run) -> None:
+    ask = "--template", r"{nonce:[\x80-\xff]{3}}", "--zeros", "2"
+    report = json.loads(run("solve", *ask, "--json").output)
+    assert report["characters"].encode("latin-1").hex() == report["preimage"]
+    assert run("solve", *ask).facts["nonce"] == ascii(report["characters"])
+    assert run("verify", *ask, "--nonce", report["nonce_text"]).code == 0
+
+
 def test_a_binary_template_keeps_its_line_endings(run) -> None:
     answer = run("verify", "--template", "-", "--binary", "--nonce", "7", stdin=b"a\r\n{nonce}\r\n")
     assert answer.facts["hash"] == sha256("a\r\n7\r\n")

@@ -20,6 +20,7 @@ from nonsuch.cli.inputs import (
 )
 from nonsuch.cli.terminal import printable, printable_json, warn
 from nonsuch.text.program import option_of
+from nonsuch.text.words import format_characters
 from nonsuch.work.hashes import hash_function
 from nonsuch.work.presets import preset_named
 from nonsuch.work.puzzle import DIGEST_DIGITS
@@ -185,7 +186,7 @@ class Task(NamedTuple):
     def characters(self, nonce: int) -> str | None:
         """A nonce from an alphabet as it stands in the text; None for other nonces."""
         encoding = self.puzzle.nonce
-        return encoding.encode(nonce).decode() if isinstance(encoding, Alphabet) else None
+        return encoding.encode(nonce).decode("latin-1") if isinstance(encoding, Alphabet) else None
 
     def field_lines(self, nonce: int) -> list[str]:
         """The lines that show the hashed bytes field by field, if the preset has fields."""
@@ -202,7 +203,7 @@ class Task(NamedTuple):
     def nonce_line(self, nonce: int) -> str:
         """The line that shows a nonce, as `verify --nonce` takes it."""
         if (characters := self.characters(nonce)) is not None:
-            return f"nonce    {printable(characters)}"
+            return f"nonce    {format_characters(characters)}"
         encoding = self.puzzle.nonce
         shown = f"0x{encoding.encode(nonce).decode()}" if isinstance(encoding, Hex) else nonce
         return f"nonce    {shown}"

@@ -31,6 +31,11 @@ def format_hashes(count: int) -> str:
     return "1 hash" if count == 1 else f"{count:,} hashes"
 
 
+def format_characters(characters: str) -> str:
+    """A nonce's characters. If some cannot be seen, they are in quotes, as Python writes them."""
+    return characters if all("!" <= each <= "~" for each in characters) else ascii(characters)
+
+
 def format_part(done: int, total: int, decimals: int = 1) -> str:
     """How much is done: `99.9%`. It is rounded down, so that only the whole is 100%."""
     steps = 10 ** (2 + decimals)

@@ -125,7 +125,7 @@ def test_the_refusal_of_an_earlier_pool_is_explained(words: str) -> None:
     refusal = Ended("job", f"{words} {PuzzleForm.of(SLOW).nonce!r}")
     for event in (Started(), Connected(1, "pool:1"), Received(1, refusal)):
         client.handle(event, 0.0)
-    with pytest.raises(LocalError, match="earlier release, and has only sha256"):
+    with pytest.raises(LocalError, match="earlier release, and does not know"):
         check_answered(client, Place("pool", 1))
 
 

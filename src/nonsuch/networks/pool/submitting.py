@@ -28,7 +28,6 @@ from nonsuch.networks.pool import facts
 from nonsuch.networks.pool.client import Client, request_of
 from nonsuch.networks.pool.messages import (
     NAME_CHARACTERS_MAX,
-    WITH_HASH,
     Hello,
     Submit,
     Withdraw,
@@ -286,14 +285,12 @@ def check_answered(core: Client, place: Place) -> None:
     # The reason of a failed connection names the place already, and says what to check.
     if str(place) in core.failure:
         raise LocalError(core.failure)
-    if core.failure.startswith(_UNKNOWN_NONCE) and WITH_HASH in core.failure:
+    if core.failure.startswith(_UNKNOWN_NONCE):
         raise LocalError(
-            f"the pool at {place} is of an earlier release, and has only sha256 and sha256d:"
-            " update it for jobs with other hash functions"
+            f"the pool at {place} is of an earlier release, and does not know this kind of nonce,"
+            f" target or hash function ({core.failure}): update the pool"
         )
     why = f"the pool at {place}: {core.failure}"
-    if core.failure.startswith(_UNKNOWN_NONCE):
-        raise LocalError(f"{why}; update the pool for this kind of nonce or target")
     raise LocalError(why if core.heard else f"{why}; check that a pool runs there")
 
 

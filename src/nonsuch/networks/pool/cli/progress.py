@@ -9,7 +9,7 @@ from nonsuch.cli.terminal import printable
 from nonsuch.networks.pool.facts import Progressed
 from nonsuch.search.progress import how_far
 from nonsuch.text.bars import Bar, State, command_bar
-from nonsuch.text.words import format_duration, format_hashes, plural
+from nonsuch.text.words import format_characters, format_duration, format_hashes, plural
 
 
 def format_silence(seconds: float) -> str:
@@ -24,11 +24,6 @@ def format_miners(miners: int, silent: int, unable: int = 0) -> str:
     parts += [f"{silent} silent"] if silent else []
     parts += [f"{unable} cannot do this job"] if unable else []
     return ", ".join(parts)
-
-
-def format_characters(characters: str) -> str:
-    """A nonce's characters. If some cannot be seen, they are in quotes, as Python writes them."""
-    return characters if all("!" <= each <= "~" for each in characters) else ascii(characters)
 
 
 @contextmanager

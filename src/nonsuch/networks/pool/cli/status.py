@@ -18,14 +18,20 @@ from nonsuch.cli.terminal import output, print_result, printable
 from nonsuch.errors import check_text
 from nonsuch.networks.pool import facts
 from nonsuch.networks.pool.cli.options import JobName, PoolAddress
-from nonsuch.networks.pool.cli.progress import format_characters, format_miners
+from nonsuch.networks.pool.cli.progress import format_miners
 from nonsuch.networks.pool.cli.submit import ask_pool
 from nonsuch.networks.pool.messages import Ask, JobId, Watch, Withdraw
 from nonsuch.networks.pool.statistics import PoolStatistics
 from nonsuch.node import FIRST_CONTACT_SECONDS
 from nonsuch.text.addresses import Place
 from nonsuch.text.rows import aligned
-from nonsuch.text.words import format_count, format_duration, format_part, format_rate
+from nonsuch.text.words import (
+    format_characters,
+    format_count,
+    format_duration,
+    format_part,
+    format_rate,
+)
 
 JOB_CHARACTERS_SHOWN = 40
 
