@@ -59,6 +59,7 @@ CASES = [
     (Puzzle(bytes(46), hash="sha1"), 12 * 10**7 - 2_000),
     (Puzzle(bytes(21), Hex(8), hash="md5"), 0xA00_0000 - 2_000),
     (Puzzle(bytes(121), hash="blake2s", order="little"), 12 * 10**7 - 2_000),
+    (Puzzle(bytes(21), Hex()).ends("abc")[0], 16**7 - 2_000),
 ]
 NONCES = 4_000
 LIMIT = 2**22

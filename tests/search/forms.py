@@ -9,9 +9,10 @@ LIMIT = 2**29
 
 
 def alphabet(size):
-    """Characters in a random order, with two lengths that have several chunks each."""
+    """Characters in a random order. The longest texts have many chunks."""
     length = next(n for n in range(64) if size**n > 10**9)
-    return Alphabet(bytes(random.Random(size).sample(range(256), size)), length, length + 1)
+    # From length 1 on, so that the first nonce of a length is no multiple of a row.
+    return Alphabet(bytes(random.Random(size).sample(range(256), size)), 1, length + 1)
 
 
 def text_of(encoding, nonce):

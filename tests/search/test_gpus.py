@@ -154,7 +154,7 @@ def test_a_gpu_finds_ends_with_an_alphabet(gpu: Gpu, size: int, name: str, order
 
 @pytest.mark.slow
 def test_processors_search_an_alphabet_whose_rows_are_too_long(gpu: Gpu) -> None:
-    puzzle, nonces = Puzzle(b"x", forms.alphabet(95)), range(10_000)
+    puzzle, nonces = Puzzle(b"x", forms.alphabet(95)), range(20_000, 30_000)
     searcher = Searcher(puzzle, nonces, Lowest(), threads=0, gpus=gpus_of("1"))
     searcher.load_code()
     assert searcher.run().proof.hexdigest == min(forms.hexdigest_of(puzzle, n) for n in nonces)

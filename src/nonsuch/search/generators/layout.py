@@ -63,7 +63,7 @@ Compile time grows with each (up to 0.2 s). The general code searches a longer s
 """
 
 ROW_NONCES_MIN = 2**9
-"""With shorter rows, the work of each row and its last, partial batch cost more than a tenth."""
+"""With shorter rows, the work of each row and its last, partial batch cost too much time."""
 
 CHUNK_NONCES_WANTED = 2**22
 CHUNK_ROWS_MAX = 2**15
@@ -138,7 +138,7 @@ DERIVED_KEPT_MAX = 8
 """Such tables in memory: half a megabyte for decimal digits, and 16 for the largest alphabets."""
 
 DERIVED_GROUP = 16
-"""It has this many lanes of each column in turn: a kernel reads it from start to end."""
+"""Such a table has this many lanes of each column in turn, so a kernel reads it in order."""
 
 DERIVED_COLUMNS_MAX = 128
 """Lanes reach two blocks at most, and SHA-1 derives 64 words from each."""
