@@ -39,9 +39,9 @@ from nonsuch.networks.pool.messages import (
     Welcome,
     Withdraw,
 )
-from nonsuch.networks.pool.nonces import characters_of
 from nonsuch.networks.pool.wire import FRAME_BYTES_MAX, HELLO_BYTES_MAX, PoolWire
 from nonsuch.protocols.frames import LENGTH_BYTES
+from nonsuch.work.templates import characters_of
 
 INPUT_BYTES_MAX = 4096
 """Longer streams are cut: short ones reach all states of the decoder, and are faster."""

@@ -37,7 +37,7 @@ class Source(NamedTuple):
 class _Found(msgspec.Struct, omit_defaults=True, kw_only=True):
     """One nonce. `nonce_text` is for programs that would round the number: see `add_nonce_text`.
 
-    `characters` are those of a nonce from an alphabet, and `text` is the template, event or block
+    `characters` are the nonce as it stands in the text, and `text` is the template, event or block
     with the nonce in it.
     """
 

@@ -25,6 +25,7 @@ from nonsuch.work.hashes import hash_function
 from nonsuch.work.presets import preset_named
 from nonsuch.work.puzzle import DIGEST_DIGITS
 from nonsuch.work.questions import TEMPLATE, Pattern, Question, Subject
+from nonsuch.work.templates import characters_of
 
 _TARGETS = (
     "--zeros, --zero-bits, --bits, --target, --difficulty, --begins, --ends, --least, --equals"
@@ -184,9 +185,8 @@ class Task(NamedTuple):
         return None if self.puzzle.hash == "sha256" else self.puzzle.function.name
 
     def characters(self, nonce: int) -> str | None:
-        """A nonce from an alphabet as it stands in the text; None for other nonces."""
-        encoding = self.puzzle.nonce
-        return encoding.encode(nonce).decode("latin-1") if isinstance(encoding, Alphabet) else None
+        """The nonce as it stands in the text; None for a plain number, and for a binary field."""
+        return characters_of(self.puzzle.nonce, nonce) or None
 
     def field_lines(self, nonce: int) -> list[str]:
         """The lines that show the hashed bytes field by field, if the preset has fields."""
@@ -202,10 +202,9 @@ class Task(NamedTuple):
 
     def nonce_line(self, nonce: int) -> str:
         """The line that shows a nonce, as `verify --nonce` takes it."""
-        if (characters := self.characters(nonce)) is not None:
-            return f"nonce    {format_characters(characters)}"
         encoding = self.puzzle.nonce
-        shown = f"0x{encoding.encode(nonce).decode()}" if isinstance(encoding, Hex) else nonce
+        characters = format_characters(characters_of(encoding, nonce))
+        shown = {Alphabet: characters, Hex: f"0x{characters}"}.get(type(encoding), nonce)
         return f"nonce    {shown}"
 
     def target_lines(self) -> list[str]:

@@ -11,9 +11,10 @@ from __future__ import annotations
 
 import re
 import string
+from itertools import groupby
 
 from nonsuch.errors import LocalError
-from nonsuch.work.nonce import Alphabet, Decimal, Hex
+from nonsuch.work.nonce import Alphabet, Decimal, Hex, NonceEncoding
 
 # Between the brackets there is room for all 256 bytes as `\xNN`.
 _PLACE = re.compile(
@@ -95,3 +96,42 @@ def _byte(written: str) -> int:
             r" [a-zA-Z0-9_], or write \xNN for a byte"
         )
     return ord(written[-1])
+
+
+# The way back: from an encoding to what people read.
+
+
+def characters_of(encoding: NonceEncoding, nonce: int | None) -> str:
+    """The nonce as it stands in the text, one character for each byte.
+
+    It is empty without a nonce, for plain decimal digits, and for an encoding that writes no text.
+    """
+    if nonce is None or not isinstance(encoding, Decimal | Hex | Alphabet) or encoding == Decimal():
+        return ""
+    return encoding.encode(nonce).decode("latin-1")
+
+
+def form_of(encoding: NonceEncoding) -> str:
+    """What a template has behind `{nonce` for this encoding, such as `:08x`. It may be empty."""
+    match encoding:
+        case Decimal(width) if width > 1:
+            return f":0{width}d"
+        case Hex(digits, upper):
+            return (f":0{digits}" if digits else ":") + ("X" if upper else "x")
+        case Alphabet(characters=characters, length=length, length_max=length_max):
+            longest = f",{length_max}" if length_max > length else ""
+            return f":[{_ranges(characters)}]{{{length}{longest}}}"
+        case _:
+            return ""
+
+
+def _ranges(characters: bytes) -> str:
+    """The characters as a regular expression lists them: `a-z` for bytes that follow each other."""
+    runs = groupby(enumerate(characters), key=lambda each: each[1] - each[0])
+    texts = ([_escaped(byte) for _, byte in run] for _, run in runs)
+    return "".join(f"{each[0]}-{each[-1]}" if len(each) > 3 else "".join(each) for each in texts)
+
+
+def _escaped(byte: int) -> str:
+    sign = chr(byte)
+    return sign if " " <= sign <= "~" and sign not in r"\]^-" else rf"\x{byte:02x}"

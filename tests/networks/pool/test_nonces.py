@@ -24,13 +24,13 @@ from nonsuch.networks.pool.messages import (
     version_for,
 )
 from nonsuch.networks.pool.miner import Miner
-from nonsuch.networks.pool.nonces import form_of
 from nonsuch.networks.pool.records import JobClosed, JobOpened
 from nonsuch.networks.pool.relay import Relay
 from nonsuch.networks.pool.scenarios.hashes import EarlierMiner
 from nonsuch.networks.pool.settings import PoolSettings
 from nonsuch.work.nonce import Alphabet, Decimal, Hex, Raw, SquareDifference
 from nonsuch.work.presets import liteminer
+from nonsuch.work.templates import form_of
 from tests.networks.pool.table import (
     FORM,
     PUZZLE,

@@ -1,4 +1,4 @@
-"""The encodings of nonces that a pool knows: their names on the wire, and how people see them.
+"""The encodings of nonces that a pool knows, and their names on the wire.
 
     decimal  decimal6    hex  hex8  HEX  HEX8    alphabet4-6    big4  little8    square
 
@@ -9,7 +9,6 @@ only a new field: earlier releases would ignore that field, and search another p
 from __future__ import annotations
 
 import re
-from itertools import groupby
 from typing import Literal
 
 from nonsuch.errors import LocalError
@@ -66,39 +65,3 @@ def encoding_of(name: str, previous: int, characters: bytes) -> NonceEncoding | 
     if encoding is not None and characters:
         raise LocalError(f"only an alphabet has characters, not the nonce encoding {name!r}")
     return encoding
-
-
-def characters_of(encoding: NonceEncoding, nonce: int | None) -> str:
-    """The nonce as it stands in the text, one character for each byte.
-
-    It is empty without a nonce, for plain decimal digits, and for an encoding that writes no text.
-    """
-    if nonce is None or not isinstance(encoding, Decimal | Hex | Alphabet) or encoding == Decimal():
-        return ""
-    return encoding.encode(nonce).decode("latin-1")
-
-
-def form_of(encoding: NonceEncoding) -> str:
-    """What a template has behind `{nonce` for this encoding, such as `:08x`. It may be empty."""
-    match encoding:
-        case Decimal(width) if width > 1:
-            return f":0{width}d"
-        case Hex(digits, upper):
-            return (f":0{digits}" if digits else ":") + ("X" if upper else "x")
-        case Alphabet(characters=characters, length=length, length_max=length_max):
-            longest = f",{length_max}" if length_max > length else ""
-            return f":[{_ranges(characters)}]{{{length}{longest}}}"
-        case _:
-            return ""
-
-
-def _ranges(characters: bytes) -> str:
-    """The characters as a regular expression lists them: `a-z` for bytes that follow each other."""
-    runs = groupby(enumerate(characters), key=lambda each: each[1] - each[0])
-    texts = ([_escaped(byte) for _, byte in run] for _, run in runs)
-    return "".join(f"{each[0]}-{each[-1]}" if len(each) > 3 else "".join(each) for each in texts)
-
-
-def _escaped(byte: int) -> str:
-    sign = chr(byte)
-    return sign if " " <= sign <= "~" and sign not in r"\]^-" else rf"\x{byte:02x}"

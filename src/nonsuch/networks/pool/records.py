@@ -15,9 +15,9 @@ import msgspec
 
 from nonsuch.errors import LocalError
 from nonsuch.networks.pool.messages import COUNT_MAX, Answer, PuzzleForm, Status
-from nonsuch.networks.pool.nonces import characters_of
 from nonsuch.protocols.frames import record_codec
 from nonsuch.work.ranges import RangeSet
+from nonsuch.work.templates import characters_of
 
 
 class _Record(msgspec.Struct, frozen=True, array_like=True):

@@ -14,7 +14,6 @@ from nonsuch.chain.budget import Budget
 from nonsuch.core import BaseCore
 from nonsuch.networks.pool import facts
 from nonsuch.networks.pool.messages import CAUSES, COUNT_MAX, Status
-from nonsuch.networks.pool.nonces import characters_of, form_of
 from nonsuch.networks.pool.server.job import Job
 from nonsuch.networks.pool.server.profiles import LeaseRecord
 from nonsuch.networks.pool.server.roster import Roster
@@ -23,6 +22,7 @@ from nonsuch.reporting import Fact
 from nonsuch.work.presets import liteminer, plain
 from nonsuch.work.puzzle import DIGEST_MAX, Puzzle
 from nonsuch.work.target import Target
+from nonsuch.work.templates import characters_of, form_of
 
 LEASES_A_SECOND_MAX = 1_000
 LEASES_AT_ONCE_MAX = 4_000
