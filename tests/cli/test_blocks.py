@@ -171,3 +171,7 @@ def test_a_rolled_version_without_work_gets_no_cause(bits):
         version = 0x20000000 | rng.getrandbits(16) << 13 | rng.choice((0, 0x104))
         subject = Subject.of(changed(version=version, bits=bits), "bitcoin")
         assert cause_of_work(subject, subject.puzzle.prove(rng.getrandbits(32)), None) is None
+
+
+def test_a_false_id_is_found_if_the_usual_function_is_named(run):
+    assert run(*VERIFY, changed(id="0" * 64), "--hash", "sha256d").code == 1

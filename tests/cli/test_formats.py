@@ -75,7 +75,7 @@ def test_an_alphabet_may_have_bytes_that_are_not_text(run) -> None:
     report = json.loads(run("solve", *ask, "--json").output)
     assert report["characters"].encode("latin-1").hex() == report["preimage"]
     assert run("solve", *ask).facts["nonce"] == ascii(report["characters"])
-    assert run("verify", *ask, "--nonce", report["nonce_text"]).code == 0
+    assert run("verify", *ask, "--nonce", hex(report["nonce"])).code == 0
 
 
 def test_a_binary_template_keeps_its_line_endings(run) -> None:

@@ -114,3 +114,12 @@ def test_python_fills_in_a_stamp_unless_it_has_a_date(run, caplog):
     dated = nonsuch.first("1:8:260101:anna:::", EASY, preset="hashcash")
     assert dated.puzzle.prefix == b"1:8:260101:anna:::"
     assert "random field stays empty" in caplog.text
+
+
+@pytest.mark.parametrize(("option", "step"), [("--equals", 1), ("--least", 1), ("--target", -1)])
+def test_the_last_digit_of_a_long_hash_counts(run, option, step):
+    number = int(Puzzle("a", hash="sha512").prove(0).hexdigest, 16)
+    for miss in (0, step):
+        ask = "a", "--hash", "sha512", option, f"{number + miss:0128x}"
+        assert run("verify", *ask, "--nonce", "0").code == bool(miss)
+        assert ("miss the target" in run("solve", *ask, "--upto", "0").errors) == bool(miss)

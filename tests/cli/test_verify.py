@@ -160,8 +160,6 @@ def test_a_network_that_sends_numbers_never_hashes_leading_zeros(run):
         ("[a-z0-9]{4}", "1234", "1234", False),
         ("[a-z0-9]{4}", "0x1f", "0x1f", False),
         ("[a-z]{1,3}", "ab", "ab", False),
-        ("[a-z0-9]{2}", "0x25", "bb", True),
-        ("[a-z]{2}", "27", "bb", True),
     ],
 )
 def test_a_nonce_is_never_misread_silently(run, form, typed, hashed, warns):
@@ -177,7 +175,7 @@ def test_a_decimal_nonce_does_not_get_the_work_of_the_same_digits_in_hex(run, fo
     assert (answer.code, "write 0x1234" in answer.errors) == (1, True)
 
 
-@pytest.mark.parametrize("typed", ["123", "abcD", "", "٣"])
+@pytest.mark.parametrize("typed", ["123", "0x0", "abcD", "", "٣"])
 def test_other_characters_than_those_of_the_alphabet_are_refused(run, typed):
     answer = run("verify", "--template", "{nonce:[a-z0-9]{4}}", "--nonce", typed)
     assert (answer.code, "nonce must be" in answer.errors) == (2, True)

@@ -11,6 +11,7 @@ import hashlib
 import itertools
 import json
 import random
+import struct
 
 import pytest
 
@@ -30,7 +31,7 @@ FUNCTIONS = {
 }
 WORDS = ["".join(each) for each in itertools.product("abcXYZ012", repeat=4)]
 FORMS = "", ":06d", ":x", ":08x", ":08X", ":[a-cX-Z0-2]{4}"
-SUBJECTS = "plain", "liteminer", "race", "peer", *FORMS
+SUBJECTS = "plain", "liteminer", "race", "peer", "bitcoin", *FORMS
 GOALS = "lowest", "zeros", "zero-bits", "target", "bits", "begins", "ends", "least", "equals"
 
 SAME_KEYS = "nonce nonce_text hash goal target preset preimage range found stopped verified text"
@@ -45,7 +46,7 @@ class Case:
         self.start, self.upto = rng.choice([None, rng.randrange(1, 200)]), rng.randrange(200, 1200)
         self._choose_subject(kind)
         nonces = range(self.start or int(kind == "peer"), self.upto + 1)
-        self.hashes = {n: FUNCTIONS[self.function](self.text(n).encode()) for n in nonces}
+        self.hashes = {n: self._hash(kind, n) for n in nonces}
         self.options += ["--hash", self.function] if self.function else []
         self.ends = ["--upto", str(self.upto), *(["--start", str(self.start)] * bool(self.start))]
         self.named["hash"], self.target = self.function, None
@@ -54,6 +55,21 @@ class Case:
         else:
             admits = self._choose_goal(goal)
             self.right = [nonce for nonce, digits in self.hashes.items() if admits(digits)]
+
+    def _hash(self, kind, nonce):
+        function = FUNCTIONS[self.function]
+        if kind != "bitcoin":
+            return function(self.text(nonce).encode())
+        header = self.header + nonce.to_bytes(4, "little")
+        digits = function(header if self.function else hashlib.sha256(header).digest())
+        return bytes.fromhex(digits)[::-1].hex()
+
+    def _block(self):
+        """The JSON of a node for a random header."""
+        previous, root = self.rng.randbytes(32), self.rng.randbytes(32)
+        self.header = struct.pack("<I32s32sII", 2, previous[::-1], root[::-1], 9, 0x207FFFFF)
+        hashes = {"previousblockhash": previous.hex(), "merkleroot": root.hex()}
+        return json.dumps({"version": 2, **hashes, "time": 9, "bits": "207fffff"})
 
     def _choose_subject(self, kind):
         before, after = ("".join(self.rng.choices("ab é€", k=self.rng.randrange(50))) for _ in "12")
@@ -66,7 +82,7 @@ class Case:
             self.text = lambda nonce: before + written(nonce) + after
             self.typed = hex if kind.endswith(("x", "X")) else written
             return
-        self.subject = "117" if kind == "peer" else before
+        self.subject = {"peer": "117", "bitcoin": self._block()}.get(kind, before)
         self.options, self.named = [self.subject, "--preset", kind], {"preset": kind}
         self.puzzle = nonsuch.PRESETS[kind].build(self.subject.encode())
         gap = " " * (kind == "liteminer")
@@ -88,7 +104,7 @@ class Case:
         self.options += [f"--{goal}", typed]
         self.target = value
         if not isinstance(value, Target):
-            puzzle = dataclasses.replace(self.puzzle, hash=self.function or "sha256")
+            puzzle = dataclasses.replace(self.puzzle, hash=self.function or self.puzzle.hash)
             (self.subject, self.target), self.named = getattr(puzzle, goal)(value), {}
         return admits
 

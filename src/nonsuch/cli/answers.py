@@ -16,6 +16,11 @@ from nonsuch.text.words import format_count, format_duration, format_hashes, for
 
 COVERED_SHOWN_MAX = 8
 
+_ONLY_RANK = (
+    "a search compares only the first 64 digits of a hash, and the other digits of this one miss"
+    " the target: check what you have typed"
+)
+
 
 class Source(NamedTuple):
     """What has searched, also in `words`, and how far its answer is known to be right.
@@ -97,11 +102,12 @@ class Answer(NamedTuple):
         task, series, proofs, source = self
         subject, puzzle, target, nonces = task.question
         first = proofs[0] if proofs else series.best
+        warning = source.warning if all(map(task.admits, proofs)) else _ONLY_RANK
         return _Report(
             **msgspec.structs.asdict(self._found(first)),
             found=not series.missing,
             stopped=series.stopped,
-            verified=first is not None and bool(source.checked) and not source.warning,
+            verified=first is not None and bool(source.checked) and not warning,
             goal="lowest" if target is None else "first",
             target=None if target is None else str(target),
             preset=subject.preset.name,
@@ -119,7 +125,7 @@ class Answer(NamedTuple):
             function=task.function,
             job=source.job,
             trusted=source.trusted,
-            warning=source.warning,
+            warning=warning,
             proofs=None if task.proofs is None else [*map(self._found, proofs)],
         )
 

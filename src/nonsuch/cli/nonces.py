@@ -7,7 +7,6 @@ it shows. Digits of a hex nonce have only one reading, because the other would b
 from __future__ import annotations
 
 import re
-from contextlib import suppress
 from dataclasses import replace
 
 from nonsuch import Alphabet, Decimal, Hex, LocalError, Proof, Puzzle
@@ -52,6 +51,8 @@ def doubt(typed: str, shown: Proof, proofs: list[Proof], *, is_valid: bool) -> s
     if not isinstance(encoding, Decimal | Hex | Alphabet):
         return ""
     if encoding.encode(shown.nonce).decode("latin-1") in (typed, digits):
+        if isinstance(encoding, Alphabet) and digits.isdecimal() and not is_valid:
+            return f"--nonce {digits} is read as characters, which `status` shows as `written`"
         if shown is proofs[0]:
             return ""
         return f"--nonce {digits} is valid in {_text(shown)}, but not in {_text(proofs[0])}"
@@ -80,16 +81,10 @@ def _text(proof: Proof) -> str:
 
 
 def _from_alphabet(typed: str, alphabet: Alphabet) -> int:
-    """Its characters; or else its number, as `status` and --json show it."""
-    try:
-        return alphabet.decode(typed)
-    except LocalError:
-        # With digits in the alphabet, a number is more likely a nonce of the wrong length.
-        is_number = re.fullmatch("[0-9]+", typed) and typed.encode().strip(alphabet.characters)
-        if is_number or typed.startswith("0x"):
-            with suppress(LocalError):
-                return parse_nonce(typed, "--nonce", alphabet.count)
-        raise
+    """Its characters. If the alphabet has bytes that cannot be typed, also its number with 0x."""
+    if typed.startswith("0x") and not re.fullmatch(b"[ -~]+", alphabet.characters):
+        return parse_nonce(typed, "--nonce", alphabet.count)
+    return alphabet.decode(typed)
 
 
 def _from_hex(typed: str, encoding: Hex) -> int:

@@ -6,11 +6,13 @@ hashes count. This file only reads them; `work/questions.py` says what they mean
 
 from __future__ import annotations
 
+import re
 from functools import partial
+from operator import eq, ge, le
 from pathlib import Path
 from typing import NamedTuple
 
-from nonsuch import Alphabet, Hex, LocalError, Puzzle, Target
+from nonsuch import Alphabet, Hex, LocalError, Proof, Puzzle, Target
 from nonsuch.cli.inputs import (
     chosen_target,
     parse_bits,
@@ -84,6 +86,15 @@ class Wanted(NamedTuple):
             number = parse_hash_number(self.least, "--least", digits, "0")
             return partial(Puzzle.least, number=number)
         return None
+
+    def admits_whole(self, hexdigest: str) -> bool:
+        """False if an option has as many digits as this long hash, and the hash misses it."""
+        tests = (self.equals, eq), (self.least, ge), (self.target, le)
+        return len(hexdigest) <= DIGEST_DIGITS or all(
+            compare(hexdigest, _digits(typed))
+            for typed, compare in tests
+            if typed and re.fullmatch(f"[0-9a-f]{{{len(hexdigest)}}}", _digits(typed))
+        )
 
     def words(self, puzzle: Puzzle) -> str:
         """Which hashes count, unless the low ones do."""
@@ -183,6 +194,12 @@ class Task(NamedTuple):
     def function(self) -> str | None:
         """The name of the puzzle's function; None for the usual one."""
         return None if self.puzzle.hash == "sha256" else self.puzzle.function.name
+
+    def admits(self, proof: Proof) -> bool:
+        """Whether this nonce and its hash count. A rank has only 256 bits of a longer hash."""
+        _, puzzle, target, nonces = self.question
+        is_low = target is None or target.admits(puzzle.rank(proof.digest))
+        return is_low and proof.nonce in nonces and self.wanted.admits_whole(proof.hexdigest)
 
     def characters(self, nonce: int) -> str | None:
         """The nonce as it stands in the text; None for a plain number, and for a binary field."""

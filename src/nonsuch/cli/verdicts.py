@@ -140,9 +140,7 @@ def _report(task: Task, proof: Proof, claimed: str | None) -> Report:
     question = task.question
     target, block = question.target, question.id(proof)
     matches = None if claimed is None else claimed in (proof.hexdigest, block)
-    meets = None if target is None else target.admits(proof.rank) and proof.nonce in question.nonces
-    if task.wanted.equals is not None:  # A rank has only the first 256 bits of a longer hash.
-        meets = meets and task.wanted.equals.strip().lower().endswith(proof.hexdigest)
+    meets = None if target is None else task.admits(proof)
     return Report(
         nonce=proof.nonce,
         nonce_text=str(proof.nonce),

@@ -159,10 +159,10 @@ def _of_block(
     subject: Subject, given: bytes, nonce: str | None, claimed: str | None, wanted: Wanted
 ) -> Verdict:
     puzzle = subject.puzzle
-    proof = puzzle.prove(parse_nonce(_nonce(subject, nonce), "--nonce", puzzle.nonce.count))
+    number = parse_nonce(_nonce(subject, nonce), "--nonce", puzzle.nonce.count)
     # The id in the JSON says nothing about another nonce or function.
-    is_same = subject.function is None and puzzle.preimage(proof.nonce).startswith(subject.message)
-    if claimed is None and is_same:
+    is_usual = puzzle == subject.preset.build(subject.message)
+    if claimed is None and is_usual and puzzle.preimage(number).startswith(subject.message):
         claimed = headers.claim_of(given)
     try:
         task = Task.to_verify(subject, wanted)
@@ -171,12 +171,12 @@ def _of_block(
             raise
         # The bits are invalid. That is an error, unless a wrong byte order explains it.
         task = Task.to_verify(subject._replace(preset=replace(subject.preset, target=None)), wanted)
-        verdict = Verdict.of(task, proof, claimed)
+        verdict = Verdict.of(task, task.puzzle.prove(number), claimed)
         verdict.refuse()
         if verdict.report.cause is None:
             raise
         return verdict
-    return Verdict.of(task, proof, claimed)
+    return Verdict.of(task, task.puzzle.prove(number), claimed)
 
 
 def _of_stamp(subject: Subject, claimed: str | None, wanted: Wanted) -> Verdict:
