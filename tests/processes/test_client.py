@@ -5,6 +5,7 @@ import contextlib
 import json
 import os
 import re
+import signal
 import socket
 import ssl
 import subprocess
@@ -61,6 +62,20 @@ def test_jobs_of_all_formats_go_through_a_relay_to_an_engine(network: Network) -
     event = "--preset", "nostr", json.dumps(vector["event"]), "--zero-bits", "12"
     assert json.loads(run_here("submit", network.address, *event).output) == vector["mined"]
     assert not pool.has_seen("cheated")
+
+
+@pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM])
+def test_a_signal_during_or_between_jobs_keeps_the_proofs_so_far(network, number) -> None:
+    pool = network.pool()
+    network.miner()
+    client = network.start("submit", network.address, "a", "--zeros", "3", "--count", "1e6")
+    for _ in range(4):
+        pool.wait_for("job accepted")
+    client.signal(number)
+    assert client.wait() == 128 + number, client.errors
+    nonces = [int(each) for each in re.findall(r"nonce +(\d+)", client.output)]
+    assert len(nonces) >= 3
+    assert nonces == [each.nonce for each in nonsuch.proofs("a", EASY, stop=nonces[-1] + 1)]
 
 
 def test_the_script_of_the_documentation_gets_its_answer(network: Network) -> None:

@@ -11,11 +11,12 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import errno
+import functools
 import gc
 import logging
 import os
 import threading
-from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Sequence
 
 from nonsuch.errors import LocalError
 from nonsuch.live.children import end_with_parent
@@ -46,19 +47,22 @@ def run(
     beside: Callable[[], Awaitable[None]] | None = None,
     *,
     crowd: bool = False,
+    takes_signals: bool = True,
 ) -> int:
     """Make a node in an event loop and run it to its end, with `beside` running next to it.
 
     Set `crowd` for a node that thousands of TCP peers may connect to: it then runs on uvloop if the
     extra `[fast]` is installed. Such a node must not use datagrams, and `beside` must not start
-    processes.
+    processes. Without `takes_signals`, the handlers of the caller stay, and the node stops when
+    `beside` ends.
 
     Returns the signal that stopped it, or 0. Raises what the node or `beside` raises.
     """
     end_with_parent()
+    work = functools.partial(_run, make, beside, takes_signals=takes_signals)
     if _has_loop():  # As a notebook has. There Ctrl-C raises `KeyboardInterrupt`.
-        return run_beside(lambda _: _run(make, beside))
-    return run_in_loop(_run(make, beside), (lambda: crowd_loop(may_start)) if crowd else new_loop)
+        return run_beside(lambda _: work())
+    return run_in_loop(work(), (lambda: crowd_loop(may_start)) if crowd else new_loop)
 
 
 def run_until_signal(work: Callable[[], Awaitable[object]]) -> int:
@@ -91,10 +95,12 @@ def _is_main_thread() -> bool:
     return threading.current_thread() is threading.main_thread()
 
 
-async def _run(make: Callable[[], Node], beside: Callable[[], Awaitable[None]] | None) -> int:
+async def _run(
+    make: Callable[[], Node], beside: Callable[[], Awaitable[None]] | None, *, takes_signals: bool
+) -> int:
     node = make()
     with (
-        _stopped_by_signals(node.stop) as received,
+        _stopped_by_signals(node.stop, ENDING if takes_signals else ()) as received,
         _rare_collections() if _is_main_thread() else contextlib.nullcontext(),
         _full_files_logged_once(),
     ):
@@ -152,11 +158,13 @@ def _rare_collections() -> Iterator[None]:
 
 
 @contextlib.contextmanager
-def _stopped_by_signals(stop: Callable[[], object]) -> Iterator[list[int]]:
+def _stopped_by_signals(
+    stop: Callable[[], object], numbers: Sequence[int] = ENDING
+) -> Iterator[list[int]]:
     """Call `stop` at the first signal. Gives the list of received signals."""
     received: list[int] = []
     loop = asyncio.get_running_loop()
-    signals = ENDING if _is_main_thread() else ()
+    signals = numbers if _is_main_thread() else ()
 
     def restore() -> None:
         for number in signals:

@@ -30,6 +30,27 @@ def handle(number: int, handler: Callable[[int], object]) -> Callable[[], None]:
 
 
 @contextlib.contextmanager
+def endings_noted(stop: Callable[[], object] = lambda: None) -> Iterator[list[int]]:
+    """Put the first SIGINT or SIGTERM into a list, and call `stop`; the next one acts as usual."""
+    received: list[int] = []
+
+    def note(number: int) -> None:
+        received.append(number)
+        stop()
+        restore()
+
+    def restore() -> None:
+        for each in restores:
+            each()
+
+    restores = [handle(number, note) for number in ENDING]
+    try:
+        yield received
+    finally:
+        restore()
+
+
+@contextlib.contextmanager
 def blocked(numbers: Iterable[int]) -> Iterator[None]:
     """Let these signals wait in this thread, and in the processes that it starts in this block.
 

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import signal
-from collections.abc import Callable, Iterator
-from contextlib import AbstractContextManager, contextmanager, nullcontext
+from collections.abc import Callable
+from contextlib import AbstractContextManager, nullcontext
 from dataclasses import dataclass
 from functools import partial
 from types import FunctionType
@@ -23,7 +23,7 @@ from nonsuch.search.gpus import Gpus
 from nonsuch.search.progress import describe_search
 from nonsuch.search.searcher import Searcher
 from nonsuch.search.series import Series
-from nonsuch.system.signals import ENDING, handle
+from nonsuch.system.signals import endings_noted
 from nonsuch.text.bars import command_bar
 from nonsuch.text.words import plural
 
@@ -100,7 +100,7 @@ def solve(
     # A signal before the search ends the command: there is no result to print yet.
     with (
         _engine(engine, threads, device, insecure=insecure) as opened,
-        _halted_by_signals(halt) as received,
+        endings_noted(halt.set) as received,
         command_bar(partial(describe_search, series.expected_work)) as show,
     ):
         searches = _Searches(series, opened, 0 if engine == GPU else threads, gpus, halt, show)
@@ -149,10 +149,10 @@ class _Searches:
 
 
 def _checked(series: Series, proofs: list[Proof]) -> str:
-    """Hash the answers again, and say so. Raises `LocalError` if one is wrong.
+    """Check what the search has reported, and say so. Raises `LocalError` if it is wrong.
 
-    A search believes the slow hashes of its workers. It also continues a stored state of the hash
-    function, so the first answer is hashed as one whole text.
+    A search believes the slow hashes and the shares of its workers. It also continues a stored
+    state of the hash function, so the first answer is hashed again as one whole text.
     """
     _, puzzle, target, _ = series.question
     function, first = puzzle.function, proofs[0] if proofs else series.best
@@ -160,9 +160,8 @@ def _checked(series: Series, proofs: list[Proof]) -> str:
         return ""
     checker = f"{'argon2-cffi' if function.family == 'argon2id' else 'hashlib'}'s {function.name}"
     is_same = function.digest(puzzle.preimage(first.nonce)) == first.digest
-    wrong = (
-        next((each for each in proofs[1:] if not each.verify(target)), None) if is_same else first
-    )
+    misses = (each for each in proofs if target and not target.admits(each.rank))
+    wrong = next(misses, None) if is_same else first
     if wrong is not None:
         raise LocalError(
             f"the search has reported nonce {wrong.nonce}, but {checker} does not confirm it:"
@@ -180,24 +179,3 @@ def _engine(
     from nonsuch.cli.serving import opened_engine
 
     return opened_engine(name, threads, insecure=insecure, device=device)
-
-
-@contextmanager
-def _halted_by_signals(halt: Halt) -> Iterator[list[int]]:
-    """Let the first SIGINT or SIGTERM halt the search; a second one has its usual effect."""
-    received: list[int] = []
-
-    def stop(number: int) -> None:
-        received.append(number)
-        halt.set()
-        restore()
-
-    def restore() -> None:
-        for each in restores:
-            each()
-
-    restores = [handle(number, stop) for number in ENDING]
-    try:
-        yield received
-    finally:
-        restore()

@@ -5,8 +5,10 @@ from __future__ import annotations
 import asyncio
 import random
 import secrets
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
+from contextlib import nullcontext
 from dataclasses import dataclass, field
+from functools import partial
 from typing import Annotated
 
 import msgspec
@@ -22,7 +24,7 @@ from nonsuch.cli.puzzles import Task, Wanted, read_subject
 from nonsuch.cli.terminal import errors, output, printable
 from nonsuch.live.driver import Node
 from nonsuch.live.run import run
-from nonsuch.networks.pool import facts
+from nonsuch.networks.pool import facts, messages
 from nonsuch.networks.pool.cli.options import LiteMiner, PoolAddress
 from nonsuch.networks.pool.cli.progress import job_progress
 from nonsuch.networks.pool.client import Client, Wish, request_of
@@ -34,14 +36,15 @@ from nonsuch.node import FIRST_CONTACT_SECONDS
 from nonsuch.search.progress import expected_work
 from nonsuch.search.series import Series
 from nonsuch.system import quoting
+from nonsuch.system.signals import endings_noted
 from nonsuch.text.addresses import Place
 from nonsuch.text.program import program
 from nonsuch.text.words import plural
 from nonsuch.work.presets import liteminer as liteminer_puzzle
 from nonsuch.work.questions import Question
 
-LOOK_SECONDS = 0.5
-"""How often to check whether the pool still answers."""
+LOOK_SECONDS = 0.1
+"""How often to check for a signal, and whether the pool still answers."""
 
 
 def submit(
@@ -116,16 +119,16 @@ def submit_question(
     series = Series(task.question, task.proofs or 1)
     jobs, proofs = _Jobs(task, access, json, detach, liteminer), list[Proof]()
     try:
-        proofs.extend(series.proofs(jobs, in_batches=False))
+        with endings_noted() as jobs.signals:  # Also between two jobs, when no event loop runs.
+            proofs.extend(series.proofs(jobs, in_batches=False))
     except (LocalError, KeyboardInterrupt):
         if proofs:  # Those of the earlier jobs may have taken hours.
             series.stopped = True
             Answer(task, series, proofs, jobs.source).print(json=json)
         raise
-    if series.stopped and not proofs:
-        return jobs.exit_code
-    code = Answer(task, series, proofs, jobs.source).print(json=json)
-    return jobs.exit_code or code
+    has_answer = proofs or not series.stopped
+    code = Answer(task, series, proofs, jobs.source).print(json=json) if has_answer else 0
+    return EXIT_SIGNAL + jobs.signals[0] if series.stopped and jobs.signals else code
 
 
 @dataclass
@@ -137,15 +140,15 @@ class _Jobs:
     json: bool
     detach: bool
     liteminer: bool
-    exit_code: int = 0
+    signals: list[int] = field(default_factory=list)
     answered: int = 0
     job: str = ""
     verdict: Verdict = field(default_factory=Verdict)
 
     def __call__(self, nonces: range, _goal: Goal) -> Outcome:
         question = self.task.question._replace(nonces=nonces)
-        answer = self._asked(request_of(question, new_job_id())).core.answer
-        if answer is None or self.exit_code:
+        answer = None if self.signals else self._answer(request_of(question, new_job_id()))
+        if answer is None:
             return Outcome(None, None, RangeSet(), 0, 0.0, stopped=True)
         proof = None if answer.nonce is None else question.puzzle.prove(answer.nonce)
         verdict = judge(question, proof, self.access.place)
@@ -154,22 +157,24 @@ class _Jobs:
         covered = RangeSet([question.needed(proof)])
         return Outcome(proof, proof, covered, answer.hashes, answer.seconds, stopped=False)
 
-    def _asked(self, wish: Submit) -> Asked:
+    def _answer(self, wish: Submit) -> messages.Answer | None:
         asked = ask_pool(
             wish,
             self.access,
             stays=not self.detach,
             liteminer=self.liteminer,
             contact_seconds=FIRST_CONTACT_SECONDS,
+            signals=self.signals,
         )
+        if asked.core.answer is not None:
+            return asked.core.answer
         if asked.signal:
-            why = _left_behind(asked, wish, self.access, liteminer=self.liteminer)
-            self.exit_code = asked.left(why)
+            asked.left(_left_behind(asked, wish, self.access, liteminer=self.liteminer))
             if asked.reached:
                 _print_prefix(self.task)
-        elif asked.core.answer is None:
+        else:
             _print_job(wish, self.access, self.task, json=self.json)
-        return asked
+        return None
 
     @property
     def source(self) -> Source:
@@ -240,10 +245,10 @@ class Asked:
         seconds = self.core.contact_seconds
         return f"no pool at {self._place} yet; trying for {seconds:g} s"
 
-    async def tell_silence(self) -> None:
-        """Show how long the pool has not answered, if that is longer than usual."""
+    async def tell_silence(self, signals: Sequence[int] = ()) -> None:
+        """Until there is a signal, show how long the pool has not answered, if that is unusual."""
         clock = asyncio.get_running_loop().time
-        while True:
+        while not signals:
             await asyncio.sleep(LOOK_SECONDS)
             silent_seconds = self.core.silent_seconds(clock())
             if silent_seconds:
@@ -269,19 +274,24 @@ def ask_pool(
     stays: bool,
     liteminer: bool = False,
     contact_seconds: float = 0.0,
+    signals: list[int] | None = None,
 ) -> Asked:
     """Send one request to a pool, and show the progress. Raises `LocalError` if the pool refuses.
 
-    The first connection is tried for `contact_seconds`.
+    The first connection is tried for `contact_seconds`. A caller that handles signals itself gives
+    the list of `endings_noted`.
     """
     hello = Hello("client", token=access.token, name=own_name(), person=own_person())
     rng = random.Random(secrets.randbits(64))
     core = Client(hello, wish, rng, stays=stays, contact_seconds=contact_seconds)
     wire = LiteMinerClientWire if liteminer else lambda: PoolWire(accepts_puzzles=True)
     address = access.address(wire)
-    with job_progress(_expected_work(wish)) as show:
+    noting = endings_noted() if signals is None else nullcontext(signals)
+    with noting as received, job_progress(_expected_work(wish)) as show:
         asked = Asked(core, access.place, show)
-        asked.signal = run(lambda: Node(core, dial=address, observe=asked), asked.tell_silence)
+        watch = partial(asked.tell_silence, received)
+        run(lambda: Node(core, dial=address, observe=asked), watch, takes_signals=False)
+    asked.signal = received[0] if received else 0
     check_answered(core, access.place)
     return asked
 
