@@ -68,6 +68,7 @@ def test_a_search_that_would_never_end_is_refused_on_all_ways(run, target, funct
     for call in (
         nonsuch.first,
         nonsuch.proofs,
+        lambda _, target, **named: nonsuch.search(Puzzle(**named), range(2**60), First(target)),
         lambda *asked, **named: nonsuch.submit("127.0.0.1:1", *asked, **named),
         lambda text, target, **named: nonsuch.search(text, range(2**64), First(target), **named),
     ):

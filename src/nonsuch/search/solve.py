@@ -7,7 +7,7 @@ from functools import partial
 
 from nonsuch.search.asking import begun, first_question, lowest_question, subject_of
 from nonsuch.search.progress import Progress
-from nonsuch.search.searcher import search
+from nonsuch.search.searcher import run_search
 from nonsuch.search.series import Series
 from nonsuch.work.hashes import OwnFunction
 from nonsuch.work.puzzle import Proof, Puzzle
@@ -76,7 +76,7 @@ def proofs(
     It searches only while the caller waits for the next proof, so a loop may end at any time.
     """
     question = first_question(subject_of(subject, preset, hash), target, start, stop)
-    return Series(question).proofs(partial(search, question.puzzle, threads=threads))
+    return Series(question).proofs(partial(run_search, question.puzzle, threads=threads))
 
 
 def stamp(
@@ -102,4 +102,4 @@ def _answer(
     question: Question, threads: int | None, progress: Callable[[Progress], None] | bool | None
 ) -> Proof | None:
     puzzle, nonces, goal = question.puzzle, question.nonces, question.goal
-    return search(puzzle, nonces, goal, threads=threads, progress=progress).proof
+    return run_search(puzzle, nonces, goal, threads=threads, progress=progress).proof

@@ -17,7 +17,7 @@ from nonsuch.errors import LocalError, shown
 from nonsuch.work.goals import First, Goal, Lowest
 from nonsuch.work.hashes import OwnFunction
 from nonsuch.work.headers import is_json_of_block
-from nonsuch.work.nonce import NONCE_COUNT_MAX, SquareDifference
+from nonsuch.work.nonce import SquareDifference
 from nonsuch.work.presets import PRESETS, Preset, preset_named
 from nonsuch.work.puzzle import DIGEST_BITS, Proof, Puzzle, as_bytes
 from nonsuch.work.target import Target, check_unpacked
@@ -25,6 +25,9 @@ from nonsuch.work.target import Target, check_unpacked
 SLOW_HASH_SECONDS = 30
 HASH_SECONDS_MAX = 3600
 """One hash cannot be interrupted, and shows no progress. Those for passwords take a second."""
+
+ENDLESS_NONCES = 2**48
+"""A processor needs weeks for this many."""
 
 TINY_HASH = 2**192
 """Only one hash in 2**64 is lower."""
@@ -140,7 +143,8 @@ class Question(NamedTuple):
             raise LocalError(
                 f"the range is empty: its first nonce, {first}, is above its last one, {last}"
             )
-        if self.nonces.stop == NONCE_COUNT_MAX and (why := self.too_many_zeros or self._compact):
+        is_endless = self.nonces.stop - self.nonces.start > ENDLESS_NONCES
+        if is_endless and (why := self.too_many_zeros or self._compact):
             raise LocalError(why)
 
     @property
@@ -180,9 +184,9 @@ class Question(NamedTuple):
             )
         if self.target and self.target.work == 1 and 0 < self.puzzle.origin < TINY_HASH:
             yield (
-                f"every hash reaches {self.puzzle.origin:#x}, because this number counts on a scale"
-                " of 256 bits: append zeros up to 64 hex digits, or choose the shorter function"
-                " first (in Python, Puzzle(…, hash=…).least(…))"
+                "every hash reaches the least hash, which is read as"
+                f" {self.puzzle.origin:064x}: write it with {2 * function.size} hex digits for"
+                f" {function.name} (in Python, give the Puzzle its function before you call least)"
             )
         if function.seconds > SLOW_HASH_SECONDS:
             yield f"one hash of {function.name} takes about {function.seconds:,.0f} seconds"

@@ -38,7 +38,7 @@ from nonsuch.protocols import services
 from nonsuch.search.asking import first_question, question_of, stop_after, subject_of
 from nonsuch.search.engines.loop import run_beside
 from nonsuch.search.progress import Progress, search_observer
-from nonsuch.search.searcher import search
+from nonsuch.search.searcher import run_search
 from nonsuch.text.addresses import Place, read_place
 from nonsuch.work.hashes import OwnFunction
 from nonsuch.work.puzzle import Proof, Puzzle
@@ -224,7 +224,7 @@ def judge(question: Question, proof: Proof | None, place: Place) -> Verdict:
     """Judge an answer that a `Client` has accepted. Raises `LocalError` if a nonce is better."""
     nonces, claim = question.needed(proof), _claim(question, proof)
     if _loop_seconds(question.puzzle, nonces) <= OWN_SEARCH_SECONDS:
-        own = search(question.puzzle, nonces, question.goal, threads=1).proof
+        own = run_search(question.puzzle, nonces, question.goal, threads=1).proof
         if own is not None and own != proof:
             told = "no nonce" if proof is None else f"nonce {proof.nonce}"
             raise LocalError(

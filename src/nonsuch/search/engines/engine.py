@@ -27,7 +27,7 @@ from nonsuch.search.halt import Halt
 from nonsuch.search.interpreters import safe_path
 from nonsuch.search.machine import refusals_told
 from nonsuch.search.scanners import is_costly
-from nonsuch.search.searcher import search
+from nonsuch.search.searcher import run_search
 from nonsuch.system.workers import spawned_as_workers, start_tracker
 from nonsuch.work.goals import Goal
 from nonsuch.work.puzzle import Puzzle
@@ -189,7 +189,7 @@ def perform(piece: Piece) -> Answer:
 
     Raises `LocalError` as `search` does.
     """
-    outcome = search(
+    outcome = run_search(
         piece.puzzle,
         range(piece.start, piece.stop),
         piece.goal,

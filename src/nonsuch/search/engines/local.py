@@ -24,7 +24,7 @@ from nonsuch.search.halt import Halt
 from nonsuch.search.machine import ThreadsRefused, refusals_told, start_if_allowed
 from nonsuch.search.progress import Progress
 from nonsuch.search.ready import load_kernel
-from nonsuch.search.searcher import Outcome, search, threads_or_default
+from nonsuch.search.searcher import Outcome, run_search, threads_or_default
 from nonsuch.search.segments import notify_once
 from nonsuch.search.workerpool import WorkerPool, settle
 from nonsuch.search.workers import Reply, Worker, tell
@@ -99,7 +99,7 @@ class ThreadSearches:
     """
 
     def __init__(self, threads: int | None = None, gpus: Gpus | None = None) -> None:
-        self._search = functools.partial(search, threads=threads, gpus=gpus)
+        self._search = functools.partial(run_search, threads=threads, gpus=gpus)
         self._halt = Halt()
         # A cancelled search leaves nothing here, though the pool still has a call for it.
         self._waiting: OrderedDict[Future[Outcome], Callable[[], Outcome]] = OrderedDict()
