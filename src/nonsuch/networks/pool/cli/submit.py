@@ -168,12 +168,12 @@ class _Jobs:
         )
         if asked.core.answer is not None:
             return asked.core.answer
-        if asked.signal:
+        if not asked.signal:
+            _print_job(wish, self.access, self.task, json=self.json)
+        elif asked.reached or not self.answered:
             asked.left(_left_behind(asked, wish, self.access, liteminer=self.liteminer))
             if asked.reached:
                 _print_prefix(self.task)
-        else:
-            _print_job(wish, self.access, self.task, json=self.json)
         return None
 
     @property
