@@ -53,7 +53,7 @@ class Series:
                 found = self._shares(self._add(search(left[:size], Shares(target))))
                 left = left[size:]
             else:
-                proof = self._add(search(left, self.question.goal)).proof
+                proof = self._add(search(left, self._next_goal())).proof
                 found = iter(() if proof is None or self.stopped else (proof,))
                 left = range(self.question.needed(proof).stop, left.stop)
             while self.missing and (proof := next(found, None)):
@@ -70,6 +70,11 @@ class Series:
         """That of the whole series, from that of its running search."""
         total = self.question.nonces.stop - self.question.nonces.start
         return Progress(self.hashes + now.hashes, total, self.seconds + now.seconds, now.best)
+
+    def _next_goal(self) -> Goal:
+        """`First` also keeps the best miss. That takes time, and after a proof it is not shown."""
+        target = self.question.target
+        return Shares(target, until=target) if target and self.hashes else self.question.goal
 
     def _batch_size(self, work: int) -> int:
         """0 if a batch would not have several proofs."""

@@ -220,10 +220,12 @@ class Verdict(NamedTuple):
         return Verdict("each hash meets the target", trusted, self.warning or later.warning)
 
 
-def judge(question: Question, proof: Proof | None, place: Place) -> Verdict:
+def judge(
+    question: Question, proof: Proof | None, place: Place, *, may_search: bool = True
+) -> Verdict:
     """Judge an answer that a `Client` has accepted. Raises `LocalError` if a nonce is better."""
     nonces, claim = question.needed(proof), _claim(question, proof)
-    if _loop_seconds(question.puzzle, nonces) <= OWN_SEARCH_SECONDS:
+    if may_search and _loop_seconds(question.puzzle, nonces) <= OWN_SEARCH_SECONDS:
         own = run_search(question.puzzle, nonces, question.goal, threads=1).proof
         if own is not None and own != proof:
             told = "no nonce" if proof is None else f"nonce {proof.nonce}"

@@ -151,7 +151,8 @@ class _Jobs:
         if answer is None:
             return Outcome(None, None, RangeSet(), 0, 0.0, stopped=True)
         proof = None if answer.nonce is None else question.puzzle.prove(answer.nonce)
-        verdict = judge(question, proof, self.access.place)
+        # Once one job is trusted, the list of proofs is, and more searches would only take time.
+        verdict = judge(question, proof, self.access.place, may_search=not self.verdict.trusted)
         self.verdict = self.verdict.joined(verdict) if self.answered else verdict
         self.job, self.answered = answer.job, self.answered + 1
         covered = RangeSet([question.needed(proof)])
