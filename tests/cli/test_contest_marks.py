@@ -25,7 +25,7 @@ from nonsuch.text.tables import as_text, from_text
 from tests.networks.bench import Disk
 from tests.networks.contest.room import EASY, Room, found
 
-RIGHT = " follow from chain.txt\n"
+RIGHT = " against chain.txt\nverdict  all marks are right\n"
 
 EARLIER = Path(__file__).parent.parent / "data" / "journals" / "contest"
 """Commit 025c70cf wrote this folder, with `nonsuch contest --task 4 --zero-bits 4`. A late block in
@@ -76,7 +76,7 @@ def test_a_whole_folder_is_right(lesson, run):
     scores = (lesson / SCORES).read_text(encoding="utf-8-sig").splitlines()
     assert scores[1:] == ["1,1,Anna,anna,2,0,2,0,0", "1,2,'+Bob,bob,1,0,1,0,0"]
     answer = run("contest", "check", str(lesson))
-    verdict = f"verdict  the points in scores.csv and gradebook.csv{RIGHT}"
+    verdict = f"checked  the points in scores.csv and gradebook.csv{RIGHT}"
     assert answer.output == f"answers  4\nblocks   4\npeople   2\n{verdict}"
 
 
@@ -84,7 +84,7 @@ def test_the_verdict_leaves_out_a_gradebook_that_was_not_compared(lesson, run):
     (lesson / JOURNAL).unlink()
     (lesson / GRADEBOOK).write_bytes((lesson / GRADEBOOK).read_bytes().replace(b",2", b",9"))
     answer = run("contest", "check", str(lesson))
-    assert answer.output.endswith(f"verdict  the points in scores.csv{RIGHT}")
+    assert answer.output.endswith(f"checked  the points in scores.csv{RIGHT}")
 
 
 @pytest.mark.parametrize(

@@ -98,7 +98,7 @@ def test_a_killed_contest_has_lost_no_point_that_a_student_has_seen(lesson, tmp_
         process.process.wait()
         answer = run_here("contest", "check", str(folder))
         assert (answer.code, answer.errors) == (0, "")
-        assert answer.output.endswith(" follow from chain.txt\n")
+        assert answer.output.endswith("verdict  all marks are right\n")
         written = (folder / "chain.txt").read_text(encoding="utf-8").splitlines()[2:]
         assert [line.split("\t")[6] for line in written] == seen
 

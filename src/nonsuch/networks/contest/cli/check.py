@@ -73,8 +73,8 @@ def check(
     )
     output.print(f"blocks   {results.marks.tip.height}")
     output.print(f"people   {len({each.word for each in scores})}")
-    right = f"the points in {compared} follow from {CHAIN}"
-    output.print("verdict  " + (f"{len(problems)} wrong" if problems else right))
+    output.print(f"checked  the points in {compared} against {CHAIN}")
+    output.print("verdict  " + (f"{len(problems)} wrong" if problems else "all marks are right"))
     return EXIT_NO if problems else 0
 
 
