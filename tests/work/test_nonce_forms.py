@@ -4,6 +4,7 @@ import base64
 import itertools
 import pickle
 import re
+import sys
 
 import pytest
 from hypothesis import given
@@ -132,6 +133,17 @@ def test_least_takes_a_number_on_either_scale(name, order, nonce):
 def test_a_puzzle_can_be_pasted_and_pickled(nonce):
     puzzle, _ = Puzzle("x", nonce).ends("abc")
     assert eval(repr(puzzle), {**vars(nonsuch)}) == puzzle == pickle.loads(pickle.dumps(puzzle))
+
+
+@pytest.mark.parametrize("new", [Puzzle(backwards=True), Decimal(6), Hex(8, upper=True)])
+def test_a_worker_that_would_ignore_a_field_cannot_open_the_pickle(new, monkeypatch):
+    usual = [Puzzle("a", origin=5), Hex(8)]
+    sent, sent_usual = pickle.dumps(new), pickle.dumps(usual)
+    assert pickle.loads(sent) == new
+    monkeypatch.setitem(sys.modules, "nonsuch.work.pickles", None)
+    assert pickle.loads(sent_usual) == usual
+    with pytest.raises(ImportError):
+        pickle.loads(sent)
 
 
 def test_a_pickle_without_the_later_fields_opens():
