@@ -36,7 +36,7 @@ def test_a_stopped_batch_gives_no_proof_behind_a_gap():
     question = Subject.of("x").ask(Target.from_zero_bits(0))
 
     def search(nonces, goal):
-        if not isinstance(goal, Shares) or len(nonces) < 5:
+        if goal != Shares(question.target) or len(nonces) < 5:
             return nonsuch.search(question.puzzle, nonces, goal)
         covered = RangeSet([nonces[:2], nonces[3:]])
         return Outcome(None, None, covered, covered.total, 1.0, True, (*nonces[:2], *nonces[3:]))
