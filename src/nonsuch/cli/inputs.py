@@ -136,12 +136,17 @@ def chosen_target(target: str | None, digits: int = DIGEST_DIGITS) -> Target | N
     return None if target is None else Target(parse_hash_number(target, "--target", digits, "f"))
 
 
+def hex_digits(text: str) -> str:
+    """Typed hex digits in lower case, without `0x`. The caller checks them."""
+    return text.strip().lower().removeprefix("0x")
+
+
 def parse_bits(text: str) -> int:
     """Read a target in Bitcoin's compact form: in hex, as nodes show it, or in decimal."""
     # In hex it has at most eight digits, and in decimal each usable one has nine.
     if re.fullmatch(r"[1-9][0-9]{2}([,_]?[0-9]{3}){2}", text.strip()):
         return parse_number(text, "--bits")
-    digits = text.strip().lower().removeprefix("0x")
+    digits = hex_digits(text)
     if not re.fullmatch(r"[0-9a-f]{1,8}", digits):
         raise LocalError(
             "--bits must be up to eight hex digits such as 1d00ffff, or nine decimal digits such as"

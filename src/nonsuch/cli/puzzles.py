@@ -15,6 +15,7 @@ from typing import NamedTuple
 from nonsuch import Alphabet, Hex, LocalError, Proof, Puzzle, Target
 from nonsuch.cli.inputs import (
     chosen_target,
+    hex_digits,
     parse_bits,
     parse_hash_number,
     parse_nonce,
@@ -23,6 +24,7 @@ from nonsuch.cli.inputs import (
 from nonsuch.cli.terminal import printable, printable_json, warn
 from nonsuch.text.program import option_of
 from nonsuch.text.words import format_characters
+from nonsuch.work import headers
 from nonsuch.work.hashes import hash_function
 from nonsuch.work.presets import preset_named
 from nonsuch.work.puzzle import DIGEST_DIGITS
@@ -77,11 +79,11 @@ class Wanted(NamedTuple):
 
     def _pattern(self, digits: int) -> Pattern | None:
         if self.begins is not None:
-            return partial(Puzzle.begins, digits=_digits(self.begins))
+            return partial(Puzzle.begins, digits=hex_digits(self.begins))
         if self.ends is not None:
-            return partial(Puzzle.ends, digits=_digits(self.ends))
+            return partial(Puzzle.ends, digits=hex_digits(self.ends))
         if self.equals is not None:
-            return partial(Puzzle.equals, hexdigest=_digits(self.equals))
+            return partial(Puzzle.equals, hexdigest=hex_digits(self.equals))
         if self.least is not None:
             number = parse_hash_number(self.least, "--least", digits, "0")
             return partial(Puzzle.least, number=number)
@@ -91,9 +93,9 @@ class Wanted(NamedTuple):
         """False if an option has as many digits as this long hash, and the hash misses it."""
         tests = (self.equals, eq), (self.least, ge), (self.target, le)
         return len(hexdigest) <= DIGEST_DIGITS or all(
-            compare(hexdigest, _digits(typed))
+            compare(hexdigest, hex_digits(typed))
             for typed, compare in tests
-            if typed and re.fullmatch(f"[0-9a-f]{{{len(hexdigest)}}}", _digits(typed))
+            if typed and re.fullmatch(f"[0-9a-f]{{{len(hexdigest)}}}", hex_digits(typed))
         )
 
     def words(self, puzzle: Puzzle) -> str:
@@ -102,11 +104,7 @@ class Wanted(NamedTuple):
             width = min(2 * puzzle.function.size, DIGEST_DIGITS)
             return "at least " + f"{puzzle.origin:064x}".rstrip("0").ljust(width, "0")
         typed = {"begins with": self.begins, "ends with": self.ends, "equals": self.equals}
-        return "".join(f"{verb} {_digits(text)}" for verb, text in typed.items() if text)
-
-
-def _digits(text: str) -> str:
-    return text.strip().lower().removeprefix("0x")
+        return "".join(f"{verb} {hex_digits(text)}" for verb, text in typed.items() if text)
 
 
 def read_subject(
@@ -183,7 +181,7 @@ class Task(NamedTuple):
     @property
     def ends(self) -> str | None:
         """The digits of --ends."""
-        return self.wanted.ends and _digits(self.wanted.ends)
+        return self.wanted.ends and hex_digits(self.wanted.ends)
 
     @property
     def origin(self) -> str | None:
@@ -206,9 +204,9 @@ class Task(NamedTuple):
         return characters_of(self.puzzle.nonce, nonce) or None
 
     def field_lines(self, nonce: int) -> list[str]:
-        """The lines that show the hashed bytes field by field, if the preset has fields."""
-        fields = self.question.subject.preset.fields
-        return [] if fields is None else fields(self.puzzle.preimage(nonce))
+        """The lines that show a block's header field by field; empty for other subjects."""
+        is_block = self.question.subject.preset.takes_blocks
+        return headers.lines_of(self.puzzle.preimage(nonce)) if is_block else []
 
     def hash_lines(self, hexdigest: str | None, block: str | None) -> list[str]:
         """The lines that show a hash, and the id of its block."""

@@ -8,6 +8,7 @@ from typing import NamedTuple
 import msgspec
 
 from nonsuch import LocalError, Proof
+from nonsuch.cli.inputs import hex_digits
 from nonsuch.cli.puzzles import Task, Wanted
 from nonsuch.cli.terminal import printable
 from nonsuch.work import headers
@@ -127,7 +128,7 @@ class Verdict(NamedTuple):
 
 
 def _digits(claimed: str, proof: Proof) -> str:
-    digits, function = claimed.strip().lower().removeprefix("0x"), proof.puzzle.function
+    digits, function = hex_digits(claimed), proof.puzzle.function
     if not re.fullmatch(f"[0-9a-f]{{{2 * function.size}}}", digits):
         raise LocalError(
             f"--hash must be {2 * function.size} hex digits for {function.name}, not"

@@ -30,8 +30,10 @@ def handle(number: int, handler: Callable[[int], object]) -> Callable[[], None]:
 
 
 @contextlib.contextmanager
-def endings_noted(stop: Callable[[], object] = lambda: None) -> Iterator[list[int]]:
-    """Put the first SIGINT or SIGTERM into a list, and call `stop`; the next one acts as usual."""
+def endings_noted(
+    stop: Callable[[], object] = lambda: None, numbers: Iterable[int] = ENDING
+) -> Iterator[list[int]]:
+    """Put the first of these signals into a list, and call `stop`; the next one acts as usual."""
     received: list[int] = []
 
     def note(number: int) -> None:
@@ -43,7 +45,7 @@ def endings_noted(stop: Callable[[], object] = lambda: None) -> Iterator[list[in
         for each in restores:
             each()
 
-    restores = [handle(number, note) for number in ENDING]
+    restores = [handle(number, note) for number in numbers]
     try:
         yield received
     finally:
@@ -69,20 +71,11 @@ def blocked(numbers: Iterable[int]) -> Iterator[None]:
 @contextlib.contextmanager
 def interrupt_postponed() -> Iterator[None]:
     """Let the first Ctrl-C take effect after the block, and a second one at once."""
-    received: list[int] = []
-
-    def note(number: int) -> None:
-        received.append(number)
-        restore()
-
     if threading.current_thread() is not threading.main_thread():
         yield  # Only the main thread gets signals.
         return
-    restore = handle(signal.SIGINT, note)
-    try:
+    with endings_noted(numbers=[signal.SIGINT]) as received:
         yield
-    finally:
-        restore()
     if received:
         signal.raise_signal(signal.SIGINT)
 

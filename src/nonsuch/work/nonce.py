@@ -28,7 +28,7 @@ NONCE_COUNT_MAX = 2**64
 RAW_SIZE_MAX = 8
 """Bytes of the widest binary nonce: gossip's proof of work field."""
 
-WIDTH_MAX = HEX_WIDTH_MAX = 64
+WIDTH_MAX = 64
 """Characters of the widest nonce: a field of 32 bytes in hex."""
 
 ENCODINGS_KEPT_MAX = 64

@@ -176,9 +176,8 @@ class Preset:
     message, or None if the network only wants the lowest hash. Both raise `LocalError` for
     a message that the network could not have sent. `first_nonce` is where its searches begin.
     `nonce_of` reads the nonce of a whole header. `id_of` gives the id of a block from its
-    preimage, if the network names blocks by another hash than that of the proof. `read` turns
-    a message as people have it into the one that `build` takes, and `fields` has lines that show a
-    preimage field by field.
+    preimage, if the network names blocks by another hash than that of the proof. If it
+    `takes_blocks`, its messages are headers like Bitcoin's, in any form that `headers.py` reads.
     """
 
     name: str
@@ -189,13 +188,7 @@ class Preset:
     document: Document | None = None
     nonce_of: Callable[[bytes], int | None] | None = None
     id_of: Callable[[bytes], str] | None = None
-    read: Callable[[bytes], bytes] | None = None
-    fields: Callable[[bytes], list[str]] | None = None
-
-    @property
-    def takes_blocks(self) -> bool:
-        """Whether its messages are headers with the fields of Bitcoin's."""
-        return self.read is headers.read
+    takes_blocks: bool = False
 
     def puzzle_for(self, message: bytes, target: Target | None) -> Puzzle:
         """The puzzle of a message that is searched for this target, or without one."""
@@ -278,8 +271,7 @@ _ALL = (
         "80-byte block header hashed twice; the target stands in its bits",
         bitcoin,
         headers.target_of,
-        read=headers.read,
-        fields=headers.lines_of,
+        takes_blocks=True,
         nonce_of=_header_nonce,
     ),
     Preset(
@@ -320,8 +312,7 @@ _ALL = (
         "like bitcoin, but hashed with scrypt",
         litecoin,
         headers.target_of,
-        read=headers.read,
-        fields=headers.lines_of,
+        takes_blocks=True,
         nonce_of=_header_nonce,
         id_of=headers.id_of,
     ),

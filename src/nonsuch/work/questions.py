@@ -14,9 +14,9 @@ from dataclasses import replace
 from typing import NamedTuple
 
 from nonsuch.errors import LocalError, shown
+from nonsuch.work import headers
 from nonsuch.work.goals import First, Goal, Lowest
 from nonsuch.work.hashes import OwnFunction
-from nonsuch.work.headers import is_json_of_block
 from nonsuch.work.nonce import SquareDifference
 from nonsuch.work.presets import PRESETS, Preset, preset_named
 from nonsuch.work.puzzle import DIGEST_BITS, Proof, Puzzle, as_bytes
@@ -58,7 +58,7 @@ class Subject(NamedTuple):
             return cls(replace(rules, build=lambda _: given, target=None), b"", function)
         check_unpacked(given)
         chosen, message = preset_named(preset), as_bytes(given)
-        return cls(chosen, message if chosen.read is None else chosen.read(message), function)
+        return cls(chosen, headers.read(message) if chosen.takes_blocks else message, function)
 
     @property
     def is_stamp(self) -> bool:
@@ -78,7 +78,7 @@ class Subject(NamedTuple):
     @property
     def missing_preset(self) -> str:
         """Advice if the message is a block's JSON, but is hashed as text; otherwise empty."""
-        if self.preset.name != "plain" or not is_json_of_block(self.message):
+        if self.preset.name != "plain" or not headers.is_json_of_block(self.message):
             return ""
         return (
             "the message is the JSON of a block, and is hashed as text: to hash its header, add"
