@@ -8,7 +8,7 @@ import signal
 import pytest
 
 from nonsuch import solve
-from nonsuch.networks.pool.fleets.demo import MESSAGE, NONCES_IF_SLOW
+from nonsuch.networks.pool.fleets.demo import MESSAGE, NONCES_IF_SLOW, Demo
 from tests import controls
 from tests.cli.conftest import run_here
 from tests.processes.test_up import HAPPENS_SECONDS, Command
@@ -48,6 +48,14 @@ def test_others_search_the_shards_of_the_killed_miner(demo, tmp_path) -> None:
     assert last["miner left"]["miner"] == "miner-1"
     assert last["answered"]["hashes"] == last["job accepted"]["last"] + 1
     assert last["answered"]["nonce"] == solve(MESSAGE, upto=NONCES_IF_SLOW - 1).nonce
+
+
+def test_it_goes_on_if_the_connection_of_the_killed_miner_stays_open(monkeypatch) -> None:
+    """Wine 8 sometimes leaves it open. To the pool, that is the same as a frozen miner."""
+    monkeypatch.setattr(Demo, "kill", Demo.freeze)
+    done = run_here("up", "--demo")
+    assert done.code == 0, done.errors
+    assert f"nonce    {solve(MESSAGE, upto=NONCES_IF_SLOW - 1).nonce}" in done.output
 
 
 def test_ctrl_c_also_ends_the_frozen_miner(demo, tmp_path) -> None:

@@ -47,6 +47,11 @@ class Demo(Processes):
     def _unread(self) -> asyncio.Queue[Observation]:
         return asyncio.Queue()
 
+    @cached_property
+    def _absent(self) -> set[object]:
+        """The miners that have left or are silent: the pool has taken their shards back."""
+        return set()
+
     def arguments(self, member: Member, ports: Ports) -> Arguments:
         """See `ProcessFleet`. Shards by rate would give a fast miner much of the job at once."""
         shards = ("--shard-nonces", str(self._nonces // SHARDS)) if member.role == "pool" else ()
@@ -55,6 +60,10 @@ class Demo(Processes):
     def observe(self, observation: Observation) -> None:
         """See `Controlled`."""
         super().observe(observation)
+        if _is_one_of(observation, facts.MinerLeft, facts.MinerSilent):
+            self._absent.add(observation.values["miner"])
+        elif _is_one_of(observation, facts.MinerJoined, facts.MinerBack):
+            self._absent.discard(observation.values["miner"])
         self._unread.put_nowait(observation)
 
     async def run(self) -> None:
@@ -74,7 +83,9 @@ class Demo(Processes):
         await self.freeze("miner-2")
         self._say("freeze", "miner-2 stops answering")
         await self.kill("miner-1")
-        await self._next_fact(facts.MinerLeft)
+        # Its connection may stay open, as under Wine 8. Then the pool only finds it silent.
+        while "miner-1" not in self._absent:
+            self._check_running(await self._unread.get())
         self._say("kill", "miner-1 is killed, and the pool takes its shards back")
         await self.add("miner")
         await self._next_fact(facts.Worked, "miner-3")
@@ -85,16 +96,20 @@ class Demo(Processes):
         """The next fact of this kind, from this node or any. Raises `LocalError` if none comes."""
         while True:
             seen = await self._unread.get()
-            if seen.fact == event_name(kind) and node in ("", seen.node):
+            if _is_one_of(seen, kind) and node in ("", seen.node):
                 return msgspec.convert(seen.values, kind)
-            if seen.fact == event_name(ProcessEnded):
-                ended = msgspec.convert(seen.values, ProcessEnded)
-                raise LocalError(f"{ended.name} ended by itself: {ended.why}")
-            if seen.fact in map(event_name, (facts.Answered, facts.SubmitRefused)):
-                raise LocalError(
-                    "the job has ended too early: stop other miners and clients that connect to"
-                    f" {self._members['pool'].address}, and run this command again"
-                )
+            self._check_running(seen)
+
+    def _check_running(self, seen: Observation) -> None:
+        """Raise `LocalError` if this is the end of a process or of the job."""
+        if _is_one_of(seen, ProcessEnded):
+            ended = msgspec.convert(seen.values, ProcessEnded)
+            raise LocalError(f"{ended.name} ended by itself: {ended.why}")
+        if _is_one_of(seen, facts.Answered, facts.SubmitRefused):
+            raise LocalError(
+                "the job has ended too early: stop other miners and clients that connect to"
+                f" {self._members['pool'].address}, and run this command again"
+            )
 
     def _say_answer(self, answer: facts.Answered) -> None:
         assert answer.nonce is not None, "every range has a lowest hash"
@@ -104,3 +119,7 @@ class Demo(Processes):
 
     def _say(self, label: str, text: str) -> None:
         self.tell(Demonstrated(f"{label:9}{text}"))
+
+
+def _is_one_of(seen: Observation, *kinds: type) -> bool:
+    return seen.fact in map(event_name, kinds)
