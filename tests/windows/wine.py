@@ -15,6 +15,7 @@ environment, which is made from the same source: it starts the real Python, and 
 from __future__ import annotations
 
 import contextlib
+import ctypes
 import os
 import platform
 import shutil
@@ -58,6 +59,9 @@ PSUTIL_ADDITION = Path(__file__).with_name("wine_psutil.py")
 IDLE_SECONDS = 60
 """Wine's server ends after this time without a program, also if this process is killed."""
 
+ASK_PERSONALITY, ADDR_NO_RANDOMIZE = 0xFFFF_FFFF, 0x4_0000
+"""From personality(2)."""
+
 
 def lacking() -> str:
     """What this machine needs before it can run Windows programs; empty if it has all."""
@@ -76,6 +80,7 @@ def windows_path(path: Path) -> str:
 def server() -> Iterator[None]:
     """Run Wine's server for our prefix. When the block ends, all its programs end."""
     os.environ.update(VARIABLES)
+    _use_fixed_addresses()
     prefix = FOLDER / "prefix"
     prefix.mkdir(parents=True, exist_ok=True)
     try:
@@ -87,6 +92,17 @@ def server() -> Iterator[None]:
         yield
     finally:
         _stop_server()
+
+
+def _use_fixed_addresses() -> None:
+    """Turn off random addresses for the children of this process, if the system allows that.
+
+    Debian's Wine does not reserve the address of Windows' shared user data. About once in 10,000
+    starts Linux puts the heap there, and the program fails with "Internal error" (1359).
+    """
+    personality = ctypes.CDLL(None).personality
+    personality.argtypes = [ctypes.c_ulong]
+    personality(personality(ASK_PERSONALITY) | ADDR_NO_RANDOMIZE)
 
 
 def restart_server() -> None:
