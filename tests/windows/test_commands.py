@@ -68,7 +68,10 @@ class Window(Command):
 
     def end(self) -> int:
         """Wait until all is printed. Returns the exit code."""
-        code = self.process.wait(2 * HAPPENS_SECONDS)  # pip takes long under Wine.
+        try:
+            code = self.process.wait(2 * HAPPENS_SECONDS)  # pip takes long under Wine.
+        except subprocess.TimeoutExpired:
+            raise AssertionError(f"it still runs after {self.lines[-20:]}") from None
         self._reader.join(HAPPENS_SECONDS)
         return code
 
