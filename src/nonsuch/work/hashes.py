@@ -14,7 +14,7 @@ import functools
 import hashlib
 import re
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import NamedTuple, Protocol
 
 from nonsuch.basics.numerals import whole_numeral
@@ -74,6 +74,9 @@ class HashFunction:
     memory: int = 0
     seconds: float = FAST_SECONDS
     byte_seconds: float = 0.0
+    parameters: Mapping[str, int] = field(default_factory=dict, compare=False)
+    """The numbers in the name of scrypt, which generated code needs, like its `salt`."""
+    salt: bytes | None = None
 
     @property
     def is_slow(self) -> bool:
@@ -318,7 +321,9 @@ def _scrypt(name: str, values: _Values) -> HashFunction:
     seconds = r * p * (n * 3e-7 + 3e-6) + size * 3e-8 + 1e-5
     # PBKDF2 hashes the salt again for each 32 of these bytes.
     byte_seconds = 2e-9 * (4 * r * p if values.salt is None else 2)
-    return HashFunction(values.after(name), size, _each(digest), memory, seconds, byte_seconds)
+    return HashFunction(
+        values.after(name), size, _each(digest), memory, seconds, byte_seconds, *values
+    )
 
 
 def _argon2id(name: str, values: _Values) -> HashFunction:

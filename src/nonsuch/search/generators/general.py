@@ -36,8 +36,7 @@ import ctypes
 import functools
 import struct
 from array import array
-from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
+from collections.abc import Sequence
 from dataclasses import replace
 from itertools import product
 from typing import ClassVar
@@ -54,6 +53,7 @@ from nonsuch.search.generators.hashes.algorithm import (
     State,
 )
 from nonsuch.search.generators.hashes.sha256 import SHA256
+from nonsuch.search.generators.ir import Code
 from nonsuch.search.generators.lanes import block_function, vector_attributes, vector_declarations
 from nonsuch.search.generators.trace import LOW_DIGITS, SECOND_HASH_PADDING
 from nonsuch.work.nonce import WIDTH_MAX, Alphabet, Hex, Raw, digits_of
@@ -216,7 +216,9 @@ class GeneralCode:
         integer, pointer = ctypes.c_int64, ctypes.c_void_p
         # So short that the interpreter is not let go.
         extremes = ctypes.PYFUNCTYPE(integer, pointer, pointer, integer)
-        candidate = ctypes.CFUNCTYPE(integer, pointer, ctypes.c_uint64, integer, ctypes.c_uint32)
+        candidate = ctypes.CFUNCTYPE(
+            integer, pointer, ctypes.c_uint64, integer, ctypes.c_uint32, pointer
+        )
         prototypes = {"midstate": ctypes.CFUNCTYPE(None, pointer, ctypes.c_char_p, integer)}
         prototypes |= {"candidate": candidate} | {f"extremes{base}": extremes for base in _BASES}
         functions = native.compile_functions(
@@ -253,8 +255,13 @@ class GeneralCode:
 
     def candidate(self, plan: PreparedPuzzle, nonces: range, limit: int) -> int | None:
         """The first of these nonces, all the plan's, whose leading word is not above the limit."""
-        place = self._functions["candidate"](plan.address, nonces.start, len(nonces), limit)
-        return nonces[place] if place < len(nonces) else None
+        return next(iter(self.candidates(plan, nonces, limit)), None)
+
+    def candidates(self, plan: PreparedPuzzle, nonces: range, limit: int) -> list[int]:
+        """Those of these nonces, all the plan's, whose leading word is not above the limit."""
+        found = array("Q", bytes(8 * len(nonces)))
+        function, at = self._functions["candidate"], found.buffer_info()[0]
+        return found[: function(plan.address, nonces.start, len(nonces), limit, at)].tolist()
 
     def _after_prefix(self, prefix: bytes) -> State:
         """The midstate after the prefix's whole blocks."""
@@ -282,83 +289,20 @@ class GeneralCode:
 # Generated code.
 
 
-class _Code:
-    """Lines of one function, with loops that may stand in one another."""
+class _Code(Code):
+    """A function that reads a plan."""
 
     def __init__(self, algorithm: Algorithm) -> None:
+        super().__init__()
         self.algorithm = algorithm
-        self.lines: list[str] = []
-        self._label = "entry"
-        self._count = 0
-
-    def set(self, text: str) -> str:
-        """A new value."""
-        self._count += 1
-        self.lines.append(f"%c{self._count} = {text}")
-        return f"%c{self._count}"
-
-    def load(self, kind: str, at: str, align: int = 8) -> str:
-        """What is there."""
-        return self.set(f"load {kind}, ptr {at}, align {align}")
-
-    def store(self, kind: str, value: str, at: str, align: int = 8) -> None:
-        """Put it there."""
-        self.lines.append(f"store {kind} {value}, ptr {at}, align {align}")
-
-    def element(self, kind: str, base: str, index: str) -> str:
-        """The address of an element."""
-        return self.set(f"getelementptr {kind}, ptr {base}, i64 {index}")
 
     def address(self, name: str) -> str:
         """Where in the plan that stands."""
-        return self.set(f"getelementptr i8, ptr %plan, i64 {getattr(Plan, name).offset}")
+        return self.element("i8", "%plan", getattr(Plan, name).offset)
 
     def field(self, name: str, kind: str = "i64") -> str:
         """What the plan says."""
         return self.load(kind, self.address(name))
-
-    def return_if(self, condition: str, value: str) -> None:
-        """Leave the function with this value, from inside any loop."""
-        self._count += 1
-        name = f"r{self._count}"
-        self.lines += [f"br i1 {condition}, label %{name}, label %{name}.not"]
-        self.lines += [f"{name}:", f"ret i64 {value}", f"{name}.not:"]
-        self._label = f"{name}.not"
-
-    def break_if(self, condition: str, index: str) -> None:
-        """Leave the loop that has this index."""
-        self._count += 1
-        self._label, done = f"b{self._count}", index.replace(".index", ".done")
-        self.lines += [f"br i1 {condition}, label {done}, label %{self._label}", f"{self._label}:"]
-
-    @contextmanager
-    def loop(self, stop: str, step: int = 1) -> Iterator[str]:
-        """What is written inside is done with an index from 0 to `stop`."""
-        self._count += 1
-        name, before = f"l{self._count}", self._label
-        self.lines += [f"br label %{name}", f"{name}:"]
-        place = len(self.lines)
-        self.lines += [
-            "",
-            f"%{name}.more = icmp ult i64 %{name}.index, {stop}",
-            f"br i1 %{name}.more, label %{name}.body, label %{name}.done",
-            f"{name}.body:",
-        ]
-        self._label = f"{name}.body"
-        yield f"%{name}.index"
-        self.lines[place] = (
-            f"%{name}.index = phi i64 [ 0, %{before} ], [ %{name}.next, %{self._label} ]"
-        )
-        self.lines += [
-            f"%{name}.next = add i64 %{name}.index, {step}",
-            f"br label %{name}",
-            f"{name}.done:",
-        ]
-        self._label = f"{name}.done"
-
-    def function(self, head: str, result: str) -> list[str]:
-        """The whole function, with what it returns at its end."""
-        return [f"define {head} #0 {{", "entry:", *self.lines, f"ret {result}", "}"]
 
 
 def general_module(algorithm: Algorithm) -> str:
@@ -430,6 +374,7 @@ def _candidate_function(algorithm: Algorithm) -> list[str]:
     """For nonces one after another, as a search has them."""
     code = _Code(algorithm)
     nonce = _Nonce(code, _ANY_BASE)
+    code.store("i64", 0, total := code.set("alloca i64, align 8"))
     nonce.write("%first")
     with code.loop("%count", LANES) as first:
         with code.loop(str(LANES)) as lane:
@@ -437,12 +382,16 @@ def _candidate_function(algorithm: Algorithm) -> list[str]:
             nonce.count_up()
         _hash(code)
         _exchange_digits(code)
-        found = _flags(code)
-        place = code.set(f"call i8 @llvm.cttz.i8(i8 {found}, i1 false)")
-        place = code.set(f"add i64 {first}, {code.set(f'zext i8 {place} to i64')}")
-        code.return_if(code.set(f"icmp ne i8 {found}, 0"), place)
-    head = "i64 @candidate(ptr %plan, i64 %first, i64 %count, i32 %limit)"
-    return code.function(head, "i64 %count")
+        flags = code.set(f"zext i{LANES} {_flags(code)} to i64")
+        with code.when(code.set(f"icmp ne i64 {flags}, 0")), code.repeat(LANES) as lane:
+            place, before = code.set(f"add i64 {first}, {lane}"), code.load("i64", total)
+            code.break_if(code.set(f"icmp eq i64 {place}, %count"), lane)
+            at = code.element("i64", "%found", before)
+            code.store("i64", code.set(f"add i64 %first, {place}"), at)
+            flag = code.set(f"and i64 {code.set(f'lshr i64 {flags}, {lane}')}, 1")
+            code.store("i64", code.set(f"add i64 {before}, {flag}"), total)
+    head = "i64 @candidate(ptr %plan, i64 %first, i64 %count, i32 %limit, ptr %found)"
+    return code.function(head, f"i64 {code.load('i64', total)}")
 
 
 def _flags(code: _Code) -> str:
