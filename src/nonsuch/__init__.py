@@ -40,9 +40,10 @@ if TYPE_CHECKING:
     from nonsuch.fleets.stepped import Simulation
     from nonsuch.live.solving import first_async, search_async, solve_async
     from nonsuch.networks.pool.submitting import submit, submit_async, submit_proofs
+    from nonsuch.search.findings import Outcome
     from nonsuch.search.halt import Halt
     from nonsuch.search.progress import Progress
-    from nonsuch.search.searcher import Outcome, search
+    from nonsuch.search.searcher import search
     from nonsuch.search.solve import first, proofs, solve, stamp
 
 __all__ = [
@@ -85,7 +86,7 @@ __all__ = [
 
 _LATER = {
     "Halt": "nonsuch.search.halt",
-    "Outcome": "nonsuch.search.searcher",
+    "Outcome": "nonsuch.search.findings",
     "Progress": "nonsuch.search.progress",
     "Simulation": "nonsuch.fleets.stepped",
     "first": "nonsuch.search.solve",

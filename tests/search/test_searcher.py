@@ -30,7 +30,8 @@ from nonsuch import (
 )
 from nonsuch.search import notices
 from nonsuch.search.backends import NO_FEATURES
-from nonsuch.search.searcher import SHORT_NONCES, Searcher
+from nonsuch.search.choice import SHORT_NONCES
+from nonsuch.search.searcher import Searcher
 from nonsuch.work.goals import Goal
 from tests.search.conftest import VECTORS
 from tests.threads import finish_loading

@@ -4,9 +4,11 @@ import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
+from nonsuch.search.choice import KERNEL_WORTH_NONCES
+from nonsuch.search.findings import Outcome
 from nonsuch.search.halt import Halt
 from nonsuch.search.progress import Progress
-from nonsuch.search.searcher import KERNEL_WORTH_NONCES, Outcome, Searcher, search
+from nonsuch.search.searcher import Searcher, search
 from nonsuch.work import presets
 from nonsuch.work.goals import Shares
 from nonsuch.work.nonce import Decimal, Raw, SquareDifference

@@ -44,7 +44,7 @@ def parse_nonce(text: str, what: str, count: int) -> int:
 def check_threads(threads: object) -> None:
     """Raise `LocalError` for a number of threads that a search does not accept."""
     if isinstance(threads, int):
-        from nonsuch.search.searcher import THREADS_MAX
+        from nonsuch.search.choice import THREADS_MAX
 
         check_bounds(threads, "--threads", 1, THREADS_MAX)
 

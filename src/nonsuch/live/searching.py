@@ -18,7 +18,7 @@ from nonsuch.search.engines.engine import Engine, PieceEngine
 from nonsuch.search.engines.local import ThreadEngine, ThreadSearch, ThreadSearches
 from nonsuch.search.engines.pieces import Spread
 from nonsuch.search.engines.spread import REVIEW_SECONDS, Spreader
-from nonsuch.search.searcher import Outcome
+from nonsuch.search.findings import Outcome
 
 WANTED_MAX = 2**13
 """Searches that a core may start at once: two for each of 2,048 slots, and as many that were just

@@ -14,10 +14,11 @@ from collections.abc import Callable
 
 from nonsuch.errors import LocalError
 from nonsuch.search.asking import first_question, lowest_question, subject_of
+from nonsuch.search.findings import Outcome
 from nonsuch.search.halt import Halt
 from nonsuch.search.machine import refusals_told
 from nonsuch.search.progress import Progress
-from nonsuch.search.searcher import PROGRESS_SECONDS, Outcome, search
+from nonsuch.search.searcher import PROGRESS_SECONDS, search
 from nonsuch.work.goals import Goal
 from nonsuch.work.hashes import OwnFunction
 from nonsuch.work.puzzle import Proof, Puzzle

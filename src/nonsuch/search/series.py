@@ -8,8 +8,8 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 
+from nonsuch.search.findings import Outcome
 from nonsuch.search.progress import Progress, expected_work
-from nonsuch.search.searcher import Outcome
 from nonsuch.work.goals import Goal, Shares
 from nonsuch.work.nonce import NONCE_COUNT_MAX
 from nonsuch.work.puzzle import Proof

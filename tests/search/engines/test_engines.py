@@ -23,9 +23,10 @@ from nonsuch.search.engines.engine import Piece, PieceEngine, perform
 from nonsuch.search.engines.local import ProcessEngine
 from nonsuch.search.engines.opening import open_engine
 from nonsuch.search.engines.spread import search_on
+from nonsuch.search.findings import Outcome
 from nonsuch.search.halt import Halt
 from nonsuch.search.progress import Progress
-from nonsuch.search.searcher import Outcome, search
+from nonsuch.search.searcher import search
 from nonsuch.work import presets
 from nonsuch.work.goals import First, Goal, Lowest, Shares
 from nonsuch.work.target import Target

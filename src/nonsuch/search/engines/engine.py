@@ -58,7 +58,7 @@ class Piece(NamedTuple):
 
 
 class Answer(NamedTuple):
-    """The answer to a piece: the nonces of a `nonsuch.search.searcher.Outcome`.
+    """The answer to a piece: the nonces of a `nonsuch.search.findings.Outcome`.
 
     `proof` is the nonce that ended the piece, or its lowest. `covered` are half-open ranges,
     ascending. `digest` is that of `best`, if the function is costly.

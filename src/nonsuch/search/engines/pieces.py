@@ -27,9 +27,10 @@ from typing import NamedTuple
 import msgspec
 
 from nonsuch.search.engines.engine import Answer, Piece
+from nonsuch.search.findings import Findings, Outcome
 from nonsuch.search.progress import Progress
 from nonsuch.search.scanners import at_first, is_costly
-from nonsuch.search.searcher import Findings, Outcome, until_of
+from nonsuch.search.searcher import until_of
 from nonsuch.work.goals import Lowest, Shares
 from nonsuch.work.puzzle import Proof, Puzzle
 from nonsuch.work.ranges import RangeSet

@@ -36,10 +36,11 @@ from nonsuch.search.engines.engine import (
     submitted,
 )
 from nonsuch.search.engines.pieces import WINDOW, Flight, Spread, WorkerSpeed, checked
+from nonsuch.search.findings import Findings, Outcome
 from nonsuch.search.halt import Halt
 from nonsuch.search.machine import hash_memory
 from nonsuch.search.progress import Progress
-from nonsuch.search.searcher import PROGRESS_SECONDS, Findings, Outcome, Searcher
+from nonsuch.search.searcher import PROGRESS_SECONDS, Searcher
 from nonsuch.search.segments import notify_once
 from nonsuch.system.clock import monotonic
 from nonsuch.work.goals import Goal
