@@ -243,11 +243,11 @@ class Environment(NamedTuple):
         return Path(sysconfig.get_path("platlib", "venv", folders))
 
 
-EXTRAS = ("argon2", "bitcoin", "dask", "fast", "gpu", "plots", "stratum2")
+EXTRAS = ("argon2", "bitcoin", "dask", "fast", "gpu", "keccak", "plots", "stratum2")
 
 USER = Environment(ROOT / ".venv")
 REGTEST = Environment(ROOT / ".venv", ("bitcoin",))
-QUICK = Environment(ROOT / ".venv", ("argon2", "bitcoin", "fast", "gpu"), ("test",))
+QUICK = Environment(ROOT / ".venv", ("argon2", "bitcoin", "fast", "gpu", "keccak"), ("test",))
 DEVELOPER = Environment(ROOT / ".venv", EXTRAS, ("dev", "test"))
 COVERAGE = Environment(ROOT / ".venv", EXTRAS, ("dev", "test", "coverage"))
 LOWEST = Environment(

@@ -29,7 +29,7 @@ PROJECT = dev.read_project()
 PARTS = PROJECT.extras | PROJECT.groups
 
 EVERYTHING = (*dev.DEVELOPER.extras, *dev.DEVELOPER.groups)
-ON_ALPINE = ("argon2", "dask", "fast", "stratum2")
+ON_ALPINE = ("argon2", "dask", "fast", "keccak", "stratum2")
 ON_ALPINE_X86 = (*ON_ALPINE, "bitcoin", "plots")
 
 LEFT_OUT = ("llvmlite",)

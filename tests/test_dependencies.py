@@ -12,7 +12,7 @@ import pytest
 
 from tests.test_layers import MODULES, PACKAGE, imported_names, module_name
 
-DISTRIBUTIONS = {"argon2": "argon2-cffi", "pbk": "py-bitcoinkernel"}
+DISTRIBUTIONS = {"argon2": "argon2-cffi", "Crypto": "pycryptodome", "pbk": "py-bitcoinkernel"}
 """Modules whose package has another name."""
 
 NOT_DECLARED = {

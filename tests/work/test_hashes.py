@@ -10,7 +10,8 @@ import pytest
 from nonsuch import Hex, LocalError, Puzzle, Target
 from nonsuch.work.hashes import MissingHash, hash_function, hash_names
 
-OF_HASHLIB = [name for name in hash_names() if name not in ("sha256d", "scrypt", "argon2id")]
+NOT_OF_HASHLIB = "sha256d", "sha512d", "keccak256", "scrypt", "argon2id"
+OF_HASHLIB = [name for name in hash_names() if name not in NOT_OF_HASHLIB]
 
 
 def digest_of(name, message):
@@ -53,6 +54,27 @@ def test_the_published_vectors_of_scrypt_and_argon2id():
     assert digest_of(argon, b"password").hex().startswith("6d093c501fd5999645e0ea3bf620d7b8")
 
 
+@pytest.mark.parametrize(
+    ("name", "message", "begins"),
+    [
+        # ShortMsgKAT_256.txt of the Keccak team, and the topic of ERC-20's event.
+        ("keccak256", b"", "c5d2460186f7233c927e7db2dcc703c0e500b653ca82273b7bfad8045d85a470"),
+        ("keccak256", b"\xcc", "eead6dbfc7340a56caedc044696a168870549a6a7f6f56961e84a54bd9970b8a"),
+        ("keccak256", b"Transfer(address,address,uint256)", "ddf252ad1be2c89b69c2b068fc378daa"),
+        # src/tests/samples.py of PyBitmessage.
+        ("sha512d", b"hello", "0592a10584ffabf96539f3d780d776828c67da1ab5b169e9e8aed838aaecc9ed"),
+    ],
+)
+def test_the_published_vectors_of_keccak256_and_sha512d(name, message, begins):
+    digest = digest_of(name, message)
+    assert digest.hex().startswith(begins)
+    assert len(digest) == hash_function(name).size
+
+
+def test_only_scrypt_and_argon2id_are_slow():
+    assert [name for name in hash_names() if hash_function(name).is_slow] == ["argon2id", "scrypt"]
+
+
 def test_a_shorter_blake2_is_a_function_of_its_own():
     assert digest_of("blake2b:size=8", b"text") == hashlib.blake2b(b"text", digest_size=8).digest()
 
@@ -62,6 +84,8 @@ def test_a_shorter_blake2_is_a_function_of_its_own():
     [
         ("SHA-1", "sha1"),
         ("SHA3-256", "sha3_256"),
+        ("Keccak-256", "keccak256"),
+        ("SHA-512d", "sha512d"),
         (hashlib.md5, "md5"),
         ("blake2s:size=32", "blake2s"),
         ("scrypt", "scrypt:n=1024,r=1,p=1,size=32"),
@@ -103,6 +127,23 @@ def test_a_missing_library_is_named(monkeypatch):
     monkeypatch.setitem(sys.modules, "argon2.low_level", None)
     with pytest.raises(MissingHash, match=r'dev.py setup.*pipx .*pip install "\.\[argon2\]"'):
         Puzzle(hash="argon2id:m=57")
+
+
+@pytest.mark.parametrize(
+    ("given", "said"),
+    [
+        ("keccak256", r'needs pycryptodome: .*pip install "\.\[keccak\]"'),
+        ("Keccak-256", "the extra `keccak`"),
+        ("keccak", "write keccak256"),
+        ("keccak512", "other sizes are not supported"),
+    ],
+)
+def test_a_refusal_of_keccak_does_not_offer_sha3(monkeypatch, given, said):
+    monkeypatch.setitem(sys.modules, "Crypto.Hash.keccak", None)
+    hash_function.cache_clear()
+    with pytest.raises(LocalError, match=said) as refusal:
+        Puzzle(hash=given)
+    assert "sha3" not in str(refusal.value)
 
 
 def test_a_function_of_the_program_hashes_whole_messages():

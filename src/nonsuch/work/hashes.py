@@ -1,8 +1,8 @@
 """The hash functions that a puzzle can have, by their names.
 
-A name is one of `hashlib` with a fixed length (`sha1`, `sha3_256` …), or `sha256d`. Some functions
-take parameters, which follow the name: `scrypt:n=16384,r=8`. Such a text is all that a job says
-about its function, so a pool and its miners never get code.
+A name is one of `hashlib` with a fixed length (`sha1`, `sha3_256` …), `sha256d`, `sha512d` or
+`keccak256`. Some functions take parameters, which follow the name: `scrypt:n=16384,r=8`. Such a
+text is all that a job says about its function, so a pool and its miners never get code.
 
 Each function says how much memory and about how much time one hash takes. Both are computed from
 the parameters, without hashing, so that a pool can refuse a job at once.
@@ -33,6 +33,9 @@ MEMORY_MAX = 2**31 - 1
 
 FAST_SECONDS = 1e-6
 """About what a function of `hashlib` takes for a short message."""
+
+TWICE = {"sha256d": "sha256", "sha512d": "sha512"}
+"""The functions that apply one of `hashlib` to the message, and again to the digest."""
 
 FUNCTIONS_KEPT_MAX = 1024
 """As many as a pool has jobs, unless it has uncommonly many."""
@@ -77,11 +80,13 @@ class HashFunction:
     parameters: Mapping[str, int] = field(default_factory=dict, compare=False)
     """The numbers in the name of scrypt, which generated code needs, like its `salt`."""
     salt: bytes | None = None
+    library: str = "hashlib"
+    """The package that computes `digests`."""
 
     @property
     def is_slow(self) -> bool:
-        """Whether it is made to take time, so that a core must leave it to its driver."""
-        return self.seconds > FAST_SECONDS
+        """Whether it is made to take time and memory, so that a core must leave it to its driver."""
+        return self.memory > 0
 
     @property
     def family(self) -> str:
@@ -131,7 +136,9 @@ def hash_function(given: str | OwnFunction) -> HashFunction:
         return family.make(name, _values(name, parameters, family.defaults))
     if parameters:
         raise LocalError(f"{name} has no parameters, but {parameters!r:.40} follows its name")
-    return HashFunction(name, 32, _twice) if name == "sha256d" else _of_hashlib(name)
+    if name in TWICE:
+        return _twice(name)
+    return _keccak256() if name == "keccak256" else _of_hashlib(name)
 
 
 @functools.cache
@@ -149,7 +156,7 @@ def hash_names() -> tuple[str, ...]:
 def _names() -> set[str]:
     """Some builds of OpenSSL lack the last four."""
     listed = {name.lower() for name in hashlib.algorithms_available}
-    return {*listed, *_FAMILIES, "sha256d", "md4", "ripemd160", "sm3", "whirlpool"}
+    return {*listed, *_FAMILIES, *TWICE, "keccak256", "md4", "ripemd160", "sm3", "whirlpool"}
 
 
 def _known(typed: str) -> str:
@@ -158,9 +165,11 @@ def _known(typed: str) -> str:
     for name in sorted(_names(), reverse=True):
         if plain.sub("", name) == plain.sub("", typed.lower()):
             return name
-    raise LocalError(
-        f"there is no hash function {typed!r:.40}: choose from {', '.join(hash_names())}"
-    )
+    if "keccak" in typed.lower():  # The list would suggest SHA-3, which gives other hashes.
+        advice = "write keccak256 for Ethereum's Keccak; other sizes are not supported"
+    else:
+        advice = f"choose from {', '.join(hash_names())}"
+    raise LocalError(f"there is no hash function {typed!r:.40}: {advice}")
 
 
 # The functions of hashlib.
@@ -191,9 +200,13 @@ def _continued(
     return digests
 
 
-def _twice(prefix: bytes, nonces: Sequence[bytes], suffix: bytes) -> list[bytes]:
-    once = _continued("sha256", None, prefix, nonces, suffix)
-    return [hashlib.sha256(digest).digest() for digest in once]
+def _twice(name: str) -> HashFunction:
+    once, again = _of_hashlib(TWICE[name]), getattr(hashlib, TWICE[name])
+
+    def digests(prefix: bytes, nonces: Sequence[bytes], suffix: bytes) -> list[bytes]:
+        return [again(digest).digest() for digest in once.digests(prefix, nonces, suffix)]
+
+    return HashFunction(name, once.size, digests)
 
 
 def _of_hashlib(name: str) -> HashFunction:
@@ -206,6 +219,23 @@ def _of_hashlib(name: str) -> HashFunction:
     if size not in SIZES or name.startswith("shake"):
         raise LocalError(f"{name} has no fixed length: choose another function, such as sha3_256")
     return HashFunction(name, size, functools.partial(_continued, name, None))
+
+
+# Functions that take only whole messages.
+
+
+def _keccak256() -> HashFunction:
+    """Ethereum's function. SHA-3 has another padding, so all its hashes differ."""
+    try:
+        from Crypto.Hash.keccak import new
+    except ImportError:
+        raise MissingHash(f"keccak256 needs pycryptodome: {extra_advice('keccak')}") from None
+
+    # A call passes several layers of Python. It also hashes the prefix: a state cannot be copied.
+    digests = _each(lambda message: new(data=message, digest_bits=256).digest())
+    return HashFunction(
+        "keccak256", 32, digests, seconds=6e-6, byte_seconds=4e-9, library="pycryptodome"
+    )
 
 
 def _own(function: OwnFunction) -> HashFunction:
@@ -348,7 +378,9 @@ def _argon2id(name: str, values: _Values) -> HashFunction:
 
     # For each KiB and pass. With several lanes, the library starts four threads a lane and pass.
     seconds = (t + 1) * m * 5e-7 + (p > 1) * t * p * 2e-4 + size * 1e-8 + 2e-5
-    return HashFunction(values.after(name), size, _each(digest), memory, seconds)
+    return HashFunction(
+        values.after(name), size, _each(digest), memory, seconds, library="argon2-cffi"
+    )
 
 
 def _allowed(name: str, memory: int) -> int:

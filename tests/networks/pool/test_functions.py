@@ -86,7 +86,7 @@ def without_argon2(monkeypatch: pytest.MonkeyPatch) -> PuzzleForm:
 # Answers and refusals.
 
 
-@pytest.mark.parametrize("name", ["md5", "sha3_512", "scrypt:n=2,size=20"])
+@pytest.mark.parametrize("name", ["md5", "sha3_512", "sha512d", "keccak256", "scrypt:n=2,size=20"])
 @pytest.mark.parametrize("target", [None, Target.from_work(200)], ids=["lowest", "first"])
 def test_the_answer_is_exact_and_earlier_miners_get_nothing(name, target) -> None:
     table, puzzle = Table(THOROUGH), replace(PUZZLE, hash=name)

@@ -158,7 +158,7 @@ def _checked(series: Series, proofs: list[Proof]) -> str:
     function, first = puzzle.function, proofs[0] if proofs else series.best
     if first is None:
         return ""
-    checker = f"{'argon2-cffi' if function.family == 'argon2id' else 'hashlib'}'s {function.name}"
+    checker = f"{function.library}'s {function.name}"
     is_same = function.digest(puzzle.preimage(first.nonce)) == first.digest
     misses = (each for each in proofs if target and not target.admits(each.rank))
     wrong = next(misses, None) if is_same else first
