@@ -2,7 +2,7 @@
 
 import base64
 import itertools
-from hashlib import md5, sha256
+from hashlib import md5, sha3_256, sha256, sha512
 
 import pytest
 
@@ -83,3 +83,12 @@ def test_mistakes_are_tried_with_the_function_of_the_puzzle(hashed, condition):
 
 def test_no_mistake_is_tried_with_a_memory_hard_function():
     assert Attempt(Puzzle("text", hash="scrypt"), 7, {"the text": b"text"}).digests() == {}
+
+
+@pytest.mark.parametrize(
+    ("name", "used", "condition"),
+    [("sha512d", sha512, "SHA-512 is applied once"), ("keccak256", sha3_256, "sha3_256 is used")],
+)
+def test_a_related_function_is_named(name, used, condition):
+    attempt = Attempt(Puzzle("text", hash=name), 7, {"the text": b"text"})
+    assert mistake_in_hash(attempt, used(b"text7").digest()).condition == condition

@@ -85,7 +85,7 @@ class HashFunction:
 
     @property
     def is_slow(self) -> bool:
-        """Whether it is made to take time and memory, so that a core must leave it to its driver."""
+        """Whether it is made to take time and memory. A core leaves it to its driver."""
         return self.memory > 0
 
     @property

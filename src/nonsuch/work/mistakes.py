@@ -15,6 +15,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
+from nonsuch.work.hashes import TWICE
 from nonsuch.work.nonce import Decimal, Raw
 from nonsuch.work.puzzle import Puzzle
 from nonsuch.work.target import Target
@@ -59,17 +60,20 @@ class Attempt:
         own, order = function.digest(right), "little" if puzzle.order == "big" else "big"
         read = f"the hash is read {order}-endian", f"The task reads it {puzzle.order}-endian."
         found = {Mistake(*read): own[::-1]}
-        once = _sha256(right)
-        if puzzle.hash == "sha256d":
-            found[Mistake("SHA-256 is applied once", "The task applies it twice.")] = once
-            text = "the second SHA-256 gets hex digits", "The task gives it the 32 bytes."
-            found[Mistake(*text)] = _sha256(once.hex().encode())
+        if inner := TWICE.get(puzzle.hash):
+            name, once = inner.replace("sha", "SHA-"), _hashed(inner, right)
+            found[Mistake(f"{name} is applied once", "The task applies it twice.")] = once
+            text = f"the second {name} gets hex digits", f"The task gives it the {len(once)} bytes."
+            found[Mistake(*text)] = _hashed(inner, once.hex().encode())
         else:
             name = "SHA-256" if puzzle.hash == "sha256" else function.name
             twice = Mistake(f"{name} is applied twice", "The task applies it once.")
             found[twice] = function.digest(own)
-            if once != own and len(once) >= len(own):
-                found[Mistake("SHA-256 is used", f"The task uses {name}.")] = once[: len(own)]
+            usual, rule = _hashed("sha256", right), f"The task uses {name}."
+            if usual != own and len(usual) >= len(own):
+                found[Mistake("SHA-256 is used", rule)] = usual[: len(own)]
+            if name == "keccak256":
+                found[Mistake("sha3_256 is used", rule)] = _hashed("sha3_256", right)
         for mistake, data in (*self.others.items(), *self._preimages()):
             if data != right:
                 found[mistake] = function.digest(data)
@@ -128,8 +132,8 @@ def _written(name: str, value: bytes) -> Iterator[tuple[Mistake, bytes]]:
     yield Mistake(f"the bytes of {name} are reversed", same), value[::-1]
 
 
-def _sha256(data: bytes) -> bytes:
-    return hashlib.sha256(data).digest()
+def _hashed(name: str, data: bytes) -> bytes:
+    return hashlib.new(name, data).digest()
 
 
 def listed(names: Sequence[str]) -> str:
