@@ -1,18 +1,23 @@
 """Shares are all of them and nothing else, by kernel and by hashlib, with any threads."""
 
+import hashlib
+from itertools import product
+
 import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
 from nonsuch.search.choice import KERNEL_WORTH_NONCES
-from nonsuch.search.findings import Outcome
+from nonsuch.search.findings import Findings, Outcome
+from nonsuch.search.generators.general import GeneralCode
 from nonsuch.search.halt import Halt
 from nonsuch.search.progress import Progress
 from nonsuch.search.searcher import Searcher, search
 from nonsuch.work import presets
 from nonsuch.work.goals import Shares
-from nonsuch.work.nonce import Decimal, Raw, SquareDifference
+from nonsuch.work.nonce import Decimal, Hex, Raw, SquareDifference, Versions
 from nonsuch.work.puzzle import Puzzle
+from nonsuch.work.ranges import RangeSet
 from nonsuch.work.shares import SHARES_EXPECTED, check_shares, share_limit
 from nonsuch.work.target import TARGET_MAX, Target
 
@@ -101,6 +106,60 @@ def test_shares_are_brute_forces_shares(
         puzzle, nonces, goal, threads=threads, kernel_worth_nonces=kernel_worth_nonces
     )
     assert_equal(puzzle, nonces, goal, searcher.run())
+
+
+EASY = {
+    "plain": Puzzle(b"easy"),
+    "short digest": Puzzle(b"easy", Hex(), hash="md5"),
+    "long digest, no code": Puzzle(b"easy", SquareDifference(7), hash="sha512"),
+    "short digest, little": Puzzle(b"easy", Decimal(5), hash="md5", order="little"),
+    "origin": Puzzle(b"easy", origin=2**256 // 3),
+    "backwards": Puzzle(b"easy", backwards=True),
+    "ties": Puzzle(b"easy", rank_bits=10),
+    "long ties": Puzzle(hash=lambda text: hashlib.md5(text).digest()[:1] * 32 + text[-1:]),
+    "versions": Puzzle(b"", Versions((1, 2, 3, 4), bytes(72)), hash="sha256d", order="little"),
+}
+
+
+@pytest.mark.parametrize("puzzle", EASY.values(), ids=EASY)
+def test_easy_shares_and_their_best_are_those_of_single_proofs(puzzle: Puzzle) -> None:
+    """Each limit is the rank of a nonce, or just below it."""
+    nonces = range(7, 6_001)
+    merits = sorted(puzzle.prove(nonce).merit for nonce in nonces)
+    for gap, below, until in product((1, 2, 16), (0, 1), (None, Target(merits[40][0]))):
+        limit = Target(merits[len(merits) // gap - 1][0] - below)
+        ends = (nonce for rank, nonce in merits if until and rank <= until.value)
+        end = min(ends, default=nonces[-1])
+        shares = [nonce for rank, nonce in merits if rank <= limit.value and nonce <= end]
+        searcher = Searcher(puzzle, nonces, Shares(limit, until), threads=1)
+        searcher.load_code()
+        outcome = searcher.run()
+        assert list(outcome.shares) == sorted(shares)
+        assert outcome.best == puzzle.prove(shares[0])
+        assert outcome.proof == (until and puzzle.prove(end))
+        assert list(outcome.covered) == [range(nonces.start, end + 1)]
+
+
+def test_a_wrong_candidate_of_generated_code_is_no_share(monkeypatch: pytest.MonkeyPatch) -> None:
+    searcher = Searcher(EASY["plain"], range(1_000), Shares(Target.from_zero_digits(1)))
+    searcher.load_code()
+    monkeypatch.setattr(GeneralCode, "candidates", lambda _code, _plan, nonces, _limit: [*nonces])
+    hashes = {n: hashlib.sha256(b"easy%d" % n).hexdigest() for n in range(1_000)}
+    assert searcher.run().shares == tuple(n for n in hashes if hashes[n].startswith("0"))
+
+
+def test_only_covered_shares_up_to_the_end_count() -> None:
+    covered = RangeSet([range(2), range(4, 6), range(7, 10)])
+    end, goal = PUZZLES[0].prove(8), Shares(EVERYTHING)
+    findings = Findings(0, 10, goal, covered, end, end, {*range(10)})
+    assert findings.outcome(0).shares == (0, 1, 4, 5, 7, 8)
+
+
+@pytest.mark.parametrize("form", ["d", "02d", "07d", "x", "017X"])
+def test_long_runs_of_nonces_are_written_as_python_writes_them(form: str) -> None:
+    encoding = Puzzle.from_template(f"{{nonce:{form}}}").nonce
+    for nonces in (range(3, 10_300), range(2**64 - 1_500, 2**64), range(0, 2_000, 3)):
+        assert encoding.encode_all(nonces) == [format(n, form).encode() for n in nonces]
 
 
 MANY_STRIPES = range(1_500_000, 1_800_000)

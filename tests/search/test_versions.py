@@ -117,8 +117,8 @@ def test_a_halted_step_over_the_versions_does_not_count():
     halt = Halt()
 
     class Halting(HashlibScanner):
-        def candidates(self, *arguments):
-            yield from super().candidates(*arguments)
+        def steps(self, *arguments):
+            yield from super().steps(*arguments)
             halt.set()
 
     scanner = in_turn(ROLLED, halt, lambda one: Halting(one, halt))

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import reprlib
+from bisect import bisect_left
 from dataclasses import dataclass, field, fields
 from typing import TYPE_CHECKING
 
@@ -90,8 +91,7 @@ class Findings:
 
     def outcome(self, seconds: float) -> Outcome:
         """How the search has ended, if it ends now."""
-        needed, covered = self.needed, self.covered
-        shares = (n for n in self.shares if n == needed or (n < needed and n in covered))
+        covered = self.covered
         return Outcome(
             proof=self.best if isinstance(self.goal, Lowest) else self.found,
             best=self.best,
@@ -99,6 +99,17 @@ class Findings:
             hashes=covered.total,
             seconds=seconds,
             stopped=not self.is_complete,
-            shares=tuple(sorted(shares)),
+            shares=self._counted_shares() if self.shares else (),
             ended_early=self.found is not None,
         )
+
+    def _counted_shares(self) -> tuple[int, ...]:
+        """Those that are covered, up to the proof that ends the search, ascending."""
+        needed, shares = self.needed, sorted(self.shares)
+        counted: list[int] = []
+        for part in self.covered:
+            stop = min(part.stop, needed)
+            counted += shares[bisect_left(shares, part.start) : bisect_left(shares, stop)]
+        if needed in self.shares:
+            counted.append(needed)
+        return tuple(counted)

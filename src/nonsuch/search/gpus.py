@@ -23,7 +23,7 @@ import functools
 import logging
 import threading
 import time
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Sequence
 from functools import partial
 from typing import TypeVar
 
@@ -47,7 +47,7 @@ from nonsuch.search.gpu.jobs import (
 from nonsuch.search.gpu.process import DriverFailed, GpuProcess, ProcessGpu, Program
 from nonsuch.search.halt import Halt
 from nonsuch.search.ready import CodeLoader, after_prefix
-from nonsuch.search.scanners import Limit, Scanner
+from nonsuch.search.scanners import Scanner
 from nonsuch.system.workers import after_fork
 from nonsuch.work.puzzle import Puzzle
 
@@ -146,7 +146,7 @@ def gpus_serve(puzzle: Puzzle) -> bool:
 class GpuScanner(Scanner):
     """A GPU over one field. Its code must be in memory.
 
-    Making one can raise `GpuFailed`, and so can `candidates`. What was searched up to `position` is
+    Making one can raise `GpuFailed`, and so can each step. What was searched up to `position` is
     right all the same.
     """
 
@@ -159,21 +159,24 @@ class GpuScanner(Scanner):
         tables = bytes(field.row_table), b"".join(map(bytes, field.lane_table))
         self._dispatch = gpu.call(partial(reserve, program, field.layout, CHUNKS_MAX, tables, halt))
         self._size = JobSize()
+        self._digests: Sequence[bytes] = ()
 
-    def _step(self, stop: int, ceiling: int, limit: Limit) -> Iterator[int]:
+    def digests(self, _puzzle: Puzzle, _nonces: Sequence[int]) -> Sequence[bytes]:
+        """The digests of the latest step's candidates, with which the GPU was checked."""
+        return self._digests
+
+    def _step(self, stop: int, ceiling: int) -> Sequence[int]:
         stop = min(stop, self._reach(self.position, ceiling))
         found = self._found(self.position, stop, ceiling)
         if found is None:
-            return
-        for nonce, word in found:
-            self.position = nonce
-            if word <= limit():  # It may have fallen since.
-                self._check(nonce, word)
-                self.position = nonce + 1
-                yield nonce
-                if self._halt:
-                    return
+            return ()
+        puzzle, nonces = self._field.puzzle, [nonce for nonce, _ in found]
+        self._digests = puzzle.digests(nonces)
+        for (nonce, word), digest in zip(found, self._digests, strict=True):
+            if word_of(puzzle, digest) != word:
+                raise self._gpu.leave_out(f"it computed a wrong hash for the nonce {nonce}")
         self.position = stop
+        return nonces
 
     def _reach(self, start: int, limit: int) -> int:
         """Up to which nonce a job from `start` on may go."""
@@ -208,12 +211,6 @@ class GpuScanner(Scanner):
             return None if lower is None or upper is None else lower + upper
         candidates = ((first + offset, word) for offset, word in pairs)
         return sorted(each for each in candidates if start <= each[0] < stop)
-
-    def _check(self, nonce: int, word: int) -> None:
-        """Raise `GpuFailed` if the hash of this nonce does not begin as the GPU says."""
-        puzzle = self._field.puzzle
-        if word_of(puzzle, puzzle.digest(nonce)) != word:
-            raise self._gpu.leave_out(f"it computed a wrong hash for the nonce {nonce}")
 
 
 # Which GPUs.

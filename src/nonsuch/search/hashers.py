@@ -24,7 +24,7 @@ from nonsuch.errors import LocalError
 from nonsuch.search.halt import Halt
 from nonsuch.search.machine import start_if_allowed
 from nonsuch.search.notices import log_once
-from nonsuch.search.scanners import HASHLIB_STEP_NONCES, HashlibScanner, Hit, hits_of
+from nonsuch.search.scanners import HASHLIB_STEP_NONCES, HashlibScanner, Hits, hits_of
 from nonsuch.search.stock import Stock
 from nonsuch.search.workers import Worker, WorkerLost
 from nonsuch.system.clock import monotonic
@@ -72,7 +72,7 @@ class _Hasher(Worker):
         self.ended = threading.Event()
         self._puzzle: Puzzle | None = None
 
-    def hits(self, puzzle: Puzzle, nonces: range, ceiling: int, halt: Halt) -> list[Hit]:
+    def hits(self, puzzle: Puzzle, nonces: range, ceiling: int, halt: Halt) -> Hits:
         """As `hits_of`. Raises `LocalError`. After a halt it waits as long as a stripe may take."""
         self.send(partial(_hits, None if puzzle is self._puzzle else puzzle, nonces, ceiling))
         self._puzzle = puzzle
@@ -81,7 +81,7 @@ class _Hasher(Worker):
                 reply = self.receive()
                 if reply.error is not None:  # The caller hashes by itself then.
                     raise WorkerLost(repr(reply.error))
-                return cast(list[Hit], reply.result)
+                return cast(Hits, reply.result)
             if halt:
                 break
         raise WorkerLost("it does not answer")
@@ -119,7 +119,7 @@ class Hashers:
                     return
                 self._keepers.append(keeper)
 
-    def hits(self, puzzle: Puzzle, nonces: range, ceiling: int, halt: Halt) -> list[Hit] | None:
+    def hits(self, puzzle: Puzzle, nonces: range, ceiling: int, halt: Halt) -> Hits | None:
         """As `hits_of`, by the next free hasher. None if it is lost, or if no hasher runs."""
         if not self._stock.take(1, lambda: halt or not self._ready):
             return None
@@ -199,7 +199,7 @@ hashers = Hashers()
 class HasherScanner(HashlibScanner):
     """Has a hasher search all that is left. If that is lost, it takes a step by itself."""
 
-    def _hashed_step(self, stop: int, ceiling: int) -> tuple[int, list[Hit]]:
+    def _hashed_step(self, stop: int, ceiling: int) -> tuple[int, Hits]:
         found = hashers.hits(self._puzzle, range(self.position, stop), ceiling, self._halt)
         return super()._hashed_step(stop, ceiling) if found is None else (stop, found)
 
@@ -210,11 +210,14 @@ class HasherScanner(HashlibScanner):
 _latest: deque[Puzzle] = deque(maxlen=1)
 
 
-def _hits(puzzle: Puzzle | None, nonces: range, ceiling: int) -> list[Hit]:
+def _hits(puzzle: Puzzle | None, nonces: range, ceiling: int) -> Hits:
     """A puzzle may be long, so it is sent once. None stands for the latest one."""
     if puzzle is not None:
         _latest.append(puzzle)
-    found: list[Hit] = []
+    found: list[int] = []
+    digests: list[bytes] = []
     for start in range(0, len(nonces), HASHLIB_STEP_NONCES):
-        found += hits_of(_latest[0], nonces[start : start + HASHLIB_STEP_NONCES], ceiling)
-    return found
+        hits = hits_of(_latest[0], nonces[start : start + HASHLIB_STEP_NONCES], ceiling)
+        found += hits[0]
+        digests += hits[1]
+    return found, digests

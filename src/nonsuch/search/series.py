@@ -6,10 +6,13 @@ the hashing for frequent ones, so one search collects all those of a *batch* of 
 
 from __future__ import annotations
 
+from bisect import bisect_right
 from collections.abc import Callable, Iterator
+from itertools import repeat
 
 from nonsuch.search.findings import Outcome
 from nonsuch.search.progress import Progress, expected_work
+from nonsuch.search.scanners import at_first
 from nonsuch.work.goals import Goal, Shares
 from nonsuch.work.nonce import NONCE_COUNT_MAX
 from nonsuch.work.puzzle import Proof
@@ -24,6 +27,12 @@ BATCH_PROOFS_MAX = 2**16
 
 BATCH_PART = 4
 """A batch has at most one nonce for this many before it: the caller may need no further proof."""
+
+BATCH_SECONDS_MIN = 0.001
+"""But it may always take this long, which is several times the start of a search."""
+
+PROOFS_AT_ONCE = 256
+"""How many proofs of a batch get their digests together: some 0.2 ms."""
 
 Search = Callable[[range, Goal], Outcome]
 """Searches a part of the question's nonces: here, on an engine, or at a pool."""
@@ -78,14 +87,20 @@ class Series:
 
     def _batch_size(self, work: int) -> int:
         """0 if a batch would not have several proofs."""
-        in_time = BATCH_SECONDS * self.hashes / self.seconds if self.seconds else 0
-        size = min(self.hashes / BATCH_PART, in_time, work * min(self.missing, BATCH_PROOFS_MAX))
+        rate = self.hashes / self.seconds if self.seconds else 0
+        ahead = max(self.hashes / BATCH_PART, rate * BATCH_SECONDS_MIN)
+        size = min(ahead, rate * BATCH_SECONDS, work * min(self.missing, BATCH_PROOFS_MAX))
         return int(size) if size >= 2 * work else 0
 
     def _shares(self, outcome: Outcome) -> Iterator[Proof]:
         """A search that was stopped has gaps, and a proof behind a gap may not be the next one."""
-        start, prove = self.question.nonces.start, self.question.puzzle.prove
-        return (prove(each) for each in outcome.shares if self.covered.covers(start, each))
+        start, puzzle = self.question.nonces.start, self.question.puzzle
+        gap = next((part.stop for part in self.covered if start in part), start)
+        shares = outcome.shares[: bisect_right(outcome.shares, gap)]
+        count = at_first(puzzle, PROOFS_AT_ONCE)
+        for first in range(0, len(shares), count):
+            nonces = shares[first : first + count]
+            yield from map(Proof, repeat(puzzle), nonces, puzzle.digests(nonces))
 
     def _add(self, outcome: Outcome) -> Outcome:
         for part in outcome.covered:

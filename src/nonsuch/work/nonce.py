@@ -17,7 +17,7 @@ from bisect import bisect_right
 from collections.abc import Sequence
 from dataclasses import dataclass
 from itertools import accumulate, product, repeat
-from typing import Literal, Protocol
+from typing import Literal, Protocol, TypeGuard
 
 from nonsuch.errors import LocalError, make_whole, shown, whole_number
 from nonsuch.work.pickles import added_field
@@ -35,7 +35,10 @@ ENCODINGS_KEPT_MAX = 64
 """Encodings whose tables are kept: a search has one, and a pool those of some jobs in turn."""
 
 ENDINGS_MAX = 1024
-"""Entries of the table with which an `Alphabet` writes the last characters of nonces: 40 KB."""
+"""Entries of the table that has the last characters of nonces: 40 KB."""
+
+ENDINGS_WORTH_NONCES = 200
+"""From this many nonces on, that table is faster than Python's own way to write numbers."""
 
 VERSION_COUNT = 4
 """Versions of a header that are searched together. Sixteen were hardly faster."""
@@ -130,8 +133,11 @@ class Decimal:
 
     def encode_all(self, nonces: Sequence[int]) -> list[bytes]:
         """`encode` of each, which must ascend, in a third of the time."""
+        nonces = _nonces(nonces, self.count)
+        if _is_long_run(nonces):
+            return _counted(self, nonces)
         form = b"%d" if self.width == 1 else b"%%0%dd" % self.width
-        return [form % nonce for nonce in _nonces(nonces, self.count)]
+        return [form % nonce for nonce in nonces]
 
 
 @added_field("upper")
@@ -172,8 +178,11 @@ class Hex:
 
     def encode_all(self, nonces: Sequence[int]) -> list[bytes]:
         """`encode` of each, which must ascend, in a third of the time."""
+        nonces = _nonces(nonces, self.count)
+        if _is_long_run(nonces):
+            return _counted(self, nonces)
         form = self._form
-        return [form % nonce for nonce in _nonces(nonces, self.count)]
+        return [form % nonce for nonce in nonces]
 
     @property
     def _form(self) -> bytes:
@@ -230,14 +239,7 @@ class Alphabet:
         nonces = _nonces(nonces, self.count)
         if not isinstance(nonces, range) or nonces.step != 1:
             return [*map(self.encode, nonces)]
-        texts: list[bytes] = []
-        while (nonce := nonces.start + len(texts)) < nonces.stop:
-            text = self.encode(nonce)
-            endings = _endings(self.characters, len(text))
-            head = text[: -len(endings[0])]
-            first = (nonce - self.digits.zero(len(text))) % len(endings)
-            texts += [head + each for each in endings[first : first + nonces.stop - nonce]]
-        return texts
+        return _counted(self, nonces)
 
     def decode(self, text: bytes | str) -> int:
         """The nonce of this text. Raises `LocalError` if no nonce is written like it."""
@@ -256,6 +258,23 @@ class Alphabet:
                 " later: make its first characters a part of the text before the nonce"
             )
         return nonce
+
+
+def _counted(encoding: Decimal | Hex | Alphabet, nonces: range) -> list[bytes]:
+    """The texts of nonces that follow each other. Neighbours differ only in the last characters."""
+    digits = encoding.digits
+    texts: list[bytes] = []
+    while (nonce := nonces.start + len(texts)) < nonces.stop:
+        text = encoding.encode(nonce)
+        endings = _endings(digits.characters, len(text))
+        head = text[: -len(endings[0])]
+        first = (nonce - digits.zero(len(text))) % len(endings)
+        texts += [head + each for each in endings[first : first + nonces.stop - nonce]]
+    return texts
+
+
+def _is_long_run(nonces: Sequence[int]) -> TypeGuard[range]:
+    return type(nonces) is range and nonces.step == 1 and len(nonces) >= ENDINGS_WORTH_NONCES
 
 
 @functools.lru_cache(ENCODINGS_KEPT_MAX)
