@@ -91,4 +91,5 @@ def test_no_mistake_is_tried_with_a_memory_hard_function():
 )
 def test_a_related_function_is_named(name, used, condition):
     attempt = Attempt(Puzzle("text", hash=name), 7, {"the text": b"text"})
-    assert mistake_in_hash(attempt, used(b"text7").digest()).condition == condition
+    claimed = used(b"text7").digest()
+    assert mistake_in_hash(attempt, lambda found: found == claimed).condition == condition
