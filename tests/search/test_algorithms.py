@@ -1,11 +1,13 @@
 """Each hash function that code is generated for, in each kind of code, beside hashlib."""
 
-import hashlib
+import random
 
 import pytest
 
 from nonsuch import Decimal, First, Halt, Hex, Lowest, Puzzle, Raw, Shares, Target
-from nonsuch.search.backends import available_backends
+from nonsuch.search import scanners
+from nonsuch.search.backends import available_backends, first_kernel
+from nonsuch.search.generators.extremes import ExtremesCode
 from nonsuch.search.generators.hashes import ALGORITHMS
 from nonsuch.search.generators.layout import Field, nonces_of
 from nonsuch.search.ready import general_code
@@ -13,40 +15,25 @@ from nonsuch.search.scanners import GeneralScanner, KernelScanner
 from nonsuch.search.searcher import Searcher
 from nonsuch.work.shares import hashed_extremes
 from tests.search.conftest import LEVELS
+from tests.search.edges import NAMES, algorithm_named, digest_of, edges
 from tests.search.test_streams import scanner_of
 
 pytestmark = pytest.mark.skipif(len(LEVELS) == 1, reason="no code is generated here")
 
-OTHERS = [name for name in ALGORITHMS if name != "sha256"]
+OTHERS = ["sha1", "md5", "blake2s", "sha512", "blake2b", "sha3_256"]
+"""One function of each family but SHA-256, which the other files test."""
+
 LIMIT = 2**28
 
-EDGES = {
-    "the padding just fits": (46, Decimal(), 0, "big"),
-    "the padding needs a block": (47, Decimal(), 0, "little"),
-    "the message ends with its block": (120, Raw(8, "big"), 0, "big"),
-    "lanes in two blocks": (57, Decimal(), 0, "little"),
-    "only a chunk reaches the first block": (126, Decimal(), 0, "big"),
-    "blocks behind the nonce": (21, Hex(8), 99, "big"),
-    "a little-endian nonce in two words": (3, Raw(4, "little"), 0, "little"),
-}
-"""Bytes before the nonce, the nonce, bytes after it, and the order. Decimals have nine digits."""
 
-
-def edge(name, key):
-    """A puzzle, the width of its nonces, and some that cross the end of a row and of a chunk."""
-    before, nonce, after, order = EDGES[key]
-    origin = 3**161 * (before % 2)
-    puzzle = Puzzle(bytes(range(before)), nonce, bytes(range(after)), name, order, origin=origin)
-    end = 12 * 10**7 if isinstance(nonce, Decimal) else 10 * 2**24
-    return puzzle, len(nonce.encode(end)), range(end - 150, end + 150)
+def word_at(puzzle, nonce):
+    """The leading word, from the libraries alone."""
+    digest = digest_of(puzzle.hash, puzzle.preimage(nonce))[:: 1 if puzzle.order == "big" else -1]
+    return (int.from_bytes(digest[:4]) - (puzzle.origin >> 224)) % 2**32
 
 
 def expected(puzzle, nonces):
-    """From hashlib alone."""
-    digests = {n: hashlib.new(puzzle.hash, puzzle.preimage(n)).digest() for n in nonces}
-    step = 1 if puzzle.order == "big" else -1
-    words = {n: int.from_bytes(digest[::step][:4]) for n, digest in digests.items()}
-    return [n for n in nonces if (words[n] - (puzzle.origin >> 224)) % 2**32 <= LIMIT]
+    return [nonce for nonce in nonces if word_at(puzzle, nonce) <= LIMIT]
 
 
 def found(scanner, nonces):
@@ -54,34 +41,62 @@ def found(scanner, nonces):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("name", ALGORITHMS)
+@pytest.mark.parametrize("name", NAMES)
 def test_the_general_code_has_every_length_of_a_message(name):
-    code = general_code.load(ALGORITHMS[name])
-    for before in range(135):
+    code, for_pools = general_code.load(algorithm_named(name)), ExtremesCode()
+    for before in range(2 * algorithm_named(name).block_size + 7):
         nonce = (Decimal(), Hex(5), Raw(3, "little"), Raw(2, "big"))[before // 2 % 4]
         order, after = ("big", "little")[before % 2], bytes(before % 3 * 31)
-        puzzle, nonces = Puzzle(bytes(range(before)), nonce, after, name, order), range(70, 130)
+        puzzle, nonces = (
+            Puzzle((2 * bytes(range(256)))[:before], nonce, after, name, order),
+            range(70, 130),
+        )
         assert found(GeneralScanner(puzzle, Halt(), code), nonces) == expected(puzzle, nonces)
-        plan = code.prepared(puzzle, 100)
-        assert code.extremes(plan, nonces[30:]) == hashed_extremes(puzzle, nonces[30:])
+        if name == "sha256":
+            extremes = for_pools.extremes(for_pools.prepared(puzzle, 100), nonces[30:])
+            assert extremes == hashed_extremes(puzzle, nonces[30:])
+
+
+def one_per_group(backends):
+    """Back ends of the same features differ only in how many vectors take turns."""
+    return {each.groups: each for each in reversed(backends)}.values()
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("name", OTHERS)
+@pytest.mark.parametrize("name", NAMES)
 def test_a_kernel_is_exact_at_every_edge(name):
-    general_code.load(ALGORITHMS[name])  # Without it, all nonces of a batch are candidates.
-    backend = available_backends(ALGORITHMS[name])[0]
-    for key in EDGES:
-        puzzle, width, nonces = edge(name, key)
-        scanner = scanner_of(Field(puzzle, width), backend)
-        assert found(scanner, nonces) == expected(puzzle, nonces), key
+    """With the limit at the lowest word of some nonces, and one below it."""
+    for key, (puzzle, width, start) in edges(name).items():
+        field = Field(puzzle, width)
+        backends = [each for each in available_backends(field.algorithm) if each.fits(field.layout)]
+        for backend in one_per_group(backends):
+            scanner = scanner_of(field, backend)
+            for first in (start - 192, start):  # Whole batches, on both sides of a chunk's end.
+                word, nonce = min((word_at(puzzle, n), n) for n in range(first, first + 192))
+                assert nonce in scanner.next_hit(first, first + 192, word), (key, backend)
+                assert nonce not in scanner.next_hit(first, first + 192, word - 1), (key, backend)
+
+
+@pytest.mark.parametrize("name", ["sha256", "sha256d", "blake2b"])
+def test_one_kernel_serves_all_long_suffixes_in_parts_of_a_row(name, monkeypatch):
+    monkeypatch.setattr(scanners, "SCAN_BLOCKS_MAX", 3_000)
+    general_code.load(algorithm_named(name))
+    kernels, nonces = set(), range(10**8 + 1_801, 10**8 + 2_103)
+    for length in (1_200, 1_266, 2**16 + 1):
+        puzzle = Puzzle(b"hello", suffix=random.Random(length).randbytes(length), hash=name)
+        kernel = first_kernel((field := Field(puzzle, 9)).layout)
+        kernels.add(id(kernel.scan))
+        scanner = KernelScanner(field, Halt(), kernel)
+        assert found(scanner, nonces) == expected(puzzle, nonces)
+        assert 0 < scanner.next_hit(10**8, 10**9, 0).stop - 10**8 <= 300, "it can halt in time"
+    assert len(kernels) == 1
 
 
 @pytest.mark.parametrize("key", ["lanes in two blocks", "a little-endian nonce in two words"])
 def test_a_table_of_derived_words_is_exact_for_every_lane(key):
     general_code.load(ALGORITHMS["sha1"])
-    puzzle, width, nonces = edge("sha1", key)
-    field, rows = Field(puzzle, width), range(nonces.start - 3 * 2048, nonces.start)
+    puzzle, width, start = edges("sha1")[key]
+    field, rows = Field(puzzle, width), range(start - 3 * 2048, start)
     assert field.layout.has_parts
     scanner = scanner_of(field, available_backends(ALGORITHMS["sha1"])[0])
     assert found(scanner, rows) == expected(puzzle, rows)
@@ -89,10 +104,10 @@ def test_a_table_of_derived_words_is_exact_for_every_lane(key):
 
 @pytest.mark.parametrize("name", OTHERS)
 def test_every_back_end_is_exact_up_to_the_last_nonce(name):
-    general_code.load(ALGORITHMS[name])
+    general_code.load(algorithm_named(name))
     puzzle = Puzzle(b"Your transaction", hash=name)
     nonces = nonces_of(puzzle, 12)[-2_100:]
-    for backend in available_backends(ALGORITHMS[name]):
+    for backend in available_backends(algorithm_named(name)):
         scanner = scanner_of(Field(puzzle, 12), backend)
         assert found(scanner, nonces) == expected(puzzle, nonces), backend
 

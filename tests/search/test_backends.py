@@ -5,6 +5,7 @@ import re
 import subprocess
 import sys
 import time
+from collections import Counter
 from collections.abc import Iterator
 from functools import partial
 from pathlib import Path
@@ -13,7 +14,7 @@ import pytest
 
 from nonsuch import solve
 from nonsuch.errors import KernelUnavailable, LocalError
-from nonsuch.search import backends
+from nonsuch.search import backends, ready
 from nonsuch.search.backends import (
     BACKENDS,
     FEATURES_VARIABLE,
@@ -31,6 +32,7 @@ from nonsuch.search.generators.shaext import shaext_module
 from nonsuch.search.generators.trace import Layout
 from nonsuch.system import processors
 from tests.search.crossing import cross_assembly, cross_compile
+from tests.threads import finish_loading
 
 TEXT = Layout(1, (6, 7), double=False, last_word=False)
 HEADER = Layout(1, (3,), double=True, last_word=True)
@@ -130,6 +132,45 @@ def test_a_clock_that_moves_in_steps_does_not_mislead_the_calibration(
         assert measured.rates == pytest.approx({"sha-2": 25e6, "avx2-8": 100e6})
 
 
+def test_a_hopeless_back_end_is_only_probed(monkeypatch: pytest.MonkeyPatch) -> None:
+    rates, rows = {"sha+avx2": 3e5, "sha-3": 5e7, "avx2-8": 2e7}, Counter()
+
+    def seconds(name, count):
+        rows[name] += count
+        is_interrupted = (name, rows[name]) == ("sha-3", 2)
+        return count * 2_000 / rates[name] + is_interrupted
+
+    monkeypatch.setattr(backends, "compiled", lambda _, each, __: each.name)
+    monkeypatch.setattr(backends, "_time", seconds)
+    candidates = [each for each in BACKENDS["x86_64"] if each.name in rates]
+    measured = backends._measure(candidates, HEADER, native.Processor("", ""))
+    assert measured.rates == pytest.approx(rates)
+    assert rows["sha+avx2"] == 3
+    assert min(rows["sha-3"], rows["avx2-8"]) > 200
+
+
+@needs_compiler
+def test_only_a_long_search_calibrates_and_later_ones_use_the_result(monkeypatch) -> None:
+    names = [each.name for each in backends._candidates(TEXT.algorithm)]
+    if len(names) == 1:
+        pytest.skip("there is no choice here")
+    monkeypatch.setattr(backends, "_calibrations", {})
+    monkeypatch.setattr(backends, "read_cache", lambda *_: None)
+    monkeypatch.setattr(backends, "write_cache", lambda *_: None)
+    guess = backends.first_kernel(TEXT).backend.name
+    other = next(name for name in names if name != guess)
+    monkeypatch.setattr(backends, "_measure", lambda *_: Calibration({guess: 1, other: 2}))
+
+    def chosen(loader, ahead):
+        loader.missed(TEXT, 1, ahead)
+        finish_loading()
+        return loader.get(TEXT).backend.name
+
+    loader = ready._Kernels()
+    assert [chosen(loader, n) for n in (10**9, 3 * 10**7, 10**9)] == [guess, guess, other]
+    assert chosen(ready._Kernels(), 10**6) == other
+
+
 @pytest.mark.parametrize(
     ("assembly", "best"), [(1.2, "sha+avx2"), (0.95, "sha+avx2"), (0.85, "sha-4")]
 )
@@ -143,7 +184,7 @@ def test_the_fastest_wins_and_the_assembly_loop_a_close_result(assembly: float, 
 def test_arm64_code_compiles_to_its_sha_and_neon_instructions(layout: Layout) -> None:
     """Compiled, not run: there is no such processor here."""
     processor = native.Processor("cortex-a72", "+neon,+sha2")
-    for backend in BACKENDS["aarch64"]:
+    for backend in (each for each in BACKENDS["aarch64"] if each.fits(layout)):
         module = backend.module(layout, "aarch64")
         if (layout, backend.group) == (TEXT, "sha"):  # The same code, compiled once more.
             code = cross_compile(module, "aarch64-unknown-linux-gnu", processor)

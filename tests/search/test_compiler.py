@@ -4,6 +4,9 @@ A search uses hashlib if LLVM refuses its code, and still gives the right answer
 call the generated code directly.
 """
 
+import itertools
+from dataclasses import replace
+
 import pytest
 
 from nonsuch import Puzzle
@@ -16,7 +19,7 @@ from nonsuch.search.halt import Halt
 from nonsuch.search.ready import general_code
 from nonsuch.search.scanners import GeneralScanner
 from nonsuch.search.sharehash import ShareHasher, share_module
-from tests.search.test_algorithms import expected, found
+from tests.search.test_algorithms import OTHERS, expected, found
 from tests.search.test_backends import HEADER, needs_compiler, run_python
 from tests.search.test_sharehash import GENESIS_COINBASE, GENESIS_HASH, GENESIS_HEADER
 from tests.search.test_streams import scanner_of
@@ -24,7 +27,7 @@ from tests.search.test_streams import scanner_of
 pytestmark = needs_compiler
 
 
-@pytest.mark.parametrize("name", ALGORITHMS)
+@pytest.mark.parametrize("name", ["sha256", *OTHERS])
 def test_all_code_for_this_processor_finds_what_hashlib_finds(name):
     puzzle, nonces = Puzzle(b"Your transaction", hash=name), range(10**11, 10**11 + 500)
     right = expected(puzzle, nonces)
@@ -42,7 +45,12 @@ def test_the_code_for_shares_is_compiled():
 @pytest.mark.parametrize("architecture", backends.BACKENDS)
 def test_llvm_accepts_the_code_for_other_processors(architecture):
     for backend in backends.BACKENDS[architecture]:
-        native.parse(backend.module(HEADER, architecture))
+        for name, blocks in itertools.product(("sha256", "blake2b", "sha3_256"), (1, 4)):
+            layout = replace(
+                HEADER, algorithm=ALGORITHMS[name], blocks=blocks, double=name == "sha256"
+            )
+            if layout.algorithm.bits == backend.bits:
+                native.parse(backend.module(layout, architecture))
     for has_sha in (True, False):
         native.parse(share_module(architecture, has_sha=has_sha))
 

@@ -10,6 +10,7 @@ import pytest
 import nonsuch
 from nonsuch import Alphabet, Decimal, First, Halt, Hex, Lowest, Puzzle, Shares, Target
 from nonsuch.search.backends import available_backends
+from nonsuch.search.generators.extremes import ExtremesCode
 from nonsuch.search.generators.hashes import algorithm_of
 from nonsuch.search.generators.layout import Field
 from nonsuch.search.ready import general_code
@@ -42,9 +43,10 @@ def assert_exact(field, backend=None):
 
 @needs_code
 @pytest.mark.slow
-@pytest.mark.parametrize("name", FUNCTIONS)
+@pytest.mark.parametrize("name", [*FUNCTIONS, "sha384", "blake2b:size=10"])
 def test_the_general_code_is_exact_where_nonces_get_longer(name):
-    rng, code = random.Random(name), general_code.load(algorithm_of(Puzzle(hash=name)))
+    rng, is_for_pools = random.Random(name), name.startswith("sha256")
+    code = ExtremesCode() if is_for_pools else general_code.load(algorithm_of(Puzzle(hash=name)))
     for encoding in (*NUMBERS, Alphabet("ba", 1, 64), *map(alphabet, range(2, 257))):
         before, after = rng.randbytes(rng.randrange(130)), rng.randbytes(rng.choice([0, 16, 70]))
         puzzle = Puzzle(before, encoding, after, name, rng.choice(["big", "little"]))
@@ -56,7 +58,8 @@ def test_the_general_code_is_exact_where_nonces_get_longer(name):
             assert [*found] == candidates(puzzle, nonces), puzzle
             plan = code.prepared(puzzle, stop - 1)
             shares = sorted({rng.randrange(plan.start, plan.stop) for _ in range(11)})
-            assert code.extremes(plan, shares) == hashed_extremes(puzzle, shares), puzzle
+            if is_for_pools:
+                assert code.extremes(plan, shares) == hashed_extremes(puzzle, shares), puzzle
 
 
 @needs_code

@@ -88,7 +88,9 @@ def test_hash_replaces_the_function_of_a_preset_and_of_a_puzzle() -> None:
 
 def test_no_warning_says_that_such_a_function_is_slower(caplog: pytest.LogCaptureFixture) -> None:
     with caplog.at_level(logging.WARNING, "nonsuch"):
-        Searcher(Puzzle("a", hash="sha3_512"), range(2**40), Lowest())
+        Searcher(
+            Puzzle("a", hash=lambda text: hashlib.sha3_512(text).digest()), range(2**40), Lowest()
+        )
     assert not caplog.records
 
 
@@ -207,7 +209,9 @@ def processes() -> list[psutil.Process]:
 
 
 @pytest.fixture
-def _no_hashers() -> Iterator[None]:
+def _no_hashers(monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
+    """Only a search without generated code starts them."""
+    monkeypatch.setattr("nonsuch.search.generators.hashes.ALGORITHMS", {})
     hashers.close()
     notices.given.clear()
     yield
@@ -279,8 +283,11 @@ def test_a_search_goes_on_alone_if_no_process_starts(
 
 
 PROGRAM = """
+import os
 import nonsuch
 from nonsuch.search.hashers import hashers
+
+os.environ["NONSUCH_CPU_FEATURES"] = "none"
 
 def show(now):
     if len(hashers) == 2:

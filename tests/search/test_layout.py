@@ -6,7 +6,7 @@ from hypothesis import strategies as st
 
 from nonsuch.errors import KernelUnavailable
 from nonsuch.search.generators.hashes import ALGORITHMS
-from nonsuch.search.generators.layout import BLOCKS_MAX, ROW_WORDS, Field, nonces_of
+from nonsuch.search.generators.layout import ROW_WORDS, Field, nonces_of
 from nonsuch.search.generators.midstates import midstate
 from nonsuch.work import presets
 from nonsuch.work.nonce import Decimal, Hex, Raw
@@ -35,7 +35,7 @@ def message_of(field: Field, nonce: int) -> tuple[tuple[int, ...], list[int]]:
     chunk = nonce - nonce % field.chunk
     row, lane = divmod(nonce - chunk, field.radix.row)
     prefix = field.puzzle.prefix
-    whole_blocks = prefix[: len(prefix) // 64 * 64]
+    whole_blocks = prefix[: len(prefix) - len(prefix) % field.algorithm.block_size]
     state, (*words, length) = field.chunk_state(chunk, midstate(field.algorithm, whole_blocks))
     assert length == len(field.puzzle.preimage(nonce))
     padded = [*words, *[0] * ROW_WORDS]
@@ -57,9 +57,9 @@ def test_the_parts_add_up_to_the_message(field: Field, data: st.DataObject) -> N
     algorithm = field.algorithm
     message += algorithm.pad(len(message))
     body = len(message) - 4 * len(words)
-    assert state == midstate(algorithm, message[:body])
+    assert state == algorithm.split(midstate(algorithm, message[:body]))
     assert b"".join(word.to_bytes(4, algorithm.order) for word in words) == message[body:]
-    assert len(words) == 16 * field.layout.blocks
+    assert 4 * len(words) == algorithm.block_size * field.layout.blocks
 
 
 @pytest.mark.parametrize("width", range(5, 21))
@@ -89,11 +89,11 @@ def test_messages_of_one_length_share_their_layout(one: bytes, other: bytes) -> 
     ("puzzle", "width", "reason"),
     [
         (presets.peer(100), 9, "SquareDifference"),
-        (Puzzle(hash="sha512"), 9, "no code is generated for sha512"),
+        (Puzzle(hash="scrypt"), 9, "no code is generated for scrypt"),
         (presets.plain(b""), 4, "too few"),
         (Puzzle(nonce=Raw(2, "big")), 2, "too few"),
         (Puzzle(nonce=Hex(3)), 3, "too few"),
-        (Puzzle(suffix=bytes(64 * BLOCKS_MAX)), 9, "after the nonce"),
+        (Puzzle(suffix=bytes(2**22 + 1)), 9, "after the nonce"),
     ],
 )
 def test_what_has_no_kernel_says_why(puzzle: Puzzle, width: int, reason: str) -> None:

@@ -366,13 +366,14 @@ def test_an_interpreter_waits_for_the_compiler_before_it_exits() -> None:
 
 @pytest.mark.without_llvmlite
 def test_a_layout_without_a_kernel_is_searched_all_the_same(
-    caplog: pytest.LogCaptureFixture,
+    caplog: pytest.LogCaptureFixture, monkeypatch: pytest.MonkeyPatch
 ) -> None:
+    monkeypatch.setattr("nonsuch.search.generators.layout.SUFFIX_BYTES_MAX", 550)
     puzzle = Puzzle(b"b", Decimal(), b"z" * 551)
     target = Target.from_zero_digits(4)  # A search that ends at once asks for no kernel.
     with caplog.at_level(logging.WARNING, "nonsuch"):
-        outcome = search(puzzle, range(10**5, 10**6), First(target))
-        search(puzzle, range(10**5, 10**6), First(target))
+        outcome = search(puzzle, range(10**5, 10**6), First(target), threads=1)
+        search(puzzle, range(10**5, 10**6), First(target), threads=1)
     assert outcome.proof is not None
     assert outcome.proof.verify(target)
     lines = [r.getMessage() for r in caplog.records if "551 bytes after" in r.getMessage()]
@@ -380,13 +381,13 @@ def test_a_layout_without_a_kernel_is_searched_all_the_same(
 
 
 @pytest.mark.without_llvmlite
-@pytest.mark.parametrize(("suffix", "way"), [(999, "code for all puzzles"), (70_000, "hashlib")])
-def test_the_notice_names_the_code_that_searches(
-    suffix: int, way: str, caplog: pytest.LogCaptureFixture
+@pytest.mark.parametrize("suffix", [999, 2**22, 2**22 + 1])
+def test_only_a_suffix_beyond_the_limit_gets_a_notice(
+    suffix: int, caplog: pytest.LogCaptureFixture
 ) -> None:
     Searcher(Puzzle(b"a", Decimal(), bytes(suffix)), range(10**5, 10**6), Lowest())
-    (notice,) = [r.getMessage() for r in caplog.records if f"{suffix} bytes" in r.getMessage()]
-    assert notice.startswith(f"searching with {way}, which is slower: ")
+    notice = f"searching with hashlib, which is slower: there are {suffix:,} bytes"
+    assert (notice in caplog.text) == (suffix > 2**22)
 
 
 def test_without_features_the_fallback_says_so(

@@ -9,10 +9,11 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from nonsuch.search.generators.graph import WORD_MASK, Graph, Kind, Operand, Reference, parity
-from nonsuch.search.generators.hashes import ALGORITHMS
+from nonsuch.search.generators.hashes import ALGORITHMS, PORTABLE
 from nonsuch.search.generators.hashes.sha256 import INITIAL_STATE, ROUND_CONSTANTS
 from nonsuch.search.generators.midstates import last_state, midstate
 from nonsuch.search.generators.trace import Layout
+from tests.search.edges import digest_of
 
 words = st.integers(0, WORD_MASK)
 BIG_SIGMA1, SMALL_SIGMA0 = "rotate 0 6 11 25", "rotate 3 7 18"
@@ -73,21 +74,22 @@ def test_constants_are_those_of_the_standard() -> None:
     assert INITIAL_STATE[-1] == 0x5BE0CD19
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ALGORITHMS)
 def test_compressing_block_by_block_is_hashlib(name: str) -> None:
-    algorithm = ALGORITHMS[name]
-    for length in range(1, 200):
-        message = bytes(range(length))
-        before = (length - 1) // 128 * 64
+    algorithm, size = ALGORITHMS[name], ALGORITHMS[name].block_size
+    for length in range(1, 2 * size + 9):
+        message = (2 * bytes(range(256)))[:length]
+        before = (length - 1) // (2 * size) * size
         rest = algorithm.words_of(message[before:] + algorithm.pad(length))
         state = last_state(algorithm, midstate(algorithm, message[:before]), [*rest, length])
-        digest = b"".join(word.to_bytes(4, algorithm.order) for word in state)
-        assert digest == hashlib.new(name, message).digest()
+        digest = b"".join(word.to_bytes(algorithm.word_size, algorithm.order) for word in state)
+        assert digest[: algorithm.size] == digest_of(name, message)
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("ternary", [False, True])
-@pytest.mark.parametrize("name", [*ALGORITHMS, "sha256d"])
+@pytest.mark.parametrize("name", [*(each.name for each in PORTABLE), "sha256d"])
 @pytest.mark.parametrize("last_word", [False, True])
 @settings(max_examples=4)  # of each of the twenty kinds
 @given(

@@ -16,7 +16,8 @@ from nonsuch.work import presets
 from nonsuch.work.nonce import Alphabet, Decimal, Hex, Raw
 from nonsuch.work.puzzle import Puzzle
 from tests.search import forms
-from tests.search.test_algorithms import EDGES, LIMIT, OTHERS, edge
+from tests.search.edges import edges
+from tests.search.test_algorithms import LIMIT
 from tests.search.test_algorithms import expected as by_hashlib
 
 wasmtime = pytest.importorskip("wasmtime")
@@ -148,10 +149,13 @@ def test_the_code_of_any_layout_finds_what_hashlib_finds(
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("name", OTHERS)
+@pytest.mark.parametrize("name", ["sha1", "md5", "blake2s"])
 def test_the_code_of_other_functions_is_exact_at_every_edge(found: Found, name: str) -> None:
-    for key in EDGES:
-        puzzle, _, nonces = edge(name, key)
+    for key, (puzzle, _, start) in edges(name).items():
+        if key in ("a chunk reaches the tail", "characters that descend"):
+            assert plan(puzzle, start, start + 150) is None
+            continue
+        nonces = range(start - 150, start + 150)
         assert found(puzzle, nonces.start, nonces.stop, LIMIT) == by_hashlib(puzzle, nonces), key
 
 

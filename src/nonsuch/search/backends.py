@@ -4,7 +4,8 @@ Whether vector lanes or SHA instructions are faster, and how many streams to int
 the model in ways that no table of features tells. So the candidates are measured once for each hash
 function, some hundredths of a second each, with the very functions that a search calls; the result
 is kept in the cache. The candidates take turns, and the median of many short runs counts: on a
-shared core, the best run would be that of the luckiest candidate.
+shared core, the best run would be that of the luckiest candidate. To compile them all takes longer
+than most searches, so these begin with the back end that usually wins (`first_kernel`).
 
 `NONSUCH_CPU_FEATURES` restricts what may be used, as a comma-separated list of the groups below:
 `sha` is the SHA instructions without AVX, `avx2` AVX2 lanes only, `sha,avx2` both together, `sse2`
@@ -14,8 +15,10 @@ not report.
 
 from __future__ import annotations
 
+import contextlib
 import ctypes
 import functools
+import math
 import os
 import threading
 import time
@@ -29,16 +32,13 @@ from nonsuch.errors import KernelUnavailable, LocalError
 from nonsuch.search.cache import read_cache, write_cache
 from nonsuch.search.generators import native
 from nonsuch.search.generators.assembly import LANES
-from nonsuch.search.generators.frame import Job
+from nonsuch.search.generators.columns import DERIVED_COLUMNS_MAX, Words, aligned_words
+from nonsuch.search.generators.frame import BLOCKS_MAX, Job
+from nonsuch.search.generators.graph import WORD_BITS
 from nonsuch.search.generators.hashes.algorithm import Algorithm
 from nonsuch.search.generators.hashes.sha256 import SHA256
 from nonsuch.search.generators.lanes import lanes_module
-from nonsuch.search.generators.layout import (
-    BATCH_MAX,
-    DERIVED_COLUMNS_MAX,
-    Words,
-    aligned_words,
-)
+from nonsuch.search.generators.layout import BATCH_MAX
 from nonsuch.search.generators.shaext import shaext_module
 from nonsuch.search.generators.streams import streams_module
 from nonsuch.search.generators.trace import Layout
@@ -51,8 +51,10 @@ NO_FEATURES = "none"
 CALIBRATION_ROUNDS = 25
 CALIBRATION_SECONDS = 0.001
 _CALIBRATION_LANES = 2_000
-_CALIBRATION_ROWS = 8
-"""The first, unmeasured run: enough to fault in pages and to guess how many rows to time."""
+
+_HOPELESS = 5
+"""A candidate that is this many times slower than another in the probe is not measured further.
+On Zen 3, SHA instructions beside AVX2 instructions are 100 times slower than either alone."""
 
 _CALIBRATION_ROWS_MAX = 500
 """The rows of `CALIBRATION_SECONDS` at 1 GH/s, which is several times the rate of any thread."""
@@ -92,6 +94,7 @@ class Backend:
     ways: int
     streams: int = 0
     for_short_rounds: bool = False
+    bits: int = WORD_BITS
 
     @property
     def batch(self) -> int:
@@ -118,9 +121,20 @@ class Backend:
 
         A round of SHA-256 keeps the processor busy with fewer ways than a shorter one.
         """
-        if algorithm is SHA256:
-            return not self.for_short_rounds
-        return "sha" not in self.groups
+        if algorithm.bits != self.bits:
+            return False
+        return not self.for_short_rounds if algorithm.whole is SHA256 else "sha" not in self.groups
+
+    def fits(self, layout: Layout) -> bool:
+        """Whether it has code for this layout. The assembly loop lacks some that are rare."""
+        is_usual = layout.blocks <= BLOCKS_MAX and not (
+            layout.last_word and layout.algorithm.longer
+        )
+        return self.serves(layout.algorithm) and (is_usual or not self.streams)
+
+    def tail_blocks(self, layout: Layout) -> int:
+        """How many blocks its code reads from the table of the tail."""
+        return 0 if self.streams else layout.tail_blocks
 
     def module(self, layout: Layout, architecture: str) -> str:
         """LLVM IR for this layout."""
@@ -138,6 +152,10 @@ def _lanes(group: str, lanes: int, ways: int = 1) -> Backend:
 
 def _more_ways(group: str, lanes: int, ways: int) -> Backend:
     return replace(_lanes(group, lanes, ways), for_short_rounds=True)
+
+
+def _wide(group: str, lanes: int, ways: int = 1) -> Backend:
+    return replace(_lanes(group, lanes, ways), bits=2 * WORD_BITS)
 
 
 def _streams(group: str, streams: int) -> Backend:
@@ -158,10 +176,23 @@ BACKENDS: dict[str, tuple[Backend, ...]] = {
         _more_ways("avx2", 8, 2),
         _more_ways("avx2", 8, 3),
         _lanes("sse2", 4),
+        _wide("avx512", 8),
+        _wide("avx512", 8, 2),
+        _wide("avx2", 4),
+        _wide("sse2", 2),
     ),
-    "aarch64": (*_SHA, _lanes("neon", 4), _lanes("neon", 4, 2)),
+    "aarch64": (
+        *_SHA,
+        _lanes("neon", 4),
+        _lanes("neon", 4, 2),
+        _wide("neon", 2),
+        _wide("neon", 2, 2),
+    ),
 }
 """All back ends of an architecture; the number after a hyphen is the batch."""
+
+_USUAL = "avx512-32", "sha-3", "avx2-16", "neon-8"
+"""Without a calibration, the first of these that can run is taken, or else the first of all."""
 
 _LAST_RESORT = ("sse2",)
 """Groups not worth measuring where any other is present."""
@@ -233,7 +264,7 @@ def _unwanted(groups: tuple[str, ...]) -> list[str]:
 
 
 def available_backends(algorithm: Algorithm = SHA256) -> tuple[Backend, ...]:
-    """What can run here, in no particular order. Raises as `feature_groups` does."""
+    """What can run here. Raises as `feature_groups` does."""
     groups = feature_groups()
     backends = BACKENDS[processors.architecture()]
     return tuple(b for b in backends if b.groups.issubset(groups) and b.serves(algorithm))
@@ -273,12 +304,40 @@ def best_kernel(layout: Layout) -> Kernel:
 
     Raises as `feature_groups` does.
     """
+    return _kernel(layout, measures=True)
+
+
+def first_kernel(layout: Layout) -> Kernel:
+    """The same, but a good guess if the calibration is not known yet."""
+    return _kernel(layout, measures=False)
+
+
+def _kernel(layout: Layout, *, measures: bool) -> Kernel:
     # Asked for once: code for features that are forbidden meanwhile would make LLVM abort.
-    processor = host_processor()
-    backend = _fastest(layout, processor, available_backends(layout.algorithm))
-    if not backend.shares_words:
-        layout = replace(layout, versions=1)
+    processor, candidates = host_processor(), _candidates(layout.algorithm)
+    trial = _Trial(_calibration_layout(layout.double, layout.algorithm), processor, candidates)
+    known = trial.measured() if measures and len(candidates) > 1 else trial.known()
+    backend = _chosen([each for each in candidates if each.fits(layout)], known, processor)
+    if backend in _SHA and layout.tail_blocks:  # A tail needs no registers for message words.
+        backend = _SHA[-1]
+    # All longer tails have the same code.
+    blocks, versions = (
+        min(layout.blocks, BLOCKS_MAX),
+        layout.versions if backend.shares_words else 1,
+    )
+    layout = replace(layout, blocks=blocks, versions=versions)
     return Kernel(backend, compiled(layout, backend, processor))
+
+
+def _chosen(
+    backends: Sequence[Backend], known: Calibration | None, processor: native.Processor
+) -> Backend:
+    named = {each.name: each for each in backends}
+    if known:
+        return named[Calibration({name: known.rates.get(name, 0) for name in named}).best]
+    # Only AMD's processors are known to be fastest with the assembly loop.
+    usual = ("sha+avx512", *_USUAL) if processor.model.startswith("znver") else _USUAL
+    return next((named[name] for name in usual if name in named), backends[0])
 
 
 def shares_words() -> bool:
@@ -291,46 +350,55 @@ def shares_words() -> bool:
     return any(each.streams for each in backends) or all(each.shares_words for each in backends)
 
 
-def _fastest(layout: Layout, processor: native.Processor, backends: tuple[Backend, ...]) -> Backend:
-    if len(backends) == 1:
-        return backends[0]
-    sample = _calibration_layout(layout.double, layout.algorithm)
-    with _calibrating:
-        best = _calibration(sample, processor, _worth_measuring(backends)).best
-    return next(backend for backend in backends if backend.name == best)
-
-
 def calibration(double: bool, algorithm: Algorithm = SHA256) -> Calibration:
     """The rates on a single or double hash, from memory, from the cache, or measured now."""
-    candidates = _worth_measuring(available_backends(algorithm))
-    with _calibrating:
-        return _calibration(_calibration_layout(double, algorithm), host_processor(), candidates)
+    layout = _calibration_layout(double, algorithm)
+    return _Trial(layout, host_processor(), _candidates(algorithm)).measured()
 
 
+class _Trial(NamedTuple):
+    """All that a calibration depends on."""
+
+    layout: Layout
+    processor: native.Processor
+    candidates: tuple[Backend, ...]
+
+    @property
+    def key(self) -> str:
+        return repr((self, native.compiler_version(), native.OPTIONS))
+
+    def known(self) -> Calibration | None:
+        """The calibration from memory or from the cache."""
+        if self not in _calibrations:
+            with contextlib.suppress(msgspec.DecodeError):
+                kept = read_cache("rates", self.key) or b""
+                _calibrations[self] = msgspec.json.decode(kept, type=Calibration)
+        return _calibrations.get(self)
+
+    def measured(self) -> Calibration:
+        """The known calibration, or a new one."""
+        with _calibrating:
+            if self.known() is None:
+                _calibrations[self] = _measure(self.candidates, self.layout, self.processor)
+                write_cache("rates", self.key, msgspec.json.encode(_calibrations[self]))
+            return _calibrations[self]
+
+
+_calibrations: dict[_Trial, Calibration] = {}
 _calibrating = threading.Lock()
 
 
-@functools.cache
-def _calibration(
-    layout: Layout, processor: native.Processor, candidates: tuple[Backend, ...]
-) -> Calibration:
-    compiler = native.compiler_version(), native.OPTIONS
-    key = repr((processor, compiler, candidates, layout))
-    try:
-        return msgspec.json.decode(read_cache("rates", key) or b"", type=Calibration)
-    except msgspec.DecodeError:
-        measured = _measure(candidates, layout, processor)
-        write_cache("rates", key, msgspec.json.encode(measured))
-        return measured
-
-
-def _worth_measuring(backends: tuple[Backend, ...]) -> tuple[Backend, ...]:
+def _candidates(algorithm: Algorithm) -> tuple[Backend, ...]:
+    if not (backends := available_backends(algorithm)):
+        raise KernelUnavailable(
+            f"{FEATURES_VARIABLE} allows no vectors, which {algorithm.name} needs"
+        )
     return tuple(b for b in backends if b.group not in _LAST_RESORT) or backends
 
 
 def _calibration_layout(double: bool, algorithm: Algorithm) -> Layout:
     """A block header, or a message of some twenty bytes and a decimal nonce."""
-    vary = (3,) if double else (6,)
+    vary, algorithm = (3,) if double else (6,), algorithm.whole
     return Layout(1, vary, double, double, algorithm=algorithm, has_parts=algorithm.is_linear)
 
 
@@ -338,19 +406,18 @@ def _measure(
     backends: Sequence[Backend], layout: Layout, processor: native.Processor
 ) -> Calibration:
     scans = {backend.name: compiled(layout, backend, processor) for backend in backends}
-    rows = {name: _rows_to_time(scan) for name, scan in scans.items()}
-    rates: dict[str, list[float]] = {name: [] for name in scans}
+    # The seconds of one row. The first run loads pages, and another may be interrupted.
+    probes = {name: min(_time(scan, 1) for _ in range(3)) for name, scan in scans.items()}
+    rates = {name: [_CALIBRATION_LANES / seconds] for name, seconds in probes.items()}
+    rows = {
+        name: min(math.ceil(CALIBRATION_SECONDS / seconds), _CALIBRATION_ROWS_MAX)
+        for name, seconds in probes.items()
+        if seconds < _HOPELESS * min(probes.values())
+    }
     for _ in range(CALIBRATION_ROUNDS):
-        for name, scan in scans.items():
-            rates[name].append(_CALIBRATION_LANES * rows[name] / _time(scan, rows[name]))
+        for name, count in rows.items():
+            rates[name].append(_CALIBRATION_LANES * count / _time(scans[name], count))
     return Calibration({name: sorted(each)[len(each) // 2] for name, each in rates.items()})
-
-
-def _rows_to_time(scan: native.Scan) -> int:
-    _time(scan, 1)
-    seconds = _time(scan, _CALIBRATION_ROWS)
-    rows = int(_CALIBRATION_ROWS * CALIBRATION_SECONDS / seconds)
-    return min(max(_CALIBRATION_ROWS, rows), _CALIBRATION_ROWS_MAX)
 
 
 @functools.cache

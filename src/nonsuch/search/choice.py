@@ -52,11 +52,6 @@ KERNEL_WORTH_NONCES = 4_096
 GENERAL_WORTH_NONCES = 128
 """Below this many nonces, hashlib is done before the general code is set up."""
 
-QUICK_BLOCKS_MAX = 3
-LONG_KERNEL_FACTOR = 32
-"""A kernel of more blocks can take two seconds to compile, and a program that ends waits for it. So
-it is only worth making for this many times as many nonces: about a second of the general code."""
-
 SHORT_NONCES = 131_072
 """What the calling thread searches alone: in 2 to 6 ms with generated code, in 70 ms without."""
 
@@ -249,8 +244,7 @@ class Choice:
             general_code.missed(self._algorithm, hashes * self._weight, ahead * self._weight)
             return
         for layout, ahead in self._layouts_ahead(segment, stripe):
-            factor = 1 if layout.blocks <= QUICK_BLOCKS_MAX else LONG_KERNEL_FACTOR
-            kernels.missed(segment.shared(layout), hashes // factor, ahead // factor)
+            kernels.missed(segment.shared(layout), hashes * layout.blocks, ahead * layout.blocks)
             hashes = 0
 
     def _miss_gpus(self, segment: Segment, stripe: range) -> None:

@@ -30,6 +30,7 @@ from typing import TypeVar
 from nonsuch.errors import KernelUnavailable, LocalError
 from nonsuch.search.generators.general import GeneralCode
 from nonsuch.search.generators.graph import WORD_BITS
+from nonsuch.search.generators.hashes import PORTABLE
 from nonsuch.search.generators.layout import Field, radix_of, word_of
 from nonsuch.search.generators.trace import Layout
 from nonsuch.search.generators.wgsl import FOUND_MAX, Shape, wgsl_source
@@ -50,6 +51,9 @@ from nonsuch.search.ready import CodeLoader, after_prefix
 from nonsuch.search.scanners import Scanner
 from nonsuch.system.workers import after_fork
 from nonsuch.work.puzzle import Puzzle
+
+SUFFIX_BYTES_MAX = 500
+"""A shader has no loop over blocks, so each block makes it slower to compile."""
 
 STREAMS = 2
 """Search threads for each GPU. One more would only wait longer."""
@@ -140,7 +144,8 @@ class Gpu:
 def gpus_serve(puzzle: Puzzle) -> bool:
     """Whether GPUs can search this puzzle. A job must have room for the candidates of a row."""
     first = puzzle.versions[0]
-    return GeneralCode.serving(first) is not None and radix_of(first).row <= FOUND_MAX
+    has_code = GeneralCode.serving(first) in PORTABLE and len(first.suffix) <= SUFFIX_BYTES_MAX
+    return has_code and radix_of(first).row <= FOUND_MAX
 
 
 class GpuScanner(Scanner):

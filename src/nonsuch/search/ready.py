@@ -1,6 +1,6 @@
 """Generated code that is in memory, and code that is got beside the search.
 
-To load code from disk takes some 0.1 s, and to compile it up to some seconds. So no search waits
+To load code from disk takes some 0.1 s, and to compile it up to a second. So no search waits
 for code: it uses what is in memory, and a thread gets what is missing. That costs processor time
 too, and an interpreter that exits waits for it. So it begins when it pays: once as many nonces were
 searched without the code as could have been hashed in the time that it takes to get it.
@@ -21,6 +21,7 @@ from nonsuch.search.backends import (
     Kernel,
     best_kernel,
     calibration,
+    first_kernel,
 )
 from nonsuch.search.generators.general import GeneralCode
 from nonsuch.search.generators.hashes.algorithm import Algorithm, State
@@ -28,10 +29,12 @@ from nonsuch.search.generators.hashes.sha256 import SHA256
 from nonsuch.search.generators.midstates import midstate
 from nonsuch.search.generators.trace import Layout
 from nonsuch.search.machine import start_if_allowed
-from nonsuch.work.puzzle import BLOCK_SIZE
 
 CODE_WORTH_NONCES = 150_000
 """What `hashlib` hashes in 0.1 s, and what is worth getting faster code."""
+
+CALIBRATION_WORTH_NONCES = 2**28
+"""What a kernel hashes in some seconds: a calibration takes one, and may gain a fifth."""
 
 K = TypeVar("K", bound=Hashable)
 T = TypeVar("T")
@@ -131,7 +134,28 @@ class CodeLoader(Generic[K, T]):
             entry.error = error
 
 
-kernels: CodeLoader[Layout, Kernel] = CodeLoader(best_kernel)
+class _Kernels(CodeLoader[Layout, Kernel]):
+    """A search gets the `first_kernel` soon, and the `best_kernel` if it is long."""
+
+    def __init__(self) -> None:
+        super().__init__(best_kernel, CALIBRATION_WORTH_NONCES)
+        self._first = CodeLoader(first_kernel)
+
+    def get(self, key: Layout) -> Kernel | None:
+        return super().get(key) or self._first.get(key)
+
+    @property
+    def is_loading(self) -> bool:
+        return super().is_loading or self._first.is_loading
+
+    def missed(self, key: Layout, nonces: int, ahead: int) -> None:
+        if self.get(key) is None:
+            self._first.missed(key, nonces, ahead)
+        else:
+            super().missed(key, nonces, ahead)
+
+
+kernels = _Kernels()
 """The fastest code for each layout."""
 
 general_code: CodeLoader[Algorithm, GeneralCode] = CodeLoader(GeneralCode)
@@ -143,7 +167,7 @@ def after_prefix(algorithm: Algorithm, prefix: bytes) -> State:
     code = general_code.get(algorithm)
     if code is not None:
         return code.after_prefix(prefix)
-    return midstate(algorithm, prefix[: len(prefix) // BLOCK_SIZE * BLOCK_SIZE])
+    return midstate(algorithm, prefix[: len(prefix) - len(prefix) % algorithm.block_size])
 
 
 def load_kernel() -> str | None:

@@ -1,7 +1,7 @@
 """Shares rehashed by generated code: which of some nonces have the lowest and the highest rank.
 
 A pool hashes every share that it is shown, 32 a result, and with `hashlib` that is the better part
-of what a result costs. Here the nonces of a result go to one function (`generators/general.py`),
+of what a result costs. Here the nonces of a result go to one function (`generators/extremes.py`),
 which hashes eight nonces side by side and compares their ranks.
 
 What it says is a hint: the best of a job is hashed by `hashlib` before the pool tells it, and so is
@@ -15,8 +15,9 @@ from collections.abc import Sequence
 
 from nonsuch.basics.recent import Recent
 from nonsuch.errors import KernelUnavailable
-from nonsuch.search.generators.general import GeneralCode, PreparedPuzzle
+from nonsuch.search.generators.extremes import ExtremesCode
 from nonsuch.search.generators.hashes.sha256 import SHA256
+from nonsuch.search.generators.plan import PreparedPuzzle
 from nonsuch.work.puzzle import Puzzle
 from nonsuch.work.shares import Extremes, Rehash, hashed_extremes
 
@@ -40,7 +41,7 @@ class GeneratedRehash:
     """
 
     def __init__(self) -> None:
-        self._code = GeneralCode(SHA256)
+        self._code = ExtremesCode()
         self._plans = Recent[tuple[Puzzle, int], PreparedPuzzle | int](PLANS_KEPT_MAX)
         self._last: PreparedPuzzle | None = None
 
@@ -75,7 +76,7 @@ class GeneratedRehash:
 def best_rehash() -> Rehash:
     """The fastest way to rehash shares here: generated code, or `hashlib` where it cannot be.
 
-    The first call may compile, for a second or two; the code is kept on disk. Raises `LocalError`
+    The first call may compile, for half a second; the code is kept on disk. Raises `LocalError`
     for `NONSUCH_CPU_FEATURES` that make no sense.
     """
     try:

@@ -111,9 +111,8 @@ def _field(puzzle: Puzzle, width: int, count: int) -> Field | None:
     try:
         return Field(puzzle, width)
     except KernelUnavailable as reason:
-        if count >= CODE_WORTH_NONCES and algorithm_of(puzzle):
-            is_general = GeneralCode.serving(puzzle)
-            notify_once(str(reason), "code for all puzzles" if is_general else "hashlib")
+        if count >= CODE_WORTH_NONCES and algorithm_of(puzzle) and not GeneralCode.serving(puzzle):
+            notify_once(str(reason))
         return None
 
 

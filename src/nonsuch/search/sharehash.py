@@ -28,8 +28,9 @@ from nonsuch.search.backends import feature_groups, host_processor
 from nonsuch.search.generators import native
 from nonsuch.search.generators.hashes.algorithm import BLOCK_WORDS
 from nonsuch.search.generators.hashes.sha256 import INITIAL_STATE, SHA256
-from nonsuch.search.generators.lanes import block_function, vector_declarations
-from nonsuch.search.generators.shaext import VECTOR, block_code, vector_of
+from nonsuch.search.generators.ir import vector_of
+from nonsuch.search.generators.shaext import VECTOR, block_code
+from nonsuch.search.generators.vectors import block_function, vector_declarations
 from nonsuch.system import processors
 from nonsuch.work.presets import BITCOIN_HEADER_SIZE
 from nonsuch.work.puzzle import BLOCK_SIZE, DIGEST_SIZE, sha256d
@@ -181,8 +182,8 @@ done:
 
 def _plain_function() -> str:
     """The same function without SHA instructions: the vector code's block, with one lane."""
-    block = block_function("block", SHA256, 1)
-    called = "\n".join([*vector_declarations(1, ternary=False), *block])
+    block = block_function("block", SHA256, 1, loops=False)
+    called = "\n".join([*vector_declarations(1), *block])
     return f"""{called}
 attributes #0 = {{ nounwind }}
 declare i32 @llvm.bswap.i32(i32)

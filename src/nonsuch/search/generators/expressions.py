@@ -4,19 +4,21 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from nonsuch.search.generators.graph import Rotation, rotation_of
+from nonsuch.search.generators.graph import WORD_BITS, Rotation, rotation_of
 
 _SIGNS = {"add": "+", "xor": "^", "and": "&", "or": "|"}
 
 
-def expression(operation: str, operands: Sequence[str], right: str, unit: str = "") -> str:
+def expression(
+    operation: str, operands: Sequence[str], right: str, unit: str = "", bits: int = WORD_BITS
+) -> str:
     """An operation on words without sign, as a text.
 
     `right` is the operator that shifts to the right and fills up with zeros, and `unit` what
-    follows the number of bits.
+    follows the number of bits. Only words of 32 `bits` can be swapped.
     """
     if rotation := rotation_of(operation):
-        return _rotated(rotation, operands[0], right, unit)
+        return _rotated(rotation, operands[0], right, unit, bits)
     if operation == "swap":
         return _swapped(operands[0], right, unit)
     if operation == "choose":
@@ -38,8 +40,10 @@ def _swapped(word: str, right: str, unit: str) -> str:
     return f"{outer} | ({second}) | ({third})"
 
 
-def _rotated(rotation: Rotation, word: str, right: str, unit: str) -> str:
-    terms = [f"(({word} {right} {n}{unit}) | ({word} << {32 - n}{unit}))" for n in rotation.counts]
+def _rotated(rotation: Rotation, word: str, right: str, unit: str, bits: int) -> str:
+    terms = [
+        f"(({word} {right} {n}{unit}) | ({word} << {bits - n}{unit}))" for n in rotation.counts
+    ]
     if rotation.shift:
         terms.append(f"({word} {right} {rotation.shift}{unit})")
     return " ^ ".join(terms)

@@ -26,18 +26,22 @@ import ctypes
 from collections.abc import Sequence
 from typing import ClassVar
 
-from nonsuch.search.generators.hashes.algorithm import BLOCK_WORDS, STATE_WORDS_MAX
-from nonsuch.search.generators.layout import BLOCKS_MAX, ROW_WORDS, TABLE_WORDS
+from nonsuch.search.generators.graph import WORD_SIZE
+from nonsuch.search.generators.hashes.algorithm import BLOCK_WORDS, STATE_SIZE_MAX
+from nonsuch.search.generators.layout import ROW_WORDS, TABLE_WORDS
 from nonsuch.work.nonce import VERSION_COUNT
 
 FUNCTION_NAME = "scan"
+
+BLOCKS_MAX = 8
+"""Blocks of SHA-256 in a job. Code with a loop for the tail needs three blocks of any function."""
 
 
 class Job(ctypes.Structure):
     """One thread's place in its search; generated code reads and writes it by these offsets."""
 
     _fields_: ClassVar = [
-        ("state", ctypes.c_uint32 * (STATE_WORDS_MAX * VERSION_COUNT)),
+        ("state", ctypes.c_uint32 * (STATE_SIZE_MAX // WORD_SIZE * VERSION_COUNT)),
         # The length follows the blocks, and a row's last, absent words may lie past them.
         ("message", ctypes.c_uint32 * (BLOCK_WORDS * BLOCKS_MAX + ROW_WORDS)),
         ("row_base", ctypes.c_uint32 * ROW_WORDS),
@@ -51,6 +55,8 @@ class Job(ctypes.Structure):
         ("rows", ctypes.c_void_p),
         ("low", ctypes.c_void_p * TABLE_WORDS),
         ("derived", ctypes.c_void_p),
+        ("tail", ctypes.c_void_p),
+        ("tail_blocks", ctypes.c_uint64),
         ("halt", ctypes.c_void_p),
     ]
 
@@ -113,9 +119,9 @@ def frame(
     """The whole module.
 
     `uniform` may read `%job`; `varying` may also read the lane index `%lane`, the table addresses
-    `%low0` to `%low2`, `%derived` and the 32-bit `%limit`, and sets the i1 named by `candidate`.
-    Both may branch: they begin in the blocks `next_row` and `next_batch`. `batch` is how many lanes
-    one pass of `varying` covers.
+    `%low0` to `%low2`, `%derived` and `%tail`, `%tail_blocks` and the 32-bit `%limit`, and sets the
+    i1 named by `candidate`. Both may branch: they begin in the blocks `next_row` and `next_batch`.
+    `batch` is how many lanes one pass of `varying` covers.
 
     With `lag`, a pass only begins its batch, and `candidate` is about the batch that was begun
     `lag` passes earlier. Each row then has `lag` more passes. `entry` runs once, before the loops.
@@ -134,6 +140,8 @@ def frame(
         *_load("%rows", "rows", "ptr"),
         *(line for k in range(TABLE_WORDS) for line in _load(f"%low{k}", "low", "ptr", k)),
         *_load("%derived", "derived", "ptr"),
+        *_load("%tail", "tail", "ptr"),
+        *_load("%tail_blocks", "tail_blocks"),
         *_load("%halt", "halt", "ptr"),
         f"%pass_stop = add i64 %lane_stop, {lag * batch}",
         "%any = icmp ult i64 %row.begin, %row_stop",

@@ -20,13 +20,16 @@ one addition in the loop, however many they are.
 The graph shares equal nodes, so `a ^ b`, which the majority of one round and of the next both need,
 is computed once. Generators emit only the nodes that their result depends on (`live`): a kernel
 looks at one word of the digest, and often the last rounds do not change it.
+
+Rounds that are alike can stay a loop (`repeat`). A loop is one node with a graph of its own, so its
+code is short: LLVM compiles it faster, and it fits into the processor's cache of instructions.
 """
 
 from __future__ import annotations
 
 import functools
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from enum import Enum
 from operator import xor
@@ -35,6 +38,7 @@ from typing import NamedTuple, TypeGuard
 WORD_SIZE = 4
 WORD_BITS = 8 * WORD_SIZE
 WORD_MASK = 0xFFFFFFFF
+"""The words of tables, jobs and limits. A graph may have words of 64 bits."""
 
 
 class Rotation(NamedTuple):
@@ -54,14 +58,15 @@ def rotation_of(operation: str) -> Rotation | None:
     return Rotation(int(numbers[0]), (*map(int, numbers[1:]),)) if name == "rotate" else None
 
 
-def _fold(operation: str, words: Sequence[int]) -> int:
+def _fold(operation: str, words: Sequence[int], bits: int) -> int:
     """What an operation gives on constants."""
+    mask = (1 << bits) - 1
     if rotation := rotation_of(operation):
         (word,) = words
-        terms = [(word >> n | word << WORD_BITS - n) & WORD_MASK for n in rotation.counts]
+        terms = [(word >> n | word << bits - n) & mask for n in rotation.counts]
         return functools.reduce(xor, terms, rotation.shift and word >> rotation.shift)
     if operation == "swap":
-        return int.from_bytes(words[0].to_bytes(WORD_SIZE, "big"), "little")
+        return int.from_bytes(words[0].to_bytes(bits // 8, "big"), "little")
     if operation == "choose":
         e, f, g = words
         return g ^ (e & (f ^ g))
@@ -71,7 +76,7 @@ def _fold(operation: str, words: Sequence[int]) -> int:
     if operation == "parity":
         return functools.reduce(xor, words)
     a, b = words
-    return {"add": a + b & WORD_MASK, "xor": a ^ b, "and": a & b, "or": a | b}[operation]
+    return {"add": a + b & mask, "xor": a ^ b, "and": a & b, "or": a | b}[operation]
 
 
 class Kind(Enum):
@@ -104,6 +109,22 @@ def is_varying(operand: Operand) -> TypeGuard[Reference]:
     return isinstance(operand, Reference) and operand.kind is Kind.VARYING
 
 
+class Loop(NamedTuple):
+    """One pass of a loop: its `body` turns the inputs `word N` into the `results`.
+
+    It also reads `width` inputs `value N`, which are new in each pass. The operands of the loop's
+    node are the first words, and then the values of all passes. The nodes `result N` follow it.
+    """
+
+    body: Graph
+    results: Sequence[Operand]
+    width: int
+
+
+Pass = Callable[[Sequence["Word"], Sequence["Word"]], list["Word"]]
+"""Gets the words before a pass and the values of that pass; returns the words after it."""
+
+
 @dataclass(eq=False)
 class Graph:
     """The operations a trace has asked for, each once, in an order in which they can be run.
@@ -116,24 +137,47 @@ class Graph:
     ternary: bool = False
     """Whether the target has three-input logic, so that a majority or a parity is one operation."""
 
+    bits: int = WORD_BITS
+    keeps_loops: bool = False
+    """Whether `repeat` makes a loop. Otherwise it writes all passes out."""
+
     nodes: list[Node] = field(default_factory=list)
+    loops: dict[str, Loop] = field(default_factory=dict)
+    """By the operation of their nodes."""
+
     _shared: dict[tuple[str, tuple[Operand, ...]], Reference] = field(default_factory=dict)
 
     def input(self, kind: Kind, name: str) -> Word:
         """An input by name; asking twice gives the same node."""
         return self.word(self._node(kind, name, ()))
 
+    def inputs(self, kind: Kind, source: str, count: int, first: int = 0) -> list[Word]:
+        """Inputs that are numbered from `first` on."""
+        return [self.input(kind, f"{source} {first + index}") for index in range(count)]
+
+    def loop(
+        self, one: Pass, words: Sequence[Word], values: Sequence[Word], width: int
+    ) -> list[Word]:
+        """The words after a `Loop`. Without `values`, the passes are the blocks of a job's tail."""
+        body = Graph(self.ternary, self.bits, self.keeps_loops)
+        before = body.inputs(Kind.VARYING, "word", len(words))
+        after = one(before, body.inputs(Kind.VARYING, "value", width))
+        operation = f"loop {len(self.loops)}"
+        self.loops[operation] = Loop(body, [*map(Word.operand, after)], width)
+        node = self.apply(operation, *map(Word.operand, (*words, *values)))
+        return [self.word(self.apply(f"result {index}", node)) for index in range(len(words))]
+
     def word(self, operand: Operand) -> Word:
         """A number or a node, to compute with."""
         if isinstance(operand, int):
-            return Word(self, operand & WORD_MASK)
+            return Word(self, operand % (1 << self.bits))
         return Word(self, 0, *((None, operand) if is_varying(operand) else (operand, None)))
 
     def apply(self, operation: str, *operands: Operand) -> Operand:
         """The result of an operation: a number if all operands are numbers."""
         literals = [operand for operand in operands if isinstance(operand, int)]
         if len(literals) == len(operands):
-            return _fold(operation, literals)
+            return _fold(operation, literals, self.bits)
         if operation in ("add", "xor") and 0 in literals:
             return next(operand for operand in operands if operand != 0)
         varying = any(map(is_varying, operands))
@@ -145,10 +189,10 @@ class Graph:
             return first or second
         return self._node(first.kind, "add", (first, second))
 
-    def live(self, *outputs: Reference) -> list[int]:
+    def live(self, *outputs: Operand) -> list[int]:
         """Indices of the nodes that any of `outputs` depends on, ascending."""
         needed: set[int] = set()
-        pending = [output.node for output in outputs]
+        pending = [output.node for output in outputs if isinstance(output, Reference)]
         while pending:
             index = pending.pop()
             if index in needed:
@@ -197,7 +241,7 @@ def _order(operand: Operand) -> tuple[int, int]:
 
 @dataclass(frozen=True, slots=True)
 class Word:
-    """A word of 32 bits, as `constant + uniform + varying`. It has `+`, `^`, `&`, `|` and `~`."""
+    """A word of a graph, as `constant + uniform + varying`. It has `+`, `^`, `&`, `|` and `~`."""
 
     graph: Graph
     constant: int = 0
@@ -209,7 +253,7 @@ class Word:
         other = graph.word(other) if isinstance(other, int) else other
         uniform = graph.total(self.uniform, other.uniform)
         varying = graph.total(self.varying, other.varying)
-        return Word(graph, self.constant + other.constant & WORD_MASK, uniform, varying)
+        return Word(graph, (self.constant + other.constant) % (1 << graph.bits), uniform, varying)
 
     def __xor__(self, other: Word | int) -> Word:
         return self._with("xor", other)
@@ -221,7 +265,7 @@ class Word:
         return self._with("or", other)
 
     def __invert__(self) -> Word:
-        return self ^ WORD_MASK
+        return self ^ -1
 
     def operand(self) -> Operand:
         """The word itself, to be operated on bit by bit: at most two additions."""
@@ -240,7 +284,7 @@ class Word:
 
     def left(self, count: int) -> Word:
         """Rotated to the left."""
-        return self.right(WORD_BITS - count)
+        return self.right(self.graph.bits - count) if count else self
 
     def swapped(self) -> Word:
         """With its bytes in the other order."""
@@ -271,3 +315,20 @@ def parity(*words: Word) -> Word:
         graph = words[0].graph
         terms[:3] = [graph.word(graph.apply("parity", *map(Word.operand, terms[:3])))]
     return functools.reduce(xor, terms)
+
+
+def repeat(
+    one: Pass, words: Sequence[Word], values: Sequence[Word | int], width: int
+) -> list[Word]:
+    """The words after one pass for each `width` of the values, such as the constants of rounds.
+
+    In a loop, no word is constant or uniform unless all are, and none is left out. So a function
+    should trace its first and last rounds itself, if they need less work than the others.
+    """
+    graph = words[0].graph
+    given = [graph.word(each) if isinstance(each, int) else each for each in values]
+    if graph.keeps_loops:
+        return graph.loop(one, words, given, width)
+    for first in range(0, len(given), width):
+        words = one(words, given[first : first + width])
+    return [*words]

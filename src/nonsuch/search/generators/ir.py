@@ -19,6 +19,8 @@ class Code:
     """Lines of one function. The names of its values and blocks begin with `letter`."""
 
     def __init__(self, letter: str = "c") -> None:
+        self.tables: list[str] = []
+        self.entry: list[str] = []
         self.lines: list[str] = []
         self._names = (f"{letter}{number}" for number in itertools.count())
 
@@ -39,6 +41,22 @@ class Code:
     def element(self, kind: str, base: str, index: Value) -> str:
         """The address of an element."""
         return self.set(f"getelementptr {kind}, ptr {base}, i64 {index}")
+
+    def cell(self, kind: str, base: str, width: int, row: Value, column: Value) -> str:
+        """The address of an element of a table whose rows have `width` elements."""
+        return self.set(f"getelementptr [{width} x {kind}], ptr {base}, i64 {row}, i64 {column}")
+
+    def local(self, kind: str, count: int = 1) -> str:
+        """The address of new elements on the stack."""
+        name = f"%{next(self._names)}"
+        self.entry.append(f"{name} = alloca [{count} x {kind}], align 64")
+        return name
+
+    def table(self, kind: str, numbers: Sequence[int]) -> str:
+        """The address of these constants. Its name is global, so `letter` must be unique."""
+        name, elements = f"@{next(self._names)}", ", ".join(f"{kind} {each}" for each in numbers)
+        self.tables.append(f"{name} = private constant [{len(numbers)} x {kind}] [{elements}]")
+        return name
 
     def shuffle(self, kind: str, left: str, right: str, lanes: Sequence[int]) -> str:
         """A vector of these lanes of two vectors. Those of `right` follow those of `left`."""
@@ -98,7 +116,8 @@ class Code:
 
     def function(self, head: str, result: str = "void") -> list[str]:
         """The whole function, with what it returns at its end."""
-        return [f"define {head} #0 {{", "entry:", *self.lines, f"ret {result}", "}"]
+        body = "entry:", *self.entry, *self.lines, f"ret {result}"
+        return [*self.tables, f"define {head} #0 {{", *body, "}"]
 
     def _enter(self, block: str) -> None:
         self.lines += [f"br label %{block}", f"{block}:"]

@@ -33,7 +33,6 @@ from __future__ import annotations
 import ctypes
 import functools
 import itertools
-import mmap
 import struct
 from collections.abc import Callable
 from dataclasses import dataclass
@@ -41,26 +40,27 @@ from operator import sub, xor
 from typing import NamedTuple
 
 from nonsuch.errors import KernelUnavailable
+from nonsuch.search.generators.columns import (
+    DERIVED_GROUP,
+    Words,
+    aligned_words,
+    derived_table,
+    tail_table,
+)
 from nonsuch.search.generators.graph import (
     WORD_BITS,
     WORD_MASK,
     WORD_SIZE,
-    Kind,
-    Reference,
-    rotation_of,
 )
-from nonsuch.search.generators.hashes import algorithm_of
-from nonsuch.search.generators.hashes.algorithm import BLOCK_WORDS, Algorithm, State
+from nonsuch.search.generators.hashes import DOUBLE, algorithm_of
+from nonsuch.search.generators.hashes.algorithm import Algorithm, State
 from nonsuch.search.generators.midstates import midstate
 from nonsuch.search.generators.trace import Layout
 from nonsuch.work.nonce import Decimal, Digits, Raw, digits_of
-from nonsuch.work.puzzle import BLOCK_SIZE, DIGEST_BITS, DIGITS_SWAPPED, Puzzle
+from nonsuch.work.puzzle import DIGEST_BITS, DIGITS_SWAPPED, Puzzle
 
-BLOCKS_MAX = 8
-"""Blocks that one kernel hashes for each nonce: enough for a suffix of 430 to 490 bytes.
-
-Compile time grows with each (up to 0.2 s). The general code searches a longer suffix.
-"""
+SUFFIX_BYTES_MAX = 2**22
+"""A kernel reads a table that is up to five times as large as the suffix (`tail_table`)."""
 
 ROW_NONCES_MIN = 2**9
 """With shorter rows, the work of each row and its last, partial batch cost too much time."""
@@ -81,7 +81,6 @@ TABLES_KEPT_MAX = 64
 BATCH_MAX = 64
 """The widest batch of any back end: tables are longer by it, as the last batch may overhang."""
 
-Words = ctypes.Array[ctypes.c_uint32]
 _NO_WORDS = (ctypes.c_uint32 * 0)()
 
 
@@ -134,15 +133,6 @@ BINARY = Radix(Raw(1, "big").digits.characters, 2_048, 2**24, lane_places=2, row
 LONG_ROW_NONCES = 4_096
 """The table of derived words of a longer row does not fit into a second-level cache."""
 
-DERIVED_KEPT_MAX = 8
-"""Such tables in memory: half a megabyte for decimal digits, and 16 for the largest alphabets."""
-
-DERIVED_GROUP = 16
-"""Such a table has this many lanes of each column in turn, so a kernel reads it in order."""
-
-DERIVED_COLUMNS_MAX = 128
-"""Lanes reach two blocks at most, and SHA-1 derives 64 words from each."""
-
 
 def positional(puzzle: Puzzle) -> Digits:
     """How a puzzle writes its nonces. Raises `KernelUnavailable` unless they have digits."""
@@ -176,7 +166,7 @@ class End(NamedTuple):
 
 def padded_end(algorithm: Algorithm, puzzle: Puzzle, digits: bytes) -> End:
     """The preimage after the prefix's whole blocks, with these digits for its nonce."""
-    whole = len(puzzle.prefix) - len(puzzle.prefix) % BLOCK_SIZE
+    whole = len(puzzle.prefix) - len(puzzle.prefix) % algorithm.block_size
     message = puzzle.prefix[whole:] + digits + puzzle.suffix
     length = whole + len(message)
     return End(whole, message + algorithm.pad(length), length)
@@ -225,38 +215,6 @@ def _row_table(radix: Radix, rows: int, places: range, offsets: tuple[int, ...])
     return words
 
 
-@functools.lru_cache(DERIVED_KEPT_MAX)
-def _derived(layout: Layout, lows: tuple[bytes, ...]) -> Words:
-    """A whole column is computed at once, as one long number."""
-    graph, output = layout.traced(tabled=True)
-    alone, tabled = graph.of_lanes(output)
-    lanes = len(lows[0]) // WORD_SIZE
-    ones = int.from_bytes(lanes * (1).to_bytes(WORD_SIZE, "little"), "little")
-    inputs = (graph.input(Kind.VARYING, f"low {index}").varying for index in layout.vary)
-    columns: dict[object, int] = {
-        node: int.from_bytes(low, "little") for node, low in zip(inputs, lows, strict=True)
-    }
-    for index in alone:
-        _, operation, operands = graph.nodes[index]
-        column = functools.reduce(xor, (columns[each] for each in operands))
-        if rotation := rotation_of(operation):
-            (count,) = rotation.counts
-            wrapped = column & ones * ((1 << count) - 1)
-            column = (column ^ wrapped) >> count | wrapped << WORD_BITS - count
-        columns[Reference(Kind.VARYING, index)] = column
-    size, step = WORD_SIZE * lanes, WORD_SIZE * DERIVED_GROUP
-    kept = [columns[Reference(Kind.VARYING, each)].to_bytes(size, "little") for each in tabled]
-    content = b"".join([each[at : at + step] for at in range(0, size, step) for each in kept])
-    table = aligned_words(lanes * len(tabled))
-    ctypes.memmove(table, content, len(content))
-    return table
-
-
-def aligned_words(count: int) -> Words:
-    """Zeroed words that begin on a page of their own: alignment by intent, not by luck."""
-    return (ctypes.c_uint32 * count).from_buffer(mmap.mmap(-1, WORD_SIZE * count))
-
-
 def nonces_of(puzzle: Puzzle, width: int) -> range:
     """The nonces whose encoding has this width, in digits or in bytes."""
     return positional(puzzle).nonces(width)
@@ -283,13 +241,13 @@ class Field:
     def __post_init__(self) -> None:
         if algorithm_of(self.puzzle) is None:
             raise KernelUnavailable(f"no code is generated for {self.puzzle.function.name}")
+        if (size := len(self.puzzle.suffix)) > SUFFIX_BYTES_MAX:
+            raise KernelUnavailable(
+                f"there are {size:,} bytes after the nonce, and generated code takes at most"
+                f" {SUFFIX_BYTES_MAX:,}"
+            )
         if self.width < self.radix.lane_places + 1:
             raise KernelUnavailable(f"nonces {self.width} wide are too few to be worth a kernel")
-        if self.layout.blocks > BLOCKS_MAX:
-            raise KernelUnavailable(
-                f"the {len(self.puzzle.suffix)} bytes after the nonce make {self.layout.blocks}"
-                f" blocks to hash each time; the kernel is generated for {BLOCKS_MAX} at most"
-            )
 
     def of(self, version: Puzzle) -> Field:
         """The same nonces in another version of the puzzle."""
@@ -341,9 +299,9 @@ class Field:
             algorithm=self.algorithm,
             has_parts=self.algorithm.is_linear,
             has_long_parts=self.algorithm.is_linear and self.radix.row > LONG_ROW_NONCES,
-            blocks=len(end.blocks) // BLOCK_SIZE - self._first_block,
+            blocks=(len(end.blocks) - self._first_byte) // self.algorithm.block_size,
             vary=tuple(sorted(words)),
-            double=puzzle.hash == "sha256d",
+            double=puzzle.hash in DOUBLE,
             last_word=last_word,
             last_offset=last_word and (puzzle.backwards or offset_of(puzzle) != 0),
             backwards=puzzle.backwards,
@@ -363,7 +321,7 @@ class Field:
         if not self.layout.reads_table(ternary=ternary):
             return self.row_table, _NO_WORDS, *self.lane_table
         lanes = self._lanes(xor)
-        return self.row_table, _derived(self.layout, tuple(map(bytes, lanes))), *lanes
+        return self.row_table, derived_table(self.layout, tuple(map(bytes, lanes))), *lanes
 
     def _lanes(self, minus: Difference) -> tuple[Words, ...]:
         return _lane_table(self.radix, self._relative(range(self.radix.lane_places)), minus)
@@ -382,31 +340,47 @@ class Field:
     @property
     def digit_bytes(self) -> tuple[int, ...]:
         """The bytes (`Algorithm.place_of`) that lanes and rows change, the lowest digit's first."""
-        start = WORD_SIZE * self._first_word
+        start = self._first_byte
         return tuple(offset - start for offset in self._offsets(range(self._row_places.stop)))
 
-    def chunk_state(self, start: int, after_prefix: State) -> tuple[State, tuple[int, ...]]:
+    def chunk_state(
+        self, start: int, after_prefix: State, tail_blocks: int = 0
+    ) -> tuple[State, tuple[int, ...]]:
         """The midstate, and the message words and length, of the chunk that begins at `start`.
 
-        `after_prefix` is the state after the prefix's whole blocks.
+        `after_prefix` is the state after the prefix's whole blocks. The message ends before its
+        `tail_blocks`. All words are `split`.
         """
-        algorithm, body = self.algorithm, BLOCK_SIZE * self._first_block
-        digits = self.digits.written(start - self.zero, self.width)
-        before, blocks, length = padded_end(algorithm, self.puzzle, digits)
+        algorithm, (before, blocks, length) = self.algorithm, self._end(start)
+        body, tail = self._first_byte, len(blocks) - tail_blocks * algorithm.block_size
         state = midstate(algorithm, blocks[:body], after_prefix, before)
-        return state, (*algorithm.words_of(blocks[body:]), length)
+        words = algorithm.split(algorithm.words_of(blocks[body:tail]))
+        return algorithm.split(state), (*words, min(length, before + tail))
+
+    def chunk_tail(self, start: int, tail_blocks: int) -> Words:
+        """The table for the blocks that `chunk_state` leaves out. Shared, read-only."""
+        if not tail_blocks:
+            return _NO_WORDS
+        before, blocks, length = self._end(start)
+        tail = len(blocks) - tail_blocks * self.algorithm.block_size
+        return tail_table(self.algorithm, before + tail, blocks[tail:], length)
+
+    def _end(self, nonce: int) -> End:
+        digits = self.digits.written(nonce - self.zero, self.width)
+        return padded_end(self.algorithm, self.puzzle, digits)
 
     # Places are counted from the end of the prefix's whole blocks, however long it is. There are
-    # blocks that only the high digits of a chunk reach, and from `_first_block` on the blocks that
+    # blocks that only the high digits of a chunk reach, and from `_first_byte` on the blocks that
     # the kernel hashes.
 
     @functools.cached_property
-    def _first_block(self) -> int:
-        return min(self._offsets(range(self._row_places.stop))) // BLOCK_SIZE
+    def _first_byte(self) -> int:
+        first = min(self._offsets(range(self._row_places.stop)))
+        return first - first % self.algorithm.block_size
 
     @property
     def _first_word(self) -> int:
-        return BLOCK_WORDS * self._first_block
+        return self._first_byte // WORD_SIZE
 
     @property
     def _row_places(self) -> range:
@@ -415,7 +389,7 @@ class Field:
 
     def _offsets(self, places: range) -> tuple[int, ...]:
         """Where the digits of these places stand, in bytes, the highest of each word first."""
-        start = len(self.puzzle.prefix) % BLOCK_SIZE
+        start = len(self.puzzle.prefix) % self.algorithm.block_size
         if self.digits.is_little:
             return tuple(self.algorithm.place_of(start + place) for place in places)
         return tuple(self.algorithm.place_of(start + self.width - 1 - place) for place in places)

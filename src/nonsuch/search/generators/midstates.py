@@ -7,9 +7,8 @@ from collections.abc import Callable, Sequence
 
 from nonsuch.search.generators.expressions import expression
 from nonsuch.search.generators.graph import WORD_MASK, Operand
-from nonsuch.search.generators.hashes.algorithm import BLOCK_WORDS, Algorithm, State
+from nonsuch.search.generators.hashes.algorithm import Algorithm, State
 from nonsuch.search.generators.trace import trace_block
-from nonsuch.work.puzzle import BLOCK_SIZE
 
 _Compress = Callable[[Sequence[int], Sequence[int], Sequence[int], Sequence[int]], State]
 
@@ -19,21 +18,22 @@ def midstate(algorithm: Algorithm, blocks: bytes, state: State = (), hashed: int
 
     They follow `hashed` bytes, which gave `state`; by default they begin the message.
     """
-    state = state or algorithm.initial
-    for end in range(BLOCK_SIZE, len(blocks) + 1, BLOCK_SIZE):
-        words = algorithm.words_of(blocks[end - BLOCK_SIZE : end])
-        state = _compiled(algorithm)(state, words, [hashed + end], [0])
+    state, size = state or algorithm.initial, algorithm.block_size
+    for end in range(size, len(blocks) + 1, size):
+        words = algorithm.words_of(blocks[end - size : end])
+        state = _compiled(algorithm.whole)(state, words, [hashed + end], [0])
     return state
 
 
 def last_state(algorithm: Algorithm, state: Sequence[int], message: Sequence[int]) -> State:
-    """The digest as words. `message` has the last padded blocks, and then the length in bytes."""
+    """The last state. `message` has the last padded blocks, and then the length in bytes."""
     *words, length = message
-    starts = range(0, len(words), BLOCK_WORDS)
+    size, count = algorithm.block_size, algorithm.block_words
+    starts = range(0, len(words), count)
     for later, start in zip(reversed(range(len(starts))), starts, strict=True):
-        hashed = (length - 1 & -BLOCK_SIZE) - BLOCK_SIZE * (later - 1) if later else length
-        place = [hashed & WORD_MASK], [0 if later else WORD_MASK]
-        state = _compiled(algorithm)(state, words[start : start + BLOCK_WORDS], *place)
+        hashed = (length - 1 & -size) - size * (later - 1) if later else length
+        place = [hashed & WORD_MASK], [0 if later else (1 << algorithm.bits) - 1]
+        state = _compiled(algorithm.whole)(state, words[start : start + count], *place)
     return tuple(state)
 
 
@@ -45,7 +45,8 @@ def _compiled(algorithm: Algorithm) -> _Compress:
     for index in graph.live(*outputs):
         _, operation, operands = graph.nodes[index]
         if operands:
-            value = f"({expression(operation, [*map(_name, operands)], '>>')}) & {WORD_MASK}"
+            value = expression(operation, [*map(_name, operands)], ">>", bits=graph.bits)
+            value = f"({value}) & {(1 << graph.bits) - 1}"
         else:
             value = "{}[{}]".format(*operation.split())
         lines.append(f"v{index} = {value}")

@@ -28,8 +28,10 @@ from collections.abc import Mapping, Sequence
 from typing import ClassVar, NamedTuple
 
 from nonsuch.search.generators.frame import frame, job_address
+from nonsuch.search.generators.graph import WORD_SIZE
 from nonsuch.search.generators.hashes.algorithm import BLOCK_WORDS
-from nonsuch.search.generators.hashes.sha256 import INITIAL_STATE, ROUND_CONSTANTS
+from nonsuch.search.generators.hashes.sha256 import INITIAL_STATE, ROUND_CONSTANTS, SHA256
+from nonsuch.search.generators.ir import Code, vector_of
 from nonsuch.search.generators.trace import LOW_DIGITS, SECOND_HASH_PADDING, Layout
 
 VECTOR = "<4 x i32>"
@@ -87,6 +89,18 @@ class _Emitter:
             self.varying += turn
             turn.clear()
 
+    def names(self, state: _State) -> list[str]:
+        """The vectors of a varying state, stream after stream. This ends the turn."""
+        self.end_turn()
+        return [f"{half.name}_{stream}" for stream in self.streams for half in state]
+
+    def varying_of(self, names: Sequence[str]) -> _Value:
+        """The value that has one of these vectors in each stream."""
+        self._count += 1
+        for stream, name in enumerate(names):
+            self.varying.append(f"%q{self._count}_{stream} = bitcast {VECTOR} {name} to {VECTOR}")
+        return _Value(f"%q{self._count}", varies=True)
+
     def add(self, left: _Value, right: _Value) -> _Value:
         return self.emit(f"add {VECTOR} {{0}}, {{1}}", left, right)
 
@@ -115,11 +129,6 @@ class _Emitter:
         lane = _Value("%lane", varies=True)
         at = self.emit(f"getelementptr i32, ptr %low{column}, i64 {{0}}", lane)
         return self.emit("load i32, ptr {0}, align 4", at)
-
-
-def vector_of(words: Sequence[int]) -> str:
-    """A constant vector in LLVM IR."""
-    return "<" + ", ".join(f"i32 {word}" for word in words) + ">"
 
 
 def _constant(words: Sequence[int]) -> _Value:
@@ -248,16 +257,34 @@ def _emit(layout: Layout, streams: int, architecture: str) -> tuple[_Emitter, st
     instructions = _INSTRUCTION_SETS[architecture]
     emitter = _Emitter(streams, long_turns=instructions.long_turns)
     state = _State(emitter.load_uniform("state", 0), emitter.load_uniform("state", _GROUP))
-    for block in range(layout.blocks):
+    for block in range(layout.blocks - layout.tail_blocks):
         final = block == layout.blocks - 1 and not layout.double
         message, early = _message(emitter, layout, block)
         state = _compress(emitter, instructions, state, message, early, layout if final else None)
+    if layout.tail_blocks:
+        state = _tail(emitter, instructions, state)
     if layout.double:
         padding = SECOND_HASH_PADDING
         message = [*state, _constant(padding[:4]), _constant(padding[4:])]
         start = _State(_constant(INITIAL_STATE[:4]), _constant(INITIAL_STATE[4:]))
         state = _compress(emitter, instructions, start, message, {}, layout)
     return emitter, _compare(emitter, layout, state)
+
+
+def _tail(emitter: _Emitter, instructions: _InstructionSet, state: _State) -> _State:
+    """A loop over the blocks of the tail. Their sums come from a table, for all streams at once."""
+    code, state = Code("tail"), instructions.load(emitter, state)
+    code.lines, carried = emitter.varying, emitter.names(state)
+    with code.repeat("%tail_blocks", VECTOR, carried) as block:
+        working = start = _State(*(emitter.varying_of(carried[half::2]) for half in range(2)))
+        for group in range(_GROUPS):
+            sums = code.load(VECTOR, code.cell(VECTOR, "%tail", _GROUPS, block, group), 16)
+            shared = emitter.varying_of([sums for _ in emitter.streams])
+            working = instructions.rounds(emitter, working, shared, None)
+            emitter.end_turn()
+        state = _State(*map(emitter.add, working, start))
+        carried[:] = emitter.names(state)
+    return instructions.store(emitter, state)
 
 
 def _message(
@@ -288,9 +315,9 @@ def _compress(
     final: Layout | None,
 ) -> _State:
     """One block. Of the `final` one, only the word that its layout compares is meaningful."""
-    last_word = final is not None and final.last_word
+    ends_early = final is not None and final.last_word and final.algorithm is SHA256
     constants = [_constants(group) for group in range(_GROUPS)]
-    if final is not None and not (last_word or final.backwards):
+    if final is not None and _offset_is_in_rounds(final):
         # The constant of the last round is a term of the first word, so the loop adds nothing more.
         offset = emitter.insert(emitter.load_uniform("offset", 0, "i32"), _GROUP - 1)
         constants[-1] = emitter.add(constants[-1], offset)
@@ -300,7 +327,7 @@ def _compress(
     for group in range(_GROUPS):
         while len(sums) <= min(group + instructions.long_turns, _GROUPS - 1):
             sums.append(_next_sum(emitter, instructions, schedule, constants, len(sums), early))
-        if last_word and group == _GROUPS - 1 and isinstance(instructions, _X86):
+        if ends_early and group == _GROUPS - 1 and isinstance(instructions, _X86):
             working = instructions.two_rounds(emitter, working, sums[group])
             return _last_word(emitter, working, state)
         first_half = emitter.add(early[group], constants[group]) if group in early else None
@@ -308,6 +335,11 @@ def _compress(
         emitter.end_turn()
     pairs = zip(working, start, strict=True)
     return instructions.store(emitter, _State(*(emitter.add(new, old) for new, old in pairs)))
+
+
+def _offset_is_in_rounds(layout: Layout) -> bool:
+    ends_with_tail = layout.tail_blocks and not layout.double
+    return not (layout.last_word or layout.backwards or ends_with_tail)
 
 
 def _next_sum(
@@ -340,8 +372,8 @@ def _last_word(emitter: _Emitter, working: _State, start: _State) -> _State:
 
 
 def _compare(emitter: _Emitter, layout: Layout, state: _State) -> str:
-    vector, lane = (state.second, 3) if layout.last_word else (state.first, 0)
-    word = emitter.emit(f"extractelement {VECTOR} {{0}}, i32 {lane}", vector)
+    half, lane = divmod(layout.algorithm.size // WORD_SIZE - 1 if layout.last_word else 0, _GROUP)
+    word = emitter.emit(f"extractelement {VECTOR} {{0}}, i32 {lane}", state[half])
     if layout.last_word:
         word = emitter.emit("call i32 @llvm.bswap.i32(i32 {0})", word)
     if layout.backwards:
@@ -349,7 +381,7 @@ def _compare(emitter: _Emitter, layout: Layout, state: _State) -> str:
         first = emitter.emit("xor i32 {0}, {1}", word, second)
         moved = emitter.emit("shl i32 {0}, 4", second), emitter.emit("lshr i32 {0}, 4", first)
         word = emitter.emit("or i32 {0}, {1}", *moved)
-    if layout.has_offset and (layout.last_word or layout.backwards):  # Else `_compress` adds it.
+    if layout.has_offset and not _offset_is_in_rounds(layout):
         word = emitter.emit("add i32 {0}, {1}", word, emitter.load_uniform("offset", 0, "i32"))
     low = emitter.emit("icmp ule i32 {0}, %limit", word)
     emitter.end_turn()

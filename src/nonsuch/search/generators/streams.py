@@ -45,8 +45,9 @@ from nonsuch.search.generators.assembly import LANES, VECTOR_SIZE, Area, LaneCod
 from nonsuch.search.generators.frame import frame
 from nonsuch.search.generators.graph import WORD_SIZE, Graph, Operand, is_varying
 from nonsuch.search.generators.hashes.sha256 import INITIAL_STATE
-from nonsuch.search.generators.lanes import uniform_vectors, vector_attributes, vector_declarations
+from nonsuch.search.generators.lanes import uniform_vectors
 from nonsuch.search.generators.trace import LOW_DIGITS, Layout
+from nonsuch.search.generators.vectors import vector_attributes, vector_declarations
 
 _XMM_SIZE = 16
 _STATE_SIZE = 2 * _XMM_SIZE
@@ -111,7 +112,7 @@ def streams_module(layout: Layout, streams: int, *, is_avx512: bool) -> str:
         "versions_done:",
         "%is_low = icmp ule i32 %lowest, %limit",
     ]
-    declarations = vector_declarations(LANES, ternary=False)
+    declarations = vector_declarations(LANES)
     return frame(
         entry=[
             f"%fixed = alloca [{fixed + 2 * half} x i8], align {_CACHE_LINE}",

@@ -2,6 +2,7 @@
 
 The inputs of a kernel's graph are the words of the midstate (`state N`), those of the padded blocks
 and after them the length of the message in bytes (`message N`), and `low N` and `offset 0`.
+Each has 32 bits; a function with words of 64 bits joins two of them.
 """
 
 from __future__ import annotations
@@ -11,11 +12,19 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import NamedTuple
 
-from nonsuch.search.generators.graph import WORD_MASK, Graph, Kind, Operand, Reference, Word
+from nonsuch.search.generators.graph import (
+    WORD_BITS,
+    WORD_MASK,
+    WORD_SIZE,
+    Graph,
+    Kind,
+    Operand,
+    Reference,
+    Word,
+)
 from nonsuch.search.generators.hashes import sha256
 from nonsuch.search.generators.hashes.algorithm import BLOCK_WORDS, Algorithm, Block
 from nonsuch.search.generators.hashes.sha256 import SHA256
-from nonsuch.work.puzzle import BLOCK_SIZE, DIGEST_SIZE
 
 ROUNDS_TO_LAST_WORD = 61
 """In SHA-256, H7 is the initial h plus the h of round 64, which is the e of round 61."""
@@ -23,7 +32,10 @@ ROUNDS_TO_LAST_WORD = 61
 LOW_DIGITS = 0x0F0F0F0F
 """The second hex digit of each byte of a word."""
 
-SECOND_HASH_PADDING = SHA256.words_of(SHA256.pad(DIGEST_SIZE))
+SECOND_HASH_PADDING = SHA256.words_of(SHA256.pad(SHA256.size))
+
+TAIL_BLOCKS_MIN = 2
+"""A single block is faster without a loop, because the code can leave out its last rounds."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -31,7 +43,7 @@ class Layout:
     """What code is generated for.
 
     `blocks` are hashed from a midstate, lanes differ in the message words `vary`, `double` hashes
-    the digest again (SHA-256 only), and `last_word` looks at the digest's last four bytes, in
+    the digest again, and `last_word` looks at the digest's last four bytes, in
     little-endian order, not at its first. With `last_offset` the code adds an offset to that last
     word. To a first word it always does, since that costs little or nothing. Each nonce is hashed
     from `versions` midstates; `Backend.shares_words` says which code can do that. With `has_parts`,
@@ -61,31 +73,45 @@ class Layout:
         return self.last_offset or not self.last_word
 
     @property
-    def is_swapped(self) -> bool:
-        """Whether the word that it compares is a word of the state with its bytes reversed."""
-        return self.last_word == (self.algorithm.order == "big")
+    def tail_blocks(self) -> int:
+        """The last blocks, which no digit of a lane or row reaches, if a loop should hash them.
 
-    def traced(self, *, ternary: bool = False, tabled: bool = False) -> tuple[Graph, Reference]:
-        """Its graph for one version, and the word in it that is compared with the limit.
-
-        `tabled` is for code that reads the nodes `of_lanes` from a table.
+        In a little-endian nonce, the digits of a row end at most one word after those of a lane.
         """
-        graph, algorithm = Graph(ternary), self.algorithm
+        count = self.blocks - 1 - (max(self.vary) + 1) * WORD_SIZE // self.algorithm.block_size
+        return count if count >= TAIL_BLOCKS_MIN else 0
+
+    def traced(
+        self,
+        *,
+        ternary: bool = False,
+        tabled: bool = False,
+        loops: bool = False,
+        tail: bool = False,
+    ) -> tuple[Graph, Reference]:
+        """Its graph for one version, and the word whose lowest 32 bits are compared with the limit.
+
+        `tabled` is for code that reads the nodes `of_lanes` from a table, and `loops` for code with
+        loops over rounds. With `tail`, the message ends before the `tail_blocks`, which a loop
+        reads from another table.
+        """
+        algorithm, blocks = self.algorithm, self.blocks - tail * self.tail_blocks
+        graph = Graph(ternary, algorithm.bits, loops)
         state = _state(graph, algorithm)
-        for number in range(self.blocks):
-            block = self._block(graph, number)
+        for number in range(blocks):
+            block = self._block(graph, number, blocks)
             if tabled and self.has_parts:
                 block = block._replace(parts=self._parts(graph, number))
             state = algorithm.compress(state, block)
+        if blocks < self.blocks:
+            width = len(trace_tail(algorithm)[1])
+            state = graph.loop(functools.partial(_tail_block, algorithm), state, (), width)
         if self.double:
-            words = [*state, *map(graph.word, SECOND_HASH_PADDING)]
-            initial = [*map(graph.word, algorithm.initial)]
-            block = Block(words, graph.word(DIGEST_SIZE), graph.word(WORD_MASK))
-            state = algorithm.compress(initial, block)
-        word = state[-1 if self.last_word else 0]
-        word = word.swapped() if self.is_swapped else word
-        if self.backwards:
-            word = graph.word(LOW_DIGITS).choose(word.right(4), word.left(4))
+            words = [*state, *map(graph.word, algorithm.words_of(algorithm.pad(algorithm.size)))]
+            block = Block(words, graph.word(algorithm.size), graph.word(-1))
+            state = algorithm.compress([*map(graph.word, algorithm.initial)], block)
+        word = (last_bytes if self.last_word else first_bytes)(algorithm, state)
+        word = digits_exchanged(word) if self.backwards else word
         if self.has_offset:
             word += graph.input(Kind.UNIFORM, "offset 0")
         output = word.operand()
@@ -94,28 +120,32 @@ class Layout:
 
     def _parts(self, graph: Graph, number: int) -> tuple[list[Word], list[Word]]:
         """The words of a block that a row has, and what its lanes add."""
-        indices = range(BLOCK_WORDS * number, BLOCK_WORDS * (number + 1))
+        count = self.algorithm.block_size // WORD_SIZE
         lows = {index: graph.input(Kind.VARYING, f"low {index}") for index in self.vary}
-        uniform = [graph.input(Kind.UNIFORM, f"message {index}") for index in indices]
-        return uniform, [lows.get(index, graph.word(0)) for index in indices]
+        uniform = graph.inputs(Kind.UNIFORM, "message", count, count * number)
+        return uniform, [lows.get(count * number + index, graph.word(0)) for index in range(count)]
 
-    def _block(self, graph: Graph, number: int) -> Block:
-        """The message words of a block, as inputs."""
-        words = [
+    def _block(self, graph: Graph, number: int, blocks: int) -> Block:
+        """One of the `blocks` that are inputs."""
+        size = self.algorithm.block_size
+        parts = [
             (row + lane).settled() for row, lane in zip(*self._parts(graph, number), strict=True)
         ]
-        length = graph.input(Kind.UNIFORM, f"message {BLOCK_WORDS * self.blocks}")
+        if graph.bits > WORD_BITS:  # A lane subtracts by a carry out of 32 bits.
+            parts = [part & WORD_MASK if part.varying else part for part in parts]
+        words = self.algorithm.joined(parts)
+        length = graph.input(Kind.UNIFORM, f"message {len(parts) * blocks}")
         if number == self.blocks - 1:
-            return Block(words, length, graph.word(WORD_MASK))
-        before_last = (length + -1) & -BLOCK_SIZE
-        return Block(words, before_last + BLOCK_SIZE * (number + 2 - self.blocks), graph.word(0))
+            return Block(words, length, graph.word(-1))
+        before_last = (length + -1) & -size
+        return Block(words, before_last + size * (number + 2 - blocks), graph.word(0))
 
     def traced_sums(self) -> Sums:
         """The same program of SHA-256, for all versions: their states are `state 0` to 7, 8 …"""
         graph = Graph()
         first_block, first_word = divmod(min(self.vary), BLOCK_WORDS)
         uniform_rounds = first_word - first_word % 2
-        blocks = [self._block(graph, number) for number in range(self.blocks)]
+        blocks = [self._block(graph, number, self.blocks) for number in range(self.blocks)]
         words = [block.words for block in blocks[first_block:]]
         midstates, starts = [], []
         for version in range(self.versions):
@@ -126,7 +156,7 @@ class Layout:
             start = sha256.rounds(state, sha256.sums(words[0], uniform_rounds))
             starts.append([*map(Word.operand, start)])
         if self.double:
-            digest = [graph.input(Kind.VARYING, f"digest {index}") for index in range(8)]
+            digest = graph.inputs(Kind.VARYING, "digest", len(SHA256.initial))
             words.append([*digest, *map(graph.word, SECOND_HASH_PADDING)])
         rounds = [sha256.ROUNDS] * len(words)
         rounds[-1] = ROUNDS_TO_LAST_WORD if self.last_word else sha256.ROUNDS
@@ -139,8 +169,29 @@ class Layout:
 
 
 def _state(graph: Graph, algorithm: Algorithm, version: int = 0) -> list[Word]:
-    size = len(algorithm.initial)
-    return [graph.input(Kind.UNIFORM, f"state {size * version + index}") for index in range(size)]
+    count = len(algorithm.split(algorithm.initial))
+    return algorithm.joined(graph.inputs(Kind.UNIFORM, "state", count, count * version))
+
+
+def first_bytes(algorithm: Algorithm, state: Sequence[Word]) -> Word:
+    """A word whose lowest 32 bits are the first four bytes of the digest, big-endian."""
+    word = state[0] if algorithm.order == "big" else state[0].swapped()
+    return word.left(algorithm.bits - WORD_BITS)
+
+
+def last_bytes(algorithm: Algorithm, state: Sequence[Word]) -> Word:
+    """The same for the last four bytes, little-endian. They may lie in two words of the state."""
+    index, skipped = divmod(8 * (algorithm.size - WORD_SIZE), algorithm.bits)
+    words = (each.swapped() if algorithm.order == "big" else each for each in state[index:])
+    moved = (each.right(skipped) if skipped else each for each in words)
+    if (taken := algorithm.bits - skipped) >= WORD_BITS:
+        return next(moved)
+    return state[0].graph.word((1 << taken) - 1).choose(next(moved), next(moved))
+
+
+def digits_exchanged(word: Word) -> Word:
+    """The two hex digits of each of the lowest four bytes change places."""
+    return word.graph.word(LOW_DIGITS).choose(word.right(4), word.left(4))
 
 
 class Sums(NamedTuple):
@@ -162,20 +213,39 @@ class Sums(NamedTuple):
 
 
 @functools.cache
-def trace_block(algorithm: Algorithm) -> tuple[Graph, Sequence[Reference]]:
+def trace_block(algorithm: Algorithm, *, loops: bool = False) -> tuple[Graph, Sequence[Reference]]:
     """The graph of one block of which nothing is known, and where in it the new state is.
 
-    Its inputs, all varying, are `state N`, `message 0` to `message 15`, and the two other fields of
+    Its inputs, all varying and whole words, are `state N`, `message N`, and the two other fields of
     `Block` as `hashed 0` and `is_last 0`.
     """
-    graph = Graph()
-
-    def inputs(name: str, count: int) -> list[Word]:
-        return [graph.input(Kind.VARYING, f"{name} {index}") for index in range(count)]
-
-    state, message = inputs("state", len(algorithm.initial)), inputs("message", BLOCK_WORDS)
-    block = Block(message, inputs("hashed", 1)[0], inputs("is_last", 1)[0])
-    words = [word.operand() for word in algorithm.compress(state, block)]
+    graph = Graph(bits=algorithm.bits, keeps_loops=loops)
+    state = graph.inputs(Kind.VARYING, "state", len(algorithm.initial))
+    words = [word.operand() for word in algorithm.compress(state, _any_block(graph, algorithm))]
     outputs = [word for word in words if isinstance(word, Reference)]
     assert len(outputs) == len(words), "a state that no message changes"
     return graph, outputs
+
+
+@functools.cache
+def trace_tail(algorithm: Algorithm) -> tuple[Graph, Sequence[Operand]]:
+    """The words that are prepared for each block of a tail, from the same inputs."""
+    graph = Graph(bits=algorithm.bits)
+    block, halves = _any_block(graph, algorithm), algorithm.halves
+    words = halves.schedule(block.words) if halves else (*block.words, block.hashed, block.is_last)
+    return graph, [*map(Word.operand, words)]
+
+
+def _tail_block(
+    algorithm: Algorithm, state: Sequence[Word], prepared: Sequence[Word]
+) -> list[Word]:
+    if algorithm.halves:
+        return algorithm.halves.rounds(state, prepared)
+    *words, hashed, is_last = prepared
+    return algorithm.compress(state, Block(words, hashed, is_last))
+
+
+def _any_block(graph: Graph, algorithm: Algorithm) -> Block:
+    words = graph.inputs(Kind.VARYING, "message", algorithm.block_words)
+    hashed, is_last = (graph.input(Kind.VARYING, f"{name} 0") for name in ("hashed", "is_last"))
+    return Block(words, hashed, is_last)

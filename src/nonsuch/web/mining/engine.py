@@ -21,7 +21,7 @@ from typing import ParamSpec, TypeVar, cast
 
 from nonsuch.errors import LocalError, RemoteProtocolError
 from nonsuch.search.engines.engine import Answer, Piece, perform
-from nonsuch.search.generators.hashes import algorithm_of
+from nonsuch.search.generators.hashes import PORTABLE, algorithm_of
 from nonsuch.search.searcher import leading_word, until_of
 from nonsuch.search.webassembly import NONCES_MAX, Plan, Portion, lacks_code, plan
 from nonsuch.web.mining.messages import CANDIDATES_MAX, TASKS_MAX, Halt, Progress, Task
@@ -131,7 +131,7 @@ def can_search(puzzle: Puzzle, nonces: range, goal: Goal) -> bool:
     With a function that pages lack, this server would search a short range alone, in their name.
     """
     stop = _last_needed(nonces.start, nonces.stop, goal)
-    return algorithm_of(puzzle) is not None and not lacks_code(puzzle, nonces.start, stop)
+    return algorithm_of(puzzle) in PORTABLE and not lacks_code(puzzle, nonces.start, stop)
 
 
 class TabEngine(Executor):

@@ -1,23 +1,35 @@
-"""The hash functions that code is generated for, one file for each."""
+"""The hash functions that code is generated for, one file for each family."""
 
 from __future__ import annotations
 
 from nonsuch.search.generators.hashes.algorithm import Algorithm
-from nonsuch.search.generators.hashes.blake2s import BLAKE2S
+from nonsuch.search.generators.hashes.blake2 import BLAKE2B, BLAKE2S, of_size
+from nonsuch.search.generators.hashes.keccak import KECCAK_FORMS
 from nonsuch.search.generators.hashes.md5 import MD5
 from nonsuch.search.generators.hashes.sha1 import SHA1
-from nonsuch.search.generators.hashes.sha256 import SHA256
+from nonsuch.search.generators.hashes.sha256 import SHA224, SHA256
+from nonsuch.search.generators.hashes.sha512 import SHA512, SHA512_FORMS
 from nonsuch.work.puzzle import Puzzle
 
-ALGORITHMS = {each.name: each for each in (SHA256, SHA1, MD5, BLAKE2S)}
+PORTABLE = SHA256, SHA1, MD5, BLAKE2S
+"""The functions that also browsers and GPUs have code for."""
+
+ALGORITHMS = {
+    each.name: each for each in (*PORTABLE, SHA224, *SHA512_FORMS, BLAKE2B, *KECCAK_FORMS)
+}
+
+DOUBLE = {"sha256d": SHA256, "sha512d": SHA512}
+"""The functions that hash their digest again."""
 
 MESSAGE_BYTES_MAX = 2**31
-"""Generated code counts the bytes of a message in one word."""
+"""Generated code counts the bytes of a message in 32 bits."""
 
 
 def algorithm_of(puzzle: Puzzle) -> Algorithm | None:
-    """What generated code computes for this puzzle, twice for sha256d; None if it cannot."""
-    if len(puzzle.prefix) + len(puzzle.suffix) > MESSAGE_BYTES_MAX:
+    """What generated code computes for this puzzle, twice if it is `DOUBLE`; None if it cannot."""
+    fits = len(puzzle.prefix) + len(puzzle.suffix) <= MESSAGE_BYTES_MAX
+    if not (fits and isinstance(puzzle.hash, str)):
         return None
-    name = "sha256" if puzzle.hash == "sha256d" else puzzle.hash
-    return ALGORITHMS.get(name) if isinstance(name, str) else None
+    family, _, parameters = puzzle.hash.partition(":")
+    whole = ALGORITHMS.get(family) or DOUBLE.get(family)
+    return of_size(whole, puzzle.function.size) if whole and parameters else whole

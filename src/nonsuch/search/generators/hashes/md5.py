@@ -6,7 +6,13 @@ from collections.abc import Callable, Sequence
 from math import sin
 
 from nonsuch.search.generators.graph import Word, parity
-from nonsuch.search.generators.hashes.algorithm import Algorithm, Block, added, length_padding
+from nonsuch.search.generators.hashes.algorithm import (
+    Algorithm,
+    Block,
+    Halves,
+    added,
+    length_padding,
+)
 
 _INITIAL_STATE = 0x67452301, 0xEFCDAB89, 0x98BADCFE, 0x10325476
 _CONSTANTS = [int(2**32 * abs(sin(t + 1))) for t in range(64)]
@@ -19,14 +25,23 @@ _FUNCTIONS: Sequence[Callable[[Word, Word, Word], Word]] = (
 )
 
 
-def _compress(state: Sequence[Word], block: Block) -> list[Word]:
+def _sums(words: Sequence[Word]) -> list[Word]:
+    places = ((t, 5 * t + 1, 3 * t + 5, 7 * t)[t // 16] % 16 for t in range(64))
+    return [words[place] + constant for place, constant in zip(places, _CONSTANTS, strict=True)]
+
+
+def _rounds(state: Sequence[Word], sums: Sequence[Word]) -> list[Word]:
     a, b, c, d = state
-    for t in range(64):
-        part = t // 16
-        word = block.words[(t, 5 * t + 1, 3 * t + 5, 7 * t)[part] % 16]
-        total = (a + word + _CONSTANTS[t]).settled() + _FUNCTIONS[part](b, c, d)
-        a, b, c, d = d, (b + total.left(_COUNTS[part][t % 4])).settled(), b, c
+    for t, word in enumerate(sums):
+        total = (a + word).settled() + _FUNCTIONS[t // 16](b, c, d)
+        a, b, c, d = d, (b + total.left(_COUNTS[t // 16][t % 4])).settled(), b, c
     return added(state, [a, b, c, d])
 
 
-MD5 = Algorithm("md5", "little", _INITIAL_STATE, _compress, length_padding)
+def _compress(state: Sequence[Word], block: Block) -> list[Word]:
+    return _rounds(state, _sums(block.words))
+
+
+MD5 = Algorithm(
+    "md5", 16, "little", _INITIAL_STATE, _compress, length_padding, halves=Halves(_sums, _rounds)
+)

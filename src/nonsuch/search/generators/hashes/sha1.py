@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from math import isqrt
 
 from nonsuch.search.generators.graph import Word, parity
@@ -10,6 +10,7 @@ from nonsuch.search.generators.hashes.algorithm import (
     BLOCK_WORDS,
     Algorithm,
     Block,
+    Halves,
     added,
     length_padding,
 )
@@ -27,12 +28,24 @@ def _schedule(words: Sequence[Word]) -> Iterator[Word]:
         yield w[t]
 
 
-def _compress(state: Sequence[Word], block: Block) -> list[Word]:
+def _sums(*parts: Sequence[Word]) -> Iterator[Word]:
+    for t, words in enumerate(zip(*map(_schedule, parts), strict=True)):
+        yield parity(*words) + _CONSTANTS[t // 20]
+
+
+def _rounds(state: Sequence[Word], sums: Iterable[Word]) -> list[Word]:
     a, b, c, d, e = state
-    for t, parts in enumerate(zip(*map(_schedule, block.parts or [block.words]), strict=True)):
-        ready = (e + parity(*parts) + _CONSTANTS[t // 20]).settled() + _FUNCTIONS[t // 20](b, c, d)
+    for t, word in enumerate(sums):
+        ready = (e + word).settled() + _FUNCTIONS[t // 20](b, c, d)
         a, b, c, d, e = (ready + a.left(5)).settled(), a, b.left(30), c, d
     return added(state, [a, b, c, d, e])
 
 
-SHA1 = Algorithm("sha1", "big", _INITIAL_STATE, _compress, length_padding, is_linear=True)
+def _compress(state: Sequence[Word], block: Block) -> list[Word]:
+    return _rounds(state, _sums(*block.parts or [block.words]))
+
+
+_HALVES = Halves(_sums, _rounds)
+SHA1 = Algorithm(
+    "sha1", 20, "big", _INITIAL_STATE, _compress, length_padding, halves=_HALVES, is_linear=True
+)

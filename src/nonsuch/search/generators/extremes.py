@@ -1,0 +1,130 @@
+"""The general code of SHA-256 with one more function, with which a pool rehashes shares.
+
+    i64 extremes(Plan *plan, u64 *nonces, i64 count)
+
+    if the nonces do not ascend: return -1
+    for each eight nonces:
+        hash them side by side
+        for each nonce: rank, as a number of 256 bits; is it lower, or higher, than any before?
+    note the lowest and the highest rank in the plan
+    return the place of the lowest; of equal ones the first
+
+It takes a tenth of the time of `hashlib`, of which each call hashes one message and takes three
+times as long as the hashing itself.
+"""
+
+from __future__ import annotations
+
+import ctypes
+from array import array
+from collections.abc import Sequence
+from typing import ClassVar
+
+from nonsuch.search.generators.general import GeneralCode
+from nonsuch.search.generators.graph import WORD_SIZE, Graph, Kind
+from nonsuch.search.generators.hashes.sha256 import SHA256
+from nonsuch.search.generators.plan import (
+    ANY_BASE,
+    PlanCode,
+    PreparedPuzzle,
+    as_ranked,
+)
+from nonsuch.work.shares import Extremes, hashed_extremes
+
+_BASES = 10, 16, 256, ANY_BASE
+"""The usual bases have an `extremes` of their own: to divide by a constant is much faster."""
+
+_PROTOTYPE = ctypes.PYFUNCTYPE(ctypes.c_int64, ctypes.c_void_p, ctypes.c_void_p, ctypes.c_int64)
+"""A call is so short that it keeps the interpreter lock."""
+
+
+class ExtremesCode(GeneralCode):
+    """Raises `KernelUnavailable` if this machine cannot run it."""
+
+    prototypes: ClassVar = GeneralCode.prototypes | {f"extremes{b}": _PROTOTYPE for b in _BASES}
+
+    def __init__(self) -> None:
+        super().__init__(SHA256)
+
+    def extremes(self, plan: PreparedPuzzle, nonces: Sequence[int]) -> Extremes | None:
+        """As `hashed_extremes` says them, of nonces that lie between the plan's first and last."""
+        try:
+            numbers = array("Q", nonces)
+        except OverflowError:
+            return None  # No nonce between the first and the last is as large as that.
+        function = self._functions[f"extremes{plan.base if plan.base in _BASES else ANY_BASE}"]
+        place = function(plan.address, numbers.buffer_info()[0], len(numbers))
+        if place < 0:
+            return None
+        lowest = int.from_bytes(plan.lowest, "little")
+        return (lowest, nonces[place]), int.from_bytes(plan.highest, "little")
+
+    def _module(self) -> str:
+        lines = (line for base in _BASES for line in _extremes_function(base))
+        return "\n".join([super()._module(), "declare i256 @llvm.bswap.i256(i256)", *lines])
+
+    def _is_right(self, plan: PreparedPuzzle, nonces: range) -> bool:
+        return self.extremes(plan, nonces) == hashed_extremes(plan.puzzle, nonces)
+
+
+def _extremes_function(base: int) -> list[str]:
+    """For nonces with digits of this base; with `ANY_BASE`, of the plan's."""
+    code = PlanCode(SHA256, base)
+    code.entry.append("%place = alloca i64, align 8")
+    code.store("i256", "-1", code.address("lowest"))
+    code.store("i256", "0", code.address("highest"))
+    code.store("i64", "0", "%place")
+    with code.loop("%count", code.lanes) as first:
+        last = code.set("sub i64 %count, 1")
+        with code.repeat(code.lanes) as lane:  # Lanes behind the last nonce repeat it.
+            ahead = code.set(f"add i64 {first}, {lane}")
+            index = code.set(f"call i64 @llvm.umin.i64(i64 {ahead}, i64 {last})")
+            code.write_nonce(code.load("i64", code.element("i64", "%nonces", index)))
+            code.copy_to(lane)
+        code.hash_lanes()
+        _compare(code, first)
+    _ascend(code)
+    place = code.load("i64", "%place")
+    head = f"i64 @extremes{base}(ptr %plan, ptr %nonces, i64 %count)"
+    return code.function(head, f"i64 {place}")
+
+
+def _compare(code: PlanCode, first: str) -> None:
+    """Hold each digest against the lowest and the highest before it."""
+    graph, count = Graph(), len(SHA256.initial)
+    words = [as_ranked(word).operand() for word in graph.inputs(Kind.VARYING, "state", count)]
+    digests = code.local(code.vector, count)
+    code.store_all(digests, [word for (word,) in code.write(graph, words, code.read)])
+    mask, origin = code.field("mask", "i256"), code.field("origin", "i256")
+    little = code.set(f"icmp ne i64 {code.field('little')}, 0")
+    left = code.set(f"sub i64 %count, {first}")
+    with code.loop(code.set(f"call i64 @llvm.umin.i64(i64 {left}, i64 {code.lanes})")) as lane:
+        rank = "0"
+        for word in range(count):
+            part = code.load("i32", code.cell("i32", digests, code.lanes, word, lane), WORD_SIZE)
+            rank = code.set(f"shl i256 {rank}, 32")
+            rank = code.set(f"or i256 {rank}, {code.set(f'zext i32 {part} to i256')}")
+        swapped = code.set(f"call i256 @llvm.bswap.i256(i256 {rank})")
+        rank = code.set(f"select i1 {little}, i256 {swapped}, i256 {rank}")
+        rank = code.set(f"and i256 {rank}, {mask}")
+        rank = code.set(f"sub i256 {rank}, {origin}")
+        for name, comparison in (("lowest", "ult"), ("highest", "ugt")):
+            at = code.address(name)
+            before = code.load("i256", at)
+            beyond = code.set(f"icmp {comparison} i256 {rank}, {before}")
+            code.store("i256", code.set(f"select i1 {beyond}, i256 {rank}, i256 {before}"), at)
+            if name == "lowest":
+                index = code.set(f"add i64 {first}, {lane}")
+                place = code.load("i64", "%place")
+                place = code.set(f"select i1 {beyond}, i64 {index}, i64 {place}")
+                code.store("i64", place, "%place")
+
+
+def _ascend(code: PlanCode) -> None:
+    """Nonces that do not ascend have no best."""
+    with code.loop(code.set("sub i64 %count, 1")) as index:
+        at = code.element("i64", "%nonces", index)
+        this, following = code.load("i64", at), code.load("i64", code.element("i64", at, "1"))
+        rises = code.set(f"icmp ult i64 {this}, {following}")
+        place = code.load("i64", "%place")
+        code.store("i64", code.set(f"select i1 {rises}, i64 {place}, i64 -1"), "%place")

@@ -1,0 +1,101 @@
+"""What SHA-256 and SHA-512 have in common (FIPS 180-4, sections 6.2 and 6.4).
+
+They differ in the width of a word, in the counts of their rotations, and in the number of rounds.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass
+from math import isqrt
+
+from nonsuch.search.generators.graph import Word, repeat
+from nonsuch.search.generators.hashes.algorithm import (
+    BLOCK_WORDS,
+    Algorithm,
+    Block,
+    Halves,
+    State,
+    added,
+    length_padding,
+)
+
+_PRIMES = [n for n in range(2, 410) if all(n % d for d in range(2, isqrt(n) + 1))]
+_STATE_WORDS = 8
+
+
+def _cube_root(value: int) -> int:
+    """The integer part of the cube root, by Newton's method from above."""
+    guess = 1 << -(-value.bit_length() // 3)
+    while (better := (2 * guess + value // guess**2) // 3) < guess:
+        guess = better
+    return guess
+
+
+# Sections 4.2 and 5.3: the first 64 bits of the fractional parts of the roots of the first primes.
+CUBE_ROOTS = tuple(_cube_root(prime << 192) % 2**64 for prime in _PRIMES)
+SQUARE_ROOTS = tuple(isqrt(prime << 128) % 2**64 for prime in _PRIMES[:16])
+
+Counts = tuple[int, int, int]
+
+
+@dataclass(frozen=True, slots=True, eq=False)
+class Sha2:
+    """One constant per round, and the counts of the four sigmas. A small one ends with a shift."""
+
+    constants: Sequence[int]
+    big_sigma0: Counts
+    big_sigma1: Counts
+    small_sigma0: Counts
+    small_sigma1: Counts
+
+    def sums(self, message: Sequence[Word], count: int | None = None) -> Iterator[Word]:
+        """Each round's message word plus its constant. A word is traced when its round needs it."""
+        constants = self.constants[:count]
+        # Not settled: in the first rounds, the state may have more uniform terms for the sum.
+        yield from (word + constant for word, constant in zip(message, constants, strict=False))
+        yield from self._later_sums([*message], constants[BLOCK_WORDS:])
+
+    def _later_sums(self, w: list[Word], constants: Iterable[Word | int]) -> Iterator[Word]:
+        """Extends the schedule `w`. The versions of a header share these settled sums."""
+        for constant in constants:
+            low = w[-15].right(*self.small_sigma0[:2], shift=self.small_sigma0[2])
+            high = w[-2].right(*self.small_sigma1[:2], shift=self.small_sigma1[2])
+            w.append((low + w[-16] + w[-7] + high).settled())
+            yield (w[-1] + constant).settled()
+
+    def rounds(self, state: Sequence[Word], totals: Iterable[Word]) -> list[Word]:
+        """The working words after one round for each of the `sums`."""
+        a, b, c, d, e, f, g, h = state
+        for total in totals:
+            # The uniform part goes in with the first varying term: h is ready before the rest.
+            t1 = (h + total).settled() + e.choose(f, g) + e.right(*self.big_sigma1)
+            # In this order of the instructions, AVX2 is 3 % faster than with `a` first.
+            new_e = (d + t1).settled()
+            new_a = (t1 + a.majority(b, c) + a.right(*self.big_sigma0)).settled()
+            a, b, c, d, e, f, g, h = new_a, a, b, c, new_e, e, f, g
+        return [a, b, c, d, e, f, g, h]
+
+    def algorithm(self, name: str, initial: State, bits: int) -> Algorithm:
+        """The function whose digest is the whole state."""
+        size, halves = _STATE_WORDS * bits // 8, Halves(self.sums, self._all_rounds)
+        return Algorithm(
+            name, size, "big", initial, self._compress, length_padding, bits, 2 * size, halves
+        )
+
+    def _all_rounds(self, state: Sequence[Word], totals: Sequence[Word]) -> list[Word]:
+        return added(state, repeat(self.rounds, state, totals, _STATE_WORDS))
+
+    def _compress(self, state: Sequence[Word], block: Block) -> list[Word]:
+        if state[0].varying and not any(word.varying for word in block.words):
+            # All lanes have the same schedule, so it stays outside the loop.
+            return self._all_rounds(state, [*self.sums(block.words)])
+        words = [*self.rounds(state, self.sums(block.words, BLOCK_WORDS)), *block.words]
+        words = repeat(self._later_rounds, words, self.constants[BLOCK_WORDS:], BLOCK_WORDS)
+        return added(state, words[:_STATE_WORDS])
+
+    def _later_rounds(self, words: Sequence[Word], constants: Sequence[Word]) -> list[Word]:
+        """`words` are the working words, and then the latest 16 of the schedule."""
+        w = [*words[_STATE_WORDS:]]
+        working = self.rounds(words[:_STATE_WORDS], self._later_sums(w, constants))
+        return [*working, *w[-BLOCK_WORDS:]]

@@ -1,0 +1,228 @@
+"""The nodes of a traced graph as LLVM IR on vectors, one nonce in each lane.
+
+With several vectors (`ways`), every varying node is written once for each, side by side, so that
+the processor finds independent work while a chain of rounds waits for its own results.
+
+What LLVM knows better is left to it: it chooses the instructions of a rotation, and fuses most
+pairs of logical operations into AVX-512's `vpternlog`. It does not recognise a majority or a parity
+of three if two rounds share an `a ^ b`, so these are named by their truth tables.
+"""
+
+from __future__ import annotations
+
+import functools
+from collections.abc import Callable, Sequence
+
+from nonsuch.search.generators.graph import (
+    WORD_BITS,
+    Graph,
+    Loop,
+    Operand,
+    Reference,
+    Rotation,
+    rotation_of,
+)
+from nonsuch.search.generators.hashes.algorithm import Algorithm
+from nonsuch.search.generators.ir import Code, vector_of
+from nonsuch.search.generators.trace import trace_block
+
+Names = list[str]
+"""The vectors of one word: one for each way. Those of a uniform word are the same."""
+
+Read = Callable[[str, int], Names]
+"""Writes the code for an input, of which it gets the two parts of the name: "state" and 3."""
+
+_TRUTH_TABLES = {"majority": 0xE8, "parity": 0x96}
+_TERNARY_LOGIC = {32: "llvm.x86.avx512.pternlog.d.512", 64: "llvm.x86.avx512.pternlog.q.512"}
+_FLOATS = {32: "float", 64: "double"}
+
+
+class Vectors(Code):
+    """Writes operations on `ways` vectors of `lanes` words. It names its tables after `letter`."""
+
+    def __init__(self, letter: str, lanes: int, bits: int = WORD_BITS, ways: int = 1) -> None:
+        super().__init__(letter)
+        self.lanes, self.bits, self.ways = lanes, bits, ways
+        self.word, self.vector = f"i{bits}", f"<{lanes} x i{bits}>"
+        self.size = lanes * bits // 8
+
+    def spread(self, at: str) -> Names:
+        """The word at an address, in all lanes."""
+        word = self.load(self.word, at, self.bits // 8)
+        return [self.splat(self.word, word, self.lanes)] * self.ways
+
+    def store_all(self, memory: str, vectors: Sequence[str], first: int = 0) -> None:
+        """Write vectors one after the other, from the element `first` on."""
+        for place, name in enumerate(vectors, first):
+            self.store(self.vector, name, self.element(self.vector, memory, place), self.size)
+
+    def low_bits(self, words: str, limits: str) -> str:
+        """One bit for each lane: whether the lowest 32 bits of its word are not above its limit."""
+        narrow = f"<{self.lanes} x i32>"
+        if self.bits > WORD_BITS:
+            words = self.set(f"trunc {self.vector} {words} to {narrow}")
+        flags = self.set(f"icmp ule {narrow} {words}, {limits}")
+        return self.set(f"bitcast <{self.lanes} x i1> {flags} to i{self.lanes}")
+
+    def write(self, graph: Graph, outputs: Sequence[Operand], read: Read) -> list[Names]:
+        """Write all that these words need. An input is read just before its first use."""
+        names: dict[Operand, Names] = {}
+
+        def name(operand: Operand) -> Names:
+            if isinstance(operand, int):
+                return [self.constant(operand)] * self.ways
+            if operand not in names:
+                source, index = graph.nodes[operand.node].operation.split()
+                names[operand] = read(source, int(index))
+            return names[operand]
+
+        for index in graph.live(*outputs):
+            if (node := graph.nodes[index]).operands:
+                names[Reference(node.kind, index)] = self.node(graph, index, name)
+        return [*map(name, outputs)]
+
+    def constant(self, word: int) -> str:
+        """A number in all lanes."""
+        return vector_of([word] * self.lanes, self.bits)
+
+    def node(self, graph: Graph, index: int, name: Callable[[Operand], Names]) -> Names:
+        """Write one node that is no input. `name` knows its operands."""
+        _, operation, operands = graph.nodes[index]
+        if operation in graph.loops:
+            return self._loop(graph.loops[operation], operands, name)
+        if operation.startswith("result "):
+            return self._ways_of(name(operands[0]), int(operation.split()[1]))
+        ways = [*zip(*map(name, operands), strict=True)]
+        results = {each: self._operation(operation, each) for each in dict.fromkeys(ways)}
+        return [results[each] for each in ways]
+
+    def passes(self, loop: Loop, count: str | int, words: Sequence[Names], row: Read) -> Names:
+        """Write a loop. `row` gets the index of the pass, and which of its values to read.
+
+        Returns the vectors of all results, word after word.
+        """
+        carried = [name for word in words for name in word]
+        with self.repeat(count, self.vector, carried) as index:
+
+            def read(source: str, place: int) -> Names:
+                return row(index, place) if source == "value" else self._ways_of(carried, place)
+
+            carried[:] = [
+                name for word in self.write(loop.body, loop.results, read) for name in word
+            ]
+        return carried
+
+    def _loop(
+        self, loop: Loop, operands: Sequence[Operand], name: Callable[[Operand], Names]
+    ) -> Names:
+        """Constant values stand in a table. Others wait in memory, and the table says where."""
+        words, values = operands[: len(loop.results)], operands[len(loop.results) :]
+        constants = [each for each in values if isinstance(each, int)]
+        if len(constants) == len(values):
+            table = self.table(self.word, constants)
+
+            def row(index: str, place: int) -> Names:
+                return self.spread(self.cell(self.word, table, loop.width, index, place))
+        else:
+            distinct, size = [*dict.fromkeys(values)], self.size
+            memory = self.local(self.vector, len(distinct) * self.ways)
+            for place, value in enumerate(distinct):
+                self._keep(value, name(value), memory, place * self.ways)
+            table = self.table("i64", [distinct.index(each) * self.ways * size for each in values])
+
+            def row(index: str, place: int) -> Names:
+                offset = self.load("i64", self.cell("i64", table, loop.width, index, place))
+                at = self.element("i8", memory, offset)
+                places = (self.element(self.vector, at, way) for way in range(self.ways))
+                return [self.load(self.vector, each, size) for each in places]
+
+        return self.passes(loop, len(values) // loop.width, [*map(name, words)], row)
+
+    def _keep(self, _value: Operand, names: Names, memory: str, first: int) -> None:
+        self.store_all(memory, names, first)
+
+    def _ways_of(self, names: Names, word: int) -> Names:
+        return names[word * self.ways : (word + 1) * self.ways]
+
+    def _operation(self, name: str, operands: Sequence[str]) -> str:
+        if rotation := rotation_of(name):
+            return self._rotation(rotation, *operands)
+        if name == "swap":
+            return self._call(f"llvm.bswap.v{self.lanes}{self.word}", operands)
+        if name == "choose":
+            e, f, g = operands
+            return self._binary("xor", g, self._binary("and", e, self._binary("xor", f, g)))
+        if name in _TRUTH_TABLES:
+            return self._call(_TERNARY_LOGIC[self.bits], operands, f", i32 {_TRUTH_TABLES[name]}")
+        result = self._binary(name, *operands)
+        return self._opaque(result) if name == "add" else result
+
+    def _rotation(self, rotation: Rotation, word: str) -> str:
+        function = f"llvm.fshr.v{self.lanes}{self.word}"
+        terms = [self._call(function, (word, word, self.constant(n))) for n in rotation.counts]
+        if rotation.shift:
+            terms.append(self._binary("lshr", word, self.constant(rotation.shift)))
+        return self._opaque(functools.reduce(functools.partial(self._binary, "xor"), terms))
+
+    def _opaque(self, name: str) -> str:
+        """The same vector, behind a fence that becomes no instruction.
+
+        Otherwise LLVM spends half of its time looking for known bits in a hash, and finds none.
+        """
+        if self.lanes == 1:  # The fence is for floats, which have other registers than one word.
+            return name
+        floats = f"<{self.lanes} x {_FLOATS[self.bits]}>"
+        name = self.set(f"bitcast {self.vector} {name} to {floats}")
+        fence = f"@llvm.arithmetic.fence.v{self.lanes}f{self.bits}"
+        name = self.set(f"call {floats} {fence}({floats} {name})")
+        return self.set(f"bitcast {floats} {name} to {self.vector}")
+
+    def _call(self, function: str, operands: Sequence[str], more: str = "") -> str:
+        arguments = ", ".join(f"{self.vector} {each}" for each in operands)
+        return self.set(f"call {self.vector} @{function}({arguments}{more})")
+
+    def _binary(self, operation: str, left: str, right: str) -> str:
+        return self.set(f"{operation} {self.vector} {left}, {right}")
+
+
+def block_function(name: str, algorithm: Algorithm, lanes: int, *, loops: bool = True) -> list[str]:
+    """LLVM IR of one block for `lanes` nonces: `name(ptr state, ptr words, i32 hashed, i32 last)`.
+
+    The pointers lead to vectors: those of the state, which are replaced, and those of the message.
+    The numbers are the other fields of a `Block`. Without `loops`, all rounds are written out.
+    """
+    code, align = Vectors(f"{name}.", lanes, algorithm.bits), lanes * algorithm.word_size
+
+    def read(source: str, place: int) -> Names:
+        if source in ("state", "message"):
+            return [code.load(code.vector, code.element(code.vector, f"%{source}", place), align)]
+        word = f"%{source}"
+        if algorithm.bits > WORD_BITS:
+            word = code.set(f"{'sext' if source == 'is_last' else 'zext'} i32 {word} to i64")
+        return [code.splat(code.word, word, lanes)]
+
+    state = code.write(*trace_block(algorithm, loops=loops), read)
+    code.store_all("%state", [word for (word,) in state])
+    arguments = "ptr %state, ptr %message, i32 %hashed, i32 %is_last"
+    return code.function(f"internal void @{name}({arguments})")
+
+
+def vector_attributes(lanes: int, bits: int = WORD_BITS) -> str:
+    """The attributes of a function that computes with vectors of `lanes` words."""
+    return (
+        f'alignstack=64 "stackrealign" "prefer-vector-width"="{bits * lanes}"'
+        f' "min-legal-vector-width"="{bits * lanes}"'
+    )
+
+
+def vector_declarations(lanes: int, bits: int = WORD_BITS, *, ternary: bool = False) -> list[str]:
+    """The intrinsics that the code calls."""
+    vector, floats = f"<{lanes} x i{bits}>", f"<{lanes} x {_FLOATS[bits]}>"
+    lines = [
+        f"declare {vector} @llvm.fshr.v{lanes}i{bits}({vector}, {vector}, {vector})",
+        f"declare {vector} @llvm.bswap.v{lanes}i{bits}({vector})",
+        f"declare {floats} @llvm.arithmetic.fence.v{lanes}f{bits}({floats})",
+    ]
+    if ternary:
+        lines.append(f"declare {vector} @{_TERNARY_LOGIC[bits]}({vector}, {vector}, {vector}, i32)")
+    return lines
