@@ -4,6 +4,7 @@ import hashlib
 import random
 
 from nonsuch import Alphabet, Decimal, Hex
+from tests.search.edges import digest_of
 
 LIMIT = 2**29
 
@@ -30,7 +31,7 @@ def hexdigest_of(puzzle, nonce):
     message = puzzle.prefix + text_of(puzzle.nonce, nonce) + puzzle.suffix
     if puzzle.hash == "sha256d":
         message = hashlib.sha256(message).digest()
-    digest = hashlib.new(puzzle.hash.removesuffix("d"), message).digest()
+    digest = digest_of(puzzle.hash, message)
     return (digest if puzzle.order == "big" else digest[::-1]).hex()
 
 

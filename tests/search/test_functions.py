@@ -20,6 +20,7 @@ import nonsuch
 from nonsuch import First, Halt, LocalError, Lowest, Puzzle, Raw, Shares, Target, search
 from nonsuch.search import hashers as module
 from nonsuch.search import machine, notices
+from nonsuch.search.generators import hashes
 from nonsuch.search.hashers import hashers
 from nonsuch.search.searcher import Searcher
 from nonsuch.search.stock import Stock
@@ -211,7 +212,7 @@ def processes() -> list[psutil.Process]:
 @pytest.fixture
 def _no_hashers(monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
     """Only a search without generated code starts them."""
-    monkeypatch.setattr("nonsuch.search.generators.hashes.ALGORITHMS", {})
+    monkeypatch.setattr(hashes, "ALGORITHMS", {})
     hashers.close()
     notices.given.clear()
     yield

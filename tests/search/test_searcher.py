@@ -31,6 +31,7 @@ from nonsuch import (
 from nonsuch.search import notices
 from nonsuch.search.backends import NO_FEATURES
 from nonsuch.search.choice import SHORT_NONCES
+from nonsuch.search.generators import layout
 from nonsuch.search.searcher import Searcher
 from nonsuch.work.goals import Goal
 from tests.search.conftest import VECTORS
@@ -368,7 +369,7 @@ def test_an_interpreter_waits_for_the_compiler_before_it_exits() -> None:
 def test_a_layout_without_a_kernel_is_searched_all_the_same(
     caplog: pytest.LogCaptureFixture, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("nonsuch.search.generators.layout.SUFFIX_BYTES_MAX", 550)
+    monkeypatch.setattr(layout, "SUFFIX_BYTES_MAX", 550)
     puzzle = Puzzle(b"b", Decimal(), b"z" * 551)
     target = Target.from_zero_digits(4)  # A search that ends at once asks for no kernel.
     with caplog.at_level(logging.WARNING, "nonsuch"):
