@@ -1,6 +1,5 @@
 """Nonces and leading words by Python's own means, to compare generated code with."""
 
-import hashlib
 import random
 
 from nonsuch import Alphabet, Decimal, Hex
@@ -29,8 +28,6 @@ def text_of(encoding, nonce):
 
 def hexdigest_of(puzzle, nonce):
     message = puzzle.prefix + text_of(puzzle.nonce, nonce) + puzzle.suffix
-    if puzzle.hash == "sha256d":
-        message = hashlib.sha256(message).digest()
     digest = digest_of(puzzle.hash, message)
     return (digest if puzzle.order == "big" else digest[::-1]).hex()
 
