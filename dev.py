@@ -126,6 +126,7 @@ BENCHMARKS = (
     "play",
     "pool",
     "scale",
+    "slow_paths",
     "start",
     "stratum2",
     "study",
