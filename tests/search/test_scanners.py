@@ -13,7 +13,14 @@ from nonsuch.search.generators.hashes.sha256 import SHA256
 from nonsuch.search.generators.layout import Field, nonces_of
 from nonsuch.search.halt import Halt
 from nonsuch.search.ready import general_code
-from nonsuch.search.scanners import NO_LIMIT, GeneralScanner, HashlibScanner, KernelScanner, Scanner
+from nonsuch.search.scanners import (
+    NO_LIMIT,
+    GeneralScanner,
+    HashlibScanner,
+    KernelScanner,
+    Scanner,
+    hits_of,
+)
 from nonsuch.work import presets
 from nonsuch.work.nonce import Decimal, Hex, Raw
 from nonsuch.work.puzzle import Puzzle
@@ -210,6 +217,15 @@ def test_without_a_kernel_of_its_own_a_puzzle_has_the_same_candidates(
     scanner = GeneralScanner(puzzle, Halt(), general_code.load(SHA256))
     assert found(scanner, puzzle, start, stop, limit) == expected(puzzle, start, stop, limit)
     assert scanner.position == stop
+
+
+@pytest.mark.parametrize("first", [0, 1, 0x7F80_0000, 0xFF80_0000])
+def test_the_fallback_is_exact_where_a_limit_cuts_the_highest_byte(first: int) -> None:
+    puzzle, nonces = Puzzle(b"cut", origin=first << 224), range(3_000)
+    words = [leading_word(puzzle, nonce) for nonce in nonces]
+    for limit in (min(words) - 1, min(words), words[0], 0xFF00_0000, max(words) - 1):
+        hits, _ = hits_of(puzzle, nonces, limit)
+        assert list(hits) == [nonce for nonce in nonces if words[nonce] <= limit]
 
 
 def test_a_limit_below_zero_ends_the_scan(level: str) -> None:
