@@ -19,7 +19,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import replace
 from functools import partial
 
-from forms import MESSAGE, seconds_of
+from forms import seconds_of
 from hashes import in_turn
 
 import nonsuch
@@ -27,6 +27,7 @@ from nonsuch import Puzzle, Shares, Target, presets
 from nonsuch.search.cache import CACHE_VARIABLE
 from nonsuch.search.searcher import Searcher
 
+MESSAGE = "hello"
 NONCES = range(10**8, 10**9)
 RUN_SECONDS = 0.04
 
@@ -166,7 +167,7 @@ def first_table(function: str, rounds: int) -> None:
 
 def solve_seconds(function: str, cache: str) -> tuple[float, float]:
     """The processor time of the command, and the time that it takes."""
-    command = "nonsuch", "solve", MESSAGE.decode(), "--upto", str(FIRST_NONCES), "--hash", function
+    command = "nonsuch", "solve", MESSAGE, "--upto", str(FIRST_NONCES), "--hash", function
     before = os.times()
     subprocess.check_output(
         [sys.executable, "-m", *command], env=os.environ | {CACHE_VARIABLE: cache}
