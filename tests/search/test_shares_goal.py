@@ -116,7 +116,7 @@ EASY = {
     "origin": Puzzle(b"easy", origin=2**256 // 3),
     "backwards": Puzzle(b"easy", backwards=True),
     "ties": Puzzle(b"easy", rank_bits=10),
-    "long ties": Puzzle(hash=lambda text: hashlib.md5(text).digest()[:1] * 32 + text[-1:]),
+    "long ties": Puzzle(hash=lambda text: (md5 := hashlib.md5(text).digest())[:1] * 32 + md5),
     "versions": Puzzle(b"", Versions((1, 2, 3, 4), bytes(72)), hash="sha256d", order="little"),
 }
 
@@ -126,8 +126,10 @@ def test_easy_shares_and_their_best_are_those_of_single_proofs(puzzle: Puzzle) -
     """Each limit is the rank of a nonce, or just below it."""
     nonces = range(7, 6_001)
     merits = sorted(puzzle.prove(nonce).merit for nonce in nonces)
-    for gap, below, until in product((1, 2, 16), (0, 1), (None, Target(merits[40][0]))):
-        limit = Target(merits[len(merits) // gap - 1][0] - below)
+    for place, below, until in product(
+        (-1, 5_000, 3_000, 400), (0, 1), (None, Target(merits[40][0]))
+    ):
+        limit = Target(merits[place][0] - below)
         ends = (nonce for rank, nonce in merits if until and rank <= until.value)
         end = min(ends, default=nonces[-1])
         shares = [nonce for rank, nonce in merits if rank <= limit.value and nonce <= end]
