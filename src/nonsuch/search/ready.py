@@ -33,6 +33,9 @@ from nonsuch.search.machine import start_if_allowed
 CODE_WORTH_NONCES = 150_000
 """What `hashlib` hashes in 0.1 s, and what is worth getting faster code."""
 
+FIRST_KERNEL_WORTH_NONCES = 1_000_000
+"""The same for the general code, and a kernel."""
+
 CALIBRATION_WORTH_NONCES = 2**28
 """What a kernel hashes in some seconds: a calibration takes one, and may gain a fifth."""
 
@@ -139,7 +142,7 @@ class _Kernels(CodeLoader[Layout, Kernel]):
 
     def __init__(self) -> None:
         super().__init__(best_kernel, CALIBRATION_WORTH_NONCES)
-        self._first = CodeLoader(first_kernel)
+        self._first = CodeLoader(first_kernel, FIRST_KERNEL_WORTH_NONCES)
 
     def get(self, key: Layout) -> Kernel | None:
         return super().get(key) or self._first.get(key)
