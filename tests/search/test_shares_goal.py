@@ -11,6 +11,7 @@ from nonsuch.search.choice import KERNEL_WORTH_NONCES
 from nonsuch.search.findings import Findings, Outcome
 from nonsuch.search.generators.general import GeneralCode
 from nonsuch.search.halt import Halt
+from nonsuch.search.judge import judge_of
 from nonsuch.search.progress import Progress
 from nonsuch.search.searcher import Searcher, search
 from nonsuch.work import presets
@@ -116,7 +117,6 @@ EASY = {
     "origin": Puzzle(b"easy", origin=2**256 // 3),
     "backwards": Puzzle(b"easy", backwards=True),
     "ties": Puzzle(b"easy", rank_bits=10),
-    "long ties": Puzzle(hash=lambda text: (md5 := hashlib.md5(text).digest())[:1] * 32 + md5),
     "versions": Puzzle(b"", Versions((1, 2, 3, 4), bytes(72)), hash="sha256d", order="little"),
 }
 
@@ -140,6 +140,12 @@ def test_easy_shares_and_their_best_are_those_of_single_proofs(puzzle: Puzzle) -
         assert outcome.best == puzzle.prove(shares[0])
         assert outcome.proof == (until and puzzle.prove(end))
         assert list(outcome.covered) == [range(nonces.start, end + 1)]
+
+
+def test_bytes_behind_the_first_32_do_not_decide_a_tie() -> None:
+    puzzle = Puzzle(hash=lambda text: bytes(32) + bytes([255 - text[-1]]))
+    verdict = judge_of(puzzle, EVERYTHING, None)(range(10), puzzle.digests(range(10)))
+    assert verdict.best.nonce == 0
 
 
 def test_a_wrong_candidate_of_generated_code_is_no_share(monkeypatch: pytest.MonkeyPatch) -> None:
