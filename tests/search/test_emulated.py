@@ -1,42 +1,24 @@
-"""Kernels for processors that are not here, run on emulated ones: arm64 by qemu, AVX-512 by Bochs.
-
-Both get the same: jobs and tables at a fixed address, all kernels linked into one small program
-that runs each to its end, and hashlib's word on what should have been found. Skipped where tools
-are missing (Debian: qemu-user, gcc-aarch64-linux-gnu; bochs, bochs-term, bochsbios, nasm, gcc).
-"""
+"""Generated code for processors that are not here, against hashlib (see `emulators.py`)."""
 
 from __future__ import annotations
 
-import contextlib
-import os
-import shutil
-import subprocess
-from collections import defaultdict
+import struct
 from dataclasses import dataclass
 from pathlib import Path
 
 import pytest
 
 from nonsuch import Alphabet, Hex, Puzzle, Raw, presets
-from nonsuch.errors import KernelUnavailable
 from nonsuch.search.backends import BACKENDS, Backend
-from nonsuch.search.generators import native
 from nonsuch.search.generators.frame import FUNCTION_NAME, Job
 from nonsuch.search.generators.layout import Field, offset_of, word_of
+from nonsuch.search.generators.scrypt import blocks_size, scrypt_module, tables_size
 from nonsuch.search.ready import after_prefix
-from tests.search.crossing import cross_compile
+from tests.search.emulators import MACHINES, MEMORY, Arm64, Avx512, Machine
+from tests.search.test_scrypt import EDGES, messages_of
 
-SOURCES = Path(__file__).with_name("emulated")
-BIOS = Path("/usr/share/bochs/BIOS-bochs-latest")
-TERMINAL = list(Path("/usr/lib").glob("*/bochs/plugins/libbx_term_gui.so"))
-
-MEMORY = 0x4000000
 LIMIT = 2**26
 NONCES = 4_000
-SECTOR = 512
-TRACK_SECTORS = 63
-HEADS = 16
-EMULATION_SECONDS = 110
 
 Case = tuple[Puzzle, int, int]
 """A puzzle, the width of its nonces, and the first of them."""
@@ -61,15 +43,6 @@ CASES = [
 ]
 
 
-def needs(*tools: str) -> pytest.MarkDecorator:
-    missing = [tool for tool in tools if shutil.which(tool) is None]
-    try:
-        native.compiler_version()
-    except KernelUnavailable as reason:
-        missing.append(str(reason))
-    return pytest.mark.skipif(bool(missing), reason=f"missing: {', '.join(missing)}")
-
-
 @dataclass
 class Trial:
     """One kernel and the stretch of nonces it is given."""
@@ -77,7 +50,6 @@ class Trial:
     field: Field
     backend: Backend
     start: int
-    job_address: int = 0
 
     @property
     def chunk(self) -> int:
@@ -100,201 +72,80 @@ class Trial:
         batch = range(begin + lane, begin + min(lane + self.backend.batch, self.field.radix.row))
         return {nonce for nonce in batch if nonce in self.nonces and self.is_candidate(nonce)}
 
-
-class Memory:
-    """The emulated machine's data, from address MEMORY on."""
-
-    def __init__(self) -> None:
-        self.content = bytearray(64)  # Its first word is the halt flag, not set.
-
-    def put(self, data: bytes) -> int:
-        self.content += bytes(-len(self.content) % 64)
-        self.content += data
-        return MEMORY + len(self.content) - len(data)
-
-    def place(self, trial: Trial) -> None:
-        field, job = trial.field, Job(limit=LIMIT, halt=MEMORY)
+    def place(self, machine: Machine) -> int:
+        """The address of its job."""
+        field, job = self.field, Job(limit=LIMIT, halt=MEMORY)
         state, message = field.chunk_state(
-            trial.chunk, after_prefix(field.algorithm, field.puzzle.prefix)
+            self.chunk, after_prefix(field.algorithm, field.puzzle.prefix)
         )
         job.offset = offset_of(field.puzzle)
         job.row_word = field.row_word
         job.lay_out(state, message)
-        tables = field.kernel_tables(ternary=trial.backend.is_ternary)
-        job.rows, job.derived, *lanes = (self.put(bytes(table)) for table in tables)
+        tables = field.kernel_tables(ternary=self.backend.is_ternary)
+        job.rows, job.derived, *lanes = (machine.put(bytes(table)) for table in tables)
         job.low[: len(lanes)] = lanes
-        job.row, lane = divmod(trial.start - trial.chunk, field.radix.row)
-        job.lane = lane - lane % trial.backend.batch
+        job.row, lane = divmod(self.start - self.chunk, field.radix.row)
+        job.lane = lane - lane % self.backend.batch
         job.lane_stop = field.radix.row
-        job.row_stop = -(-(trial.nonces.stop - trial.chunk) // field.radix.row)
-        trial.job_address = self.put(bytes(job))
+        job.row_stop = -(-(self.nonces.stop - self.chunk) // field.radix.row)
+        return machine.put(bytes(job))
 
 
-@dataclass
-class Machine:
-    """What the kernels are compiled for, and where the pieces of the program are put."""
-
-    architecture: str
-    triple: str
-    processor: native.Processor
-    groups: tuple[str, ...]
-    folder: Path
-
-    def build(self, cases: list[Case]) -> tuple[list[Trial], list[str]]:
-        """Compile all trials; their objects, beside the driver's header and the memory's image."""
-        memory = Memory()
-        trials = [
-            Trial(Field(puzzle, width), backend, start)
-            for puzzle, width, start in cases
-            for backend in BACKENDS[self.architecture]
-            if backend.groups.issubset(self.groups)
-            and backend.serves(Field(puzzle, width).algorithm)
+def check_kernels(machine: Machine, cases: list[Case]) -> None:
+    """Each kernel comes to its end, and names every batch with a candidate."""
+    trials = [
+        Trial(Field(puzzle, width), backend, start)
+        for puzzle, width, start in cases
+        for backend in BACKENDS[machine.architecture]
+        if backend.groups.issubset(machine.groups)
+        and backend.serves(Field(puzzle, width).algorithm)
+    ]
+    for trial in trials:
+        scan = machine.link(trial.backend.module(trial.field.layout, machine.architecture))[
+            FUNCTION_NAME
         ]
-        objects = []
-        for number, trial in enumerate(trials):
-            memory.place(trial)
-            module = trial.backend.module(trial.field.layout, self.architecture)
-            module = module.replace(f"@{FUNCTION_NAME}(", f"@{FUNCTION_NAME}_{number}(")
-            path = self.folder / f"{number}.o"
-            path.write_bytes(cross_compile(module, self.triple, self.processor))
-            objects.append(str(path))
-        (self.folder / "memory").write_bytes(memory.content)
-        (self.folder / "kernels.h").write_text(header(trials, len(memory.content)))
-        return trials, objects
-
-
-def header(trials: list[Trial], size: int) -> str:
-    numbers = range(len(trials))
-    return "\n".join(
-        [
-            f"#define KERNELS {len(trials)}",
-            f"#define MEMORY {MEMORY}",
-            f"#define MEMORY_SIZE {size}",
-            f"#define ROW_OFFSET {Job.row.offset}",  # type: ignore[attr-defined]
-            f"#define LANE_OFFSET {Job.lane.offset}",  # type: ignore[attr-defined]
-            *(f"int {FUNCTION_NAME}_{n}(void *);" for n in numbers),
-            f"static int (*const scans[])(void *) = {{{','.join(f'scan_{n}' for n in numbers)}}};",
-            f"static const long jobs[] = {{{','.join(str(t.job_address) for t in trials)}}};",
-            f"static const int batches[] = {{{','.join(str(t.backend.batch) for t in trials)}}};",
+        job = trial.place(machine)
+        row, lane = job + Job.row.offset, job + Job.lane.offset
+        machine.statements += [
+            f"for (; (int){scan}({job}); *(long *){lane} += {trial.backend.batch})",
+            f"show({row}, 8), show({lane}, 8);",
         ]
-    )
+        machine.show(0, 0)
+    shown = iter(machine.run())
+    for trial in trials:
+        places = struct.iter_unpack("<2Q", b"".join(iter(shown.__next__, b"")))
+        found = {nonce for place in places for nonce in trial.found(*place)}
+        assert found == trial.expected(), (trial.backend.name, trial.field.layout)
 
 
-def judge(trials: list[Trial], printed: str) -> None:
-    """Each kernel came to its end, and named every batch with a candidate."""
-    found: dict[int, set[int]] = defaultdict(set)
-    ended = set()
-    for line in printed.splitlines():
-        if not line.startswith("K"):
-            continue
-        kernel, more, row, lane = (int(word, 16) for word in line[1:].split())
-        if more:
-            found[kernel] |= trials[kernel].found(row, lane)
-        else:
-            ended.add(kernel)
-    assert ended == set(range(len(trials))), "all kernels ran"
-    for number, trial in enumerate(trials):
-        assert found[number] == trial.expected(), (trial.backend.name, trial.field.layout)
-
-
-def call(*command: str | Path) -> str:
-    shown = subprocess.run(
-        command, capture_output=True, text=True, timeout=EMULATION_SECONDS, stdin=subprocess.DEVNULL
-    )
-    assert shown.returncode == 0, shown.stderr[-2000:]
-    return shown.stdout
-
-
-@needs("qemu-aarch64", "aarch64-linux-gnu-gcc")
+@Arm64.needed
 @pytest.mark.parametrize("case", CASES)
 def test_arm64_kernels_find_what_hashlib_finds(tmp_path: Path, case: Case) -> None:
     """One case at a time: compiling all takes 50 s, too long for one test on a busy machine."""
-    machine = Machine(
-        "aarch64",
-        "aarch64-unknown-linux-gnu",
-        native.Processor("cortex-a72", "+neon,+sha2"),
-        ("sha", "neon"),
-        tmp_path,
-    )
-    trials, objects = machine.build([case])
-    program, driver = tmp_path / "program", SOURCES / "driver.c"
-    call(
-        "aarch64-linux-gnu-gcc", "-O1", "-static", f"-I{tmp_path}", driver, *objects, "-o", program
-    )
-    judge(trials, call("qemu-aarch64", "-cpu", "max", program, tmp_path / "memory"))
+    check_kernels(Arm64(tmp_path), [case])
 
 
-@needs("bochs", "nasm", "gcc", "ld", "objcopy")
-@pytest.mark.skipif(not (BIOS.exists() and TERMINAL), reason="Bochs without BIOS or terminal")
+@Avx512.needed
 def test_avx512_kernels_find_what_hashlib_finds(tmp_path: Path) -> None:
-    machine = Machine(
-        "x86_64",
-        "x86_64-unknown-linux-gnu",
-        native.Processor("skylake-avx512", ""),
-        ("avx512",),
-        tmp_path,
-    )
-    trials, objects = machine.build(CASES)
-    code = link_bare(tmp_path, objects)
-    make_disk(tmp_path, code, (tmp_path / "memory").read_bytes())
-    # Debian's Bochs begins in its debugger, which "c" lets go.
-    (tmp_path / "debugger").write_text("c\n")
-    files = str(tmp_path / "bochsrc"), str(tmp_path / "debugger")
-    command = ["bochs", "-q", "-f", files[0], "-rc", files[1]]
-    judge(trials, on_a_terminal(command))
+    check_kernels(Avx512(tmp_path), CASES)
 
 
-def on_a_terminal(command: list[str]) -> str:
-    """What a command prints that insists on a terminal."""
-    ours, its = os.openpty()
-    process = subprocess.Popen(
-        command, stdin=its, stdout=its, stderr=its, env={**os.environ, "TERM": "xterm"}
-    )
-    os.close(its)
-    printed = b""
-    with contextlib.suppress(OSError):  # how Linux says that the other end was closed
-        while piece := os.read(ours, 65536):
-            printed += piece
-    os.close(ours)
-    process.wait(EMULATION_SECONDS)
-    return printed.decode(errors="replace")
-
-
-def link_bare(folder: Path, objects: list[str]) -> bytes:
-    """Driver and kernels as one flat piece of code that begins with `start`."""
-    flags = ["-O1", "-ffreestanding", "-fno-pic", "-mno-red-zone", "-fno-stack-protector"]
-    driver, linked, flat = folder / "driver.o", folder / "linked", folder / "flat"
-    call("gcc", *flags, "-DBARE_METAL", f"-I{folder}", "-c", SOURCES / "driver.c", "-o", driver)
-    (folder / "script").write_text(
-        "SECTIONS { . = 0x2000000;\n"
-        ".all : { *(.start) *(.text*) . = ALIGN(64); *(.rodata*) *(.data*) *(.bss*) }\n"
-        "/DISCARD/ : { *(.eh_frame) *(.comment) *(.note*) } }"
-    )
-    call("ld", "-T", folder / "script", "-nostdlib", "-o", linked, driver, *objects)
-    call("objcopy", "-O", "binary", linked, flat)
-    return flat.read_bytes()
-
-
-def make_disk(folder: Path, code: bytes, memory: bytes) -> None:
-    """A disk of boot sector, code and memory, and the description of the machine that boots it."""
-    code, memory = (part + bytes(-len(part) % SECTOR) for part in (code, memory))
-    boot = folder / "boot"
-    sizes = [f"-DCODE_SECTORS={len(code) // SECTOR}", f"-DMEMORY_SECTORS={len(memory) // SECTOR}"]
-    call("nasm", "-f", "bin", *sizes, SOURCES / "boot.asm", "-o", boot)
-    content = boot.read_bytes() + code + memory
-    cylinder = HEADS * TRACK_SECTORS * SECTOR
-    content += bytes(-len(content) % cylinder)
-    (folder / "disk").write_bytes(content)
-    (folder / "bochsrc").write_text(
-        "cpu: model=corei7_skylake_x, count=1, ips=200000000\n"
-        "megs: 256\n"
-        f"romimage: file={BIOS}\n"
-        f"vgaromimage: file={BIOS.with_name('VGABIOS-lgpl-latest')}\n"
-        f"ata0-master: type=disk, path={folder / 'disk'}, mode=flat,"
-        f" cylinders={len(content) // cylinder}, heads={HEADS}, spt={TRACK_SECTORS}\n"
-        "boot: disk\n"
-        "port_e9_hack: enabled=1\n"
-        "display_library: term\n"
-        f"log: {folder / 'log'}\n"
-        "panic: action=fatal\n"
-    )
+@pytest.mark.parametrize("kind", MACHINES)
+def test_scrypt_is_that_of_hashlib_at_every_edge(tmp_path, kind):
+    machine, expected = kind(tmp_path), []
+    names = machine.link(scrypt_module(machine.groups))
+    memory = machine.put(bytes(max(tables_size(each[0], each[-1]) for each in EDGES)))
+    for function, size, count, tables in EDGES:
+        messages, salt = messages_of(size, count), function.salt
+        passwords = machine.put(b"".join(messages)), size
+        salts = passwords if salt is None else (machine.put(salt * count), len(salt))
+        mixed, digests = blocks_size(function), -(-function.size // 32)
+        blocks, keys = (machine.put(bytes(count * each)) for each in (mixed, 32 * digests))
+        n, r, p = (function.parameters[name] for name in "nrp")
+        machine.call(names["pbkdf2"], *passwords, *salts, blocks, mixed // 32, count)
+        machine.call(names["romix"], blocks, p * count, n, r, memory, tables, MEMORY)
+        machine.call(names["pbkdf2"], *passwords, blocks, mixed, keys, digests, count)
+        for place in range(count):
+            machine.show(keys + 32 * digests * place, function.size)
+        expected += map(function.digest, messages)
+    assert machine.run() == expected

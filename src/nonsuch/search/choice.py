@@ -5,6 +5,8 @@ loaded or compiled beside the search (`ready.py`), and the next stripe has it.
 
 Some threads may have a GPU, which is faster code for their stripes, once it is open (`gpus.py`).
 
+scrypt has code of its own, which needs several tables for each thread (`scrypt.py`).
+
 Without generated code, `hashlib` searches, and hashes no nonce twice. A costly function has all
 threads from the start, as far as its memory allows. Unless the function is very slow, the threads
 of a long search send their stripes to worker processes (`hashers.py`).
@@ -19,6 +21,7 @@ from collections.abc import Iterator
 from nonsuch.errors import KernelUnavailable, LocalError, shown
 from nonsuch.search.backends import Kernel, feature_groups
 from nonsuch.search.generators.general import GeneralCode
+from nonsuch.search.generators.scrypt import ScryptCode
 from nonsuch.search.generators.trace import Layout
 from nonsuch.search.gpus import Gpu, Gpus, GpuScanner, gpus_of, gpus_serve
 from nonsuch.search.halt import Halt
@@ -39,6 +42,14 @@ from nonsuch.search.scanners import (
     is_costly,
     weight_of,
 )
+from nonsuch.search.scrypt import (
+    HASHES_MIN,
+    ScryptScanner,
+    ScryptSegments,
+    memory_for,
+    scrypt_code,
+    tables_for,
+)
 from nonsuch.search.segments import Segment, Segments, notify_once
 from nonsuch.work.puzzle import Puzzle
 from nonsuch.work.target import Target
@@ -55,7 +66,7 @@ GENERAL_WORTH_NONCES = 128
 SHORT_NONCES = 131_072
 """What the calling thread searches alone: in 2 to 6 ms with generated code, in 70 ms without."""
 
-Kind = Gpu | Kernel | GeneralCode | type[HashlibScanner]
+Kind = Gpu | Kernel | GeneralCode | ScryptCode | type[HashlibScanner]
 """What searches a stripe: a GPU, generated code, or a scanner that needs no such code."""
 
 _FIRST_STRIPE: dict[type, int] = {Gpu: 262_144, Kernel: 262_144, GeneralCode: 65_536}
@@ -96,6 +107,10 @@ class Choice:
         asked = self._asked_threads(threads)
         if self._gpus is not None and not gpus_serve(puzzle):
             self._gpus = None
+        is_short = self._likely_stop(self._start) - self._start < HASHES_MIN
+        self._tables = 0 if is_short else tables_for(puzzle, asked)
+        if self._tables:
+            self.segments = ScryptSegments(nonces, self._tables)
         has_code = self._can_have_code()
         self.wants_hashers = not has_code and hashers_serve(puzzle)
         self._uses_hashers = False
@@ -116,13 +131,15 @@ class Choice:
                 return kernel
         if self._stop - self._start >= GENERAL_WORTH_NONCES and (code := self._general_code()):
             return code
-        return HasherScanner if self._uses_hashers else HashlibScanner
+        return self._scrypt_code() or (HasherScanner if self._uses_hashers else HashlibScanner)
 
     def scanner(self, kind: Kind, segment: Segment, halt: Halt) -> Scanner:
         """A new scanner for one thread. Raises `GpuFailed`."""
         puzzle, field = self._puzzle, segment.field
         if isinstance(kind, type):
             return kind(puzzle, halt)
+        if isinstance(kind, ScryptCode):
+            return ScryptScanner(puzzle, halt, kind, self._tables)
         if isinstance(kind, GeneralCode):
             return in_turn(puzzle, halt, lambda one: GeneralScanner(one, halt, kind))
         assert field is not None, "only a field has a kernel"
@@ -132,12 +149,14 @@ class Choice:
             return KernelScanner(field, halt, kind, puzzle)
         return in_turn(puzzle, halt, lambda one: KernelScanner(field.of(one), halt, kind))
 
-    def memory(self, _kind: Kind) -> int:
+    def memory(self, kind: Kind) -> int:
         """The bytes that a thread holds while it searches a stripe."""
-        return self._puzzle.function.memory
+        return memory_for(self._puzzle, self._tables if isinstance(kind, ScryptCode) else 0)
 
     def first_nonces(self, kind: Kind) -> int:
         """The length of a stripe while the speed of this kind is not known."""
+        if isinstance(kind, ScryptCode):
+            return max(self._tables, at_first(self._puzzle, _FIRST_STRIPE[GeneralCode]))
         return at_first(self._puzzle, _FIRST_STRIPE.get(type(kind), _FIRST_HASHLIB_STRIPE))
 
     def open_gpus(self) -> tuple[Gpu, ...]:
@@ -148,6 +167,10 @@ class Choice:
     def _general_code(self) -> GeneralCode | None:
         """The code for all puzzles of this one's function, if it is in memory."""
         return general_code.get(self._algorithm) if self._algorithm else None
+
+    def _scrypt_code(self) -> ScryptCode | None:
+        """The code for scrypt, if it serves this search and is in memory."""
+        return scrypt_code.get(None) if self._tables else None
 
     # Threads and worker processes.
 
@@ -167,7 +190,7 @@ class Choice:
         """
         if self.wants_hashers and threads > 1:
             self._ask_for_hashers(threads, position)
-        if self._is_costly or not threads:
+        if self._is_costly or not threads or self._scrypt_code():
             return threads
         if self.wants_hashers:
             return max(1, min(threads, len(hashers)))
@@ -204,6 +227,8 @@ class Choice:
         """
         layouts = {each.field.layout: each for each in self.segments if each.field is not None}
         with contextlib.suppress(KernelUnavailable):
+            if self._tables:
+                scrypt_code.load(None)
             if self._algorithm:
                 general_code.load(self._algorithm)
             for layout, segment in layouts.items():
@@ -217,10 +242,11 @@ class Choice:
 
     def _can_have_code(self) -> bool:
         """Whether generated code serves this search, now or later."""
-        if self._algorithm is None:
+        if self._algorithm is None and not self._tables:
             return False
-        is_missing = self._general_code() is None
-        if is_missing and self._likely_stop(self._start) - self._start >= CODE_WORTH_NONCES:
+        is_missing = (self._general_code() or self._scrypt_code()) is None
+        work = (self._likely_stop(self._start) - self._start) * self._weight
+        if is_missing and work >= CODE_WORTH_NONCES:
             try:
                 feature_groups()
             except KernelUnavailable as reason:
@@ -236,11 +262,12 @@ class Choice:
 
     def _miss_code(self, segment: Segment, stripe: range) -> None:
         """The general code comes first: it serves all segments, and kernels are set up with it."""
+        hashes, ahead = stripe.stop - stripe.start, self._likely_stop(stripe.stop) - stripe.stop
+        if self._tables:
+            scrypt_code.missed(None, hashes * self._weight, ahead * self._weight)
         if self._algorithm is None:
             return
-        hashes = stripe.stop - stripe.start
         if self._general_code() is None:
-            ahead = self._likely_stop(stripe.stop) - stripe.stop
             general_code.missed(self._algorithm, hashes * self._weight, ahead * self._weight)
             return
         for layout, ahead in self._layouts_ahead(segment, stripe):

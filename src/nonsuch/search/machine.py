@@ -5,7 +5,9 @@ from __future__ import annotations
 import contextlib
 import logging
 import math
+import os
 import threading
+import weakref
 from collections.abc import Iterator
 
 from nonsuch.errors import LocalError
@@ -13,11 +15,18 @@ from nonsuch.search.halt import Halt
 from nonsuch.search.notices import log_once
 from nonsuch.search.stock import Stock
 from nonsuch.system.limits import memory_limit, processor_count, processor_quota, thread_limits
+from nonsuch.system.pages import Pages
 from nonsuch.system.workers import after_fork
 from nonsuch.work.hashes import HashFunction
 
 MEMORY_SHARE = 0.5
 """The part of its memory that a program gives to hashes. The rest is for it, and for others."""
+
+THREAD_MEBIBYTES = 256
+"""What a thread may take to compute several hashes at once, unless its node has another limit."""
+
+_THREAD_VARIABLE = "_NONSUCH_THREAD_MEBIBYTES"
+"""That other limit is in the environment, so that worker processes inherit it."""
 
 _REFUSED = "can't start new thread"
 """How Python says that the system refused a thread; the type of that error is RuntimeError."""
@@ -105,6 +114,25 @@ def hashes_at_once(function: HashFunction) -> int:
     return hash_memory() // function.memory
 
 
+def thread_memory(threads: int) -> int:
+    """The bytes that each of these threads may take to compute several hashes at once.
+
+    Each processor keeps its part: a worker process does not know how many others search.
+    """
+    allowed = int(os.environ.get(_THREAD_VARIABLE, THREAD_MEBIBYTES)) << 20
+    return min(allowed, hash_memory() // max(threads, default_threads()))
+
+
+@contextlib.contextmanager
+def thread_memory_limited(mebibytes: int) -> Iterator[None]:
+    """Replace `THREAD_MEBIBYTES` in this process, and in the workers that it starts meanwhile."""
+    os.environ[_THREAD_VARIABLE] = str(mebibytes)
+    try:
+        yield
+    finally:
+        os.environ.pop(_THREAD_VARIABLE, None)
+
+
 _stocks: dict[int, Stock] = {}
 after_fork(_stocks.clear)  # The threads that hold memory are not copied.
 
@@ -115,6 +143,47 @@ def memory_held(size: int, halt: Halt) -> Iterator[None]:
     stock = _stocks.setdefault(hash_memory(), Stock(hash_memory()))
     is_taken = stock.take(size, lambda: halt)
     try:
+        if is_taken:
+            spare_pages.free_others(size)
         yield
     finally:
         stock.give(size * is_taken)
+
+
+class SparePages:
+    """Pages that threads keep between their steps: new ones would cost a tenth of a step or more.
+
+    They are freed once no thread refers to them. A thread that waits in `memory_held` must not keep
+    any, so the thread that gets the memory either uses them or frees them.
+    """
+
+    def __init__(self) -> None:
+        self._begin()
+        after_fork(self._begin)
+
+    def _begin(self) -> None:
+        self._lock = threading.Lock()
+        self._held = weakref.WeakKeyDictionary[Pages, int]()
+
+    @contextlib.contextmanager
+    def lent(self, size: int, held: int, last: Pages | None) -> Iterator[Pages]:
+        """Pages for a thread that holds `held` bytes; its `last` if possible. Raises `OSError`."""
+        with self._lock:
+            fitting = (each for each in self._held if each.size == size)
+            pages = last if last in self._held else next(fitting, None)
+            if pages is not None:
+                del self._held[pages]
+        pages = pages or Pages(size)
+        yield pages
+        with self._lock:
+            self._held[pages] = held
+
+    def free_others(self, held: int) -> None:
+        """Free the pages that a thread which holds this many bytes would not use."""
+        with self._lock:
+            for pages in [each for each, its in self._held.items() if its != held]:
+                del self._held[pages]
+                pages.close()
+
+
+spare_pages = SparePages()

@@ -1,7 +1,4 @@
-/* Runs every kernel on its job until it finds nothing more, and prints each return:
-   K<kernel> <found> <row> <lane>, in hex. KERNELS.h lists them; OUTPUT says where to. */
-#include "kernels.h"
-
+/* Calls `run` of program.h, which emulators.py writes. `show` prints K, hex digits and a dot. */
 #ifdef BARE_METAL
 static void put(char letter) { __asm__ volatile("outb %0, $0xe9" ::"a"(letter)); }
 #else
@@ -11,34 +8,17 @@ static void put(char letter) { __asm__ volatile("outb %0, $0xe9" ::"a"(letter));
 static void put(char letter) { putchar(letter); }
 #endif
 
-static void put_hex(unsigned long long value) {
-    char digits[17];
-    int count = 0;
-    do {
-        digits[count++] = "0123456789abcdef"[value & 15];
-        value >>= 4;
-    } while (value);
-    while (count) put(digits[--count]);
+static void show(long address, long size) {
+    put('K');
+    for (unsigned char *byte = (void *)address; size--; byte++) {
+        put("0123456789abcdef"[*byte >> 4]);
+        put("0123456789abcdef"[*byte & 15]);
+    }
+    put('.');
+    put('\n');
 }
 
-void run(void) {
-    for (int kernel = 0; kernel < KERNELS; kernel++) {
-        char *job = (char *)jobs[kernel];
-        unsigned long long *row = (void *)(job + ROW_OFFSET), *lane = (void *)(job + LANE_OFFSET);
-        for (int found = 1; found; *lane += batches[kernel]) {
-            found = scans[kernel](job);
-            put('K');
-            put_hex(kernel);
-            put(' ');
-            put_hex(found);
-            put(' ');
-            put_hex(*row);
-            put(' ');
-            put_hex(*lane);
-            put('\n');
-        }
-    }
-}
+#include "program.h"
 
 #ifdef BARE_METAL
 __attribute__((section(".start"))) void start(void) { run(); }

@@ -126,6 +126,8 @@ class Spread:
     speed: WorkerSpeed
     lock: threading.Lock
     next: int
+    memory: int = 0
+    """The bytes that a worker needs for a piece."""
     outcome: Future[Outcome] = field(default_factory=Future)
     flights: dict[Future[Answer], Flight] = field(default_factory=dict)
     again: list[Piece] = field(default_factory=list)

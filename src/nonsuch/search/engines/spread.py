@@ -40,6 +40,7 @@ from nonsuch.search.findings import Findings, Outcome
 from nonsuch.search.halt import Halt
 from nonsuch.search.machine import hash_memory
 from nonsuch.search.progress import Progress
+from nonsuch.search.scrypt import memory_for, tables_for
 from nonsuch.search.searcher import PROGRESS_SECONDS, Searcher
 from nonsuch.search.segments import notify_once
 from nonsuch.system.clock import monotonic
@@ -110,6 +111,7 @@ class Spreader:
             kind = puzzle.kind, puzzle.hash  # Functions of the program's own may have one name.
             speed = self._speeds[kind] = self._speeds.get(kind) or WorkerSpeed(puzzle)
             search = Spread(job, puzzle, merged, speed, self._lock, nonces.start)
+            search.memory = memory_for(puzzle, tables_for(puzzle))
             self._searches[job] = self._ready[job] = search
             is_over = search.is_over
         search.outcome.add_done_callback(lambda _: self._end(search, lambda _: None))
@@ -199,7 +201,7 @@ class Spreader:
 
     def _memory_of(self, search: Spread) -> int:
         """What a piece needs of the memory of this machine."""
-        return search.puzzle.function.memory if getattr(self._engine, "shares_memory", False) else 0
+        return search.memory if getattr(self._engine, "shares_memory", False) else 0
 
     def _free(self, memory: int) -> None:
         with self._lock:

@@ -39,6 +39,7 @@ from nonsuch.networks.pool.wire import PoolWire
 from nonsuch.protocols import services
 from nonsuch.search.backends import calibration
 from nonsuch.search.engines.opening import THREADS
+from nonsuch.search.machine import thread_memory_limited
 from nonsuch.text.words import format_count, format_rate
 
 RATE_SHARDS = 8
@@ -79,7 +80,7 @@ def miner(
     limits = HashLimits(mebibytes_possible(hash_memory), hash_seconds)
     log = fact_logger(json=json, verbose=verbose)
     wire = LiteMinerMinerWire if liteminer else lambda: PoolWire(accepts_puzzles=True)
-    with ExitStack() as stack:
+    with thread_memory_limited(limits.mebibytes_max), ExitStack() as stack:
         with live_line() as update:
             update(f"opening {engine or THREADS}")
             opened = stack.enter_context(

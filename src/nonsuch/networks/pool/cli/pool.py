@@ -48,6 +48,7 @@ from nonsuch.networks.pool.relay import Relay
 from nonsuch.networks.pool.settings import PoolSettings
 from nonsuch.networks.pool.statistics import PoolStatistics
 from nonsuch.networks.pool.wire import PoolWire
+from nonsuch.search.machine import thread_memory_limited
 from nonsuch.search.rehash import best_rehash
 from nonsuch.text.addresses import Place, is_loopback
 from nonsuch.text.words import format_part, format_rate, plural
@@ -172,7 +173,7 @@ def pool(
         fleet=lambda about, place: _Jobs(about, _own_address(place, tls_cert), token),
         mining=lambda place: _mining(_own_address(place, tls_cert), token),
     )
-    return Service(
+    service = Service(
         core,
         log,
         serve_metrics(metrics, core.statistics, log),
@@ -182,7 +183,9 @@ def pool(
         dial=dial,
         journal=kept,
         threads=AUDIT_THREADS,
-    ).run(crowd=True, refused=refused)
+    )
+    with thread_memory_limited(settings.hash_mebibytes_max):
+        return service.run(crowd=True, refused=refused)
 
 
 def _upstream(

@@ -1,0 +1,174 @@
+"""Searches with scrypt on generated code: how many tables a thread has, and its scanner.
+
+The code computes several hashes at once, and each needs its own table. They take about as long as
+one or two hashes by `hashlib`. So `hashlib` searches if few tables fit, if few nonces are left, or
+if it would have to check most nonces anyway.
+"""
+
+from __future__ import annotations
+
+import struct
+from collections import deque
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
+
+from nonsuch.search.generators.graph import WORD_SIZE
+from nonsuch.search.generators.layout import offset_of
+from nonsuch.search.generators.romix import GROUPS_MAX, LANES_MAX
+from nonsuch.search.generators.scrypt import ScryptCode, blocks_size, tables_size
+from nonsuch.search.halt import Halt
+from nonsuch.search.machine import spare_pages, thread_memory
+from nonsuch.search.ready import CodeLoader
+from nonsuch.search.scanners import NO_LIMIT, HashlibScanner, Limit, at_first
+from nonsuch.search.segments import Segment, Segments, notify_once
+from nonsuch.system.pages import Pages
+from nonsuch.work.nonce import encoded
+from nonsuch.work.puzzle import DIGITS_SWAPPED, Puzzle
+
+WORTH_NONCES = 400_000
+"""Plain nonces (`weight_of`) that `hashlib` hashes while the code is compiled: 0.4 s."""
+
+HASHES_MIN = 4
+"""With fewer tables, nonces, or nonces for each candidate, `hashlib` is as fast."""
+
+NONCE_BYTES_MAX = 2**18
+"""The message and the 128 r p bytes of ROMix that one nonce may have. A pool's texts fit."""
+
+STEP_BYTES = 2**17
+STEP_NONCES = 200_000
+"""These bytes and the plain nonces of a step, at most, unless it has one nonce for each table."""
+
+STEP_COPIES = 3
+"""How often a step has its bytes in memory, at most."""
+
+STEP_GROWTH = 4
+"""How many hashed nonces make the next step longer by one. A proof wastes the rest of its step."""
+
+scrypt_code: CodeLoader[None, ScryptCode] = CodeLoader(lambda _: ScryptCode(), WORTH_NONCES)
+"""The code for all parameters."""
+
+
+def tables_for(puzzle: Puzzle, threads: int = 1) -> int:
+    """How many tables each of these threads may have; 0 if `hashlib` must search this puzzle."""
+    is_scrypt = isinstance(puzzle.hash, str) and puzzle.function.family == "scrypt"
+    if not is_scrypt or _nonce_size(puzzle) > NONCE_BYTES_MAX:
+        return 0
+    room = thread_memory(threads)
+    # A second group that is not full would take the time of a full one.
+    counts = GROUPS_MAX * LANES_MAX, *range(LANES_MAX, HASHES_MIN - 1, -1)
+    return next((count for count in counts if memory_for(puzzle, count) <= room), 0)
+
+
+def memory_for(puzzle: Puzzle, tables: int) -> int:
+    """The bytes of a thread: its tables, a step's messages, and one hash by the library."""
+    if not tables:
+        return puzzle.function.memory
+    step = STEP_COPIES * max(STEP_BYTES, tables * _nonce_size(puzzle))
+    return tables_size(puzzle.function, tables) + step + puzzle.function.memory
+
+
+def _nonce_size(puzzle: Puzzle) -> int:
+    function = puzzle.function
+    return len(puzzle.prefix) + len(puzzle.suffix) + blocks_size(function) + function.size
+
+
+@dataclass(frozen=True, slots=True, eq=False)
+class _Batches(Segment):
+    """A row has one nonce for each table, once the code is in memory."""
+
+    tables: int = 1
+
+    @property
+    def alignment(self) -> int:
+        """See `Segment`."""
+        return self.tables if scrypt_code.get(None) else 1
+
+    def row_of(self, nonce: int) -> int:
+        """See `Segment`."""
+        return nonce - (nonce - self.start) % self.alignment
+
+
+class ScryptSegments(Segments):
+    """One segment for all widths of the nonce, whose stripes leave no table unused."""
+
+    def __init__(self, nonces: range, tables: int) -> None:
+        self._coming = iter(())
+        self._made = [_Batches(nonces.start, nonces.stop, None, tables=tables)]
+
+
+class ScryptScanner(HashlibScanner):
+    """Generated code with up to `tables` tables, or `hashlib` for a step if that is faster.
+
+    A step ends at its first candidate. To check one takes long, and it may end the search or lower
+    the limit. The others wait in `_found`, with their leading words, up to the nonce `_found_stop`.
+    """
+
+    def __init__(self, puzzle: Puzzle, halt: Halt, code: ScryptCode, tables: int) -> None:
+        super().__init__(puzzle, halt)
+        self._code = code
+        self._held = memory_for(puzzle, tables)
+        self._size = tables_size(puzzle.function, tables)
+        self._tables = min(tables, code.tables_max)
+        self._step_max = min(at_first(puzzle, STEP_NONCES), STEP_BYTES // _nonce_size(puzzle))
+        self._pages: Pages | None = None
+        self._found: deque[tuple[int, int]] = deque()
+        self._found_stop = 0
+        self._first_ceiling = 0
+
+    def steps(self, start: int, stop: int, limit: Limit) -> Iterator[Sequence[int]]:
+        """See `Scanner`. The limit must not rise meanwhile."""
+        self._found.clear()
+        self._found_stop = start
+        return super().steps(start, stop, limit)
+
+    def _step(self, stop: int, ceiling: int) -> Sequence[int]:
+        if self.position >= self._found_stop:
+            if min(self._tables, stop - self.position) < HASHES_MIN or self._is_dense(ceiling):
+                return super()._step(stop, ceiling)
+            self._hash(range(self.position, min(stop, self.position + self._count())), ceiling)
+        while self._found:
+            nonce, word = self._found.popleft()
+            if word <= ceiling:
+                self.position, self._digests = nonce + 1, self._puzzle.digests((nonce,))
+                return (nonce,)
+        self.position = max(self.position, self._found_stop)
+        return ()
+
+    def _is_dense(self, ceiling: int) -> bool:
+        """Whether too many nonces would be checked. A limit that has fallen goes on falling."""
+        self._first_ceiling = max(self._first_ceiling, ceiling)
+        return ceiling == self._first_ceiling > NO_LIMIT // HASHES_MIN
+
+    def _count(self) -> int:
+        """The nonces of the next step: one group at first, and later some for each table."""
+        if self._hashed < STEP_GROWTH * self._tables:
+            return min(self._tables, self._code.lanes)
+        wanted = min(self._step_max, self._hashed // STEP_GROWTH)
+        return max(1, wanted // self._tables) * self._tables
+
+    def _hash(self, nonces: range, ceiling: int) -> None:
+        """Find the candidates of these nonces, unless the search is halted or gets no memory."""
+        puzzle, halt = self._puzzle, self._halt
+        messages = [puzzle.prefix + text + puzzle.suffix for text in encoded(puzzle.nonce, nonces)]
+        try:
+            with spare_pages.lent(self._size, self._held, self._pages) as pages:
+                self._pages = pages  # They stay in memory for the next step.
+                digests = self._code.digests(puzzle.function, messages, pages, self._tables, halt)
+        except (OSError, MemoryError):
+            notify_once(f"the system does not give {self._size / 2**20:,.0f} MiB for each thread")
+            self._tables, self._pages = 0, None
+            return
+        if not halt:
+            words = _leading_words(puzzle, digests, len(nonces))
+            self._found += [each for each in zip(nonces, words, strict=True) if each[1] <= ceiling]
+            self._found_stop = nonces.stop
+            self._hashed += len(nonces)
+
+
+def _leading_words(puzzle: Puzzle, digests: bytearray, count: int) -> list[int]:
+    """`word_of` for `count` digests at equal distances, in a tenth of its time."""
+    is_big, offset = puzzle.rank_order == "big", offset_of(puzzle)
+    order, before = (">", 0) if is_big else ("<", puzzle.function.size - WORD_SIZE)
+    form = f"{order}{before}xI{len(digests) // count - before - WORD_SIZE}x"
+    digests = digests.translate(DIGITS_SWAPPED) if puzzle.backwards else digests
+    return [word + offset & NO_LIMIT for (word,) in struct.iter_unpack(form, digests)]
