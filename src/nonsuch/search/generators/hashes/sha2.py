@@ -87,14 +87,18 @@ class Sha2:
         return added(state, repeat(self.rounds, state, totals, _STATE_WORDS))
 
     def _compress(self, state: Sequence[Word], block: Block) -> list[Word]:
-        if state[0].varying and not any(word.varying for word in block.words):
+        varies = any(word.varying for word in block.words)
+        if state[0].varying and not varies:
             # All lanes have the same schedule, so it stays outside the loop.
             return self._all_rounds(state, [*self.sums(block.words)])
+        # If the lanes begin to differ in this block, many terms of the next 16 words are uniform.
+        looped = 2 * BLOCK_WORDS if varies and not state[0].varying else BLOCK_WORDS
         words = [*self.rounds(state, self.sums(block.words, BLOCK_WORDS)), *block.words]
-        words = repeat(self._later_rounds, words, self.constants[BLOCK_WORDS:], BLOCK_WORDS)
+        words = self._later_rounds(words, self.constants[BLOCK_WORDS:looped])
+        words = repeat(self._later_rounds, words, self.constants[looped:], BLOCK_WORDS)
         return added(state, words[:_STATE_WORDS])
 
-    def _later_rounds(self, words: Sequence[Word], constants: Sequence[Word]) -> list[Word]:
+    def _later_rounds(self, words: Sequence[Word], constants: Sequence[Word | int]) -> list[Word]:
         """`words` are the working words, and then the latest 16 of the schedule."""
         w = [*words[_STATE_WORDS:]]
         working = self.rounds(words[:_STATE_WORDS], self._later_sums(w, constants))
