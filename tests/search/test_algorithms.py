@@ -92,6 +92,15 @@ def test_one_kernel_serves_all_long_suffixes_in_parts_of_a_row(name, monkeypatch
     assert len(kernels) == 1
 
 
+@pytest.mark.parametrize(("nonce", "width"), [(Decimal(), 4), (Raw(2, "little"), 2)])
+def test_short_nonces_before_a_long_suffix_have_an_exact_kernel(nonce, width):
+    general_code.load(ALGORITHMS["sha256"])
+    field = Field(Puzzle(b"hello", nonce, bytes(range(250)) * 5), width)
+    scanner = KernelScanner(field, Halt(), first_kernel(field.layout))
+    for nonces in (nonces_of(field.puzzle, width)[:2_100], nonces_of(field.puzzle, width)[-2_100:]):
+        assert found(scanner, nonces) == expected(field.puzzle, nonces)
+
+
 @pytest.mark.parametrize("key", ["lanes in two blocks", "a little-endian nonce in two words"])
 def test_a_table_of_derived_words_is_exact_for_every_lane(key):
     general_code.load(ALGORITHMS["sha1"])

@@ -60,6 +60,9 @@ THREADS_MAX = 1024
 KERNEL_WORTH_NONCES = 4_096
 """Below this many nonces of one width, the general code is done before a kernel is set up."""
 
+KERNEL_WEIGHT_MAX = 8
+"""A long suffix lowers that number, but only by this factor: its table takes time too."""
+
 GENERAL_WORTH_NONCES = 128
 """Below this many nonces, hashlib is done before the general code is set up."""
 
@@ -97,6 +100,7 @@ class Choice:
         self._algorithm = GeneralCode.serving(puzzle.versions[0])
         self._weight = weight_of(puzzle)
         self._is_costly = is_costly(puzzle)
+        kernel_worth_nonces //= min(self._weight, KERNEL_WEIGHT_MAX)
         # A proof may come so soon that to set up a kernel, or even to plan one, takes longer.
         may_end = until is not None and threads != 0
         self._general_stop = min(self._stop, self._start + may_end * kernel_worth_nonces)

@@ -62,6 +62,9 @@ from nonsuch.work.puzzle import DIGEST_BITS, DIGITS_SWAPPED, Puzzle
 SUFFIX_BYTES_MAX = 2**22
 """A kernel reads a table that is up to five times as large as the suffix (`tail_table`)."""
 
+SLOW_SUFFIX_BYTES = 1024
+"""With a longer suffix, even the nonces of four decimal digits or of two bytes get a kernel."""
+
 ROW_NONCES_MIN = 2**9
 """With shorter rows, the work of each row and its last, partial batch cost too much time."""
 
@@ -246,7 +249,8 @@ class Field:
                 f"there are {size:,} bytes after the nonce, and generated code takes at most"
                 f" {SUFFIX_BYTES_MAX:,}"
             )
-        if self.width < self.radix.lane_places + 1:
+        radix = self.radix
+        if self.width <= (radix.row_places[0] if size > SLOW_SUFFIX_BYTES else radix.lane_places):
             raise KernelUnavailable(f"nonces {self.width} wide are too few to be worth a kernel")
 
     def of(self, version: Puzzle) -> Field:
