@@ -30,6 +30,8 @@ from nonsuch.search.searcher import Searcher
 MESSAGE = "hello"
 NONCES = range(10**8, 10**9)
 RUN_SECONDS = 0.04
+SEARCH_NONCES_MIN = 512
+"""A shorter search gets no kernel, however long its text is."""
 
 GAPS = 2**16, 4096, 1024, 512, 256, 64, 16, 4, 2, 1
 """Nonces for each share."""
@@ -91,10 +93,9 @@ def all_proofs(puzzle: Puzzle, limit: Target, nonces: range) -> None:
     deque(nonsuch.proofs(puzzle, limit, start=nonces.start, stop=nonces.stop, threads=1), 0)
 
 
-def timed(run: Run) -> Callable[[], float]:
+def timed(run: Run, count: int = 1) -> Callable[[], float]:
     """A function that measures the hashes a second of a run of `RUN_SECONDS` or a little more."""
     run(NONCES[:1])
-    count = 1
     while min(seconds_of(partial(run, NONCES[:count])) for _ in range(2)) < RUN_SECONDS / 2:
         count *= 2
     return lambda: 2 * count / seconds_of(partial(run, NONCES[: 2 * count]))
@@ -145,7 +146,10 @@ def suffixes_table(puzzle: Puzzle, lengths: Sequence[int], rounds: int) -> None:
     heading = f"H/s | ns a block | times that at {USUAL_SUFFIX} bytes | rate: times the loop"
     print(f"\n| after the nonce, {puzzle.hash} | {heading} |\n|---|--:|--:|--:|--:|")
     for name, case in cases.items():
-        runs |= {"search": timed(searching(case, never)), "loop": timed(partial(loop, case, never))}
+        runs |= {
+            "search": timed(searching(case, never), SEARCH_NONCES_MIN),
+            "loop": timed(partial(loop, case, never)),
+        }
         other, own, plain = in_turn(runs, rounds).values()
         rate, blocks = statistics.median(own), blocks_of(case)
         ratios = f"{ratio(other, own) * blocks_of(usual) / blocks:.2f} | {ratio(own, plain):.2f}"

@@ -5,8 +5,8 @@ import random
 import pytest
 
 from nonsuch import Decimal, First, Halt, Hex, Lowest, Puzzle, Raw, Shares, Target
-from nonsuch.search import scanners
 from nonsuch.search.backends import available_backends, first_kernel
+from nonsuch.search.generators import layout
 from nonsuch.search.generators.extremes import ExtremesCode
 from nonsuch.search.generators.hashes import ALGORITHMS
 from nonsuch.search.generators.layout import Field, nonces_of
@@ -79,7 +79,7 @@ def test_a_kernel_is_exact_at_every_edge(name):
 
 @pytest.mark.parametrize("name", ["sha256", "sha256d", "blake2b"])
 def test_one_kernel_serves_all_long_suffixes_in_parts_of_a_row(name, monkeypatch):
-    monkeypatch.setattr(scanners, "SCAN_BLOCKS_MAX", 3_000)
+    monkeypatch.setattr(layout, "SCAN_BLOCKS_MAX", 3_000)
     general_code.load(algorithm_named(name))
     kernels, nonces = set(), range(10**8 + 1_801, 10**8 + 2_103)
     for length in (1_200, 1_266, 2**16 + 1):

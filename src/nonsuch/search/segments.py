@@ -37,12 +37,16 @@ class Segment:
 
     @property
     def alignment(self) -> int:
-        """The nonces of one row of its kernel."""
-        return 1 if self.field is None else self.versions * self.field.radix.row
+        """The nonces of one row of its kernel; 1 if a row would be too long for a stripe."""
+        field = self.field
+        if field is None or field.scan_nonces_max < field.radix.row:
+            return 1
+        return self.versions * field.radix.row
 
     def row_of(self, nonce: int) -> int:
         """Where the row of this nonce begins."""
-        return self.versions * self.field.row_of(nonce // self.versions) if self.field else nonce
+        zero = self.versions * self.field.zero if self.field else 0
+        return nonce - (nonce - zero) % self.alignment
 
     def shared(self, layout: Layout) -> Layout:
         """The field's layout for a processor, which may hash all versions at once. No GPU does."""

@@ -65,6 +65,9 @@ SUFFIX_BYTES_MAX = 2**22
 SLOW_SUFFIX_BYTES = 1024
 """With a longer suffix, even the nonces of four decimal digits or of two bytes get a kernel."""
 
+SCAN_BLOCKS_MAX = 2**17
+"""Blocks that a kernel may hash without a look at the halt flag: 2 to 20 ms."""
+
 ROW_NONCES_MIN = 2**9
 """With shorter rows, the work of each row and its last, partial batch cost too much time."""
 
@@ -310,6 +313,11 @@ class Field:
             last_offset=last_word and (puzzle.backwards or offset_of(puzzle) != 0),
             backwards=puzzle.backwards,
         )
+
+    @functools.cached_property
+    def scan_nonces_max(self) -> int:
+        """A kernel halts only between rows. So of a longer row, one call gets this many nonces."""
+        return SCAN_BLOCKS_MAX // self.layout.blocks
 
     @functools.cached_property
     def lane_table(self) -> tuple[Words, ...]:
