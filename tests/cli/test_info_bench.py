@@ -9,6 +9,7 @@ import msgspec
 import pytest
 
 import nonsuch
+from nonsuch.search import measure
 
 if TYPE_CHECKING:
     from tests.cli.conftest import Run
@@ -33,10 +34,18 @@ class Info(msgspec.Struct, forbid_unknown_fields=True):
     fallback: str | None
     gpus: list[dict[str, object]]
     no_gpu: str | None
+    hashes: list[str]
+    search: dict[str, object] | None
 
 
 def read_info(output: str) -> Info:
     return msgspec.json.decode(output, type=Info)
+
+
+@pytest.fixture(autouse=True)
+def _short_measurements(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("nonsuch.cli.commands.info.SEARCH_SECONDS", 0.01)
+    monkeypatch.setattr(measure, "_NONCES_MIN", 20_000)
 
 
 @pytest.mark.without_llvmlite
@@ -81,6 +90,29 @@ def test_bench_measures_every_preset_and_prints_a_table(run: Run) -> None:
     assert heading.split()[:3] == ["preset", "search", "hashlib"]
     assert [row.split()[0] for row in rows] == PRESETS_MEASURED
     assert all("H/s" in row for row in rows)
+
+
+@pytest.mark.without_llvmlite
+@pytest.mark.parametrize("name", ["sha512d", "scrypt:n=16,r=1,p=1,size=32"])
+def test_info_shows_the_code_of_any_function(run: Run, name: str) -> None:
+    info = read_info(run("info", "--hash", name.upper(), "--json").output)
+    assert name.partition(":")[0] in info.hashes
+    assert info.search["hash"] == name
+    assert info.search["code"] == (info.kernels[name] if info.features else "hashlib")
+
+
+def test_info_names_the_library_of_a_function_without_generated_code(run: Run) -> None:
+    facts = run("info", "--hash", "argon2id:m=64").facts
+    assert facts["kernel"].startswith("none, argon2-cffi instead: ")
+    assert facts["search"].endswith("H/s a thread, with argon2-cffi")
+
+
+def test_bench_measures_a_function_that_has_no_midstate(run: Run) -> None:
+    command = "bench", "--hash", "argon2id:m=4096", "--seconds", "0.01", "--rounds", "1"
+    heading, row = map(str.split, run(*command).output.splitlines())
+    assert (heading[2], row[0], row[-3:]) == ("argon2-cffi", "plain", ["-", "-", "argon2-cffi"])
+    measured = msgspec.json.decode(run(*command, "--preset", "bitcoin", "--json").output)["bitcoin"]
+    assert (measured["hash"], measured["midstate"]) == ("argon2id:m=4096,t=2,p=1,size=32", None)
 
 
 def test_the_version_and_the_help_are_on_standard_output(run: Run) -> None:

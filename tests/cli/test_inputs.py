@@ -93,6 +93,8 @@ REFUSED: list[tuple[Sequence[str], str]] = [
     (("bench", "--seconds", "nan"), "--seconds must be a finite number"),
     (("bench", "--seconds", "1e9"), "at most 3600"),
     (("bench", "--rounds", "0"), "--rounds must lie between 1 and 1000"),
+    (("bench", "--hash", "scrypt:p=100000"), "a measurement allows 3 s"),
+    (("info", "--hash", "keccak"), "write keccak256"),
     (("bench", "--preset", "peer"), "bench does not measure the preset 'peer'"),
     (("verify", "x"), "--nonce"),
     (("verify", "x", "--nonce", "-1"), "--nonce must be a nonce"),

@@ -8,22 +8,36 @@ What is measured is `search` itself, with candidates, stripes and threads, as `s
 from __future__ import annotations
 
 import hashlib
+import math
 import statistics
 import time
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import partial
 
+from nonsuch.errors import LocalError
+from nonsuch.search.backends import Kernel, feature_groups
+from nonsuch.search.choice import KERNEL_WORTH_NONCES, Choice
+from nonsuch.search.generators.scrypt import ScryptCode
 from nonsuch.search.gpus import Gpus
+from nonsuch.search.scanners import at_first
+from nonsuch.search.scrypt import tables_for
 from nonsuch.search.searcher import Searcher
 from nonsuch.work import presets
-from nonsuch.work.goals import Lowest
+from nonsuch.work.goals import Lowest, Shares
+from nonsuch.work.hashes import TWICE, HashFunction, State
 from nonsuch.work.nonce import Raw
 from nonsuch.work.puzzle import Puzzle
+from nonsuch.work.target import Target
 
 _SLICE_NONCES = 5_000
 _NONCES_MIN = 300_000
 """What takes some milliseconds, so that to begin a search and to end it count little."""
+
+HASH_SECONDS_MAX = 3.0
+"""A comparison of three rounds needs at least seven hashes, and should take less than a minute."""
+
+Clock = Callable[[], float]
 
 
 @dataclass(frozen=True, slots=True)
@@ -32,6 +46,16 @@ class Case:
 
     puzzle: Puzzle
     start: int
+
+    def with_hash(self, name: str) -> Case:
+        """The same with another function. Raises `LocalError`, also if it is too slow."""
+        puzzle = replace(self.puzzle, hash=name)
+        if (function := puzzle.function).seconds > HASH_SECONDS_MAX:
+            raise LocalError(
+                f"one hash of {function.name} takes about {function.seconds:,.1f} s, and a"
+                f" measurement allows {HASH_SECONDS_MAX:g} s: choose smaller parameters"
+            )
+        return Case(puzzle, self.start)
 
 
 _MESSAGE = b"Your transaction data"
@@ -47,19 +71,45 @@ CASES: Mapping[str, Case] = {
 """One case a preset. (The peer preset is searched with hashlib, so there is nothing to compare.)"""
 
 
-def search_rate(case: Case, seconds: float, threads: int = 1, gpus: Gpus | None = None) -> float:
-    """Nonces a second of wall time that `search` gets through, in a run of about `seconds`."""
-    nonces, most = _NONCES_MIN, case.puzzle.nonce.count - case.start
+def code_name(case: Case) -> str:
+    """What a long search uses on this processor: a kind of generated code, or a library."""
+    nonces = range(case.start, case.start + _NONCES_MIN)
+    choice = Choice(
+        case.puzzle, nonces, None, threads=1, gpus=None, kernel_worth_nonces=KERNEL_WORTH_NONCES
+    )
+    choice.load_code()
+    kind = choice.kind(choice.segments.at(case.start), None)
+    if isinstance(kind, ScryptCode):
+        vectors = next((group for group in feature_groups() if group != "sha"), "vectors")
+        return f"{vectors}-{min(tables_for(case.puzzle), kind.tables_max)}"
+    return kind.backend.name if isinstance(kind, Kernel) else case.puzzle.function.library
+
+
+def search_rate(
+    case: Case,
+    seconds: float,
+    threads: int = 1,
+    gpus: Gpus | None = None,
+    *,
+    clock: Clock = time.perf_counter,
+) -> float:
+    """Nonces a second that `search` gets through, in a run of about `seconds`."""
+    # A lowest hash needs some checks at first. With a slow function, they would fill a short run.
+    goal = Shares(Target(1)) if case.puzzle.function.is_slow else Lowest()
+    batch = max(1, threads, threads * tables_for(case.puzzle, threads))
+    nonces, most = at_first(case.puzzle, _NONCES_MIN), case.puzzle.nonce.count - case.start
     while True:
-        nonces = min(nonces, most)
+        nonces = min(batch * math.ceil(nonces / batch), most)
         scope = range(case.start, case.start + nonces)
-        searcher = Searcher(case.puzzle, scope, Lowest(), threads=threads, gpus=gpus)
+        searcher = Searcher(case.puzzle, scope, goal, threads=threads, gpus=gpus)
         searcher.load_code()
+        began = clock()
         outcome = searcher.run()
-        rate = outcome.hashes / outcome.seconds
-        if outcome.seconds > seconds / 2 or nonces == most:
+        spent = clock() - began or outcome.seconds  # Windows counts processor time in long steps.
+        rate = outcome.hashes / spent
+        if spent > seconds / 2 or nonces == most:
             return rate
-        nonces = max(_NONCES_MIN, int(rate * seconds))
+        nonces = math.ceil(rate * seconds)
 
 
 # The loops are written out: one more call for each nonce would slow them by a tenth, and
@@ -69,12 +119,26 @@ Loop = Callable[[range, bytes], bytes]
 """Hashes the nonces and returns the lowest digest, its second argument if none is lower."""
 
 
-def _decimal_loop(prefix: bytes) -> Loop:
-    sha256 = hashlib.sha256
+Constructor = Callable[[bytes], State]
 
+
+def _constructor(function: HashFunction) -> Constructor | None:
+    """Such as `hashlib.sha256`, also for sha256d. None if `hashlib` has no state for it."""
+    if function.library != "hashlib" or function.is_slow:
+        return None
+    if function.name != function.family:  # A shorter BLAKE2.
+        return partial(getattr(hashlib, function.family), digest_size=function.size)
+    name = TWICE.get(function.name, function.name)
+    new: Constructor = getattr(hashlib, name, lambda message: hashlib.new(name, message))
+    return new
+
+
+def _decimal_loop(new: Constructor, prefix: bytes, *, double: bool) -> Loop:
     def loop(nonces: range, best: bytes) -> bytes:
         for nonce in nonces:
-            digest = sha256(prefix + str(nonce).encode()).digest()
+            digest = new(prefix + str(nonce).encode()).digest()
+            if double:
+                digest = new(digest).digest()
             if digest < best:
                 best = digest
         return best
@@ -82,14 +146,14 @@ def _decimal_loop(prefix: bytes) -> Loop:
     return loop
 
 
-def _raw_loop(prefix: bytes, encoding: Raw, *, double: bool) -> Loop:
-    sha256, size, order = hashlib.sha256, encoding.size, encoding.order
+def _raw_loop(new: Constructor, prefix: bytes, encoding: Raw, *, double: bool) -> Loop:
+    size, order = encoding.size, encoding.order
 
     def loop(nonces: range, best: bytes) -> bytes:
         for nonce in nonces:
-            digest = sha256(prefix + nonce.to_bytes(size, order)).digest()
+            digest = new(prefix + nonce.to_bytes(size, order)).digest()
             if double:
-                digest = sha256(digest).digest()
+                digest = new(digest).digest()
             if digest < best:
                 best = digest
         return best
@@ -98,21 +162,20 @@ def _raw_loop(prefix: bytes, encoding: Raw, *, double: bool) -> Loop:
 
 
 def hashlib_loop(puzzle: Puzzle) -> Loop:
-    """The plain loop: build the message, hash it, keep the lowest digest."""
+    """The plain loop around the function's library: build a message, hash it, keep the lowest."""
+    new, double = _constructor(puzzle.function), puzzle.hash in TWICE
+    if new is None:  # Such a hash takes so long that one more call does not matter.
+        return lambda nonces, best: min(best, *puzzle.digests(nonces))
     if not isinstance(puzzle.nonce, Raw):
-        return _decimal_loop(puzzle.prefix)
-    return _raw_loop(puzzle.prefix, puzzle.nonce, double=puzzle.hash == "sha256d")
+        return _decimal_loop(new, puzzle.prefix, double=double)
+    return _raw_loop(new, puzzle.prefix, puzzle.nonce, double=double)
 
 
-def hashlib_rate(case: Case, seconds: float) -> float:
-    """Nonces a second of the plain loop."""
-    return _rate(hashlib_loop(case.puzzle), case.start, seconds)
-
-
-def midstate_rate(case: Case, seconds: float) -> float:
-    """Nonces a second of the loop that hashes the prefix once and copies its state."""
-    encode, sha256 = case.puzzle.nonce.encode, hashlib.sha256
-    midstate, double = sha256(case.puzzle.prefix), case.puzzle.hash == "sha256d"
+def midstate_loop(puzzle: Puzzle) -> Loop | None:
+    """The loop that hashes the prefix once and copies its state, if the library can do that."""
+    if (new := _constructor(puzzle.function)) is None:
+        return None
+    encode, midstate, double = puzzle.nonce.encode, new(puzzle.prefix), puzzle.hash in TWICE
 
     def loop(nonces: range, best: bytes) -> bytes:
         for nonce in nonces:
@@ -120,32 +183,51 @@ def midstate_rate(case: Case, seconds: float) -> float:
             state.update(encode(nonce))
             digest = state.digest()
             if double:
-                digest = sha256(digest).digest()
+                digest = new(digest).digest()
             if digest < best:
                 best = digest
         return best
 
-    return _rate(loop, case.start, seconds)
+    return loop
 
 
-def _rate(loop: Loop, start: int, seconds: float) -> float:
+def hashlib_rate(case: Case, seconds: float) -> float:
+    """Nonces a second of the plain loop."""
+    return loop_rate(hashlib_loop(case.puzzle), case, seconds)
+
+
+def midstate_rate(case: Case, seconds: float) -> float:
+    """Nonces a second of the loop that copies a state; NaN if there is no such loop."""
+    loop = midstate_loop(case.puzzle)
+    return loop_rate(loop, case, seconds) if loop else math.nan
+
+
+def loop_rate(loop: Loop, case: Case, seconds: float, *, clock: Clock = time.perf_counter) -> float:
     """Run the loop for about `seconds`, in slices of some milliseconds."""
-    hashed, best, began = 0, b"\xff" * 32, time.perf_counter()
-    while (spent := time.perf_counter() - began) < seconds:
-        best = loop(range(start + hashed, start + hashed + _SLICE_NONCES), best)
-        hashed += _SLICE_NONCES
-    return hashed / spent
+    position, step = case.start, at_first(case.puzzle, _SLICE_NONCES)
+    best, spent, began = b"\xff" * 32, 0.0, clock()
+    while spent < seconds:
+        best = loop(range(position, position + step), best)
+        position, spent = position + step, clock() - began
+    return (position - case.start) / spent
 
 
 @dataclass(frozen=True, slots=True)
 class Comparison:
-    """Median rates in hashes a second, and medians of the ratios of neighbouring runs."""
+    """Median rates in hashes a second, and medians of the ratios of neighbouring runs.
+
+    `hashlib` is the rate of the plain loop around `library`. If the library cannot copy a state,
+    both numbers of the midstate are NaN, which is null in JSON. `code` is from `code_name`.
+    """
 
     search: float
     hashlib: float
     midstate: float
     ratio: float
     ratio_to_midstate: float
+    hash: str
+    code: str
+    library: str
 
 
 def compare(case: Case, *, seconds: float, rounds: int, threads: int = 1) -> Comparison:
@@ -161,4 +243,7 @@ def compare(case: Case, *, seconds: float, rounds: int, threads: int = 1) -> Com
         midstate=midstate,
         ratio=statistics.median(run[0] / run[1] for run in runs),
         ratio_to_midstate=statistics.median(run[0] / run[2] for run in runs),
+        hash=case.puzzle.function.name,
+        code=code_name(case),
+        library=case.puzzle.function.library,
     )

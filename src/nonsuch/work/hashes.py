@@ -175,14 +175,18 @@ def _known(typed: str) -> str:
 # The functions of hashlib.
 
 
-class _State(Hashed, Protocol):
-    def copy(self) -> _State: ...
+class State(Hashed, Protocol):
+    """A hash of `hashlib` that can be continued."""
 
-    def update(self, data: bytes, /) -> None: ...
+    def copy(self) -> State:
+        """An independent state with the same input so far."""
+
+    def update(self, data: bytes, /) -> None:
+        """Append to the message."""
 
 
 @functools.lru_cache(PREFIXES_KEPT_MAX)
-def _hashed(name: str, size: int | None, prefix: bytes) -> _State:
+def _hashed(name: str, size: int | None, prefix: bytes) -> State:
     """The state after a prefix. Copying it is faster than hashing even a short prefix again."""
     if size is None:
         return hashlib.new(name, prefix, usedforsecurity=False)

@@ -1,14 +1,15 @@
-"""`nonsuch bench`: the hash rate of the search, compared with a plain loop around hashlib."""
+"""`nonsuch bench`: the hash rate of the search, compared with a plain loop."""
 
 from __future__ import annotations
 
+import math
 from typing import Annotated
 
 from nonsuch import LocalError
 from nonsuch.cli import options
 from nonsuch.cli.options import option
 from nonsuch.cli.terminal import live_line, output, print_result
-from nonsuch.search.measure import CASES, Comparison, compare
+from nonsuch.search.measure import CASES, Case, Comparison, compare
 from nonsuch.text.rows import aligned
 from nonsuch.text.words import format_rate
 
@@ -18,8 +19,10 @@ ROUNDS_MAX = 1000
 
 def bench(
     preset: Annotated[
-        str | None, option("NAME", "Only preset to measure", "--preset", "-p", usual="all")
+        str | None,
+        option("NAME", "Only preset to measure", "--preset", "-p", usual="all; plain with --hash"),
     ] = None,
+    function: options.HashName = None,
     seconds: Annotated[float, option("S", "Duration of each run in seconds")] = 0.3,
     rounds: Annotated[
         int, option("N", "Number of runs; the medians are printed", least=1, most=ROUNDS_MAX)
@@ -27,12 +30,13 @@ def bench(
     threads: Annotated[int, options.threads("; the loops use one")] = 1,
     json: options.Json = False,
 ) -> int:
-    """For each preset, the search and two loops around hashlib run in turn.
+    """For each preset, the search and two Python loops run in turn.
 
     The first loop hashes the whole message for each nonce. The second one, "copied midstate",
-    hashes the message once and copies that state for each nonce.
+    hashes the message once and copies that state for each nonce; scrypt, argon2id and keccak256
+    have no such loop. The column "code" names the generated code or the library that searches.
 
-    Example: nonsuch bench --preset plain
+    Example: nonsuch bench --hash sha512
     """
     if preset is not None and preset not in CASES:
         raise LocalError(
@@ -42,17 +46,29 @@ def bench(
         raise LocalError(f"--seconds must be above 0 and at most {SECONDS_MAX:.0f}, not {seconds}")
     measured: dict[str, Comparison] = {}
     with live_line() as show:
-        for name in [preset] if preset else CASES:
+        for name, case in _cases(preset, function).items():
             show(f"measuring {name}")
-            measured[name] = compare(CASES[name], seconds=seconds, rounds=rounds, threads=threads)
+            measured[name] = compare(case, seconds=seconds, rounds=rounds, threads=threads)
     print_result(measured, lambda: output.print(_table(measured)), json=json)
     return 0
 
 
+def _cases(preset: str | None, function: str | None) -> dict[str, Case]:
+    if function is None:
+        return {preset: CASES[preset]} if preset else dict(CASES)
+    preset = preset or "plain"
+    return {preset: CASES[preset].with_hash(function)}
+
+
 def _table(measured: dict[str, Comparison]) -> str:
-    lines = [["preset", "search", "hashlib", "ratio", "copied midstate", "ratio"]]
+    (library,) = {result.library for result in measured.values()}
+    lines = [["preset", "search", library, "ratio", "copied midstate", "ratio", "code"]]
     for name, result in measured.items():
-        plain = format_rate(result.hashlib), f"{result.ratio:.1f}×"
-        midstate = format_rate(result.midstate), f"{result.ratio_to_midstate:.1f}×"
-        lines.append([name, format_rate(result.search), *plain, *midstate])
+        plain = _cells(result.hashlib, result.ratio)
+        midstate = _cells(result.midstate, result.ratio_to_midstate)
+        lines.append([name, format_rate(result.search), *plain, *midstate, result.code])
     return aligned(lines)
+
+
+def _cells(rate: float, ratio: float) -> tuple[str, str]:
+    return ("-", "-") if math.isnan(rate) else (format_rate(rate), f"{ratio:.1f}×")

@@ -3,24 +3,31 @@
 from __future__ import annotations
 
 import platform
+from typing import Annotated
 
 import msgspec
 
-from nonsuch import KernelUnavailable, __version__
+from nonsuch import KernelUnavailable, Puzzle, __version__
 from nonsuch.cli import options
 from nonsuch.cli.terminal import output, print_json
-from nonsuch.search.backends import calibration, feature_groups
+from nonsuch.search.backends import Calibration, calibration, feature_groups
 from nonsuch.search.cache import cache_folder
 from nonsuch.search.generators import native
+from nonsuch.search.generators.hashes import algorithm_of
 from nonsuch.search.gpu.webgpu import Adapter
-from nonsuch.search.gpus import NO_ADAPTER, found_adapters, gpus_of
+from nonsuch.search.gpus import NO_ADAPTER, found_adapters, gpus_of, gpus_serve
 from nonsuch.search.machine import default_threads
-from nonsuch.search.measure import CASES, search_rate
+from nonsuch.search.measure import CASES, Case, Comparison, compare, search_rate
 from nonsuch.system import processors
 from nonsuch.text.words import format_rate
+from nonsuch.work.hashes import TWICE, hash_names
 
 GPU_SECONDS = 0.2
 """How long each GPU is measured for each kind of hash."""
+
+SEARCH_SECONDS = 0.1
+SEARCH_ROUNDS = 3
+"""How long and how often the search and the loops are measured for --hash."""
 
 
 class _Gpu(msgspec.Struct):
@@ -38,7 +45,10 @@ class _Gpu(msgspec.Struct):
 
 
 class _Info(msgspec.Struct):
-    """The output of `--json`. Rates are hashes per second of one thread, by back end."""
+    """The output of `--json`. Rates are hashes per second of one thread, by back end.
+
+    `hashes` are the names that --hash takes here. `search` is only measured with --hash.
+    """
 
     nonsuch: str
     python: str
@@ -54,27 +64,54 @@ class _Info(msgspec.Struct):
     fallback: str | None = None
     gpus: list[_Gpu] = []
     no_gpu: str | None = None
+    hashes: tuple[str, ...] = ()
+    search: Comparison | None = None
 
 
-def info(json: options.Json = False) -> int:
+def info(
+    function: Annotated[
+        str | None,
+        options.option("NAME", "Hash function to show", "--hash", usual="sha256 and sha256d"),
+    ] = None,
+    json: options.Json = False,
+) -> int:
     """The list has the GPUs, the processor features that the search uses, and all rates.
 
     If there is no GPU, or no code for this processor, the reason is shown. The first call on a
     machine measures the rates, which takes one or two seconds. The variable NONSUCH_CPU_FEATURES
     restricts the features, and NONSUCH_CACHE names the folder for compiled code and measurements.
 
-    Example: nonsuch info
+    With --hash, the list also compares a whole search with a plain loop.
+
+    Example: nonsuch info --hash sha512
     """
-    facts = _gather()
+    if function is None:
+        facts = _gather([CASES["plain"], CASES["bitcoin"]])
+    else:
+        case = CASES["plain"].with_hash(function)
+        facts = _gather([case], compare(case, seconds=SEARCH_SECONDS, rounds=SEARCH_ROUNDS))
     if json:
         print_json(msgspec.json.encode(facts).decode())
         return 0
     output.print(f"nonsuch    {facts.nonsuch}, Python {facts.python}, {facts.system}")
     output.print(f"processor  {facts.processor or facts.architecture}, {facts.threads} threads")
     _print_gpus(facts)
+    output.print(f"hashes     {', '.join(facts.hashes)}")
+    _print_kernels(facts)
+    if found := facts.search:
+        search, loop = format_rate(found.search), format_rate(found.hashlib)
+        output.print(f"search     {found.hash}: {search} a thread, with {found.code}")
+        output.print(
+            f"loop       {loop} with {found.library}; the search is {found.ratio:.1f}× as fast"
+        )
+    return 0
+
+
+def _print_kernels(facts: _Info) -> None:
     if facts.fallback is not None:
-        output.print(f"kernel     none, hashlib instead: {facts.fallback}")
-        return 0
+        library = facts.search.library if facts.search else "hashlib"
+        output.print(f"kernel     none, {library} instead: {facts.fallback}")
+        return
     output.print(f"compiler   {facts.compiler}")
     output.print(f"features   {', '.join(facts.features)}")
     for kind, name in facts.kernels.items():
@@ -82,7 +119,6 @@ def info(json: options.Json = False) -> int:
         for backend, rate in sorted(facts.rates[kind].items(), key=lambda item: -item[1]):
             output.print(f"             {backend:10} {format_rate(rate)} a thread")
     output.print(f"cache      {facts.cache or 'off'}")
-    return 0
 
 
 def _print_gpus(facts: _Info) -> None:
@@ -94,7 +130,7 @@ def _print_gpus(facts: _Info) -> None:
         output.print(f"gpu        {number}: {gpu.name}, {gpu.driver}: {state}")
 
 
-def _gather() -> _Info:
+def _gather(cases: list[Case], search: Comparison | None = None) -> _Info:
     folder = cache_folder()
     facts = _Info(
         nonsuch=__version__,
@@ -103,33 +139,52 @@ def _gather() -> _Info:
         architecture=processors.architecture(),
         threads=default_threads(),
         cache=None if folder is None else str(folder),
+        hashes=hash_names(),
+        search=search,
     )
     try:
         facts.processor = native.host_model()
         facts.compiler = native.compiler_version()
         facts.features = list(feature_groups())
-        for kind in ("sha256", "sha256d"):
-            measured = calibration(kind == "sha256d")
+        for case in cases:
+            kind, measured = case.puzzle.function.name, _calibration(case.puzzle, search)
             facts.kernels[kind] = measured.best
             facts.rates[kind] = measured.rates
     except KernelUnavailable as reason:
         facts.fallback = str(reason)
     try:
-        facts.gpus = [_measured(number, each) for number, each in enumerate(found_adapters(), 1)]
+        facts.gpus = [
+            _measured(number, each, cases) for number, each in enumerate(found_adapters(), 1)
+        ]
         facts.no_gpu = None if facts.gpus else NO_ADAPTER
     except KernelUnavailable as reason:
         facts.no_gpu = str(reason)
     return facts
 
 
-def _measured(number: int, adapter: Adapter) -> _Gpu:
+def _calibration(puzzle: Puzzle, search: Comparison | None) -> Calibration:
+    """Raises `KernelUnavailable` if the puzzle's function has no generated code."""
+    if algorithm := algorithm_of(puzzle):
+        return calibration(puzzle.hash in TWICE, algorithm)
+    if search and search.code != search.library:  # scrypt has only one kind of code.
+        return Calibration({search.code: search.search})
+    if puzzle.function.family == "scrypt":
+        raise KernelUnavailable("generated code would need too much memory with these parameters")
+    raise KernelUnavailable(f"Nonsuch generates no code for {puzzle.function.name}")
+
+
+def _measured(number: int, adapter: Adapter, cases: list[Case]) -> _Gpu:
     gpu = _Gpu(adapter.name, adapter.driver, adapter.is_software)
     if not gpu.software:
         try:
             gpus = gpus_of(str(number))
             gpus.load(None)
-            for kind, case in (("sha256", "plain"), ("sha256d", "bitcoin")):
-                gpu.rates[kind] = search_rate(CASES[case], GPU_SECONDS, 0, gpus)
+            for case in cases:
+                kind = case.puzzle.function.name
+                if gpus_serve(case.puzzle):
+                    gpu.rates[kind] = search_rate(case, GPU_SECONDS, 0, gpus)
+                else:
+                    gpu.failure = f"GPUs have no code for {kind}"
         except KernelUnavailable as reason:
             gpu.failure = str(reason)
     return gpu
