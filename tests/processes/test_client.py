@@ -23,6 +23,7 @@ from nonsuch.protocols.tokens import key_of
 from tests.cli.conftest import run_here
 from tests.ports import free_port
 from tests.processes.conftest import EVENT_SECONDS, Network
+from tests.search.test_published import PUBLISHED
 from tests.test_docs import ROOT
 from tests.work.test_formats import NOSTR
 
@@ -62,6 +63,25 @@ def test_jobs_of_all_formats_go_through_a_relay_to_an_engine(network: Network) -
     event = "--preset", "nostr", json.dumps(vector["event"]), "--zero-bits", "12"
     assert json.loads(run_here("submit", network.address, *event).output) == vector["mined"]
     assert not pool.has_seen("cheated")
+
+
+async def test_proofs_of_nano_and_bitmessage_come_from_a_pool_and_its_journal(network) -> None:
+    def ask():
+        return asyncio.gather(
+            *(
+                nonsuch.submit_async(network.address, *asked, start=nonce - 20_000, job=f"{nonce}")
+                for *asked, nonce in PUBLISHED.values()
+            )
+        )
+
+    pool, miner = network.pool("--audit", "1"), network.miner()
+    published = [nonce for *_, nonce in PUBLISHED.values()]
+    assert [proof.nonce for proof in await ask()] == published
+    assert not pool.has_seen("cheated")
+    miner.kill()
+    pool.kill()
+    network.pool()
+    assert [proof.nonce for proof in await ask()] == published, "no miner has searched again"
 
 
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM])
