@@ -170,12 +170,6 @@ def scrypt_loop_rate(challenge: str, seconds: float) -> float:
     return tries / (time.perf_counter() - began)
 
 
-def scrypt_search_rate(puzzle: Puzzle, tries: int, threads: int) -> float:
-    """Tries per second of the abuser's search, with this many tries for each thread."""
-    outcome = nonsuch.search(puzzle, range(tries * threads), nonsuch.Lowest(), threads=threads)
-    return outcome.hashes / outcome.seconds
-
-
 def table(title: str, tries: float, rates: dict[str, float], check: float, price: float) -> None:
     """Print what a form costs. Times are averages: tries per form, divided by the measured rate."""
     visitor = next(iter(rates.values()))
@@ -216,7 +210,7 @@ def compare(form: Form, seconds: float, device: str, price: float) -> None:
     puzzle = Puzzle(challenge, hash="scrypt:n={n},r={r},p={p}".format_map(SCRYPT))
     visitor = scrypt_loop_rate(challenge, seconds)
     rates, tries = {"visitor, a simple loop": visitor}, max(1, round(seconds * visitor))
-    rates[everything] = scrypt_search_rate(puzzle, tries, threads)
+    rates[everything] = search_rate(Case(puzzle, 0), seconds, threads)
     check = seconds_of(lambda: puzzle.prove(1), min(tries, 5))
     table("scrypt, 16 MiB", max(1, round(wait * visitor)), rates, check, price)
 
