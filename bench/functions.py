@@ -20,7 +20,7 @@ import psutil
 import nonsuch
 from nonsuch.search.hashers import hashers
 from nonsuch.search.machine import default_threads
-from nonsuch.search.measure import CASES, hashlib_loop, hashlib_rate
+from nonsuch.search.measure import CASES, hashlib_loop, hashlib_rate, midstate_loop
 from nonsuch.work.hashes import hash_names
 
 NAMES = ("ripemd160", "sm3", "argon2id:m=4096,t=1")
@@ -30,7 +30,8 @@ PLAIN = CASES["plain"]
 def loop(name: str, count: int) -> bytes:
     """The lowest hash of `count` nonces, as a person would search it."""
     puzzle, nonces = PLAIN.with_hash(name).puzzle, range(PLAIN.start, PLAIN.start + count)
-    return hashlib_loop(puzzle)(nonces, b"\xff" * puzzle.function.size)
+    lowest = midstate_loop(puzzle) or hashlib_loop(puzzle)  # `hashlib.new` is slow.
+    return lowest(nonces, b"\xff" * puzzle.function.size)
 
 
 def searched(name: str, count: int, threads: int) -> bytes:
