@@ -136,7 +136,7 @@ class Uneven:
 def test_every_goal_is_exact_and_hashlib_checks_few_nonces(puzzle, checked):
     nonces = range(3, 302)
     ranks = {nonce: puzzle.prove(nonce).rank for nonce in nonces}
-    limit = Target(sorted(ranks.values())[29])
+    limit = Target(sorted(ranks.values())[19])
     shares = tuple(nonce for nonce in nonces if limit.admits(ranks[nonce]))
     checked.clear()
     assert search(puzzle, nonces, Shares(limit), threads=2).shares == shares
@@ -171,7 +171,7 @@ def test_only_a_long_search_gets_the_code_and_does_not_wait_for_it(monkeypatch):
 @pytest.mark.parametrize(
     ("puzzle", "count", "goal"),
     [
-        (USUAL, 3, NO_SHARES),
+        (USUAL, 7, NO_SHARES),
         (USUAL, 20, Shares(Target.from_work(2))),
         (Puzzle(bytes(NONCE_BYTES_MAX), hash="scrypt:n=2"), 8, NO_SHARES),
     ],
@@ -228,7 +228,7 @@ def test_all_searches_together_keep_to_the_memory_and_free_it(monkeypatch):
         return pages
 
     monkeypatch.setattr(machine, "Pages", counted)
-    search(USUAL, range(500), NO_SHARES)
+    search(USUAL, range(500), NO_SHARES, threads=1)
     assert len(totals) == 1, "all stripes use the same pages"
     puzzles = USUAL, USUAL, Puzzle(hash="scrypt:n=512,r=3")
     threads = [threading.Thread(target=search, args=(p, range(500), NO_SHARES)) for p in puzzles]

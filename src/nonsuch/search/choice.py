@@ -43,7 +43,7 @@ from nonsuch.search.scanners import (
     weight_of,
 )
 from nonsuch.search.scrypt import (
-    HASHES_MIN,
+    THREAD_NONCES_MIN,
     ScryptScanner,
     ScryptSegments,
     memory_for,
@@ -111,7 +111,7 @@ class Choice:
         asked = self._asked_threads(threads)
         if self._gpus is not None and not gpus_serve(puzzle):
             self._gpus = None
-        is_short = self._likely_stop(self._start) - self._start < HASHES_MIN
+        is_short = self._likely_stop(self._start) - self._start < THREAD_NONCES_MIN * asked
         self._tables = 0 if is_short else tables_for(puzzle, asked)
         if self._tables:
             self.segments = ScryptSegments(nonces, self._tables)

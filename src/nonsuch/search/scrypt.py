@@ -7,7 +7,8 @@ if it would have to check most nonces anyway.
 
 from __future__ import annotations
 
-import struct
+import sys
+from array import array
 from collections import deque
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
@@ -30,6 +31,9 @@ WORTH_NONCES = 400_000
 
 HASHES_MIN = 4
 """With fewer tables, nonces, or nonces for each candidate, `hashlib` is as fast."""
+
+THREAD_NONCES_MIN = 8
+"""In a search with fewer nonces for each thread, the code would leave threads without work."""
 
 NONCE_BYTES_MAX = 2**18
 """The message and the 128 r p bytes of ROMix that one nonce may have. A pool's texts fit."""
@@ -100,7 +104,7 @@ class ScryptScanner(HashlibScanner):
     """Generated code with up to `tables` tables, or `hashlib` for a step if that is faster.
 
     A step ends at its first candidate. To check one takes long, and it may end the search or lower
-    the limit. The others wait in `_found`, with their leading words, up to the nonce `_found_stop`.
+    the limit. Later nonces wait in `_found` with their leading words, up to `_found_stop`.
     """
 
     def __init__(self, puzzle: Puzzle, halt: Halt, code: ScryptCode, tables: int) -> None:
@@ -160,15 +164,18 @@ class ScryptScanner(HashlibScanner):
             return
         if not halt:
             words = _leading_words(puzzle, digests, len(nonces))
-            self._found += [each for each in zip(nonces, words, strict=True) if each[1] <= ceiling]
+            if min(words) <= ceiling:
+                self._found.extend(zip(nonces, words, strict=True))
             self._found_stop = nonces.stop
             self._hashed += len(nonces)
 
 
-def _leading_words(puzzle: Puzzle, digests: bytearray, count: int) -> list[int]:
-    """`word_of` for `count` digests at equal distances, in a tenth of its time."""
-    is_big, offset = puzzle.rank_order == "big", offset_of(puzzle)
-    order, before = (">", 0) if is_big else ("<", puzzle.function.size - WORD_SIZE)
-    form = f"{order}{before}xI{len(digests) // count - before - WORD_SIZE}x"
+def _leading_words(puzzle: Puzzle, digests: bytearray, count: int) -> Sequence[int]:
+    """`word_of` for `count` digests at equal distances. One by one, it would cost 1 % or more."""
+    first = 0 if puzzle.rank_order == "big" else puzzle.function.size - WORD_SIZE
     digests = digests.translate(DIGITS_SWAPPED) if puzzle.backwards else digests
-    return [word + offset & NO_LIMIT for (word,) in struct.iter_unpack(form, digests)]
+    words = array("I", digests[first:] + bytes(first))[:: len(digests) // count // WORD_SIZE]
+    if puzzle.rank_order != sys.byteorder:
+        words.byteswap()
+    offset = offset_of(puzzle)
+    return [word + offset & NO_LIMIT for word in words] if offset else words

@@ -470,6 +470,15 @@ def test_workers_of_this_machine_keep_to_its_memory(monkeypatch: pytest.MonkeyPa
     assert [each.outcome.result(0).hashes for each in searches] == [20] * 3
 
 
+def test_all_tables_of_a_worker_count(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(machine, "memory_limit", lambda: 600 << 20)
+    monkeypatch.setattr(machine, "processor_count", lambda: 1)
+    table = Table(slots=8)
+    table.shares_memory = True
+    Spreader(table).start(Puzzle(hash="scrypt:n=16384,r=8"), range(999), Lowest())
+    assert len(table.sent) == 300 // (9 * 16)
+
+
 def test_an_engine_says_that_it_cannot_send_a_lambda() -> None:
     puzzle = Puzzle(hash=lambda text: text.ljust(50)[:8])
     with pytest.raises(LocalError, match="table cannot send the function <lambda> to its workers"):

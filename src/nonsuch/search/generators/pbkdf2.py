@@ -1,8 +1,8 @@
 """PBKDF2 with HMAC-SHA-256 and one iteration, as scrypt uses it (RFC 8018, 5.2; RFC 2104).
 
-Each lane of a vector has one password and its salt. They are hashed byte by byte, so any lengths
-will do, if they are the same in all lanes. A *hasher* is an array of vectors: the state of SHA-256,
-and the block that is being filled. Its caller counts the bytes.
+Each lane of a vector has one password and its salt. Any lengths will do, if they are the same in
+all lanes. A *hasher* is an array of vectors: the state of SHA-256, and the block that is being
+filled. Its caller counts the bytes.
 """
 
 from __future__ import annotations
@@ -111,8 +111,7 @@ def _finish_function(lanes: int) -> list[str]:
     code.put(block, place := code.number("urem", "%hashed", BLOCK_SIZE), one_bit, 0, lanes)
     with code.when(code.number("icmp uge", place, BLOCK_SIZE - _LENGTH_SIZE)):
         code.flush("%hasher")
-    bits = code.set(f"trunc i64 {code.number('mul', '%hashed', 8)} to i32")
-    code.keep(block, _BLOCK_WORDS - 1, code.splat("i32", bits, lanes))
+    code.keep(block, _BLOCK_WORDS - 1, code.in_all_lanes(code.number("mul", "%hashed", 8)))
     code.flush("%hasher")
     return code.function("internal void @finish(ptr %hasher, i64 %hashed)")
 
@@ -137,7 +136,7 @@ class _Pbkdf2(_Hashing):
                 self.keep(self.block(hasher), word, self.words("xor", self.read(key, word), pad))
             self.flush(hasher)
         size = "%salt_size"
-        self.update(self._inner, BLOCK_SIZE, self.at("%salts", first, size), size, size, used)
+        self._absorb(self._inner, self.at("%salts", first, size), size, used)
         with self.repeat("%digests") as index:
             self._hmac(self.number("add", index, 1))
             with self.repeat(used) as lane:
@@ -152,15 +151,27 @@ class _Pbkdf2(_Hashing):
             self.put(key, place, self.at(passwords, place), size, used)
         with self.when(self.number("icmp ugt", size, BLOCK_SIZE)):
             self._begin(hasher)
-            self.update(hasher, 0, passwords, size, size, used)
+            self._absorb(hasher, passwords, size, used)
             self.finish(hasher, size)
             self.copy(key, hasher, _STATE_WORDS)
         return key
 
+    def _absorb(self, hasher: str, texts: str, size: str, used: str) -> None:
+        """`update` of an empty block. Whole blocks are read word by word, which is faster."""
+        whole, block = self.number("and", size, -BLOCK_SIZE), self.block(hasher)
+        with self.loop(whole, BLOCK_SIZE) as start:
+            with self.repeat(used) as lane:
+                source = self.at(self.at(texts, lane, size), start)
+                for word in range(_BLOCK_WORDS):
+                    value = self.load("i32", self.at(source, word, WORD_SIZE), 1)
+                    self._store_swapped(value, self.cell("i32", block, self.lanes, word, lane))
+            self.flush(hasher)
+        self.update(hasher, 0, self.at(texts, whole), self.number("sub", size, whole), size, used)
+
     def _hmac(self, counter: str) -> None:
         """Leave the HMAC of the salt and this number in `_copy`."""
         hasher, hashed = self._copy, self.number("add", "%salt_size", BLOCK_SIZE)
-        self._store_big_endian(self.set(f"trunc i64 {counter} to i32"), self._counter)
+        self._store_swapped(self.set(f"trunc i64 {counter} to i32"), self._counter)
         self.copy(hasher, self._inner, _HASHER_WORDS)
         self.update(hasher, hashed, self._counter, WORD_SIZE, 0, self.lanes)
         self.finish(hasher, self.number("add", hashed, WORD_SIZE))
@@ -174,8 +185,8 @@ class _Pbkdf2(_Hashing):
 
     def _save(self, lane: str, target: str) -> None:
         for word in range(_STATE_WORDS):
-            at = self.at(self.element(self.vector, self._copy, word), lane, WORD_SIZE)
-            self._store_big_endian(self.load("i32", at, 4), self.at(target, word, WORD_SIZE))
+            at = self.cell("i32", self._copy, self.lanes, word, lane)
+            self._store_swapped(self.load("i32", at, 4), self.at(target, word, WORD_SIZE))
 
-    def _store_big_endian(self, word: str, at: str) -> None:
+    def _store_swapped(self, word: str, at: str) -> None:
         self.store("i32", self.set(f"call i32 @llvm.bswap.i32(i32 {word})"), at, 1)

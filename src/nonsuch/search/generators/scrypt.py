@@ -34,8 +34,7 @@ def scrypt_module(groups: Collection[str]) -> str:
     lanes = lanes_for(groups)
     lines = [
         *pbkdf2_functions(lanes),
-        *romix.DECLARATIONS,
-        *romix.romix_function(lanes, can_rotate="avx512" in groups or "neon" in groups),
+        *romix.romix_functions(lanes, can_rotate="avx512" in groups or "neon" in groups),
         f"attributes #0 = {{ nounwind {vector_attributes(lanes)} }}",
     ]
     return "\n".join(lines) + "\n"
