@@ -36,6 +36,7 @@ from nonsuch.networks.pool.scenarios.hashes import Play
 from nonsuch.networks.pool.settings import PoolSettings
 from nonsuch.networks.pool.submitting import check_answered
 from nonsuch.node import Connected, Received, Search, Started
+from nonsuch.scenarios.cores import Edited
 from nonsuch.sim.world import World
 from nonsuch.text.addresses import Place
 from nonsuch.work.hashes import hash_function
@@ -360,11 +361,30 @@ def test_the_pool_keeps_up_with_miners_that_hash_160_times_as_fast_as_it_does() 
     assert world.core("pool").statistics(40).results_unchecked < 10
 
 
+@pytest.mark.parametrize("gain", [1, 6])
+def test_checks_take_the_same_time_if_a_miner_has_generated_code(gain: int) -> None:
+    world = world_with(submit(10**9, puzzle=SLOWER), checks=False)
+    shares = []
+
+    class Counting(Edited):
+        def edit(self, send):
+            shares.extend(send.message.nonces if isinstance(send.message, Result) else ())
+            return [send]
+
+    miner = Counting(Miner(Hello("miner"), world.new_rng()))
+    world.add("miner", lambda: miner, hash_rate=1000 * gain, dials="pool")
+    world.run(100)
+    assert sum(each.seconds for each in told(world, facts.Worked)) > 90
+    assert 4 < len(shares) * SLOWER.function.seconds < 9
+    assert not told(world, facts.Cheated) + told(world, facts.LeaseLost)
+
+
+@pytest.mark.parametrize("gain", [1, 6])
 @pytest.mark.parametrize("kind", ["sleeps", "skips", "invents", "replays"])
-def test_two_liars_of_one_kind_are_caught(kind: str) -> None:
+def test_two_liars_of_one_kind_are_caught(kind: str, gain: int) -> None:
     world = world_with(submit(10**9, puzzle=SLOWER), checks=False)
     for name in "ab":
-        add_miner(world, name, cheat=kind)
+        add_miner(world, name, cheat=kind, rate=1000 * gain)
     assert world.run_until(lambda: len(told(world, facts.Cheated)) >= 2, 120)
 
 

@@ -8,7 +8,9 @@ from nonsuch.errors import LocalError
 from nonsuch.settings import COUNT, PART, SECONDS, Setting, Settings
 from nonsuch.work.puzzle import Puzzle
 
-Mebibytes = Annotated[int, Setting("Maximum memory for one hash, in MiB", "MIB", least=1)]
+Mebibytes = Annotated[
+    int, Setting("Maximum memory for one thread's hashes, in MiB", "MIB", least=1)
+]
 Seconds = Annotated[float, SECONDS.saying("Maximum expected seconds for one hash")]
 
 

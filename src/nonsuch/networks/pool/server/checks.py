@@ -6,7 +6,8 @@ driver hashes the nonces of a result one by one, beside the core, and only one a
 **Fewer shares.** At 20 hashes a second a shard has 40 nonces. If 32 were shares, the pool would do
 the work of its miners again. So one nonce in `spacing` is a share, and the spacing grows with the
 work that miners have proved, until checks take about `BUSY_PART` of one processor. Every job still
-has 32 shares or more, so its lowest hash is one of them.
+has 32 shares or more, so its lowest hash is one of them. A check is one hash by the library, and
+miners with generated code search several nonces in that time. The spacing follows this `_gain`.
 
 **Turns.** Each job has two queues: one for miners that have sent a valid share before, and one for
 all others. The queues take turns. So neither a costly job nor a crowd of strangers stops the checks
@@ -37,6 +38,9 @@ from nonsuch.work.target import Target
 
 SPACING_MIN = 16
 """Nonces for each share of a slow function, at least. A small pool repeats 6 % of the work."""
+
+GAINS_MAX = {"scrypt": 8.0}
+"""How many nonces one thread of generated code searches in the time of one check, at most."""
 
 BUSY_PART = 0.5
 """The part of one processor that checks should take at most."""
@@ -123,16 +127,24 @@ class Checks:
 
     # How many shares there are.
 
-    @property
-    def spacing(self) -> int:
+    def spacing(self, job: Job) -> int:
         """Nonces for each share. Before work is proved, each miner counts as one processor."""
-        usual = max(SPACING_MIN, max(self._work, self._roster.evident) / BUSY_PART)
+        least = max(SPACING_MIN, self._roster.evident / BUSY_PART) * self._gain(job)
+        usual = max(least, self._work / BUSY_PART)
         behind = min(BACKLOG_FACTOR_MAX, self._backlog_seconds / BACKLOG_SECONDS)
         return int(usual * max(1.0, behind))
 
+    def _gain(self, job: Job) -> float:
+        """Nonces that a miner searches in the time of a check. It also checks its own shares.
+
+        The limit is needed because a miner that searches nothing may seem to have any rate.
+        """
+        shown = self._roster.crew(job.function).usual_rate * job.hash_seconds
+        return max(1.0, min(shown, GAINS_MAX.get(job.puzzle.function.family, 1.0)))
+
     def quota(self, job: Job, count: int) -> Quota:
         """The shares that a shard of `count` nonces of any job must name."""
-        among = SHARES_EXPECTED * self.spacing if job.is_slow else 0
+        among = SHARES_EXPECTED * self.spacing(job) if job.is_slow else 0
         if among > job.total and job.share_limit is None:
             among = job.total
         return quota_for(count, job.share_limit, among)
@@ -141,7 +153,7 @@ class Checks:
         """How many of `count` nonces this miner may get in one shard."""
         if not job.is_slow:
             return count
-        return min(count, self.spacing * (miner.standing.slow_drift.observed + CREDIT_SHARES))
+        return min(count, self.spacing(job) * (miner.standing.slow_drift.observed + CREDIT_SHARES))
 
     # The queues.
 
