@@ -159,9 +159,8 @@ class Choice:
 
     def first_nonces(self, kind: Kind) -> int:
         """The length of a stripe while the speed of this kind is not known."""
-        if isinstance(kind, ScryptCode):
-            return max(self._tables, at_first(self._puzzle, _FIRST_STRIPE[GeneralCode]))
-        return at_first(self._puzzle, _FIRST_STRIPE.get(type(kind), _FIRST_HASHLIB_STRIPE))
+        nonces = at_first(self._puzzle, _FIRST_STRIPE.get(type(kind), _FIRST_HASHLIB_STRIPE))
+        return max(nonces, self._tables) if isinstance(kind, ScryptCode) else nonces
 
     def open_gpus(self) -> tuple[Gpu, ...]:
         """The GPUs that can search now, or as soon as they have code."""

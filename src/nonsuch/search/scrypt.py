@@ -145,7 +145,7 @@ class ScryptScanner(HashlibScanner):
 
     def _count(self) -> int:
         """The nonces of the next step: one group at first, and later some for each table."""
-        if self._hashed < STEP_GROWTH * self._tables:
+        if not self._hashed:
             return min(self._tables, self._code.lanes)
         wanted = min(self._step_max, self._hashed // STEP_GROWTH)
         return max(1, wanted // self._tables) * self._tables
