@@ -128,9 +128,9 @@ class Uneven:
     "puzzle",
     [
         Puzzle(b"a", hash="scrypt:n=512"),
-        Puzzle(bytes(70), Raw(4, "little"), bytes(3000), "scrypt:n=4,p=3,size=21", "little"),
-        Puzzle(b"", Alphabet("ab", 1, 9), hash="scrypt:n=4,size=4", origin=3**161),
-        Puzzle(b"a", Uneven(), hash="scrypt:n=4,r=2,size=70,salt=00ff").ends("abc")[0],
+        Puzzle(bytes(70), Raw(4, "little"), bytes(3000), "scrypt:n=128,p=3,size=21", "little"),
+        Puzzle(b"", Alphabet("ab", 1, 9), hash="scrypt:n=256,size=4", origin=3**161),
+        Puzzle(b"a", Uneven(), hash="scrypt:n=128,r=2,size=70,salt=00ff").ends("abc")[0],
     ],
 )
 def test_every_goal_is_exact_and_hashlib_checks_few_nonces(puzzle, checked):
@@ -173,9 +173,11 @@ def test_only_a_long_search_gets_the_code_and_does_not_wait_for_it(monkeypatch):
     [
         (USUAL, 7, NO_SHARES),
         (USUAL, 20, Shares(Target.from_work(2))),
-        (Puzzle(bytes(NONCE_BYTES_MAX), hash="scrypt:n=2"), 8, NO_SHARES),
+        (Puzzle(bytes(NONCE_BYTES_MAX), hash="scrypt:n=2048"), 8, NO_SHARES),
+        (Puzzle(bytes(513), hash="scrypt:n=2"), 200, NO_SHARES),
+        (Puzzle(hash="scrypt:n=2"), 20, NO_SHARES),
     ],
-    ids=["few nonces", "easy shares", "long message"],
+    ids=["few nonces", "easy shares", "long message", "mostly SHA-256", "short search"],
 )
 def test_hashlib_searches_alone(puzzle, count, goal, checked):
     search(puzzle, range(count), goal, threads=1)

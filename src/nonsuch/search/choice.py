@@ -43,9 +43,9 @@ from nonsuch.search.scanners import (
     weight_of,
 )
 from nonsuch.search.scrypt import (
-    THREAD_NONCES_MIN,
     ScryptScanner,
     ScryptSegments,
+    is_worth_tables,
     memory_for,
     scrypt_code,
     tables_for,
@@ -111,8 +111,8 @@ class Choice:
         asked = self._asked_threads(threads)
         if self._gpus is not None and not gpus_serve(puzzle):
             self._gpus = None
-        is_short = self._likely_stop(self._start) - self._start < THREAD_NONCES_MIN * asked
-        self._tables = 0 if is_short else tables_for(puzzle, asked)
+        is_worth = is_worth_tables(puzzle, self._likely_stop(self._start) - self._start, asked)
+        self._tables = tables_for(puzzle, asked) if is_worth else 0
         if self._tables:
             self.segments = ScryptSegments(nonces, self._tables)
         has_code = self._can_have_code()

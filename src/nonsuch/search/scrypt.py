@@ -35,6 +35,9 @@ HASHES_MIN = 4
 THREAD_NONCES_MIN = 8
 """In a search with fewer nonces for each thread, the code would leave threads without work."""
 
+SEARCH_NONCES_MIN = 1_000
+"""The plain nonces of a search that is worth getting tables for: a millisecond of `hashlib`."""
+
 NONCE_BYTES_MAX = 2**18
 """The message and the 128 r p bytes of ROMix that one nonce may have. A pool's texts fit."""
 
@@ -52,11 +55,19 @@ scrypt_code: CodeLoader[None, ScryptCode] = CodeLoader(lambda _: ScryptCode(), W
 """The code for all parameters."""
 
 
+def is_worth_tables(puzzle: Puzzle, nonces: int, threads: int) -> bool:
+    """Whether a search that is likely to have this many nonces gains from the code."""
+    return nonces >= max(THREAD_NONCES_MIN * threads, at_first(puzzle, SEARCH_NONCES_MIN))
+
+
 def tables_for(puzzle: Puzzle, threads: int = 1) -> int:
     """How many tables each of these threads may have; 0 if `hashlib` must search this puzzle."""
     is_scrypt = isinstance(puzzle.hash, str) and puzzle.function.family == "scrypt"
     if not is_scrypt or _nonce_size(puzzle) > NONCE_BYTES_MAX:
         return 0
+    mixed = 2 * puzzle.function.parameters["n"] * blocks_size(puzzle.function)
+    if len(puzzle.prefix) + len(puzzle.suffix) > mixed:
+        return 0  # SHA-256 takes most of the time then, and that of `hashlib` is as fast.
     room = thread_memory(threads)
     # A second group that is not full would take the time of a full one.
     counts = GROUPS_MAX * LANES_MAX, *range(LANES_MAX, HASHES_MIN - 1, -1)
