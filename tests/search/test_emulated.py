@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import ctypes
 import struct
+from array import array
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -11,10 +13,14 @@ import pytest
 from nonsuch import Alphabet, Hex, Puzzle, Raw, presets
 from nonsuch.search.backends import BACKENDS, Backend
 from nonsuch.search.generators.frame import FUNCTION_NAME, Job
+from nonsuch.search.generators.general import general_module
 from nonsuch.search.generators.layout import Field, offset_of, word_of
+from nonsuch.search.generators.plan import Plan, PreparedPuzzle
 from nonsuch.search.generators.scrypt import blocks_size, scrypt_module, tables_size
 from nonsuch.search.ready import after_prefix
+from tests.search.edges import NAMES, algorithm_named, edges
 from tests.search.emulators import MACHINES, MEMORY, Arm64, Avx512, Machine
+from tests.search.test_algorithms import word_at
 from tests.search.test_scrypt import EDGES, messages_of
 
 LIMIT = 2**26
@@ -50,6 +56,7 @@ class Trial:
     field: Field
     backend: Backend
     start: int
+    count: int
 
     @property
     def chunk(self) -> int:
@@ -57,7 +64,7 @@ class Trial:
 
     @property
     def nonces(self) -> range:
-        return range(self.start, min(self.start + NONCES, self.chunk + self.field.chunk))
+        return range(self.start, min(self.start + self.count, self.chunk + self.field.chunk))
 
     def expected(self) -> set[int]:
         return {nonce for nonce in self.nonces if self.is_candidate(nonce)}
@@ -75,9 +82,10 @@ class Trial:
     def place(self, machine: Machine) -> int:
         """The address of its job."""
         field, job = self.field, Job(limit=LIMIT, halt=MEMORY)
-        state, message = field.chunk_state(
-            self.chunk, after_prefix(field.algorithm, field.puzzle.prefix)
-        )
+        job.tail_blocks = self.backend.tail_blocks(field.layout)
+        job.tail = machine.put(bytes(field.chunk_tail(self.chunk, job.tail_blocks)))
+        before = after_prefix(field.algorithm, field.puzzle.prefix)
+        state, message = field.chunk_state(self.chunk, before, job.tail_blocks)
         job.offset = offset_of(field.puzzle)
         job.row_word = field.row_word
         job.lay_out(state, message)
@@ -86,15 +94,15 @@ class Trial:
         job.low[: len(lanes)] = lanes
         job.row, lane = divmod(self.start - self.chunk, field.radix.row)
         job.lane = lane - lane % self.backend.batch
-        job.lane_stop = field.radix.row
+        job.lane_stop = min(field.radix.row, lane + self.count)
         job.row_stop = -(-(self.nonces.stop - self.chunk) // field.radix.row)
         return machine.put(bytes(job))
 
 
-def check_kernels(machine: Machine, cases: list[Case]) -> None:
+def check_kernels(machine: Machine, cases: list[Case], count: int = NONCES) -> None:
     """Each kernel comes to its end, and names every batch with a candidate."""
     trials = [
-        Trial(Field(puzzle, width), backend, start)
+        Trial(Field(puzzle, width), backend, start, count)
         for puzzle, width, start in cases
         for backend in BACKENDS[machine.architecture]
         if backend.groups.issubset(machine.groups)
@@ -128,6 +136,51 @@ def test_arm64_kernels_find_what_hashlib_finds(tmp_path: Path, case: Case) -> No
 @Avx512.needed
 def test_avx512_kernels_find_what_hashlib_finds(tmp_path: Path) -> None:
     check_kernels(Avx512(tmp_path), CASES)
+
+
+@pytest.mark.parametrize("kind", MACHINES)
+@pytest.mark.parametrize("name", NAMES)
+def test_a_kernel_is_exact_at_every_edge(tmp_path, kind, name):
+    check_kernels(kind(tmp_path), [*edges(name).values()], 480)
+
+
+def copied_plan(machine, prepared):
+    """The address of a plan in the machine, with all that it points to."""
+    plan = Plan.from_buffer_copy(ctypes.string_at(prepared.address, ctypes.sizeof(Plan)))
+    first, size = prepared._memory.buffer_info()
+    moved = machine.put(ctypes.string_at(plan.message, first + size - plan.message)) - plan.message
+    for name in ("message", "midstate", "template"):
+        setattr(plan, name, getattr(plan, name) + moved)
+    plan.characters = machine.put(prepared.puzzle.nonce.digits.characters)
+    return machine.put(bytes(plan))
+
+
+@pytest.mark.parametrize("kind", MACHINES)
+def test_the_general_code_is_exact_at_every_edge(tmp_path, kind):
+    machine, expected = kind(tmp_path), []
+    for name in NAMES:
+        algorithm = algorithm_named(name)
+        names, form = machine.link(general_module(algorithm)), algorithm.word_form
+        for puzzle, width, start in edges(name).values():
+            prefix, nonces = puzzle.prefix, range(start - 30, start + 31)
+            before = after_prefix(algorithm, prefix)
+            state = machine.put(array(form, algorithm.initial).tobytes())
+            machine.call(
+                names["midstate"], state, machine.put(prefix), len(prefix) // algorithm.block_size
+            )
+            plan = copied_plan(machine, PreparedPuzzle(algorithm, puzzle, width, before))
+            found = machine.put(bytes(8 * len(nonces)))
+            count = machine.call(names["candidates"], plan, nonces.start, len(nonces), 2**30, found)
+            low = [nonce for nonce in nonces if word_at(puzzle, nonce) <= 2**30]
+            wanted = {
+                state: array(form, before),
+                count: array("Q", [len(low)]),
+                found: array("Q", low),
+            }
+            for address, words in wanted.items():
+                expected.append(words.tobytes())
+                machine.show(address, len(expected[-1]))
+    assert machine.run() == expected
 
 
 @pytest.mark.parametrize("kind", MACHINES)

@@ -40,6 +40,7 @@ from nonsuch.search.scanners import (
     at_first,
     in_turn,
     is_costly,
+    is_dense,
     weight_of,
 )
 from nonsuch.search.scrypt import (
@@ -51,6 +52,7 @@ from nonsuch.search.scrypt import (
     tables_for,
 )
 from nonsuch.search.segments import Segment, Segments, notify_once
+from nonsuch.work.nonce import NONCE_COUNT_MAX
 from nonsuch.work.puzzle import Puzzle
 from nonsuch.work.target import Target
 
@@ -80,6 +82,9 @@ _FIRST_HASHLIB_STRIPE = 8_192
 class Choice:
     """The choices of one search, which the first proof of `until` ends.
 
+    `share_word` is the highest leading word of a share, or 0. Easy shares get no kernel, unless
+    GPUs should search alone, or `kernel_worth_nonces` says from how many nonces on one is used.
+
     `segments` and `missed` are for one thread at a time. Raises `LocalError` for a number of
     threads that makes no sense, and if the memory is too small for one hash.
     """
@@ -90,9 +95,10 @@ class Choice:
         nonces: range,
         until: Target | None,
         *,
+        share_word: int = 0,
         threads: int | None,
         gpus: Gpus | None,
-        kernel_worth_nonces: int,
+        kernel_worth_nonces: int | None = None,
     ) -> None:
         self._puzzle = puzzle
         self._start, self._stop = nonces.start, nonces.stop
@@ -100,7 +106,10 @@ class Choice:
         self._algorithm = GeneralCode.serving(puzzle.versions[0])
         self._weight = weight_of(puzzle)
         self._is_costly = is_costly(puzzle)
-        kernel_worth_nonces //= min(self._weight, KERNEL_WEIGHT_MAX)
+        if kernel_worth_nonces is None:
+            is_easy = threads != 0 and is_dense(puzzle, share_word)
+            usual = KERNEL_WORTH_NONCES // min(self._weight, KERNEL_WEIGHT_MAX)
+            kernel_worth_nonces = NONCE_COUNT_MAX + 1 if is_easy else usual
         # A proof may come so soon that to set up a kernel, or even to plan one, takes longer.
         may_end = until is not None and threads != 0
         self._general_stop = min(self._stop, self._start + may_end * kernel_worth_nonces)

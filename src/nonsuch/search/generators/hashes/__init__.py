@@ -8,7 +8,8 @@ from nonsuch.search.generators.hashes.keccak import KECCAK_FORMS
 from nonsuch.search.generators.hashes.md5 import MD5
 from nonsuch.search.generators.hashes.sha1 import SHA1
 from nonsuch.search.generators.hashes.sha256 import SHA224, SHA256
-from nonsuch.search.generators.hashes.sha512 import SHA512, SHA512_FORMS
+from nonsuch.search.generators.hashes.sha512 import SHA512_FORMS
+from nonsuch.work.hashes import TWICE
 from nonsuch.work.puzzle import Puzzle
 
 PORTABLE = SHA256, SHA1, MD5, BLAKE2S
@@ -18,7 +19,7 @@ ALGORITHMS = {
     each.name: each for each in (*PORTABLE, SHA224, *SHA512_FORMS, BLAKE2B, *KECCAK_FORMS)
 }
 
-DOUBLE = {"sha256d": SHA256, "sha512d": SHA512}
+DOUBLE = {name: ALGORITHMS[once] for name, once in TWICE.items()}
 """The functions that hash their digest again."""
 
 MESSAGE_BYTES_MAX = 2**31
