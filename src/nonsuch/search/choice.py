@@ -45,7 +45,6 @@ from nonsuch.search.scanners import (
 )
 from nonsuch.search.scrypt import (
     ScryptScanner,
-    ScryptSegments,
     is_worth_tables,
     memory_for,
     scrypt_code,
@@ -111,7 +110,7 @@ class Choice:
             usual = KERNEL_WORTH_NONCES // min(self._weight, KERNEL_WEIGHT_MAX)
             kernel_worth_nonces = NONCE_COUNT_MAX + 1 if is_easy else usual
         # A proof may come so soon that to set up a kernel, or even to plan one, takes longer.
-        may_end = until is not None and threads != 0
+        may_end = until is not None and threads != 0 and self._algorithm is not None
         self._general_stop = min(self._stop, self._start + may_end * kernel_worth_nonces)
         self.segments = Segments(
             puzzle, self._start, self._general_stop, self._stop, kernel_worth_nonces
@@ -122,8 +121,6 @@ class Choice:
             self._gpus = None
         is_worth = is_worth_tables(puzzle, self._likely_stop(self._start) - self._start, asked)
         self._tables = tables_for(puzzle, asked) if is_worth else 0
-        if self._tables:
-            self.segments = ScryptSegments(nonces, self._tables)
         has_code = self._can_have_code()
         self.wants_hashers = not has_code and hashers_serve(puzzle)
         self._uses_hashers = False
@@ -166,10 +163,15 @@ class Choice:
         """The bytes that a thread holds while it searches a stripe."""
         return memory_for(self._puzzle, self._tables if isinstance(kind, ScryptCode) else 0)
 
-    def first_nonces(self, kind: Kind) -> int:
-        """The length of a stripe while the speed of this kind is not known."""
-        nonces = at_first(self._puzzle, _FIRST_STRIPE.get(type(kind), _FIRST_HASHLIB_STRIPE))
-        return max(nonces, self._tables) if isinstance(kind, ScryptCode) else nonces
+    def stripe_stop(self, kind: Kind, segment: Segment, start: int, wanted: int | None) -> int:
+        """The end of a stripe of about `wanted` nonces, which is None while no rate is known."""
+        if wanted is None:
+            count = at_first(self._puzzle, _FIRST_STRIPE.get(type(kind), _FIRST_HASHLIB_STRIPE))
+        else:
+            count = max(segment.alignment, wanted)
+        if isinstance(kind, ScryptCode):  # An unused table takes the same time.
+            count = max(1, count // self._tables) * self._tables
+        return min(segment.stop, max(start + 1, segment.row_of(start + count)))
 
     def open_gpus(self) -> tuple[Gpu, ...]:
         """The GPUs that can search now, or as soon as they have code."""

@@ -17,7 +17,7 @@ from functools import partial
 
 from nonsuch.errors import LocalError
 from nonsuch.search.backends import Kernel, feature_groups
-from nonsuch.search.choice import KERNEL_WORTH_NONCES, Choice
+from nonsuch.search.choice import Choice
 from nonsuch.search.generators.scrypt import ScryptCode
 from nonsuch.search.gpus import Gpus
 from nonsuch.search.scanners import at_first
@@ -74,9 +74,7 @@ CASES: Mapping[str, Case] = {
 def code_name(case: Case) -> str:
     """What a long search uses on this processor: a kind of generated code, or a library."""
     nonces = range(case.start, case.start + _NONCES_MIN)
-    choice = Choice(
-        case.puzzle, nonces, None, threads=1, gpus=None, kernel_worth_nonces=KERNEL_WORTH_NONCES
-    )
+    choice = Choice(case.puzzle, nonces, None, threads=1, gpus=None)
     choice.load_code()
     kind = choice.kind(choice.segments.at(case.start), None)
     if isinstance(kind, ScryptCode):

@@ -11,7 +11,6 @@ import sys
 from array import array
 from collections import deque
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass
 
 from nonsuch.search.generators.graph import WORD_SIZE
 from nonsuch.search.generators.layout import offset_of
@@ -21,7 +20,7 @@ from nonsuch.search.halt import Halt
 from nonsuch.search.machine import spare_pages, thread_memory
 from nonsuch.search.ready import CodeLoader
 from nonsuch.search.scanners import NO_LIMIT, HashlibScanner, Limit, at_first
-from nonsuch.search.segments import Segment, Segments, notify_once
+from nonsuch.search.segments import notify_once
 from nonsuch.system.pages import Pages
 from nonsuch.work.nonce import encoded
 from nonsuch.work.puzzle import DIGITS_SWAPPED, Puzzle
@@ -85,30 +84,6 @@ def memory_for(puzzle: Puzzle, tables: int) -> int:
 def _nonce_size(puzzle: Puzzle) -> int:
     function = puzzle.function
     return len(puzzle.prefix) + len(puzzle.suffix) + blocks_size(function) + function.size
-
-
-@dataclass(frozen=True, slots=True, eq=False)
-class _Batches(Segment):
-    """A row has one nonce for each table, once the code is in memory."""
-
-    tables: int = 1
-
-    @property
-    def alignment(self) -> int:
-        """See `Segment`."""
-        return self.tables if scrypt_code.get(None) else 1
-
-    def row_of(self, nonce: int) -> int:
-        """See `Segment`."""
-        return nonce - (nonce - self.start) % self.alignment
-
-
-class ScryptSegments(Segments):
-    """One segment for all widths of the nonce, whose stripes leave no table unused."""
-
-    def __init__(self, nonces: range, tables: int) -> None:
-        self._coming = iter(())
-        self._made = [_Batches(nonces.start, nonces.stop, None, tables=tables)]
 
 
 class ScryptScanner(HashlibScanner):
