@@ -131,3 +131,16 @@ def test_a_search_is_right_while_its_code_is_loaded():
     digests = ROLLED.digests(range(3, 200_000))
     wanted = [n for n, digest in enumerate(digests, 3) if ROLLED.rank(digest) <= 2**244]
     assert [*outcome.shares] == wanted
+
+
+@pytest.mark.parametrize(("name", "suffix"), [("sha512", 0), ("sha3_256", 0), ("blake2s", 250)])
+def test_versions_are_exact_with_longer_blocks_and_with_a_tail(name, suffix):
+    """In a block of more than 76 bytes, the versions differ in the nonce's own block."""
+    puzzle, nonces = (
+        Puzzle(nonce=ROLLED.nonce, suffix=bytes(range(suffix)), hash=name),
+        range(5, 2_000),
+    )
+    searcher = Searcher(puzzle, nonces, Shares(LIMIT), threads=1, kernel_worth_nonces=1)
+    searcher.load_code()
+    digests = {n: hashlib.new(name, puzzle.preimage(n)).digest()[:32] for n in nonces}
+    assert [*searcher.run().shares] == [n for n in nonces if digests[n] <= LIMIT.value.to_bytes(32)]

@@ -155,7 +155,7 @@ class Choice:
         assert field is not None, "only a field has a kernel"
         if isinstance(kind, Gpu):
             return in_turn(puzzle, halt, lambda one: GpuScanner(field.of(one), halt, kind))
-        if kind.backend.shares_words:
+        if kind.backend.shares_words and segment.shared(field.layout).versions > 1:
             return KernelScanner(field, halt, kind, puzzle)
         return in_turn(puzzle, halt, lambda one: KernelScanner(field.of(one), halt, kind))
 

@@ -18,7 +18,7 @@ from nonsuch.search.generators.layout import Field, width_at
 from nonsuch.search.generators.trace import Layout
 from nonsuch.search.notices import log_once
 from nonsuch.search.ready import CODE_WORTH_NONCES
-from nonsuch.work.puzzle import Puzzle
+from nonsuch.work.puzzle import BLOCK_SIZE, Puzzle
 
 _log = logging.getLogger(__name__)
 
@@ -49,8 +49,12 @@ class Segment:
         return nonce - (nonce - zero) % self.alignment
 
     def shared(self, layout: Layout) -> Layout:
-        """The field's layout for a processor, which may hash all versions at once. No GPU does."""
-        return layout if self.versions == 1 else replace(layout, versions=self.versions)
+        """The field's layout for a processor, which may hash all versions at once. No GPU does.
+
+        For that, the versions must differ only before the nonce's block, as they do in SHA-256.
+        """
+        is_shared = self.versions > 1 and layout.algorithm.block_size == BLOCK_SIZE
+        return replace(layout, versions=self.versions) if is_shared else layout
 
 
 class Segments:
