@@ -82,7 +82,7 @@ def test_one_kernel_serves_all_long_suffixes_in_parts_of_a_row(name, monkeypatch
     monkeypatch.setattr(layout, "SCAN_BLOCKS_MAX", 3_000)
     general_code.load(algorithm_named(name))
     kernels, nonces = set(), range(10**8 + 1_801, 10**8 + 2_103)
-    for length in (1_200, 1_266, 2**16 + 1):
+    for length in (1_200, 1_266, 70_001):
         puzzle = Puzzle(b"hello", suffix=random.Random(length).randbytes(length), hash=name)
         kernel = first_kernel((field := Field(puzzle, 9)).layout)
         kernels.add(id(kernel.scan))
@@ -90,6 +90,15 @@ def test_one_kernel_serves_all_long_suffixes_in_parts_of_a_row(name, monkeypatch
         assert found(scanner, nonces) == expected(puzzle, nonces)
         assert 0 < scanner.next_hit(10**8, 10**9, 0).stop - 10**8 <= 300, "it can halt in time"
     assert len(kernels) == 1
+
+
+def test_a_scan_halts_while_it_prepares_a_tail_and_another_completes_it():
+    general_code.load(ALGORITHMS["sha256"])
+    field, halt = Field(Puzzle(b"halts", suffix=random.Random(1).randbytes(10**5)), 9), Halt()
+    kernel, nonces = first_kernel(field.layout), range(10**8, 10**8 + 100)
+    halt.set()
+    assert KernelScanner(field, halt, kernel).next_hit(10**8, 10**9, 2**32 - 1).stop == 10**8
+    assert found(KernelScanner(field, Halt(), kernel), nonces) == expected(field.puzzle, nonces)
 
 
 @pytest.mark.parametrize(("nonce", "width"), [(Decimal(), 4), (Raw(2, "little"), 2)])

@@ -83,7 +83,10 @@ class Trial:
         """The address of its job."""
         field, job = self.field, Job(limit=LIMIT, halt=MEMORY)
         job.tail_blocks = self.backend.tail_blocks(field.layout)
-        job.tail = machine.put(bytes(field.chunk_tail(self.chunk, job.tail_blocks)))
+        if job.tail_blocks:
+            tail = field.chunk_tail(self.chunk, job.tail_blocks)
+            assert tail.fill()
+            job.tail = machine.put(bytes(tail.words))
         before = after_prefix(field.algorithm, field.puzzle.prefix)
         state, message = field.chunk_state(self.chunk, before, job.tail_blocks)
         job.offset = offset_of(field.puzzle)

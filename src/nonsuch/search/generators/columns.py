@@ -8,6 +8,7 @@ from __future__ import annotations
 import ctypes
 import functools
 import mmap
+import threading
 from array import array
 from collections.abc import Mapping, Sequence
 from operator import xor
@@ -15,6 +16,7 @@ from operator import xor
 from nonsuch.search.generators.graph import WORD_SIZE, Graph, Operand, Reference, rotation_of
 from nonsuch.search.generators.hashes.algorithm import Algorithm
 from nonsuch.search.generators.trace import Layout, trace_tail
+from nonsuch.system.workers import after_fork
 
 DERIVED_KEPT_MAX = 8
 """Tables of derived words: half a megabyte for decimal digits, and 16 for the largest alphabets."""
@@ -27,6 +29,9 @@ DERIVED_COLUMNS_MAX = 128
 
 TAILS_KEPT_MAX = 8
 """Tables of tails: a search has one for each width of its nonces, and a miner some jobs."""
+
+TAIL_STEP_BLOCKS = 512
+"""Blocks of a tail that are prepared together: a few milliseconds, and about a megabyte."""
 
 Words = ctypes.Array[ctypes.c_uint32]
 
@@ -44,32 +49,53 @@ def derived_table(layout: Layout, lows: tuple[bytes, ...]) -> Words:
     inputs = {f"low {index}": low for index, low in zip(layout.vary, lows, strict=True)}
     columns, step = _computed(graph, nodes, inputs), WORD_SIZE * DERIVED_GROUP
     starts = range(0, len(lows[0]), step)
-    return _table(b"".join([each[at : at + step] for at in starts for each in columns]))
-
-
-@functools.lru_cache(TAILS_KEPT_MAX)
-def tail_table(algorithm: Algorithm, before: int, blocks: bytes, length: int) -> Words:
-    """One row for each of the last padded `blocks` of a message: the words of `trace_tail`.
-
-    The message has `length` bytes, of which `before` are not in these blocks.
-    """
-    form, size = algorithm.word_form, algorithm.block_size
-    words, ends = array(form, algorithm.words_of(blocks)), range(size, len(blocks), size)
-    count = algorithm.block_words
-    inputs = {f"message {index}": words[index::count].tobytes() for index in range(count)}
-    inputs["hashed 0"] = array(form, [*(before + end for end in ends), length]).tobytes()
-    inputs["is_last 0"] = bytes(algorithm.word_size * len(ends)) + b"\xff" * algorithm.word_size
-    columns = _computed(*trace_tail(algorithm), inputs)
-    rows = array(form, bytes(len(columns) * len(columns[0])))
-    for index, column in enumerate(columns):
-        rows[index :: len(columns)] = array(form, column)
-    return _table(rows.tobytes())
-
-
-def _table(content: bytes) -> Words:
+    content = b"".join([each[at : at + step] for at in starts for each in columns])
     table = aligned_words(len(content) // WORD_SIZE)
     ctypes.memmove(table, content, len(content))
     return table
+
+
+class Tail:
+    """`words` gets one row for each of the last padded `blocks` of a message (`trace_tail`).
+
+    The message has `length` bytes, of which `before` are not in these blocks. Threads share it.
+    """
+
+    def __init__(self, algorithm: Algorithm, before: int, blocks: bytes, length: int) -> None:
+        self._algorithm, self._blocks, self._length = algorithm, blocks, length
+        self._before, self._count = before, len(blocks) // algorithm.block_size
+        self._row_size = len(trace_tail(algorithm)[1]) * algorithm.word_size
+        self.words = aligned_words(self._count * self._row_size // WORD_SIZE)
+        self._done = 0
+        self._lock = threading.Lock()
+
+    def fill(self) -> bool:
+        """Write some more rows, so that a search can halt in between. Returns whether all are."""
+        if self._done < self._count:
+            with self._lock:
+                if numbers := range(self._done, min(self._count, self._done + TAIL_STEP_BLOCKS)):
+                    at, rows = self._done * self._row_size, self._rows(numbers)
+                    ctypes.memmove(ctypes.addressof(self.words) + at, rows, len(rows))
+                    self._done = numbers.stop
+        return self._done == self._count
+
+    def _rows(self, numbers: range) -> bytes:
+        algorithm = self._algorithm
+        form, size, count = algorithm.word_form, algorithm.block_size, algorithm.block_words
+        words = algorithm.words_of(self._blocks[size * numbers.start : size * numbers.stop])
+        given = {f"message {index}": [*words[index::count]] for index in range(count)}
+        given["hashed 0"] = [min(self._length, self._before + size * (n + 1)) for n in numbers]
+        given["is_last 0"] = [(n == self._count - 1) * (2**algorithm.bits - 1) for n in numbers]
+        inputs = {name: array(form, column).tobytes() for name, column in given.items()}
+        columns = _computed(*trace_tail(algorithm), inputs)
+        rows = array(form, bytes(len(numbers) * self._row_size))
+        for index, column in enumerate(columns):
+            rows[index :: len(columns)] = array(form, column)
+        return rows.tobytes()
+
+
+tail_of = functools.lru_cache(TAILS_KEPT_MAX)(Tail)
+after_fork(tail_of.cache_clear)  # A thread that holds a lock is not copied.
 
 
 def _computed(graph: Graph, outputs: Sequence[Operand], inputs: Mapping[str, bytes]) -> list[bytes]:

@@ -42,10 +42,11 @@ from typing import NamedTuple
 from nonsuch.errors import KernelUnavailable
 from nonsuch.search.generators.columns import (
     DERIVED_GROUP,
+    Tail,
     Words,
     aligned_words,
     derived_table,
-    tail_table,
+    tail_of,
 )
 from nonsuch.search.generators.graph import (
     WORD_BITS,
@@ -60,7 +61,7 @@ from nonsuch.work.nonce import Decimal, Digits, Raw, digits_of
 from nonsuch.work.puzzle import DIGEST_BITS, DIGITS_SWAPPED, Puzzle
 
 SUFFIX_BYTES_MAX = 2**22
-"""A kernel reads a table that is up to five times as large as the suffix (`tail_table`)."""
+"""A kernel reads a table that is up to five times as large as the suffix (`Tail`)."""
 
 SLOW_SUFFIX_BYTES = 1024
 """With a longer suffix, even the nonces of four decimal digits or of two bytes get a kernel."""
@@ -369,13 +370,11 @@ class Field:
         words = algorithm.split(algorithm.words_of(blocks[body:tail]))
         return algorithm.split(state), (*words, min(length, before + tail))
 
-    def chunk_tail(self, start: int, tail_blocks: int) -> Words:
-        """The table for the blocks that `chunk_state` leaves out. Shared, read-only."""
-        if not tail_blocks:
-            return _NO_WORDS
+    def chunk_tail(self, start: int, tail_blocks: int) -> Tail:
+        """The table for the blocks that `chunk_state` leaves out: one or more."""
         before, blocks, length = self._end(start)
         tail = len(blocks) - tail_blocks * self.algorithm.block_size
-        return tail_table(self.algorithm, before + tail, blocks[tail:], length)
+        return tail_of(self.algorithm, before + tail, blocks[tail:], length)
 
     def _end(self, nonce: int) -> End:
         digits = self.digits.written(nonce - self.zero, self.width)
