@@ -42,6 +42,7 @@ def test_an_alphabet_counts_as_itertools_does(characters, most):
     assert [*map(alphabet.decode, texts)] == [*nonces]
     for part in (slice(None), slice(7, -5), slice(3, None, 9), slice(0)):
         assert alphabet.encode_all(nonces[part]) == texts[part]
+        assert alphabet.encode_all([*nonces[part]][::3]) == texts[part][::3]
 
 
 @pytest.mark.parametrize(

@@ -40,6 +40,9 @@ ENDINGS_MAX = 1024
 ENDINGS_WORTH_NONCES = 200
 """From this many nonces on, that table is faster than Python's own way to write numbers."""
 
+ENDINGS_GAP_MAX = 24
+"""The table writes this many nonces in the time that an `Alphabet` needs for one without it."""
+
 VERSION_COUNT = 4
 """Versions of a header that are searched together. Sixteen were hardly faster."""
 
@@ -237,9 +240,13 @@ class Alphabet:
     def encode_all(self, nonces: Sequence[int]) -> list[bytes]:
         """`encode` of each, which must ascend; of a range, in much less time."""
         nonces = _nonces(nonces, self.count)
-        if not isinstance(nonces, range) or nonces.step != 1:
+        if isinstance(nonces, range) and nonces.step == 1:
+            return _counted(self, nonces)
+        first, last = min(nonces, default=0), max(nonces, default=0)
+        if not 0 < last - first < ENDINGS_GAP_MAX * len(nonces):
             return [*map(self.encode, nonces)]
-        return _counted(self, nonces)
+        texts = _counted(self, range(first, last + 1))
+        return [texts[nonce - first] for nonce in nonces]
 
     def decode(self, text: bytes | str) -> int:
         """The nonce of this text. Raises `LocalError` if no nonce is written like it."""

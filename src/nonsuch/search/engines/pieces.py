@@ -30,6 +30,7 @@ from nonsuch.search.engines.engine import Answer, Piece
 from nonsuch.search.findings import Findings, Outcome
 from nonsuch.search.progress import Progress
 from nonsuch.search.scanners import at_first, is_costly
+from nonsuch.search.scrypt import THREAD_NONCES_MIN, tables_for
 from nonsuch.search.searcher import until_of
 from nonsuch.work.goals import Lowest, Shares
 from nonsuch.work.puzzle import Proof, Puzzle
@@ -73,7 +74,9 @@ class WorkerSpeed:
 
     def __init__(self, puzzle: Puzzle) -> None:
         self.rate = 0.0
-        self._first = at_first(puzzle, FIRST_NONCES)
+        # In a shorter piece, scrypt would not get its generated code.
+        least = THREAD_NONCES_MIN if tables_for(puzzle) else 1
+        self._first = max(least, at_first(puzzle, FIRST_NONCES))
         self._hash_seconds = puzzle.function.seconds
         self._longest = 0
 
