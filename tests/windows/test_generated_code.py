@@ -13,12 +13,14 @@ import sys
 
 import pytest
 
-from nonsuch import presets
+from nonsuch import Puzzle, Shares, Target, presets
 from nonsuch.search import backends
 from nonsuch.search.generators import native
 from nonsuch.search.generators.layout import Field
 from nonsuch.search.halt import Halt
+from nonsuch.search.measure import Case, code_name
 from nonsuch.search.scanners import KernelScanner
+from nonsuch.search.searcher import Searcher
 from nonsuch.system import processors
 
 pytestmark = pytest.mark.skipif(
@@ -80,3 +82,13 @@ def test_a_scan_finds_the_right_nonce_and_keeps_the_registers_of_its_caller(name
     batches = scanner.candidates(0, 20_000, lambda: 2**24 - 1)
     found = [nonce for nonce in batches if digest(nonce)[0] == 0]
     assert found == [nonce for nonce in range(20_000) if digest(nonce)[0] == 0]
+
+
+@pytest.mark.parametrize("name", ["sha512", "blake2b", "scrypt:n=16"])
+def test_code_with_tables_of_constants_and_a_large_stack_runs(name: str) -> None:
+    """Windows has other relocations, and wants a call for each page of a stack frame."""
+    puzzle, limit = Puzzle("hello", suffix=bytes(400), hash=name), Target.from_work(700)
+    nonces = range(10**8, 10**8 + 5_000)
+    assert code_name(Case(puzzle, nonces.start)) != "hashlib"
+    shares = Searcher(puzzle, nonces, Shares(limit), threads=1).run().shares
+    assert [*shares] == [nonce for nonce in nonces if puzzle.prove(nonce).verify(limit)] != []

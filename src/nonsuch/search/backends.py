@@ -389,10 +389,12 @@ _calibrating = threading.Lock()
 
 
 def _candidates(algorithm: Algorithm) -> tuple[Backend, ...]:
-    if not (backends := available_backends(algorithm)):
-        raise KernelUnavailable(
-            f"{FEATURES_VARIABLE} allows no vectors, which {algorithm.name} needs"
-        )
+    """If only SHA instructions are allowed, other functions get the vectors of every model."""
+    backends = available_backends(algorithm) or tuple(
+        each
+        for each in BACKENDS[processors.architecture()]
+        if each.group in ("sse2", "neon") and each.serves(algorithm)
+    )
     return tuple(b for b in backends if b.group not in _LAST_RESORT) or backends
 
 

@@ -34,10 +34,10 @@ CODE_WORTH_NONCES = 150_000
 """What `hashlib` hashes in 0.1 s, and what is worth getting faster code."""
 
 FIRST_KERNEL_WORTH_NONCES = 1_000_000
-"""The same for the general code, and a kernel."""
+"""What the general code hashes in the time that it takes to get a kernel."""
 
 CALIBRATION_WORTH_NONCES = 2**28
-"""What a kernel hashes in some seconds: a calibration takes one, and may gain a fifth."""
+"""Some seconds of a kernel. A calibration takes about a second, and may raise the rate by 20 %."""
 
 K = TypeVar("K", bound=Hashable)
 T = TypeVar("T")

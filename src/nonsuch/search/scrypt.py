@@ -42,7 +42,7 @@ NONCE_BYTES_MAX = 2**18
 
 STEP_BYTES = 2**17
 STEP_NONCES = 200_000
-"""These bytes and the plain nonces of a step, at most, unless it has one nonce for each table."""
+"""The limits of a step, in bytes and in plain nonces. It may always have one nonce per table."""
 
 STEP_COPIES = 3
 """How often a step has its bytes in memory, at most."""

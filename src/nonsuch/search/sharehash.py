@@ -2,8 +2,8 @@
 
 With eleven Merkle branches, a share takes 26 hashes. A call of `hashlib` takes several times as
 long as the hashing itself. This code does all of them, with the processor's SHA-256 instructions
-(`generators/shaext.py`) or else in ordinary registers (`generators/lanes.py`). Each hash needs the
-one before it, so nothing runs side by side.
+(`generators/shaext.py`) or else in ordinary registers (`generators/vectors.py`). Each hash needs
+the one before it, so nothing runs side by side.
 
     void sha256(u8 *digest, u8 *message, i64 blocks)
 

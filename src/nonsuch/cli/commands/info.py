@@ -169,7 +169,7 @@ def _calibration(puzzle: Puzzle, search: Comparison | None) -> Calibration:
     if search and search.code != search.library:  # scrypt has only one kind of code.
         return Calibration({search.code: search.search})
     if puzzle.function.family == "scrypt":
-        raise KernelUnavailable("generated code would need too much memory with these parameters")
+        raise KernelUnavailable("these parameters are too large for generated code")
     raise KernelUnavailable(f"Nonsuch generates no code for {puzzle.function.name}")
 
 
