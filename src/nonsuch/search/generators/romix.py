@@ -216,9 +216,7 @@ class _RoMix(_Salsa):
         tables = self._addresses(self._tables, group)
         self._scatter(self._block(group, step), tables, self.number("mul", step, self._parts))
         ahead = self.number("mul", self.number("add", step, 1), self._parts)
-        # With short entries, the processor sees by itself what is written next.
-        fetched = None if self._is_one else self._of_group(self._tables, group)
-        self._block_mix(group, step, fetched, ahead)
+        self._block_mix(group, step, self._of_group(self._tables, group), ahead)
 
     def _read_step(self, group: str, other: str, step: str) -> None:
         self._gather(self._block(group, step), self._addresses(self._entries, group), xor=True)
@@ -236,7 +234,7 @@ class _RoMix(_Salsa):
         entries = self.set(f"getelementptr i8, {kind} {tables}, {self.vector} {offsets}")
         self.store(kind, entries, self._of_group(self._entries, group))
 
-    def _block_mix(self, group: str, step: str, fetched: str | None, ahead: Value) -> None:
+    def _block_mix(self, group: str, step: str, fetched: str, ahead: Value) -> None:
         """Section 4. Meanwhile, fetch the block `ahead` parts behind each address of `fetched`."""
         old, new = self._block(group, step), self._block(group, self.number("add", step, 1))
         latest = [self._part(old, self._last_part)]
@@ -256,10 +254,8 @@ class _RoMix(_Salsa):
             for word in _READY:
                 self.keep(latest[0], word, self.output(word))
 
-    def _fetch(self, addresses: str | None, double_round: str, part: str) -> None:
+    def _fetch(self, addresses: str, double_round: str, part: str) -> None:
         """A quarter of the lanes in each double round: all at once would stall the processor."""
-        if addresses is None:
-            return
         for lane in range(0, self.lanes, _DOUBLE_ROUNDS):
             place = self.element("ptr", addresses, self.number("add", double_round, lane))
             at = self.at(self.load("ptr", place), part, PART_SIZE)
