@@ -51,7 +51,7 @@ def loop_table(rounds: int, clock: float) -> Iterator[str]:
     for _ in range(rounds * RUNS_A_ROUND):
         for (name, backend), scanner in scanners.items():
             case = HASHES[name]
-            count = RUN_ROWS * radix_of(case.puzzle).row
+            count = RUN_ROWS * radix_of(case.puzzle.versions[0]).row
             times[name, backend].append(_seconds_a_hash(scanner, case.start, count))
     yield "## The generated loops, side by side"
     yield ""
