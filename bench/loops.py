@@ -37,6 +37,8 @@ RUN_ROWS = 32
 """One or two milliseconds: short enough that some runs have the core to themselves."""
 
 RUNS_A_ROUND = 200
+ROUND_SECONDS_MAX = 1.0
+"""Slow code gets fewer runs: on Zen 3, those of `sha+avx2` would take many minutes."""
 
 
 def loop_table(rounds: int, clock: float) -> Iterator[str]:
@@ -52,10 +54,11 @@ def loop_table(rounds: int, clock: float) -> Iterator[str]:
         for (name, backend), scanner in scanners.items():
             case = HASHES[name]
             count = RUN_ROWS * radix_of(case.puzzle.versions[0]).row
-            times[name, backend].append(_seconds_a_hash(scanner, case.start, count))
+            if sum(times[name, backend]) * count < rounds * ROUND_SECONDS_MAX:
+                times[name, backend].append(_seconds_a_hash(scanner, case.start, count))
     yield "## The generated loops, side by side"
     yield ""
-    yield f"One thread; {rounds * RUNS_A_ROUND:,} runs of some 64,000 nonces each, in turn."
+    yield f"One thread; up to {rounds * RUNS_A_ROUND:,} runs of some 64,000 nonces each, in turn."
     yield "The median is slower than the best run if other programs share the core. The ratios"
     yield "compare with the fastest code without `+`, which LLVM compiles, for one version."
     yield ""
