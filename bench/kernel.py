@@ -468,7 +468,7 @@ def compile_table() -> Iterator[str]:
     columns = [
         b
         for b in BACKENDS[processors.architecture()]
-        if b.name != "sha-4" and not b.for_short_rounds
+        if b.bits == 32 and b.name != "sha-4" and not b.for_short_rounds
     ]
     yield "| layout | " + " | ".join(backend.name for backend in columns) + " |"
     yield "|---|" + "--:|" * len(columns)

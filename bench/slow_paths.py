@@ -24,8 +24,14 @@ from hashes import in_turn
 
 import nonsuch
 from nonsuch import Puzzle, Shares, Target, presets
+from nonsuch.search.backends import compiled, first_kernel
 from nonsuch.search.cache import CACHE_VARIABLE
+from nonsuch.search.generators.general import GeneralCode
+from nonsuch.search.generators.hashes import ALGORITHMS, DOUBLE
+from nonsuch.search.generators.layout import Field
+from nonsuch.search.generators.scrypt import ScryptCode
 from nonsuch.search.searcher import Searcher
+from nonsuch.work.hashes import hash_names
 
 MESSAGE = "hello"
 NONCES = range(10**8, 10**9)
@@ -49,7 +55,7 @@ Run = Callable[[range], object]
 
 def main() -> None:
     """Measure, and print the tables."""
-    tables = "shares", "suffixes", "first"
+    tables = "shares", "suffixes", "first", "compiling"
     parser = argparse.ArgumentParser(description=(__doc__ or "").split("\n")[0])
     parser.add_argument("--rounds", type=int, default=5, help="runs a median is taken of (5)")
     parser.add_argument("--only", nargs="+", choices=tables, default=tables, help="tables")
@@ -64,6 +70,8 @@ def main() -> None:
         suffixes_table(puzzle, options.suffixes, options.rounds)
     if "first" in options.only:
         first_table(options.hash, options.rounds)
+    if "compiling" in options.only:
+        compiling_table()
 
 
 def searching(puzzle: Puzzle, limit: Target) -> Run:
@@ -178,6 +186,22 @@ def solve_seconds(function: str, cache: str) -> tuple[float, float]:
     )
     *_, user, system, elapsed = (a - b for a, b in zip(os.times(), before, strict=True))
     return user + system, elapsed
+
+
+def compiling_table() -> None:
+    """The longest kernel has the nonce's digits in two blocks, and one more block after them."""
+    os.environ[CACHE_VARIABLE] = "off"
+    compiled.cache_clear()
+    print("\n| processor seconds to compile | general code | first kernel | longest kernel |")
+    print("|---|--:|--:|--:|")
+    for name, algorithm in (ALGORITHMS | DOUBLE).items():
+        if algorithm.longer is None and name in hash_names():
+            size = algorithm.block_size
+            texts = (MESSAGE, b""), (bytes(size - 7), bytes(size))
+            layouts = [Field(Puzzle(a, suffix=b, hash=name), 9).layout for a, b in texts]
+            runs = [partial(GeneralCode, algorithm), *(partial(first_kernel, n) for n in layouts)]
+            print(f"| {name} | {' | '.join(f'{seconds_of(run):.2f}' for run in runs)} |")
+    print(f"| scrypt | {seconds_of(ScryptCode):.2f} | | |")
 
 
 if __name__ == "__main__":
