@@ -16,7 +16,7 @@ from nonsuch.search.sharehash import ShareHasher, generated_hash, share_module
 from nonsuch.work.puzzle import sha256d
 from tests.search.conftest import LEVELS
 from tests.search.crossing import cross_compile
-from tests.search.test_emulated import SOURCES, call, needs
+from tests.search.emulators import SOURCES, call, needs
 
 GENESIS_HEADER = bytes.fromhex("01000000" + "00" * 64 + "29ab5f49ffff001d1dac2b7c")
 GENESIS_COINBASE = bytes.fromhex(
