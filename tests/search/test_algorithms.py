@@ -137,7 +137,7 @@ def test_a_search_uses_a_kernel_and_gives_the_answers_of_a_loop(name, monkeypatc
     monkeypatch.setattr(KernelScanner, "next_hit", lambda *a: hits.append(1) or next_hit(*a))
     puzzle, nonces = Puzzle(b"Your transaction", hash=name), range(10**11, 10**11 + 9_000)
     ranks = {nonce: puzzle.prove(nonce).rank for nonce in nonces}
-    target = Target.from_work(500)
+    target = Target.from_work(700)  # Easier shares get no kernel.
     shares = [nonce for nonce in nonces if target.admits(ranks[nonce])]
     searchers = [
         Searcher(puzzle, nonces, each) for each in (Shares(target), First(target), Lowest())
