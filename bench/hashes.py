@@ -145,13 +145,15 @@ def in_turn(runs: Mapping[str, Rate], rounds: int) -> Rates:
     return dict(zip(runs, zip(*rows[1:], strict=True), strict=True))
 
 
+def ratio(own: Sequence[float], other: Sequence[float]) -> float:
+    """The median of the ratios of neighbouring runs."""
+    return median(a / b for a, b in zip(own, other, strict=True))
+
+
 def numbers(rates: Rates) -> list[str]:
     """The cells from the column "Nonsuch" on."""
     shown = {who: format_rate(median(each)) for who, each in rates.items()}
-    ratios = {
-        who: median(own / other for own, other in zip(rates["search"], each, strict=True))
-        for who, each in rates.items()
-    }
+    ratios = {who: ratio(rates["search"], each) for who, each in rates.items()}
     cells = [shown["search"], shown["loop"], f"{ratios['loop']:.1f}"]
     if not (peers := sorted(PEERS.keys() & rates.keys(), key=lambda peer: ratios[peer])):
         return [*cells, "", "", ""]

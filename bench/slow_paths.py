@@ -20,7 +20,7 @@ from dataclasses import replace
 from functools import partial
 
 from forms import seconds_of
-from hashes import in_turn
+from hashes import in_turn, ratio
 
 import nonsuch
 from nonsuch import Puzzle, Shares, Target, presets
@@ -31,7 +31,7 @@ from nonsuch.search.generators.hashes import ALGORITHMS, DOUBLE
 from nonsuch.search.generators.layout import Field
 from nonsuch.search.generators.scrypt import ScryptCode
 from nonsuch.search.searcher import Searcher
-from nonsuch.work.hashes import hash_names
+from nonsuch.work.hashes import TWICE, hash_names
 
 MESSAGE = "hello"
 NONCES = range(10**8, 10**9)
@@ -47,7 +47,7 @@ USUAL_SUFFIX = 480
 NOTE_CHARACTERS = 5000
 FIRST_NONCES = 30_000_000
 
-RELATIVES = {"sha256d": "sha256", "sha512d": "sha512", "keccak256": "sha3_256"}
+RELATIVES = TWICE | {"keccak256": "sha3_256"}
 """Functions of `hashlib` with the same blocks."""
 
 Run = Callable[[range], object]
@@ -109,11 +109,6 @@ def timed(run: Run, count: int = 1) -> Callable[[], float]:
     return lambda: 2 * count / seconds_of(partial(run, NONCES[: 2 * count]))
 
 
-def ratio(own: Sequence[float], other: Sequence[float]) -> float:
-    """The median of the ratios of neighbouring runs."""
-    return statistics.median(a / b for a, b in zip(own, other, strict=True))
-
-
 def shares_table(puzzle: Puzzle, gaps: Sequence[int], rounds: int) -> None:
     """`search` returns the nonces, as the loop does. `proofs` also makes a `Proof` of each."""
     print(f"\n| shares, {puzzle.hash} | H/s | times the loop | `proofs`: times the loop |")
@@ -140,7 +135,7 @@ def blocks_of(puzzle: Puzzle) -> int:
     padding = 0 if name.startswith("blake2") else 1 if name.startswith("sha3_") else 1 + size // 8
     length = len(puzzle.preimage(NONCES.start))
     before = (length - len(puzzle.suffix) - 1) // size
-    return -(-(length + padding) // size) - before + (family == f"{name}d")
+    return -(-(length + padding) // size) - before + (family in TWICE)
 
 
 def suffixes_table(puzzle: Puzzle, lengths: Sequence[int], rounds: int) -> None:

@@ -164,7 +164,7 @@ class Choice:
         return memory_for(self._puzzle, self._tables if isinstance(kind, ScryptCode) else 0)
 
     def stripe_stop(self, kind: Kind, segment: Segment, start: int, wanted: int | None) -> int:
-        """The end of a stripe of about `wanted` nonces, which is None while no rate is known."""
+        """The end of a stripe of about `wanted` nonces. Without a number, it is a short one."""
         if wanted is None:
             count = at_first(self._puzzle, _FIRST_STRIPE.get(type(kind), _FIRST_HASHLIB_STRIPE))
         else:

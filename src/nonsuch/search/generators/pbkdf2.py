@@ -8,6 +8,7 @@ filled. Its caller counts the bytes.
 from __future__ import annotations
 
 from nonsuch.search.generators.graph import WORD_SIZE
+from nonsuch.search.generators.hashes.algorithm import BLOCK_WORDS
 from nonsuch.search.generators.hashes.sha256 import SHA256
 from nonsuch.search.generators.ir import Value
 from nonsuch.search.generators.romix import Lanes
@@ -15,8 +16,7 @@ from nonsuch.search.generators.vectors import block_function, vector_declaration
 from nonsuch.work.puzzle import BLOCK_SIZE, DIGEST_SIZE
 
 _STATE_WORDS = DIGEST_SIZE // WORD_SIZE
-_BLOCK_WORDS = BLOCK_SIZE // WORD_SIZE
-_HASHER_WORDS = _STATE_WORDS + _BLOCK_WORDS
+_HASHER_WORDS = _STATE_WORDS + BLOCK_WORDS
 
 _LENGTH_SIZE = 8
 _INNER_PAD, _OUTER_PAD = 0x36363636, 0x5C5C5C5C
@@ -53,7 +53,7 @@ class _Hashing(Lanes):
 
     def clear(self, block: str) -> None:
         """Fill a block with zeros."""
-        for word in range(_BLOCK_WORDS):
+        for word in range(BLOCK_WORDS):
             self.keep(block, word, "zeroinitializer")
 
     def copy(self, target: str, source: str, count: int) -> None:
@@ -111,7 +111,7 @@ def _finish_function(lanes: int) -> list[str]:
     code.put(block, place := code.number("urem", "%hashed", BLOCK_SIZE), one_bit, 0, lanes)
     with code.when(code.number("icmp uge", place, BLOCK_SIZE - _LENGTH_SIZE)):
         code.flush("%hasher")
-    code.keep(block, _BLOCK_WORDS - 1, code.in_all_lanes(code.number("mul", "%hashed", 8)))
+    code.keep(block, BLOCK_WORDS - 1, code.in_all_lanes(code.number("mul", "%hashed", 8)))
     code.flush("%hasher")
     return code.function("internal void @finish(ptr %hasher, i64 %hashed)")
 
@@ -132,7 +132,7 @@ class _Pbkdf2(_Hashing):
         key = self._hmac_key(self.at("%passwords", first, "%password_size"), used)
         for hasher, pad in (self._inner, _INNER_PAD), (self._outer, _OUTER_PAD):
             self._begin(hasher)
-            with self.repeat(_BLOCK_WORDS) as word:
+            with self.repeat(BLOCK_WORDS) as word:
                 self.keep(self.block(hasher), word, self.words("xor", self.read(key, word), pad))
             self.flush(hasher)
         size = "%salt_size"
@@ -162,7 +162,7 @@ class _Pbkdf2(_Hashing):
         with self.loop(whole, BLOCK_SIZE) as start:
             with self.repeat(used) as lane:
                 source = self.at(self.at(texts, lane, size), start)
-                for word in range(_BLOCK_WORDS):
+                for word in range(BLOCK_WORDS):
                     value = self.load("i32", self.at(source, word, WORD_SIZE), 1)
                     self._store_swapped(value, self.cell("i32", block, self.lanes, word, lane))
             self.flush(hasher)
