@@ -251,6 +251,7 @@ REGTEST = Environment(ROOT / ".venv", ("bitcoin",))
 QUICK = Environment(ROOT / ".venv", ("argon2", "bitcoin", "fast", "gpu", "keccak"), ("test",))
 DEVELOPER = Environment(ROOT / ".venv", EXTRAS, ("dev", "test"))
 COVERAGE = Environment(ROOT / ".venv", EXTRAS, ("dev", "test", "coverage"))
+MUTANTS = Environment(ROOT / ".venv", EXTRAS, ("dev", "test", "mutants"))
 LOWEST = Environment(
     ROOT / ".venv-lowest", EXTRAS, ("test",), lowest=True, constraints=".ci/constraints-lowest.txt"
 )
@@ -926,7 +927,7 @@ def show(program: list[str], command: list[str]) -> int:
 
 def bench(arguments: list[str]) -> int:
     """Run a benchmark: the kernel's, or the one that the first argument names."""
-    python = enter(DEVELOPER)
+    python = enter(MUTANTS if any("--mutants" in each for each in arguments) else DEVELOPER)
     subprocess.call([python, str(ROOT / "bench" / "machine.py")])
     name = arguments.pop(0) if arguments[:1] and arguments[0] in BENCHMARKS else "kernel"
     return become([python, str(ROOT / "bench" / f"{name}.py"), *arguments])

@@ -3,6 +3,8 @@
     python3 dev.py bench check             all roles, about five minutes
     python3 dev.py bench check --busy 6    beside 6 processes that never sleep
     python3 dev.py bench check peer race   these roles only
+    python3 dev.py bench check --mutants 100
+                                           which of 100 changed programs per role lose points
 
 Each role checks the small Python program of the tests, and our own node. The exit code is 1 if a
 program is called wrong.
@@ -54,7 +56,15 @@ def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__.partition("\n")[0])
     parser.add_argument("roles", nargs="*")
     parser.add_argument("--busy", type=int, default=0, metavar="N")
+    parser.add_argument("--mutants", type=int, default=0, metavar="N")
+    parser.add_argument("--seed", type=int, default=1, help="of the sample of mutants")
+    parser.add_argument("--matching", action="append", default=[], help="text in a mutant's change")
     arguments = parser.parse_args()
+    if arguments.mutants:
+        from mutants import measure  # dev.py installs mutmut only for this option.
+
+        measure(arguments.roles, arguments.mutants, arguments.seed, arguments.matching)
+        return 0
     findings: list[str] = []
     with contextlib.ExitStack() as stack:
         for _ in range(arguments.busy):
