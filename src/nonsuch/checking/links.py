@@ -9,7 +9,7 @@ from collections import deque
 from collections.abc import Callable, Iterable, Iterator
 from typing import cast
 
-from nonsuch.checking.results import PROGRAM, Message, Wrong
+from nonsuch.checking.results import PROGRAM, CannotTell, Message, Wrong
 from nonsuch.errors import RemoteProtocolError
 from nonsuch.system.clock import monotonic
 from nonsuch.system.sockets import reset_at_close
@@ -43,6 +43,11 @@ def shown(message: object) -> str:
     if len(text) <= SHOWN_CHARACTERS_MAX:
         return text
     return f"{text[: SHOWN_CHARACTERS_MAX - 1]}…"
+
+
+def unreachable(host: str, error: BaseException) -> CannotTell:
+    """The finding if this machine fails to send to the program."""
+    return CannotTell(f"The checker cannot reach your program at {host}: {error}.")
 
 
 class Log:
@@ -223,8 +228,12 @@ class Datagrams(asyncio.DatagramProtocol):
     def send(self, data: bytes, address: tuple[str, int], message: object = None) -> None:
         """Send a datagram to the program; reports show `message` in its place."""
         self._log.add(self.name, PROGRAM, data if message is None else message)
-        with contextlib.suppress(OSError):  # Datagrams may get lost.
+        try:
             self._socket.sendto(data, address)
+        except ConnectionError:
+            pass  # The program has closed its port, and the step will miss its answer.
+        except OSError as error:
+            raise unreachable(address[0], error) from None
 
     def datagram_received(self, data: bytes, addr: tuple[str | object, int]) -> None:
         """Log and keep a new datagram."""

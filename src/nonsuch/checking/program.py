@@ -18,15 +18,16 @@ import re
 import secrets
 import subprocess
 import sys
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import cast
 
 import psutil
 
+from nonsuch.checking.links import Log
 from nonsuch.live.children import OUTPUT_VARIABLES
 from nonsuch.search.interpreters import command_of, environment
-from nonsuch.system.activity import GONE, Activity, addresses_of, kill, wakeups
+from nonsuch.system.activity import GONE, Activity, addresses_of, kill, variable_of, wakeups
 from nonsuch.system.clock import monotonic
 from nonsuch.system.processes import Group, take_children_along
 from nonsuch.system.programs import startable
@@ -59,18 +60,18 @@ _sweepers: list[int] = []
 
 
 class Program(asyncio.SubprocessProtocol):
-    """A program from its start. `changed` is called at each of the `ticks` of its clock.
+    """A program from its start. Each of the `ticks` of its clock is a callback of the `log`.
 
     `clock` is its own time, and `cpu_seconds` the processor time of all its processes. It
     `was_held_up` if it or the checker has waited long for a processor.
     """
 
-    def __init__(self, changed: Callable[[], None]) -> None:
+    def __init__(self, log: Log) -> None:
         self.clock = self.cpu_seconds = 0.0
         self.ticks = self.output_bytes = 0
         self.is_alive = True
         self.is_runnable = self.was_held_up = False
-        self._changed = changed
+        self._log = log
         self._mark = f"{_checker} {next(_numbers)}"
         self._output = b""
         self._output_ended = asyncio.Event()
@@ -159,6 +160,11 @@ class Program(asyncio.SubprocessProtocol):
             self._group.close()
 
     def _tick(self) -> None:
+        with self._log.callback():
+            self._advance()
+        self._timer = asyncio.get_running_loop().call_later(self._pause, self._tick)
+
+    def _advance(self) -> None:
         now = monotonic()
         passed = self._pause  # If this tick is late, the checker has waited for a processor.
         used = self._measure()
@@ -169,8 +175,6 @@ class Program(asyncio.SubprocessProtocol):
         if used or not self.is_runnable:
             self._advanced = now
         self._pause = min(TICK_SECONDS[0] + (now - self._began) / 10, TICK_SECONDS[1])
-        self._timer = asyncio.get_running_loop().call_later(self._pause, self._tick)
-        self._changed()
 
     def _measure(self) -> float:
         """Look at all its processes. Returns the processor time that they have used meanwhile."""
@@ -244,9 +248,9 @@ def main() -> None:
             known = {each for each in known if each.is_running()}
     for _ in range(KILL_ROUNDS_MAX):
         known = {each for each in known if each.is_running()}
-        everyone = list(psutil.process_iter(["environ", "ppid"], ad_value=None))
+        everyone = list(psutil.process_iter(["ppid"], ad_value=None))
         for each in everyone:
-            if (each.info["environ"] or {}).get(MARK_VARIABLE, "").startswith(sys.argv[1]):
+            if variable_of(each, MARK_VARIABLE).startswith(sys.argv[1]):
                 known.add(each)
         parents = {each.pid for each in known}
         known.update(each for each in everyone if each.info["ppid"] in parents)

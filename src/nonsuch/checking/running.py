@@ -11,7 +11,8 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
-from nonsuch.checking.results import Advice, CannotTell, Finding, Report, Result, Verdict
+from nonsuch.checking.machine import fault_of_machine
+from nonsuch.checking.results import Advice, CannotTell, Finding, Report, Result, Verdict, Wrong
 from nonsuch.checking.roles import Role, Step
 from nonsuch.checking.trial import Setup, Trial, placeholders_in
 from nonsuch.errors import LocalError
@@ -208,6 +209,9 @@ class _Run:
                 finding = await self._tried(step, trial)
             finally:
                 await trial.close()
+            faults = filter(None, map(fault_of_machine, trial.programs))
+            if isinstance(finding, Wrong | CannotTell) and (fault := next(faults, "")):
+                return CannotTell(fault)
             was_held_up = any(each.was_held_up for each in trial.programs)
             if finding is None or isinstance(finding, CannotTell) or not was_held_up:
                 return finding

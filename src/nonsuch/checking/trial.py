@@ -14,16 +14,16 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import TypeVar
 
-from nonsuch.checking.links import Datagrams, Link, Listener, Log, Reader
+from nonsuch.checking.links import Datagrams, Link, Listener, Log, Reader, unreachable
 from nonsuch.checking.program import Program
 from nonsuch.checking.results import PROGRAM, CannotTell, Wrong
 from nonsuch.live.folders import temporary_folder
-from nonsuch.system.sockets import REUSE, bound, taken_among
+from nonsuch.system.sockets import REUSE, bound, taken_advice, taken_among
 from nonsuch.work.target import Target
 
 T = TypeVar("T")
 
-HOST = "127.0.0.1"
+HOST, HOST_IPV6 = "127.0.0.1", "::1"
 
 PLACEHOLDER = re.compile(r"(?<!\$)\{([a-z]+)\}")
 """`${name}` is a variable of a shell."""
@@ -105,7 +105,7 @@ class Trial:
         """A free port for the program; the eight after it are free too."""
         if fixed := self._setup.fixed_ports:
             if taken := list(taken_among(fixed)):
-                raise CannotTell(f"Port {taken[0]} is in use: end the program that has it.")
+                raise CannotTell(f"Port {taken[0]} is in use{taken_advice(taken[0])}.")
             return fixed[0]
         for first in random.sample(PORTS, len(PORTS)):
             with contextlib.suppress(OSError):
@@ -136,13 +136,12 @@ class Trial:
             if (filled := PLACEHOLDER.sub(lambda m: str(values.get(m[1], m[0])), word)) or not word
         ]
         self.log.add(PROGRAM, "", f"starts: {' '.join(words)}")
-        self.programs.append(Program(self.log.changed.set))
+        self.programs.append(Program(self.log))
         try:
             await self.program.start(words, self.folder)
-        except (BlockingIOError, InterruptedError) as error:
-            raise CannotTell(f"This machine cannot start a process: {error.strerror}.") from None
-        except OSError as error:
-            raise Wrong(f"{words[0]} cannot be started: {error.strerror or error}.") from None
+        except OSError as error:  # A missing interpreter, or a file for another system.
+            why = error.strerror or error
+            raise CannotTell(f"This machine cannot start {words[0]}: {why}.") from None
 
     async def listening(self, port: int, kind: str = "tcp") -> tuple[str, int]:
         """Wait until the program listens at this port of "tcp" or "udp". Returns its address."""
@@ -154,9 +153,8 @@ class Trial:
             return self.program.host_of(port, kind) if is_due else ""
 
         missing = f"Your program does not listen on {kind.upper()} port {port}."
-        found = await self.expect(host, missing, idle=START_SECONDS)
-        self._hosts[port] = _ANY_HOST.get(found, found)
-        return self._hosts[port], port
+        found = self._hosts[port] = await self.expect(host, missing, idle=START_SECONDS)
+        return _ANY_HOST.get(found, found), port
 
     # The other nodes.
 
@@ -167,13 +165,14 @@ class Trial:
         link = Link(self.log, name, reader)
         self._opened.callback(link.close)
         self.log.add(name, "", "connects")
-        loop = asyncio.get_running_loop()
-        call = loop.create_task(loop.create_connection(lambda: link, self._hosts[port], port))
+        call = asyncio.create_task(_call(link, self._hosts[port], port))
         call.add_done_callback(lambda _: self.log.changed.set())
         self._opened.callback(call.cancel)
         missing = f"Your program takes no more connections on port {port}."
         await self.expect(call.done, missing)
-        if call.exception():
+        if error := call.exception():
+            if not isinstance(error, ConnectionError | TimeoutError):
+                raise unreachable(self._hosts[port], error)
             await self.wait(lambda: None, IDLE_SECONDS)  # If it is ending, the finding says how.
             raise self._silent(missing)
         return link
@@ -181,14 +180,20 @@ class Trial:
     async def listen(
         self, name: str, accepted: Callable[[Link], object] = lambda _: None, port: int = 0
     ) -> Listener:
-        """Take the program's connections as the node `name`, on any port unless one is given."""
-        own = self._opened.enter_context(
-            bound(socket.AF_INET, socket.SOCK_STREAM, (HOST, port), *REUSE * bool(port))
-        )
-        listener = Listener(self.log, name, own.getsockname()[1], accepted)
+        """Take the program's connections as the node `name`, on any port unless one is given.
+
+        The node listens on ::1 too if it can, since that is "localhost" for some programs.
+        """
+        options, keep = REUSE * bool(port), self._opened.enter_context
+        sockets = [keep(bound(socket.AF_INET, socket.SOCK_STREAM, (HOST, port), *options))]
+        listener = Listener(self.log, name, sockets[0].getsockname()[1], accepted)
+        with contextlib.suppress(OSError):
+            address = HOST_IPV6, listener.port
+            sockets.append(keep(bound(socket.AF_INET6, socket.SOCK_STREAM, address, *options)))
         self._opened.callback(listener.close)
-        server = await asyncio.get_running_loop().create_server(listener.accept, sock=own)
-        self._opened.callback(server.close)
+        for own in sockets:
+            server = await asyncio.get_running_loop().create_server(listener.accept, sock=own)
+            self._opened.callback(server.close)
         return listener
 
     async def called(
@@ -309,6 +314,16 @@ class Trial:
         finally:
             self._opened.close()
             await asyncio.sleep(0)  # asyncio closes sockets in its next round.
+
+
+async def _call(link: Link, host: str, port: int) -> None:
+    """Connect to a listener at `host`. One on all addresses of IPv6 may refuse IPv4."""
+    connect = asyncio.get_running_loop().create_connection
+    if host == "::":
+        with contextlib.suppress(OSError):
+            await connect(lambda: link, HOST_IPV6, port)
+            return
+    await connect(lambda: link, _ANY_HOST.get(host, host), port)
 
 
 class Idleness:

@@ -63,7 +63,7 @@ class Activity:
             first, (name, value) = self._group.number, self._mark
             if process.pid == first or process.ppid() in {each.pid for each in known}:
                 return True
-            return os.getsid(process.pid) == first or process.environ().get(name) == value
+            return os.getsid(process.pid) == first or variable_of(process, name) == value
 
     def is_runnable(self, processes: Collection[psutil.Process], used_seconds: float) -> bool:
         """Whether a thread runs, or waits for a processor or the disk.
@@ -92,6 +92,13 @@ class Activity:
             return bool(self._group.numbers())
         else:
             return bool([each for each in known if kill(each)])
+
+
+def variable_of(process: psutil.Process, name: str) -> str:
+    """The value of a variable in a process; empty if the system does not tell it."""
+    with contextlib.suppress(*GONE, SystemError):  # On macOS, psutil raises this one too.
+        return str(process.environ().get(name, ""))
+    return ""
 
 
 def kill(process: psutil.Process) -> bool:
@@ -147,4 +154,5 @@ def addresses_of(processes: Collection[psutil.Process], protocol: str) -> list[t
             with contextlib.suppress(*GONE):
                 sockets = (each for each in process.net_connections(protocol) if not each.raddr)
                 found += (each.laddr for each in sockets if each.status != psutil.CONN_CLOSE)
-        return found
+        # Java's sockets for 127.0.0.1 are at ::ffff:127.0.0.1, which macOS shows as ::127.0.0.1.
+        return [(host.rpartition(":")[2] if "." in host else host, port) for host, port in found]

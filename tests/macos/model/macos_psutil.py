@@ -1,5 +1,6 @@
 """What psutil tells on a Mac."""
 
+import os
 import time
 
 FRESH_ANSWERS = 2
@@ -9,6 +10,8 @@ FRESH_ANSWERS = 2
 def change(psutil):
     no_list_of_sockets(psutil)
     old_processor_times(psutil)
+    short_mapped_addresses(psutil)
+    failing_variables(psutil)
 
 
 def no_list_of_sockets(psutil):
@@ -38,3 +41,27 @@ def old_processor_times(psutil):
         return answers[-1]
 
     psutil.cpu_times = cpu_times
+
+
+def short_mapped_addresses(psutil):
+    """A socket at ::ffff:127.0.0.1 is shown at ::127.0.0.1 (`tcp6_usr_bind`, `socket_info.c`)."""
+    real = psutil.Process.net_connections
+
+    def shown(each):
+        if not isinstance(each.laddr, tuple) or not each.laddr:
+            return each
+        return each._replace(laddr=each.laddr._replace(ip=each.laddr.ip.replace("::ffff:", "::")))
+
+    psutil.Process.net_connections = lambda self, kind="inet": list(map(shown, real(self, kind)))
+
+
+def failing_variables(psutil):
+    """`environ` can raise SystemError. Here it does so for the first process, and the parent."""
+    real = psutil.Process.environ
+
+    def environ(self):
+        if self.pid in (1, os.getppid()):
+            raise SystemError("proc_environ returned a result with an exception set")
+        return real(self)
+
+    psutil.Process.environ = environ
