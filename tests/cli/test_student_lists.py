@@ -29,8 +29,10 @@ FORMS = {
     "two-sections": ("ID", "Email", [3]),
     "blackboard": ("Student ID", "", [4]),
     "brightspace": ("OrgDefinedId", "", []),
+    "brightspace-grades": ("OrgDefinedId", "Email", [4]),
     "canvas-test-student": ("SIS User ID", "", [2, 5]),
     "classroom": ("", "Email Address", [2, 3, 4]),
+    "egrades": ("Perm #", "Email", []),
     "first-last": ("", "", []),
     "github-mails": ("github_id", "identifier", []),
     "github-names": ("github_id", "", []),
@@ -39,6 +41,7 @@ FORMS = {
     "moodle-grades": ("", "Email address", []),
     "moodle-worksheet": ("", "Email address", []),
     "moodle-worksheet-german": ("Matrikelnummer", "E-Mail-Adresse", []),
+    "moodle-worksheet-groups": ("", "Email address", []),
     "no-header": ("column 1", "column 3", []),
     "no-header-roles": ("column 3", "", []),
     "no-header-turned": ("", "", []),
@@ -99,6 +102,11 @@ def test_each_person_has_the_whole_name_and_an_identity(form, identities):
             "canvas-test-student",
             ("Student", "ID", "SIS User ID", "SIS Login ID", "Integration ID", "Section"),
             ("Berg, Anna", "501", "001001", "aberg", "", "A"),
+        ),
+        (
+            "brightspace-grades",
+            ("OrgDefinedId", "Username", "Last Name", "First Name", "Email"),
+            ("#001001", "#aberg", "Berg", "Anna", "a@example.org"),
         ),
         (
             "moodle-grades",
@@ -170,6 +178,43 @@ def test_equal_names_without_an_id_are_two_students_and_a_remark(tmp_path):
 )
 def test_a_reading_that_may_be_wrong_has_a_remark(tmp_path, content, remark):
     assert read_people(written(tmp_path, content)).account.remarks[0].startswith(remark)
+
+
+@pytest.mark.parametrize("row", ["{},{}", "{}, {}", '"{}, {}"', '"{}, {}",{}', "{}, {};{}"])
+def test_last_name_and_first_names_are_one_column_or_two(tmp_path, row):
+    rows = ("Student Last", "Student First Middle", "Level"), ("de la Tour", "Anna Maria", "2")
+    content = "\n".join(row.format(*each) for each in rows)
+    assert list(codes_by_name(tmp_path, content)) == ["Anna Maria de la Tour"]
+
+
+@pytest.mark.slow
+def test_a_gradebook_has_600_students_and_300_columns(tmp_path):
+    lines = ["Student,ID" + "".join(f",Homework {each}" for each in range(300))]
+    lines += (f'"Berg, Anna",{5000 + each}' + ",100.00" * 300 for each in range(600))
+    assert len(codes_by_name(tmp_path, "\n".join(lines))) == 600
+
+
+@pytest.mark.parametrize("part", ["x = 1;\n", "a&nbsp;", '"",""|\t'])
+def test_a_long_online_text_is_one_cell(tmp_path, part):
+    content = sample("moodle-worksheet-groups").read_text().replace("Our team:", part * 30_000)
+    codes = codes_by_name(tmp_path, content)
+    assert list(codes) == TWO
+    assert codes_by_name(tmp_path, content) == codes
+
+
+@pytest.mark.parametrize(
+    ("part", "limit", "things"),
+    [(",", 2**14, "columns"), (";", 2**22, "cells"), ("\n", 2**20, "rows")],
+)
+def test_empty_cells_and_rows_have_limits_too(tmp_path, part, limit, things):
+    with pytest.raises(LocalError, match=f"has more than {limit} {things}"):
+        read_people(written(tmp_path, "name" + part * (limit + 1)))
+
+
+def test_the_markers_of_an_anonymous_worksheet_are_not_its_students(tmp_path):
+    content = "Identifier,Marker\nParticipant 48211,Eva Lind\nParticipant 48212,Tom Hale\n"
+    with pytest.raises(LocalError, match="has no column with names"):
+        read_people(written(tmp_path, content))
 
 
 def test_too_many_rows_are_refused_before_one_is_read(tmp_path):

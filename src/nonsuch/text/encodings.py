@@ -85,11 +85,16 @@ def read_text(path: Path, bytes_max: int, guess: Guess | None = None) -> str:
 
     Raises `LocalError` if it is unreadable or has too many bytes.
     """
+    return decode_text(read_bytes(path, bytes_max), str(path), guess)
+
+
+def read_bytes(path: Path, bytes_max: int) -> bytes:
+    """The content of a file. Raises `LocalError` if it is unreadable or has too many bytes."""
     with os_errors_told(f"cannot read {path}", path), path.open("rb") as file:
         content = file.read(bytes_max + 1)
     if len(content) > bytes_max:
         raise LocalError(f"{path} has more than {bytes_max} bytes: check that it is the right file")
-    return decode_text(content, str(path), guess)
+    return content
 
 
 def saved_here(source: str) -> Guess:

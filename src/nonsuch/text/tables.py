@@ -12,8 +12,9 @@ import io
 import logging
 import re
 import unicodedata
-from collections.abc import Callable, Collection, Iterable, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from functools import partial
+from itertools import islice
 from pathlib import Path
 from typing import NamedTuple
 
@@ -22,8 +23,11 @@ from nonsuch.text.encodings import escape_controls, read_text
 
 _log = logging.getLogger(__name__)
 
-FILE_BYTES_MAX = 2**20
-"""A larger file is not a list that people keep: this one has some ten thousand rows."""
+FILE_BYTES_MAX = 2**26
+"""2,000 students with 1,000 marks each need 12 MB, and with ten pages of online text each 60 MB."""
+
+ROW_NUMBER_MAX = 2**20
+"""The last row of a spreadsheet. Empty rows count too."""
 
 LINES_MAX = 100_000
 """The marks of 2,000 students in 50 rounds."""
@@ -39,6 +43,12 @@ NOT_SEPARATED = "\x1f"
 """Separates the columns of a list that has only one: such names may have commas in them."""
 
 _FILLED_LINE = re.compile(r'[^\s,;|"].*')
+
+_QUOTED_CELL = re.compile(r'"(?<![^\n,;\t|]")[^"]*+"(?![^\n,;\t|])')
+"""A whole cell in quotation marks, in a text whose doubled quotation marks were removed."""
+
+_CELL_WITH_LINES = "\uffff"
+"""Stands for a cell of several lines in `_outline`. Unicode keeps it free for such uses."""
 
 _CELL_START = r"""((?:^|[,;|\t\n])(?:[^\S\t\n]|["\u200b-\u200d\u2060\ufeff])*+)"""
 """A spreadsheet may split a row at another separator than ours, and may drop blanks and quotes."""
@@ -89,9 +99,19 @@ class Reading(NamedTuple):
         if self.broken:
             raise LocalError(f"{file}, {self.broken}")
         if len(rows) * len(columns) > CELLS_MAX:
-            raise LocalError(f"{file} has more than {CELLS_MAX} cells: check that it is a list")
+            raise too_large(file, CELLS_MAX, "cells")
         separator = SEPARATORS[0] if self.separator == NOT_SEPARATED else self.separator
-        return Table(separator, columns, [_fitted(file, row, len(columns)) for row in rows])
+        return Table(separator, columns, [fitted(file, row, len(columns)) for row in rows])
+
+
+def too_large(file: str, limit: int, things: str) -> LocalError:
+    """The error for a table that is beyond a limit."""
+    return LocalError(f"{file} has more than {limit} {things}: check that it is the right file")
+
+
+def is_workbook(path: Path) -> bool:
+    """Whether this is the name of a file for `workbooks.read_sheet`."""
+    return path.suffix.lower() in (".xlsx", ".xlsm")
 
 
 def folded(name: str) -> str:
@@ -121,15 +141,29 @@ def readings_of(
 ) -> list[Reading]:
     """The file with each separator that it may have. It counts the lines first: that is quick."""
     text = read_table_text(path, bytes_max).replace("\r", "\n")
-    if (lines := sum(1 for _ in _FILLED_LINE.finditer(text))) > lines_max:
+    if max(map(text.count, SEPARATORS)) > CELLS_MAX:
+        raise too_large(path.name, CELLS_MAX, "cells")
+    outline = _outline(text)
+    if outline.count("\n") > ROW_NUMBER_MAX:
+        raise too_large(path.name, ROW_NUMBER_MAX, "rows")
+    if (lines := sum(1 for _ in _FILLED_LINE.finditer(outline))) > lines_max:
         raise LocalError(
             f"{path.name} has {lines} rows; the limit is {lines_max}: check that it is the right"
             " file"
         )
-    separators = [NOT_SEPARATED, *(each for each in SEPARATORS if each in text)]
+    # Another separator would make rows of the lines in such a cell.
+    sure = [each for each in SEPARATORS if each + _CELL_WITH_LINES in outline]
+    separators = [NOT_SEPARATED, *(sure or (each for each in SEPARATORS if each in outline))]
     if declared := _DECLARATION.match(text):
         separators, text = [declared[1]], text[declared.end() :]
-    return [_read(text, each) for each in separators] if lines else []
+    return [_read(text, each, lines_max) for each in separators] if lines else []
+
+
+def _outline(text: str) -> str:
+    """The text with one character for each quoted cell, which may hold a student's program."""
+    return _QUOTED_CELL.sub(
+        lambda cell: _CELL_WITH_LINES if "\n" in cell[0] else "x", text.replace('""', ""), CELLS_MAX
+    )
 
 
 def find_header(
@@ -137,10 +171,11 @@ def find_header(
 ) -> tuple[Reading, int] | None:
     """The row with the highest score above 0: its reading, and its place there.
 
-    `score` gets all rows and a place. In a tie, the widest row wins, and then the first one.
+    `score` gets all rows and a place. In a tie, the widest row wins, and then the first one. A
+    comma loses the last tie, because headers such as `Last, First` have one too.
     """
     headers = [
-        ((points, len(row.cells), -place), reading, place)
+        ((points, len(row.cells), -place, reading.separator != ","), reading, place)
         for reading in readings
         for place, row in enumerate(reading.rows[:HEADER_ROWS_MAX])
         if (points := score(reading.rows, place))
@@ -176,21 +211,32 @@ def _is_likely(word: str) -> bool:
     return is_cased and has_others and "".join(accented).isalpha() and not accented & _ELSEWHERE
 
 
-def _read(text: str, separator: str) -> Reading:
-    rows: list[Row] = []
-    reader = csv.reader(io.StringIO(text), delimiter=separator, strict=True)
-    number = 0
+def _read(text: str, separator: str, rows_max: int) -> Reading:
+    records: list[list[str]] = []
+    broken = ""
+    usual_limit = csv.field_size_limit(len(text) + 1)  # Python's limit is less than a long essay.
     try:
-        for number, cells in enumerate(reader, 1):
-            if any(map(_FILLED_LINE.search, cells)):
-                rows.append(Row(number, [from_text(each) for each in cells]))
+        reader = csv.reader(io.StringIO(text), delimiter=separator, strict=True)
+        for cells in islice(reader, ROW_NUMBER_MAX + 1):
+            records.append(cells)  # noqa: PERF402 (the rows before an error are needed)
     except csv.Error:
-        advice = 'a quotation mark (") is missing, or one too many'
-        return Reading(separator, rows, f"row {number + 1}: {advice}")
-    return Reading(separator, rows, "")
+        broken = f'row {len(records) + 1}: a quotation mark (") is missing, or one too many'
+    finally:
+        csv.field_size_limit(usual_limit)
+    rows = list(islice(filled_rows(records), rows_max + 1))
+    if len(rows) > rows_max or len(records) > ROW_NUMBER_MAX:
+        broken = f"row {len(records)}: the limit is {rows_max} rows; check the quotation marks"
+    return Reading(separator, rows, broken)
 
 
-def _fitted(file: str, row: Row, width: int) -> Row:
+def filled_rows(records: Iterable[Sequence[str]]) -> Iterator[Row]:
+    """The rows that are not empty, with their numbers and each cell `from_text`."""
+    for number, cells in enumerate(records, 1):
+        if any(map(_FILLED_LINE.search, cells)):
+            yield Row(number, [from_text(each) for each in cells])
+
+
+def fitted(file: str, row: Row, width: int) -> Row:
     """The row with one cell for each column."""
     if any(map(str.strip, row.cells[width:])):
         raise LocalError(

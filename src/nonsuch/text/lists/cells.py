@@ -53,10 +53,10 @@ _NUMBER = re.compile(r"[a-z]{0,4}-?(\d[\d-]*)[a-z]{0,2}", re.IGNORECASE)
 
 def cleaned(cell: str) -> str:
     """A text without invisible characters, in the form in which equal texts have equal bytes."""
-    text = unicodedata.normalize("NFKC", cell)
-    if not text.isprintable():
-        text = "".join(c for c in text if c.isprintable() or c.isspace() or c in _JOINERS)
-    return " ".join(text.split())
+    text = " ".join(unicodedata.normalize("NFKC", cell).split())
+    if text.isprintable():
+        return text
+    return " ".join("".join(c for c in text if c.isprintable() or c in _JOINERS).split())
 
 
 def word_of(text: str) -> str:

@@ -10,6 +10,7 @@ from __future__ import annotations
 import re
 from collections.abc import Sequence
 from dataclasses import dataclass, field
+from itertools import compress
 from typing import NamedTuple
 
 from nonsuch.errors import LocalError
@@ -75,11 +76,13 @@ class Column:
     @property
     def has_mail(self) -> bool:
         """Whether its cells are mail addresses."""
-        return mostly(mail_in, (each for each in self.cells if id_in(each)))
+        return any(map(mail_in, set(self.cells))) and mostly(mail_in, filter(id_in, self.cells))
 
     @property
     def has_names(self) -> bool:
         """Whether its cells look like names of different people, whatever its header is."""
+        if not any(map(is_name, set(self.cells))):  # This is quick for a column of marks.
+            return False
         cells = [each for each in self.cells if each and not is_summary(each)]
         is_varied = 2 * len(set(cells)) > len(cells)
         return is_varied and mostly(lambda c: is_name(c) and len(c) > 1 and not c.islower(), cells)
@@ -130,7 +133,7 @@ def roles_of(file: str, columns: Sequence[Column], chosen: Chosen) -> Roles:
         for each in roles.names:
             each.kind = Kind.NAME if len(roles.names) == 1 else Kind.MIDDLE
     elif {"identifier", "githubusername"} <= {folded(each.title) for each in columns}:
-        _as_github_classroom(roles, columns)
+        _as_repository_roster(roles, columns)
     else:
         roles.names = _names(file, columns)
         places = [each.place for each in roles.names]
@@ -203,8 +206,8 @@ def _listed(columns: Sequence[Column]) -> str:
 # Names.
 
 
-def _as_github_classroom(roles: Roles, columns: Sequence[Column]) -> None:
-    """Its `identifier` is what the lecturer has typed, and `name` is from a profile, if any."""
+def _as_repository_roster(roles: Roles, columns: Sequence[Column]) -> None:
+    """In a roster of repositories, the lecturer types `identifier`; `name` is from a profile."""
     identifier = next(each for each in columns if folded(each.title) == "identifier")
     if mostly(is_whole_name, identifier.cells):
         identifier.kind = Kind.NAME
@@ -349,7 +352,7 @@ def _add_ids(roles: Roles, columns: Sequence[Column], names: Sequence[str]) -> N
     likely: list[Column] = []
     doubtful: list[Column] = []
     for each in columns:
-        if each.kind not in (*IDS, Kind.NAME, Kind.NUMBER, Kind.UNKNOWN) or not any(each.cells):
+        if not _may_have_ids(each, names):
             continue
         values = [id_in(cell) if name else "" for cell, name in zip(each.cells, names, strict=True)]
         digits = {digits_in(value) for value in values if value}
@@ -362,7 +365,7 @@ def _add_ids(roles: Roles, columns: Sequence[Column], names: Sequence[str]) -> N
             sure[each] = values.count(""), IDS.index(each.kind)
         elif each.kind in IDS:
             doubtful.append(each)
-        elif is_own and min(digits) >= NUMBER_DIGITS_MIN:
+        elif is_own:
             is_likely = each.kind is not Kind.UNKNOWN or _are_student_numbers(values, digits)
             (likely if is_likely else doubtful).append(each)
     roles.ids = sorted(sure, key=sure.__getitem__) or (likely if len(likely) == 1 else [])
@@ -371,6 +374,14 @@ def _add_ids(roles: Roles, columns: Sequence[Column], names: Sequence[str]) -> N
             f"{each} is not used; if it has student numbers, add --id-column {each.place + 1}"
             for each in (*likely, *doubtful)
         )
+
+
+def _may_have_ids(column: Column, names: Sequence[str]) -> bool:
+    """Without a header of IDs, all students need long numbers. So one mark rules a column out."""
+    if column.kind not in (*IDS, Kind.NAME, Kind.NUMBER, Kind.UNKNOWN) or not any(column.cells):
+        return False
+    values = filter(None, map(id_in, compress(column.cells, names)))
+    return column.kind in IDS or all(digits_in(each) >= NUMBER_DIGITS_MIN for each in values)
 
 
 def _is_running(values: Sequence[str]) -> bool:

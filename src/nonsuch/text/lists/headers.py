@@ -17,6 +17,9 @@ KNOWN_BY = ("known by name", "known by ID", "known by mail")
 WORDS_MAX = 5
 """A longer header is a question or the title of an assignment."""
 
+CHARACTERS_MAX = 200
+"""This beginning of a long cell shows that it is no known header."""
+
 
 class Kind(Enum):
     """What a column has."""
@@ -110,10 +113,14 @@ _PARTS = {
 """These also count as a part of a header, such as `FAMILY_NAME_OF_STUDENT`. The first one wins."""
 
 _WHOLE = {
-    Kind.FIRST: phrases("first, given, fname, meno, ad, adı"),
-    Kind.LAST: phrases("last, family, lname"),
+    Kind.FIRST: phrases(
+        "first, first middle, student first, student first middle, given, fname, meno, ad, adı"
+    ),
+    Kind.LAST: phrases("last, student last, family, lname"),
     Kind.NAME: phrases(
         "student, students, student name, your name, display name, participant, participants,"
+        "last first, last first middle, student last student first,"
+        "student last student first middle,"
         "Name (Original Name), Teilnehmer, Studierende, vollständiger Name, Name Vorname,"
         "Nachname Vorname, Vorname Name, Vorname Nachname, nom complet, nom et prénom, nom prénom,"
         "étudiant, nombre completo, nombre y apellidos, apellidos y nombre, nome completo,"
@@ -121,6 +128,7 @@ _WHOLE = {
         "celé jméno, név, nume, ime, ad soyad, adı soyadı, họ và tên, họ tên, nama, ФИО, ПІБ,"
         "ονοματεπώνυμο, 姓名, 氏名, 名前, 이름, 성명, الاسم, שם"
     ),
+    Kind.STUDENT_NUMBER: phrases("Perm #"),
     Kind.ID: phrases("identifier, código"),
     Kind.NUMBER: phrases("number, no, nr, Nummer, numéro"),
     Kind.ROLE: phrases("role, roles, Rolle, Rolle/Status, Role/Status, rol"),
@@ -136,7 +144,7 @@ _OTHER = phrases(
     "instructor, advisor, supervisor, partner, phonetic, password, Platz, Sitzplatz, Raum, Gruppe,"
     "Klasse, Kurs, Übung, Telefon, Handy, PLZ, Ort, Studiengang, groupe, classe, place, grupo,"
     "teléfono, telefono, asiento, lab, bench, table, station, computer, PC, device, session,"
-    "submission, attempt, response"
+    "submission, attempt, response, marker, grader, Bewerter"
 )
 """A header with one of these words is about something else, or about another person."""
 
@@ -145,9 +153,10 @@ _EXACT = {
 }
 
 
+@lru_cache(maxsize=4096)  # Each cell is tested, and marks repeat.
 def exact_kind(text: str) -> Kind | None:
     """The kind of a column whose whole header is known."""
-    return _EXACT.get(folded(text))
+    return _EXACT.get(folded(text[:CHARACTERS_MAX]))
 
 
 @lru_cache(maxsize=1024)

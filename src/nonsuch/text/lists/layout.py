@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Sequence
+from collections.abc import Callable, Collection, Sequence
 from functools import partial
 from itertools import takewhile, zip_longest
 from pathlib import Path
@@ -18,13 +18,23 @@ from nonsuch.text.lists.cells import (
     mostly,
 )
 from nonsuch.text.lists.headers import NAMES, Kind, exact_kind, header_of
-from nonsuch.text.tables import Reading, Row, Table, find_header, folded, readings_of
+from nonsuch.text.tables import (
+    SEPARATORS,
+    Reading,
+    Row,
+    Table,
+    find_header,
+    folded,
+    is_workbook,
+    readings_of,
+    too_large,
+)
 
 LINES_MAX = 20_000
 """Ten for each student of the largest class: a report of attendance has one for each visit."""
 
-COLUMNS_MAX = 1000
-"""A gradebook has one for each assignment."""
+COLUMNS_MAX = 2**14
+"""The width of a spreadsheet. A gradebook may have several columns for each assignment."""
 
 NUMBER_DIGITS_MIN = 4
 """Shorter numbers are more often those of groups than of students."""
@@ -48,30 +58,42 @@ class Layout(NamedTuple):
 
     table: Table
     left_out: Sequence[LeftOut] = ()
+    remarks: Sequence[str] = ()
 
 
 def layout_of(path: Path, chosen: Collection[str] = ()) -> Layout:
     """Find the table. `chosen` are headers that the lecturer has named. Raises `LocalError`."""
-    readings = readings_of(path, lines_max=LINES_MAX)
-    if not readings:
-        raise LocalError(f"{path.name} is empty: write one name on each line")
-    if any(len(row.cells) > COLUMNS_MAX for each in readings for row in each.rows):
-        raise LocalError(
-            f"{path.name} has more than {COLUMNS_MAX} columns: check that it is the right file"
-        )
     score = partial(_score, {folded(each) for each in chosen if not each.isdigit()} - {""})
+    if not is_workbook(path):
+        return _layout(path.name, readings_of(path, lines_max=LINES_MAX), score)
+    from nonsuch.text.workbooks import read_sheet
+
+    def has_header(rows: Sequence[Row]) -> bool:
+        return any(score(rows, place) > _NAME_SCORE for place in range(len(rows)))
+
+    rows, remarks = read_sheet(path, has_header, LINES_MAX)
+    return _layout(path.name, [Reading(SEPARATORS[0], rows, "")], score)._replace(remarks=remarks)
+
+
+def _layout(
+    file: str, readings: Sequence[Reading], score: Callable[[Sequence[Row], int], int]
+) -> Layout:
+    if not any(each.rows or each.broken for each in readings):
+        raise LocalError(f"{file} is empty: write one name on each line")
+    if any(len(row.cells) > COLUMNS_MAX for each in readings for row in each.rows):
+        raise too_large(file, COLUMNS_MAX, "columns")
     found = find_header(readings, score)
     if found is None:
         reading = _by_separators(readings)
         place = _header_by_contents(reading.rows)
         if place is None:
-            return _without_header(path.name, reading)
+            return _without_header(file, reading)
         found = reading, place
     reading, place = found
     header = reading.rows[place]
     above = [LeftOut(row.number, "above the header") for row in reading.rows[:place]]
     rows, below = _until_next_table(header, reading.rows[place + 1 :])
-    return Layout(reading.table(path.name, header.cells, rows), above + below)
+    return Layout(reading.table(file, header.cells, rows), above + below)
 
 
 def _without_header(file: str, reading: Reading) -> Layout:
@@ -99,7 +121,7 @@ def _score(chosen: Collection[str], rows: Sequence[Row], place: int) -> int:
         if (kind := exact_kind(cell)) and (cell not in (over, under) or cells in (above, below))
     ]
     has_names = any(kind in NAMES and not under.isdigit() for kind, under in known)
-    named = sum(folded(each) in chosen for each in cells)
+    named = sum(folded(each) in chosen for each in cells) if chosen else 0
     return len(known) + _NAME_SCORE * has_names + _CHOSEN_SCORE * named
 
 
@@ -160,8 +182,8 @@ def _until_next_table(header: Row, rows: Sequence[Row]) -> tuple[list[Row], list
 
 def _is_header(row: Row) -> bool:
     """Whether the row names a column of names, and one more. `Student` may also be a role."""
-    kinds = [exact_kind(each) for each in row.cells if is_name(each) and folded(each) != "student"]
-    known = [each for each in kinds if each not in (None, Kind.NUMBER)]
+    headers = (each for each in row.cells if exact_kind(each) not in (None, Kind.NUMBER))
+    known = [each for each in headers if is_name(each) and folded(each) != "student"]
     return len(known) > 1 and _score((), [row], 0) > _NAME_SCORE
 
 

@@ -18,7 +18,7 @@ from nonsuch.text.lists.columns import (
     roles_of,
 )
 from nonsuch.text.lists.headers import KNOWN_BY
-from nonsuch.text.lists.layout import LeftOut, layout_of
+from nonsuch.text.lists.layout import Layout, LeftOut, layout_of
 from nonsuch.text.lists.rows import Entry, doubts_about, entries_of, students_in
 
 
@@ -43,16 +43,27 @@ class ClassList(NamedTuple):
 
 def read_list(path: Path, chosen: Chosen = GUESSED) -> ClassList:
     """Read a list of students. Raises `LocalError`."""
-    table, around = layout_of(path, [*chosen.names, chosen.id or "", chosen.mail or ""])
+    layout = layout_of(path, [*chosen.names, chosen.id or "", chosen.mail or ""])
+    try:
+        return _class_list(path.name, layout, chosen)
+    except LocalError as error:
+        if not layout.remarks:
+            raise
+        # The cause may be that another sheet was meant.
+        raise LocalError(f"{error} ({'; '.join(layout.remarks)})") from None
+
+
+def _class_list(file: str, layout: Layout, chosen: Chosen) -> ClassList:
+    table, around, remarks = layout
     if not table.rows:
-        raise LocalError(f"{path.name} has no names: write one in each row")
+        raise LocalError(f"{file} has no names: write one in each row")
     columns = columns_of(table)
-    roles = _roles(path.name, columns, chosen)
+    roles = _roles(file, columns, chosen)
     rows = entries_of(table, columns, roles)
-    students, left_out = students_in(path.name, rows)
+    students, left_out = students_in(file, rows)
     if not students:
         raise LocalError(
-            f"{path.name} has no students (row {left_out[0].row}: {left_out[0].why}): write a name"
+            f"{file} has no students (row {left_out[0].row}: {left_out[0].why}): write a name"
             " in each row, or add --name-column"
         )
     return ClassList(
@@ -63,7 +74,7 @@ def read_list(path: Path, chosen: Chosen = GUESSED) -> ClassList:
         rows,
         students,
         sorted([*around, *left_out]),
-        [*roles.remarks, *doubts_about(students)],
+        [*remarks, *roles.remarks, *doubts_about(students)],
         [each.place for each in identifying(columns, roles)],
     )
 

@@ -79,7 +79,7 @@ def contest(
     host: options.Host = "127.0.0.1",
     port: Annotated[int, options.port("Port for players")] = services.CONTEST.port,
     students: Annotated[
-        Path | None, option("PATH", "List of students as a .csv file", usual="free names")
+        Path | None, option("PATH", "List of students (.csv or .xlsx)", usual="free names")
     ] = None,
     name_column: options.NameColumns = None,
     id_column: options.IdColumn = None,

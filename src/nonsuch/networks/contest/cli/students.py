@@ -96,7 +96,7 @@ def facts_of(path: Path, chosen: Chosen, listed: Listed) -> Iterator[Fact]:
 
 
 def students(
-    file: Annotated[Path, argument("FILE", "List of students as a .csv file")],
+    file: Annotated[Path, argument("FILE", "List of students (.csv or .xlsx)")],
     name_column: options.NameColumns = None,
     id_column: options.IdColumn = None,
     mail_column: options.MailColumn = None,

@@ -32,7 +32,7 @@ from nonsuch.text.lists.headers import (
     words_of,
 )
 from nonsuch.text.lists.rows import BY_NAME, Entry, Index, check_codes, entries_of
-from nonsuch.text.tables import FILE_BYTES_MAX, folded, read_table, table_bytes
+from nonsuch.text.tables import FILE_BYTES_MAX, folded, is_workbook, read_table, table_bytes
 
 CODE_DIGITS = 8
 """Digits are read aloud and typed in the same way in all languages. In a lesson of 90 minutes, ten
@@ -41,7 +41,7 @@ tries a minute find one of 200 codes with a probability of 0.2 %."""
 ENDING = "-codes"
 """At the end of the name of the file with codes."""
 
-CODES_BYTES_MAX = 8 * FILE_BYTES_MAX
+CODES_BYTES_MAX = 4 * FILE_BYTES_MAX
 """The file has more columns and rows than its list, and may be in UTF-16."""
 
 _OURS = (CODE, SHOWN_AS, *KNOWN_BY)
@@ -57,6 +57,8 @@ class Kept(NamedTuple):
 
 def codes_path(path: Path) -> Path:
     """The codes file of a list. A codes file is a list too, and then keeps its own codes."""
+    if is_workbook(path):  # Writing would destroy its other sheets and its formulas.
+        path = path.with_suffix(".csv")
     return path if path.stem.endswith(ENDING) else path.with_stem(path.stem + ENDING)
 
 
