@@ -15,6 +15,7 @@ import psutil
 import pytest
 
 from tests.checking.checks import NONSUCH, PROGRAMS
+from tests.checking.course_systems import upload_worksheet, worksheet, zipped
 from tests.controls import python_path
 from tests.ports import free_port
 from tests.windows import consoles
@@ -36,11 +37,12 @@ def checker(root, *arguments):
     (about / "METADATA").write_text("Metadata-Version: 2.1\nName: echoes\nVersion: 1\n")
     entry = "echoes = tests.checking.echoes:NETWORK"
     (about / "entry_points.txt").write_text(f"[nonsuch.networks]\n{entry}\n")
+    (copies := root / "copies").mkdir()
     paths = python_path(root, Path(__file__).parents[2])
     with consoles.start(
         [*NONSUCH, "check", "--submissions", "week", *arguments],
         cwd=root,
-        env={**os.environ, "PYTHONPATH": paths},
+        env={**os.environ, "PYTHONPATH": paths, "TMPDIR": str(copies)},
         stdout=subprocess.PIPE,
         stderr=subprocess.PIPE,
         encoding="utf-8",
@@ -58,7 +60,7 @@ def programs(root):
     found = []
     for each in psutil.process_iter():
         with suppress(psutil.Error):
-            if Path(each.cwd()).is_relative_to(root.resolve() / "week"):
+            if Path(each.cwd()).is_relative_to(root.resolve() / "copies"):
                 found.append(each)
     return found
 
@@ -90,7 +92,7 @@ def test_bad_programs_cost_only_their_own_time(tmp_path):
     assert rows["c"] == rows["g"] == ["right", "3", "2", "1"]
     assert rows["d"] == ["wrong", "0", "0", "skipped"]
     assert rows["e"][0] != "right"
-    assert "/7  cannot tell  a: at least 0 of 3 points; see answers\n" in output
+    assert "/7  cannot tell  a (echo.py): at least 0 of 3 points; see answers\n" in output
 
 
 def test_the_table_has_the_list_s_own_columns_and_no_mark_that_is_not_sure(tmp_path):
@@ -118,10 +120,10 @@ def test_the_table_has_the_list_s_own_columns_and_no_mark_that_is_not_sure(tmp_p
         ["Kay", "Tom", "1005", "not checked", "", "", ""],
         *[["", "", "", *right]] * 3,
     ]
-    assert [row[-2] for row in rows[-3:]] == ["'=who; $(x)", "Okoro Ben", "okoro_ben"]
+    assert [row[8] for row in rows[-3:]] == ["'=who; $(x)", "Okoro Ben", "okoro_ben"]
     assert "=who; $(x) fits no student of the list" in errors
     assert "okoro_ben is one of 2 submissions of Ben Okoro" in errors
-    assert "Tom Kay.zip is an archive: unpack it" in errors
+    assert "Tom Kay.zip, which is not a complete zip or tar archive" in errors
     marks, reports = json.loads(output), tmp_path / "out" / "reports"
     assert [each["points"] for each in marks["rows"][:5]] == [2.5, 1.5, None, None, None]
     stems = ["1001", moodle.replace(" ", "_"), "Okoro_Ben", "okoro_ben-2", "who_x"]
@@ -130,6 +132,38 @@ def test_the_table_has_the_list_s_own_columns_and_no_mark_that_is_not_sure(tmp_p
     assert b"The letters are small." in (reports / f"{stems[1]}.html").read_bytes()
     assert "s3cret" not in output
     assert [each.name for each in tmp_path.glob("*.csv")] == ["class.csv"]
+
+
+def test_moodle_s_download_goes_back_as_its_worksheet(tmp_path):
+    late, echo = "Submitted for grading - 2 hours late -  - ", (PROGRAMS / "echo.py").read_bytes()
+    students = {
+        411: ("Anna Berg", late, "Blue"),
+        412: ("Ben Okoro", "Submitted - Extension granted until: 9 May 2026, 8:00", "Red"),
+        413: ("Wei Li", late, "Blue"),
+        414: ("Tom Kay", "Submitted", "Lab - 4"),
+        415: ("Eva Roth", "Submitted", "Grey"),
+    }
+    groups = {
+        "Blue_412": {"hw.zip": zipped({"Echo (1).py": echo, "habit": "lower"})},
+        "Red_7": {"echo.py": echo, "old/echo.py": ""},
+        "Lab - 4_8": {"echo.py": echo, "habit": "lower", "new/echo.py": ""},
+        "Grey_9": {"plot.py": ""},
+    }
+    files = {f"{g}_assignsubmission_file/{n}": groups[g][n] for g in groups for n in groups[g]}
+    (tmp_path / "week").write_bytes(zipped(files))
+    (tmp_path / "list.csv").write_bytes(worksheet(students))
+    with checker(tmp_path, "echo", "--students", "list.csv", "--out", "out", *COMMAND) as process:
+        output, errors = process.communicate(timeout=100)
+    taken = upload_worksheet((tmp_path / "out" / "gradebook.csv").read_bytes())
+    assert {number: each[0] for number, each in taken.items()} == {411: 66.67, 412: 100, 413: 66.67}
+    assert "The letters are small." in taken[413][1]
+    assert "has new/echo.py beside echo.py" in errors
+    assert "without a mark: Tom Kay, Eva Roth." in output
+    assert [row[-1] for row in table(tmp_path)[1:]] == ["2 hours late", "", "2 hours late", "", ""]
+    page = next(tmp_path.glob("out/reports/Blue*.html")).read_text("utf-8")
+    for text in ("Anna Berg, Wei Li", "hw.zip/Echo (1).py", "11:59 PM, 2 hours late", "Checked: 2"):
+        assert text in page
+    assert not any((tmp_path / "copies").iterdir())
 
 
 def test_programs_with_a_fixed_port_take_turns(tmp_path):
@@ -146,7 +180,7 @@ def test_programs_with_a_fixed_port_take_turns(tmp_path):
 def test_a_killed_checker_leaves_no_process(tmp_path):
     hand_in(tmp_path, {"a": "children starves"})
     with checker(tmp_path, "echo", *COMMAND) as process:
-        until((tmp_path / "week" / "a" / "starved").exists)
+        until(lambda: any(tmp_path.glob("copies/*/*/starved")))
         assert len(programs(tmp_path)) >= 3
         process.kill()
         until(lambda: not programs(tmp_path))
@@ -167,7 +201,7 @@ def test_any_end_keeps_what_is_finished_and_leaves_no_process(tmp_path, name):
     hand_in(tmp_path, {"a": "right", "b": "children starves", "c": "right"})
     number = signal.Signals[name]
     with checker(tmp_path, "echo", "--jobs", "1", "--out", "out", *COMMAND) as process:
-        until((tmp_path / "week" / "b" / "starved").exists)
+        until(lambda: any(tmp_path.glob("copies/*/*/starved")))
         assert len(programs(tmp_path)) == 3
         os.killpg(process.pid, number)
         _, errors = process.communicate(timeout=100)

@@ -1,14 +1,14 @@
-"""Which folders are submissions, and whose. The names are those that course systems give."""
+"""Whose a submission is. The names are those that course systems give."""
 
-import os
 from pathlib import Path
 
 import pytest
 
-from nonsuch import LocalError
-from nonsuch.checking.marking.folders import Submission, submissions_in
+from nonsuch.checking.marking.folders import Submission
+from nonsuch.checking.marking.labels import label_of
 from nonsuch.checking.marking.owners import Owners
 from nonsuch.text.lists.reading import read_list
+from tests.checking.course_systems import ENGLISH, GERMAN, worksheet
 
 FORMS = Path(__file__).parents[1] / "data" / "lists" / "forms"
 
@@ -27,9 +27,7 @@ def owners(root, names, students=None):
     """For each folder the rows of its students, or else the doubt."""
     if students is None:
         (students := root / "class.csv").write_text(CLASS, encoding="utf-8")
-    found = [Submission(root / name) for name in names]
-    for each in found:
-        each.path.mkdir()
+    found = [Submission(name, label_of(name)) for name in names]
     known = Owners(read_list(students), root, found)
     return {e.name: [s.row for s in known.of(e).students] or known.of(e).doubt for e in found}
 
@@ -51,6 +49,11 @@ def test_a_folder_has_its_student_or_a_doubt(tmp_path):
         "ПЕТРОВ ИВАН_12345_assignsubmission_file": [8],
         "Anna Kay_1001234_assignsubmission_file_": [3],  # The number is Moodle's own.
         "berganna_LATE_501_1001235_miner": [2],  # And these are those of Canvas.
+        "1001235-67890 - Anna Berg - Oct 5, 2026 1159 PM": [2],
+        "12345-67890 - wli2 Wei Li - 5 okt. 2026 2359": [7],
+        "Anna Berg - Oct 5, 2026 1159 PM": [2],
+        "Anna Berg 2026-10-05.zip": [2],
+        "aberg_pool_miner.py": [2],
         "Wei Li 1001239": [7],
         "Wei Li": "fits Wei Li (row 6) and Wei Li (row 7)",
         "1001234 Anna Kay": "fits Anna Berg (row 2) and Anna Kay (row 3)",
@@ -108,68 +111,39 @@ def test_gradescope_names_the_students_in_its_own_file(tmp_path):
     }
 
 
-def placed(root, files, *command):
-    """For each submission the folder in which the command runs, or else the problem."""
-    for file in files:
-        (root / file).parent.mkdir(parents=True, exist_ok=True)
-        (root / file).touch(0o644 if "plain" in file else 0o755)
-    found = submissions_in(root, command, [root / "class.csv"])
-    return {
-        e.name: e.problem.partition(":")[0] or e.folder.relative_to(root).as_posix() for e in found
+@pytest.mark.parametrize("language", [ENGLISH, GERMAN])
+def test_a_number_counts_only_if_the_name_fits(tmp_path, language):
+    people = {411: "Anna Berg", 412: "Tom Blue", 413: "Wei Li", 414: "Wei Li"}
+    groups = {411: "Team_Blue", 412: "Default group", 413: "Team_Blue", 414: "Red"}
+    export = worksheet({n: (people[n], "", groups[n]) for n in people}, language)
+    (students := tmp_path / "list.csv").write_bytes(export)
+    expected = {
+        "Team Blue_412": [2, 4],
+        "Deep Blue_412": "has the number of Tom Blue (row 3), but another name",
+        "Anna Berg_412": "has the number of Tom Blue (row 3), but another name",
+        "Anna Berg_999": "has the name of Anna Berg (row 2), but another number",
+        "Wei Li_414": [5],
+        "Team Blue-Wei Li_413": [4],  # Older versions give each member a folder.
+        "Default group": "fits no student of the list",
     }
+    expected = {f"{name}_assignsubmission_file": each for name, each in expected.items()}
+    assert owners(tmp_path, expected, students) == expected
 
 
-@pytest.mark.posix
-def test_the_command_runs_beside_the_student_s_program(tmp_path):
-    files = [
-        *("a/miner", "a/old/miner", "a.zip", "b/hw/miner", "b/notes.pdf", "b/__MACOSX/miner"),
-        *("c/hw.zip", "d/Miner.c", "e/1/miner", "e/2/miner", "f/.DS_Store", "g.tar.gz", "h.py"),
-        *("plain/miner", "__MACOSX/a/miner", ".git/miner", "class.csv"),
-        "A_1_assignsubmission_onlinetext/onlinetext.html",
-    ]
-    assert placed(tmp_path, files, "./miner", "{port}") == {
-        "a": "a",
-        "b": "b/hw",
-        "c": "has an archive",
-        "d": "has no ./miner",
-        "e": "has ./miner in 2 folders",
-        "f": "is empty",
-        "g.tar.gz": "is an archive",
-        "h.py": "is a file",
-        "plain": "has a file ./miner that is not executable",
+def test_a_user_name_beats_a_similar_name_and_a_team_has_its_members(tmp_path):
+    (students := tmp_path / "list.csv").write_text(
+        "Name,User name,Team\nAnna Berg,ab7,Blue\nAnna Bergmann,annaberg,Blue\nTom Kay,ab-7,2\n"
+    )
+    expected = {
+        "hw-annaberg": [3],
+        "hw-ab7": [2],
+        "hw-ab-7": [4],
+        "hw-team-blue": [2, 3],
+        "hw-team-2": [4],
+        "hw-2": "fits no student of the list",
+        "hw-deep-blue": "fits no student of the list",
+        "1-9 - Blue - Anna Berg - Oct 5, 2026 1159 PM": [2, 3],
+        "blue_501_77001_miner.py": [2, 3],
+        "annaberg_501_77001_miner.py": "fits Anna Berg (row 2) and Anna Bergmann (row 3)",
     }
-
-
-@pytest.mark.linux
-def test_the_name_of_a_folder_need_not_be_utf8(tmp_path):
-    name = os.fsdecode(b"M\xfcller")
-    found = placed(tmp_path, ["a/miner", f"{name}/miner"], "./miner", "{port}")
-    assert found == {"a": "a", "M\ufffdller": name}
-
-
-def test_a_command_without_a_file_runs_inside_a_wrapper(tmp_path):
-    files = ["a/hw/Makefile", "a/hw.zip", "b/Makefile", "b/src/x", "c/miner/x", "d/hw.zip"]
-    assert placed(tmp_path, files, "make", "miner") == {
-        "a": "a/hw",
-        "b": "b",
-        "c": "c",
-        "d": "has an archive",
-    }
-
-
-@pytest.mark.parametrize(
-    ("files", "words"),
-    [
-        (["berganna_501_77001_miner.py"], "has no folders: put the files of each student"),
-        (["a/hw.zip", "b/hw.zip"], "no submission can be checked; a has an archive: unpack"),
-        (["a/miner.c"], "no submission can be checked; a has no ./miner"),
-    ],
-)
-def test_a_folder_without_any_program_is_refused(tmp_path, files, words):
-    with pytest.raises(LocalError, match=words):
-        placed(tmp_path, files, "./miner")
-
-
-def test_a_mistyped_file_is_refused(tmp_path):
-    with pytest.raises(LocalError, match=r"a has no minr\.py"):
-        placed(tmp_path, ["a/miner.py"], "python3", "-u", "minr.py")
+    assert owners(tmp_path, expected, students) == expected

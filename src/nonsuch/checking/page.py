@@ -7,7 +7,16 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from nonsuch.checking.results import PROGRAM, Message, Report, Result, evidence, points, summary
+from nonsuch.checking.results import (
+    PROGRAM,
+    Message,
+    Report,
+    Result,
+    evidence,
+    heading,
+    points,
+    summary,
+)
 from nonsuch.text.rows import markup
 
 _BEGINNING = """<!doctype html>
@@ -53,8 +62,10 @@ PAUSE_SECONDS = 0.5
 def page_of(report: Report) -> str:
     """The page of a report."""
     title = markup(f"Check of a program in the role {report.role}")
+    whose = markup(f"{report.student}: ") if report.student else ""
     return (
-        f"{_BEGINNING}<title>{title}</title>\n<main>\n<h1>{title}</h1>\n"
+        f"{_BEGINNING}<title>{whose}{title}</title>\n<main>\n<h1>{title}</h1>\n"
+        f"<p>{'<br>'.join(map(markup, heading(report)))}\n"
         f"<p><code>{markup(report.command)}</code>\n<p><b>{markup(summary(report))}</b>\n"
         "<p>Open a step to see its messages. Time runs down, and blue arrows are the checker's.\n"
         f"{''.join(map(_step, report.steps))}</main>\n</html>\n"

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from datetime import datetime
 from enum import StrEnum
 from typing import ClassVar
 
@@ -103,8 +104,15 @@ class Result(msgspec.Struct, frozen=True, kw_only=True):
         return self.verdict not in (Verdict.RIGHT, Verdict.SKIPPED)
 
 
+def _now() -> str:
+    return datetime.now().astimezone().isoformat(" ", "minutes")
+
+
 class Report(msgspec.Struct, frozen=True):
-    """The check of one program. Its `verdict` is right, wrong or cannot tell."""
+    """The check of one program. Its `verdict` is right, wrong or cannot tell.
+
+    `date` is that of the check. The fields after it are known only in the check of a class.
+    """
 
     role: str
     command: str
@@ -113,11 +121,27 @@ class Report(msgspec.Struct, frozen=True):
     points_max: float
     seconds: float
     steps: tuple[Result, ...]
+    date: str = msgspec.field(default_factory=_now)
+    student: str = ""
+    file: str = ""
+    handed_in: str = ""
+    late: str = ""
 
     @property
     def is_open(self) -> bool:
         """Whether a step with points cannot tell, so that the program may deserve more."""
         return any(each.is_required and each.verdict is Verdict.CANNOT_TELL for each in self.steps)
+
+
+def heading(report: Report) -> list[str]:
+    """Lines that say whose program was checked, and when."""
+    known = {
+        "Student": report.student,
+        "File": report.file,
+        "Handed in": ", ".join(filter(None, (report.handed_in, report.late))),
+        "Checked": report.date,
+    }
+    return [f"{name}: {text}" for name, text in known.items() if text]
 
 
 def evidence(result: Result) -> dict[str, str]:

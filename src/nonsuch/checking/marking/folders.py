@@ -1,151 +1,229 @@
-"""The submissions in a lecturer's folder, and where the command runs in each."""
+"""The submissions in a lecturer's download, each as a copy in which the command can run."""
 
 from __future__ import annotations
 
 import os
 import re
-from collections.abc import Collection, Iterator, Sequence
-from contextlib import suppress
-from dataclasses import dataclass
+import shutil
+from collections import defaultdict
+from collections.abc import Collection, Sequence
+from dataclasses import dataclass, field
 from itertools import islice
 from pathlib import Path
 
+from nonsuch.checking.marking import copies
+from nonsuch.checking.marking.choice import (
+    SOURCE,
+    UNPACKED,
+    Choice,
+    choose_file,
+    choose_folder,
+    files_in,
+    is_similar,
+    needed_by,
+    shown,
+)
+from nonsuch.checking.marking.copies import ARCHIVE, Copier, Unreadable, as_valid
+from nonsuch.checking.marking.labels import Label, label_of
 from nonsuch.errors import LocalError, os_errors_told
-from nonsuch.system.programs import HOW_EXECUTABLE, files_of, find_program, has_folder
+from nonsuch.system.programs import HOW_EXECUTABLE, find_program, made_executable
 from nonsuch.text.lists.rows import STUDENTS_MAX
+from nonsuch.text.lists.systems import System
 
 METADATA = "submission_metadata.yml"
 """Gradescope's file with the students of each folder."""
 
+_INDEX = "index.html"
+"""Brightspace's page with the comments of the students."""
+
 ENTRIES_MAX = 10 * STUDENTS_MAX
-"""Files and folders that are read in one folder."""
+"""Files and folders at the top of a download."""
 
-DEPTH_MAX = 3
-FOLDERS_MAX = 100
-"""The program is sought in this number of folders at each depth of a submission."""
+NESTING_MAX = 3
+"""Archives inside each other, in one submission."""
 
-_ARCHIVE = re.compile(r"\.(zip|7z|rar|tgz|tar(\.\w+)?)$", re.IGNORECASE)
-_SOURCE = re.compile(r"\w[\w/-]*\.(py|js|mjs|ts|rb|pl|php|sh|go|java|jar)")
-"""Such a word is a file even if no submission has it: a typo must not give a whole class 0."""
-
-_LITTER = {"__MACOSX", "__pycache__", "Thumbs.db", "desktop.ini"}
-_ONLINE_TEXT = "_assignsubmission_onlinetext"
-"""Moodle makes a second folder for what a student has typed into its form."""
+_COPY_NUMBER = re.compile(r"(-\d\d?| ?\(\d\d?\))+$")
+"""Canvas and browsers add it to a name that they have seen before."""
 
 
 @dataclass(eq=False)
 class Submission:
-    """A folder or a loose file. The command runs in `folder`, unless there is a `problem`."""
+    """What was handed in at one time. It has a `choice` and a `command`, or else a `problem`.
 
-    path: Path
-    folder: Path | None = None
+    `top` is the folder of its copy, and `closed` has the archives that could not be unpacked, each
+    with the reason. A file at the top of the download `is_stray` if it cannot be a submission.
+    """
+
+    name: str
+    label: Label
+    top: Path = Path()
+    files: Sequence[Path] = ()
+    closed: dict[str, str] = field(default_factory=dict)
+    choice: Choice | None = None
+    command: tuple[str, ...] = ()
     problem: str = ""
+    is_stray: bool = False
 
     @property
-    def name(self) -> str:
-        """Its name as valid text: an archive may have had names in another encoding."""
-        return os.fsencode(self.path.name).decode(errors="replace")
-
-    @property
-    def is_loose(self) -> bool:
-        """Whether it is no folder."""
-        return not self.path.is_dir()
-
-    @property
-    def is_archive(self) -> bool:
-        """Whether it is a file that has other files in it."""
-        return self.is_loose and bool(_ARCHIVE.search(self.name))
+    def file(self) -> str:
+        """The file that is checked; or the folder, if the command names no file."""
+        if self.choice is None:
+            return ""
+        return shown(self.choice.file or self.choice.folder, self.top) or os.curdir
 
 
-def submissions_in(root: Path, command: Sequence[str], ours: Collection[Path]) -> list[Submission]:
-    """All submissions, by name. `ours` are no submissions. Raises `LocalError`."""
-    if root.is_file():
-        raise LocalError(f"--submissions needs a folder, not the file {root}: unpack it first")
-    others = {os.path.realpath(each) for each in (*ours, root / METADATA)}
+def opened(download: Path, work: Path) -> Path:
+    """The folder with the submissions. An archive is unpacked in `work`. Raises `LocalError`."""
+    root = download
+    with os_errors_told(f"cannot read {download}"):
+        if download.is_file():
+            try:
+                Copier(copies.DOWNLOAD_MAX).unpack(download, root := work / download.name)
+            except Unreadable as error:
+                raise LocalError(f"{download} {error}: unpack it, and name the folder") from None
+        inside = _visible(root)
+        if len(inside) != 1 or not inside[0].is_dir() or label_of(inside[0].name).system:
+            return root
+        is_class = any(e.name == METADATA or label_of(e.name).system for e in _visible(inside[0]))
+        return inside[0] if is_class or root != download else root
+
+
+def submissions_in(
+    root: Path, command: Sequence[str], ours: Collection[Path], work: Path
+) -> list[Submission]:
+    """All submissions by name, copied to `work`. `ours` are none of them. Raises `LocalError`."""
     with os_errors_told(f"cannot read {root}"):
-        paths = [each for each in _visible(root) if os.path.realpath(each) not in others]
-    folders = [each for each in paths if each.is_dir() and _ONLINE_TEXT not in each.name]
-    if not folders:
-        raise LocalError(
-            f"{root} has no folders: put the files of each student into a folder of their own, and"
-            " unpack archives"
-        )
-    if len(folders) > STUDENTS_MAX:
-        raise LocalError(f"{root} has more than {STUDENTS_MAX} folders: name the right folder")
-    needed = _needed(command, folders)
-    found = [_placed(each, needed, command) for each in folders]
-    if not any(each.folder for each in found):
-        raise LocalError(f"no submission can be checked; {found[0].name} {found[0].problem}")
-    unpacked = {each.name for each in folders}
-    for path in paths:
-        if not path.is_dir() and _ARCHIVE.sub("", path.name) not in unpacked:
-            what = "an archive: unpack it" if _ARCHIVE.search(path.name) else "a file: move it"
-            found.append(Submission(path, problem=f"is {what} into the folder of its student"))
-    return sorted(found, key=lambda each: each.name.casefold())
+        parts = _parts(root, [*ours, work, root / METADATA, root / _INDEX])
+        if not parts or len(parts) > 2 * STUDENTS_MAX:
+            raise LocalError(f"{root.name} has {len(parts)} submissions: name the right download")
+        found = [_copied(each, work.resolve() / f"s{at}") for at, each in enumerate(parts)]
+        needed = needed_by(command, [file for each in found for file in each.files])
+        for each in found:
+            each.problem = each.problem or _prepare(each, needed, command)
+    if not any(_has_program(each, needed) for each in found):
+        problem = found[0].problem or f"has no {needed}: correct the command"
+        raise LocalError(f"no submission can be checked; {found[0].name} {problem}")
+    attempts = defaultdict[object, list[Submission]](list)
+    for each in sorted(found, key=lambda each: each.label.sortable_time, reverse=True):
+        attempts[each.label.number if each.label.sortable_time else each].append(each)
+    last = (_last(each, needed) for each in attempts.values())
+    return sorted(last, key=lambda each: each.name.casefold())
 
 
 def _visible(folder: Path) -> list[Path]:
-    names = islice(folder.iterdir(), ENTRIES_MAX)
-    return sorted(e for e in names if not e.name.startswith(".") and e.name not in _LITTER)
+    paths = list(islice(folder.iterdir(), ENTRIES_MAX + 1))
+    if len(paths) > ENTRIES_MAX:
+        raise LocalError(f"{folder.name} has more than {ENTRIES_MAX} files: name the right folder")
+    return sorted(e for e in paths if not e.name.startswith(".") and e.name not in copies.LITTER)
 
 
-def _needed(command: Sequence[str], folders: Sequence[Path]) -> str:
-    """The first word of the command that is a student's file, such as `miner.py`; or nothing."""
-    for place, word in enumerate(command):
-        path = Path(word)
-        if path.is_absolute() or ".." in path.parts or not path.name:
+def _parts(root: Path, ours: Collection[Path]) -> list[list[Path]]:
+    """The files and folders of each submission. An archive belongs to the folder of its name."""
+    others = set(map(os.path.realpath, ours))
+    parts = defaultdict[str, list[Path]](list)
+    for path in sorted(_visible(root), key=lambda each: label_of(each.name).is_text):
+        label = label_of(path.name)
+        if os.path.realpath(path) not in others and not (label.is_text and label.prefix in parts):
+            parts[ARCHIVE.sub("", label.prefix)].append(path)
+    return list(parts.values())
+
+
+def _copied(parts: Sequence[Path], top: Path) -> Submission:
+    first, name = parts[0], as_valid(parts[0].name)
+    label = label_of(name)
+    submission = Submission(label.prefix if parts[1:] and label.file else name, label, top)
+    if not (label.system or first.is_dir() or ARCHIVE.search(name) or SOURCE.search(name)):
+        submission.problem = "is a file: move it into the folder of its student"
+        submission.is_stray = True
+        return submission
+    copier = Copier(copies.SUBMISSION_MAX)
+    try:
+        for path in parts:
+            own = label_of(path.name).file
+            own = copies.safe_name(path.name if not own or ARCHIVE.fullmatch(own) else own)
+            copier.copy(path, top if path is first and path.is_dir() else top / own)
+    except Unreadable as error:
+        shutil.rmtree(top, ignore_errors=True)
+        submission.problem = f"{error}: remove what the program does not need"
+    else:
+        _unpack_all(submission, copier)
+    return submission
+
+
+def _unpack_all(submission: Submission, copier: Copier) -> None:
+    submission.files = files = files_in(submission.top)
+    waiting = [(each, 1) for each in files]
+    while waiting:
+        file, nesting = waiting.pop(0)
+        if not ARCHIVE.search(file.name):
             continue
-        if (place == 0 and has_folder(word)) or _SOURCE.fullmatch(word):
-            return word
-        if (has_folder(word) or "." in word) and any(_places(each, word) for each in folders):
-            return word
+        name, folder = shown(file, submission.top), file.with_name(file.name + UNPACKED)
+        if nesting > NESTING_MAX:
+            submission.closed[name] = f"lies inside {NESTING_MAX} other archives"
+        elif not os.path.lexists(folder):
+            try:
+                copier.unpack(file, folder)
+            except Unreadable as error:
+                shutil.rmtree(folder, ignore_errors=True)
+                submission.closed[name] = str(error)
+            files += (inside := files_in(folder))
+            waiting += ((each, nesting + 1) for each in inside)
+
+
+def _prepare(submission: Submission, needed: str, command: Sequence[str]) -> str:
+    """Set the choice and the command, or return the problem: it may be no student's fault."""
+    top, files = submission.top, submission.files
+    choice = choose_file(top, files, needed) if needed else choose_folder(top, files, command)
+    closed = [f"has {name}, which {why}" for name, why in submission.closed.items()][:1]
+    if choice is None and closed:
+        return f"{closed[0]}: replace it by its files"
+    if choice is None:
+        return f"has no {needed or 'program'}: rename or build the program" if files else "is empty"
+    word = needed
+    if choice.file and choice.file.name != Path(needed).name:
+        # The file keeps its name: it may import the starter.
+        word = os.path.join(os.curdir, choice.file.relative_to(choice.folder))  # noqa: PTH118
+    if choice.file and needed == command[0]:
+        made_executable(choice.file)  # An upload loses the permission.
+        if not find_program(str(choice.file)):
+            return f"has a file {needed} that is not executable: {HOW_EXECUTABLE}"
+    choice.notes += closed
+    choice.rivals += submission.closed
+    if submission.label.system is System.CANVAS:
+        _restore_names(choice, [each for each in files if each.parent == top == choice.folder])
+    submission.choice = choice
+    submission.command = tuple(word if each == needed else each for each in command)
     return ""
 
 
-def _places(top: Path, file: str) -> list[Path]:
-    """The highest folders of a submission that have this file."""
-    level, names = [top], {file, *files_of(file)}
-    for _ in range(DEPTH_MAX + 1):
-        # `os.path.exists` never raises.
-        if found := [e for e in level if any(os.path.exists(e / name) for name in names)]:  # noqa: PTH110
-            return found
-        level = list(islice(_below(level), FOLDERS_MAX))
-    return []
+def _restore_names(choice: Choice, files: Sequence[Path]) -> None:
+    """Canvas renames `helper.py` to `helper-1.py` if it comes again, and so breaks its import."""
+    for file in files:
+        first = file.with_name((_COPY_NUMBER.sub("", file.stem) or file.stem) + file.suffix)
+        is_module = file != choice.file and SOURCE.search(file.name)
+        if not os.path.lexists(first):
+            shutil.copy2(file, first)
+            choice.notes += [as_valid(f"has {file.name} for {first.name}")] if is_module else []
+        elif is_module and first.is_file() and first.read_bytes() != file.read_bytes():
+            choice.rivals.append(as_valid(file.name))
 
 
-def _below(folders: Sequence[Path]) -> Iterator[Path]:
-    for folder in folders:
-        with suppress(OSError):
-            yield from (e for e in _visible(folder) if e.is_dir() and not e.is_symlink())
+def _has_program(submission: Submission, needed: str) -> bool:
+    """Whether the chosen file is named after the task or, as `Anna Berg.py`, after its student."""
+    if submission.choice is None:
+        return False
+    file = submission.choice.file
+    return file is None or is_similar(file, needed) or file.name == submission.name
 
 
-def _placed(top: Path, needed: str, command: Sequence[str]) -> Submission:
-    """A submission whose program cannot be started gets no mark: that may be no student's fault."""
-    try:
-        inner = _unwrapped(top, command)
-        files = _visible(inner)
-    except OSError as error:
-        return Submission(top, problem=f"cannot be read: {error.strerror}")
-    archives = [each for each in files if _ARCHIVE.search(each.name)]
-    places = _places(top, needed) if needed else [inner] * (len(files) > len(archives))
-    if not places and archives:
-        problem = "has an archive: unpack it there"
-    elif not places:
-        problem = f"has no {needed}: rename or build the program" if files else "is empty"
-    elif len(places) > 1:
-        problem = f"has {needed} in {len(places)} folders: keep one of them"
-    elif needed == command[0] and not find_program(os.path.join(os.curdir, needed), places[0]):  # noqa: PTH118
-        problem = f"has a file {needed} that is not executable: {HOW_EXECUTABLE}"
-    else:
-        return Submission(top, places[0])
-    return Submission(top, problem=problem)
-
-
-def _unwrapped(folder: Path, command: Sequence[str]) -> Path:
-    """Go down while a folder has only one other in it, unless the command names that one."""
-    for _ in range(DEPTH_MAX):
-        files = [each for each in _visible(folder) if not _ARCHIVE.search(each.name)]
-        if len(files) != 1 or not files[0].is_dir() or files[0].name in command:
-            break
-        folder = files[0]
-    return folder
+def _last(attempts: Sequence[Submission], needed: str) -> Submission:
+    """Brightspace keeps all attempts, here the last one first. That one may have only a report."""
+    own = [each for each in attempts if each.choice and not each.choice.is_starter]
+    last = min(own or attempts, key=lambda each: not _has_program(each, needed))
+    if last.choice and len(attempts) > 1:
+        others = ", ".join(each.label.sortable_time for each in attempts if each is not last)
+        last.choice.notes.append(f"is the last attempt with the program (others: {others})")
+        last.choice.needs_points = True  # An earlier attempt may have a file that it needs.
+        later = attempts[: attempts.index(last)]
+        last.choice.rivals += (e.name for e in later if e in own or e.closed or not e.files)
+    return last

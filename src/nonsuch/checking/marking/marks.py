@@ -1,7 +1,7 @@
 """The checks of all submissions, several at a time, and the table that they give.
 
 A cell has a number only if the student has earned it. So the points stay empty without a
-submission, with two of them, and if a step cannot tell.
+submission, with two of them, if a step cannot tell, and if another file may be the work.
 """
 
 from __future__ import annotations
@@ -16,14 +16,20 @@ import msgspec
 
 from nonsuch.checking.marking.folders import Submission
 from nonsuch.checking.marking.owners import Owned, Owners
-from nonsuch.checking.results import Report, Result, Verdict
+from nonsuch.checking.results import Report, Result, Verdict, heading
 from nonsuch.checking.running import Order, check
+from nonsuch.text.lists.gradebook import Grade
 from nonsuch.text.lists.reading import ClassList
 from nonsuch.text.lists.rows import Entry
+from nonsuch.text.lists.systems import worksheet_of
 from nonsuch.text.tables import SEPARATORS
 
 MISSING, SEVERAL, NOT_CHECKED = "no submission", "several submissions", "not checked"
 """The verdicts of rows without a report."""
+
+RIVALS_SHOWN_MAX = 3
+
+_ABOUT = ("submission", "note", "file", "handed in", "late")
 
 
 class Mark(msgspec.Struct, frozen=True, kw_only=True):
@@ -39,6 +45,9 @@ class Mark(msgspec.Struct, frozen=True, kw_only=True):
     submission: str = ""
     note: str = ""
     report: Report | None = None
+    file: str = ""
+    handed_in: str = ""
+    late: str = ""
 
 
 class Marks(msgspec.Struct, frozen=True):
@@ -61,26 +70,36 @@ class Marking:
         self.reports: dict[Submission, Report] = {}
         self.separator = listed.separator if listed else SEPARATORS[0]
         self._listed = listed
+        self._sheet = worksheet_of(listed) if listed else None
         owners = Owners(listed, root, found) if listed else None
         self._owned = {each: owners.of(each) if owners else Owned() for each in found}
         self._handed_in = defaultdict[Entry, list[Submission]](list)
-        for each in sorted(found, key=lambda each: (each.is_loose, not each.is_archive)):
+        for each in sorted(found, key=lambda each: each.is_stray):
             for student in self._owned[each].students:
-                if not (each.is_loose and self._handed_in[student]):
+                if not (each.is_stray and self._handed_in[student]):
                     self._handed_in[student].append(each)
         self._with_row = {own[0] for own in self._handed_in.values() if len(own) == 1}
-        self.ready = [each for each in found if each.folder]
+        self.ready = [each for each in found if each.choice]
         self._notes = {each: "; ".join(self._problems(each)) for each in found}
 
     def _problems(self, submission: Submission) -> Iterator[str]:
         students, doubt = self._owned[submission]
         if submission.problem:
             yield submission.problem
-        if doubt and not submission.is_loose:
-            advice = "check the list" if students else "give it the student's ID or whole name"
+        if choice := submission.choice:
+            yield from choice.notes
+            if rivals := ", ".join([*dict.fromkeys(choice.rivals)][:RIVALS_SHOWN_MAX]):
+                yield (
+                    f"has {rivals} beside {submission.file}, and gets no mark unless it has"
+                    " all points: keep one of them"
+                )
+        if doubt and not submission.is_stray:
+            advice = (
+                "check the list" if students else "give it the ID or name of a student or group"
+            )
             yield f"{doubt}: {advice}"
         for student in students:
-            if (count := len(self._handed_in[student])) > 1 and not submission.is_loose:
+            if (count := len(self._handed_in[student])) > 1 and not submission.is_stray:
                 yield f"is one of {count} submissions of {student.identity.name}: keep one of them"
 
     @property
@@ -105,10 +124,7 @@ class Marking:
 
         async def work() -> None:
             for each in waiting:
-                assert each.folder is not None
-                self.reports[each] = await check(
-                    dataclasses.replace(self.order, folder=each.folder)
-                )
+                self.reports[each] = await self._checked(each)
                 tell(each)
 
         tasks = [asyncio.create_task(work()) for _ in range(min(jobs, len(self.ready)))]
@@ -121,6 +137,42 @@ class Marking:
         for end in ends:
             if isinstance(end, Exception):
                 raise end
+
+    async def _checked(self, submission: Submission) -> Report:
+        assert submission.choice is not None
+        folder, command = submission.choice.folder, submission.command
+        report = await check(dataclasses.replace(self.order, folder=folder, command=command))
+        time, late = self._times(submission)
+        return msgspec.structs.replace(
+            report, student=self.title(submission), file=submission.file, handed_in=time, late=late
+        )
+
+    def _times(self, submission: Submission) -> tuple[str, str]:
+        """When it was handed in, and how late, as far as the course system says that."""
+        label, students = submission.label, self._owned[submission].students
+        if self._sheet and students:
+            return self._sheet.time(students[0]), min(map(self._sheet.lateness, students))
+        return label.sortable_time or label.time, "late" * label.is_late
+
+    def is_sure(self, submission: Submission) -> bool:
+        """Whether it is checked, and cannot deserve more points."""
+        report, choice = self.reports.get(submission), submission.choice
+        return bool(report and choice and not report.is_open and choice.is_confirmed(report))
+
+    def points_text(self, submission: Submission) -> str:
+        """`3 of 7 points`, or `at least 3 of 7 points`."""
+        report, least = self.reports[submission], "" if self.is_sure(submission) else "at least "
+        return f"{least}{report.points:g} of {report.points_max:g} points"
+
+    @property
+    def grades(self) -> dict[Entry, Grade]:
+        """The students who have a mark."""
+        students = self._listed.students if self._listed else ()
+        return {
+            student: Grade(row.points, _feedback(row.report))
+            for student, row in zip(students, self.marks.rows, strict=False)
+            if row.report and row.points is not None
+        }
 
     @property
     def marks(self) -> Marks:
@@ -135,8 +187,7 @@ class Marking:
         others = [
             each
             for each, owned in self._owned.items()
-            if each not in self._with_row
-            and (not each.is_loose or (each.is_archive and not owned.students))
+            if each not in self._with_row and not each.is_stray
         ]
         rows += (self._mark(e, "", ("",) * len(columns) if listed else (e.name,)) for e in others)
         verdicts = {each.verdict for each in rows}
@@ -151,15 +202,19 @@ class Marking:
     def _of_student(self, student: Entry, cells: tuple[str, ...]) -> Mark:
         name, own = student.identity.name, self._handed_in.get(student, [])
         if len(own) == 1:
-            return self._mark(own[0], name, cells)
+            mark = self._mark(own[0], name, cells)
+            # One member of a group may have an extension.
+            late = self._sheet.lateness(student) if self._sheet else mark.late
+            return msgspec.structs.replace(mark, late=late)
         note = ", ".join(each.name for each in own)
         return Mark(student=name, cells=cells, verdict=SEVERAL if own else MISSING, note=note)
 
     def _mark(self, submission: Submission, student: str, cells: tuple[str, ...]) -> Mark:
         report, note = self.reports.get(submission), self._notes[submission]
-        points = report.points if report and not report.is_open else None
+        points = report.points if report and self.is_sure(submission) else None
         if report and points is None:
-            note = "; ".join(filter(None, (f"has {points_text(report)}", note)))
+            note = "; ".join(filter(None, (f"has {self.points_text(submission)}", note)))
+        time, late = self._times(submission)
         return Mark(
             student=student,
             cells=cells,
@@ -168,18 +223,20 @@ class Marking:
             submission=submission.name,
             note=note,
             report=report,
+            file=submission.file,
+            handed_in=time,
+            late=late,
         )
 
     def table(self) -> list[Sequence[str]]:
         """The header and the rows, as text."""
         marks, steps = self.marks, [each.name for each in self.order.steps]
-        rows: list[Sequence[str]] = [
-            (*marks.columns, "verdict", "points", *steps, "submission", "note")
-        ]
+        rows: list[Sequence[str]] = [(*marks.columns, "verdict", "points", *steps, *_ABOUT)]
         for row in marks.rows:
             results = map(self._cell, row.report.steps) if row.report else [""] * len(steps)
             points = "" if row.points is None else self._number(row.points)
-            rows.append((*row.cells, row.verdict, points, *results, row.submission, row.note))
+            about = row.submission, row.note, row.file, row.handed_in, row.late
+            rows.append((*row.cells, row.verdict, points, *results, *about))
         return rows
 
     def _cell(self, result: Result) -> str:
@@ -191,7 +248,6 @@ class Marking:
         return f"{points:g}".replace(".", "," if self.separator == ";" else ".")
 
 
-def points_text(report: Report) -> str:
-    """`3 of 7 points`, or `at least 3 of 7 points`."""
-    least = "at least " * report.is_open
-    return f"{least}{report.points:g} of {report.points_max:g} points"
+def _feedback(report: Report) -> list[str]:
+    findings = (f"{e.step} ({e.verdict}): {e.text}" for e in report.steps if e.text)
+    return [f"{report.points:g} of {report.points_max:g} points", *findings, *heading(report)]

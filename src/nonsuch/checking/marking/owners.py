@@ -1,10 +1,9 @@
-"""Which student of a list has handed in a submission, by the name of its folder.
+"""Which students of a list have handed in a submission, by its name.
 
-    Moodle             Anna Berg_48211_assignsubmission_file
-    Canvas             berganna_LATE_501_77001_miner
-    GitHub Classroom   gossip-miner-annab
-    Gradescope         submission_3001, with its students in submission_metadata.yml
-    people             1001234, anna.berg@example.org, Berg_Anna_hw3
+    course systems   a name and a number, see `labels`
+    repositories     gossip-miner-annab
+    Gradescope       submission_3001, with its students in submission_metadata.yml
+    people           1001234, anna.berg@example.org, Berg_Anna_hw3
 
 A wrong mark is worse than a missing one. So a name counts only if the other words of the folder
 cannot be part of another name, and a folder that fits two students belongs to neither.
@@ -19,15 +18,19 @@ from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import NamedTuple
 
+from nonsuch.checking.marking.choice import SOURCE
+from nonsuch.checking.marking.copies import ARCHIVE
 from nonsuch.checking.marking.folders import METADATA, Submission
+from nonsuch.checking.marking.labels import Label
 from nonsuch.text.encodings import read_text
-from nonsuch.text.lists.cells import digits_in, id_in, plain
-from nonsuch.text.lists.columns import PARTICIPANT
+from nonsuch.text.lists.cells import digits_in, plain
 from nonsuch.text.lists.headers import phrases
+from nonsuch.text.lists.identity import Identity
 from nonsuch.text.lists.layout import NUMBER_DIGITS_MIN
+from nonsuch.text.lists.matching import Matcher, surest
 from nonsuch.text.lists.reading import ClassList
 from nonsuch.text.lists.rows import Entry
-from nonsuch.text.tables import folded
+from nonsuch.text.lists.systems import System, groups_of, numbers_of, system_of
 
 METADATA_BYTES_MAX = 2**28
 """The file has the output of each attempt of each student."""
@@ -38,23 +41,25 @@ RUN_WORDS_MAX = 12
 SHARED_PART = 0.75
 """A word in this part of all folders names the task."""
 
-_MOODLE = re.compile(r"(?P<name>.*?)(_(?P<moodle>\d+))?_+assignsubmission_.*")
-_CANVAS = re.compile(r"(?P<name>[^\W_]+)_((LATE|late)_)?(?P<canvas>\d+)_\d+_.*")
+NAME_LETTERS_MIN = 3
+"""A shorter part of a name is in many words by chance."""
+
 _GRADESCOPE = re.compile(r"submission_\d+")
 _SUBMITTERS = re.compile(
     r"^(\S+):\n(?: .*\n|\n)*?  :submitters:\n((?:  [- ] .*\n?)+)", re.MULTILINE
 )
-_FIELD = re.compile(r"^  [- ] :(?:name|sid|email): ['\"]?(.*?)['\"]?$", re.MULTILINE)
+_FIELD = re.compile(r"^  [- ] :(name|sid|email): ['\"]?(.*?)['\"]?$", re.MULTILINE)
 
 _USUAL = phrases(
     "homework, hw, assignment, lab, project, task, exercise, submission, solution, final, late,"
-    " copy, new, main, master, miner, Abgabe, Aufgabe, py, zip, tar, gz, tgz, rar"
+    " copy, new, main, master, pool, gossip, miner, Abgabe, Aufgabe, py, js, java, zip, tar, gz,"
+    " tgz, rar"
 )
 _UMLAUTS = str.maketrans({"ä": "ae", "ö": "oe", "ü": "ue"})
 
 
 class Owned(NamedTuple):
-    """The students of a submission; only Gradescope names several. `doubt` is for the lecturer."""
+    """The students of a submission. `doubt` is for the lecturer."""
 
     students: Sequence[Entry] = ()
     doubt: str = ""
@@ -65,19 +70,25 @@ class Owners:
 
     def __init__(self, listed: ClassList, root: Path, submissions: Sequence[Submission]) -> None:
         self._submitters = _submitters(root / METADATA)
-        self._by_number = _by_number(listed)
-        self._by_key = defaultdict[str, set[Entry]](set)
+        self._system, self._numbers = system_of(listed), numbers_of(listed)
+        self._by_number = {number: each for each, number in self._numbers.items() if number}
+        self._is_other_worksheet = self._system is System.MOODLE and not any(
+            each.label.number in self._by_number for each in submissions
+        )
+        self._groups = Matcher(groups_of(listed), lambda group: _group_keys(group[0]))
         by_word = defaultdict[str, set[Entry]](set)
         for student in listed.students:
             for word in _words(student.identity.name):
                 by_word[plain(word)].add(student)
-        for student in listed.students:
+
+        def keys(student: Entry) -> set[str]:
             user = student.identity.mail.partition("@")[0]
             # The address anna@ does not make the folder of each Anna hers.
-            for text in (*_texts(student), user * (by_word.get(plain(user), set()) <= {student})):
-                for key in _spellings(text):
-                    self._by_key[key].add(student)
-        names = [each.name for each in submissions if not each.is_loose]
+            texts = (*_texts(student), user * (by_word.get(plain(user), set()) <= {student}))
+            return {key for text in texts for key in _spellings(text)}
+
+        self._matcher = Matcher(listed.students, keys)
+        names = [each.label.who for each in submissions if not each.is_stray]
         counts = Counter(word for name in names for word in set(map(plain, _words(name))))
         shared = {
             word for word, count in counts.items() if count >= max(SHARED_PART * len(names), 2)
@@ -89,39 +100,91 @@ class Owners:
     def of(self, submission: Submission) -> Owned:
         """The students of a submission."""
         if submission.name in self._submitters:
-            found = [self._named(each) for each in self._submitters[submission.name]]
+            found = [self._identified(each) for each in self._submitters[submission.name]]
             students = dict.fromkeys(student for each in found for student in each.students)
             doubts = (f"has a submitter that {each.doubt}" for each in found if each.doubt)
             return Owned(list(students), next(doubts, ""))
         if _GRADESCOPE.fullmatch(submission.name):
             return Owned(doubt=f"fits no student without Gradescope's {METADATA}")
-        form = _MOODLE.fullmatch(submission.name) or _CANVAS.fullmatch(submission.name)
-        if form is None:
-            return self._named(submission.name)
-        system = "moodle" if form.re is _MOODLE else "canvas"
-        return self._named(form["name"], self._by_number.get((system, form[system])))
+        label = submission.label
+        if label.number and label.system is self._system and self._numbers:
+            return self._group(label) or self._numbered(label)
+        owned = self._named(label.who, is_user=not label.system)
+        return owned if owned.students else self._group(label) or owned
 
-    def _named(self, text: str, numbered: Entry | None = None) -> Owned:
-        """`numbered` is the student with the number that a course system has put into the name."""
+    def _identified(self, who: Identity) -> Owned:
+        like = self._matcher.like(key for each in who.keys for key in _spellings(each))
+        found = surest(like, lambda each: who.sureness(each.identity))
+        if len(found) == 1 and who.has_word_of(found[0].identity):
+            return Owned(found)
+        return self._named(" ".join(who.keys))
+
+    def _group(self, label: Label) -> Owned | None:
+        if label.system is System.MOODLE and not label.number:
+            return None  # Moodle puts all students without a group into a default group.
+        if label.system:  # Brightspace adds the member who has handed in.
+            is_added = label.system is System.BRIGHTSPACE
+            texts = [label.who, label.who.rpartition(" - ")[0] * is_added]
+        else:
+            words = [*map(plain, _words(SOURCE.sub("", ARCHIVE.sub("", label.who))))]
+            ends = (words[at:] for at in range(len(words)) if {*words[:at]} <= self._harmless)
+            texts = [text for text in map("".join, ends) if not text.isdecimal()]
+        groups = self._groups.like(filter(None, map(plain, texts)))
+        if len(groups) > 1:
+            return Owned(doubt=f"fits the groups {groups[0][0]} and {groups[1][0]}")
+        return Owned(groups[0][1]) if groups else None
+
+    def _numbered(self, label: Label) -> Owned:
+        """The number may be that of a group, so it counts only if the name fits too."""
+        if self._is_other_worksheet:
+            students, doubt = self._named(label.who)
+            return Owned(students, doubt or "has another number in this worksheet")
+        found, holder = self._covered(_words(label.who)), self._by_number.get(label.number)
+
+        def sureness(student: Entry) -> int:
+            name = student.identity.name
+            return Identity(name, label.number).sureness(Identity(name, self._numbers[student]))
+
+        if holder is None:
+            students, doubt = self._named(label.who)
+            if doubt or surest(students, sureness):
+                return Owned(students, doubt)
+            return Owned(doubt=f"has the name of {_listed(students)}, but another number")
+        is_anonymous = plain(label.prefix) == plain(holder.cells[0])
+        if is_anonymous or surest(found, sureness) == [holder]:
+            return Owned([holder])
+        # In Canvas the number is always a student's, whose name may have changed.
+        parts = tuple(
+            e for e in map(plain, _words(holder.identity.name)) if len(e) >= NAME_LETTERS_MIN
+        )
+        has_part = plain(label.who).startswith(parts) or plain(label.who).endswith(parts)
+        if label.system is System.CANVAS and has_part and not found:
+            return Owned([holder], f"has the number and a part of the name of {_listed([holder])}")
+        return Owned(doubt=f"has the number of {_listed([holder])}, but another name")
+
+    def _named(self, text: str, *, is_user: bool = False) -> Owned:
+        """With `is_user`, the text may have a user name, which then beats a similar name."""
         words = _words(text)
         covered = self._covered(words)
-        parts = {frozenset(each) for each in covered.values()}
-        found = [each for each in covered if not any(covered[each] < part for part in parts)]
-        if numbered is not None:
-            if numbered in found or not found:
-                return Owned([numbered])
-            found.append(numbered)
-        found.sort(key=lambda each: each.row)
-        named = " and ".join(f"{each.identity.name} (row {each.row})" for each in found[:3])
+        found, doubt = sorted(covered, key=lambda each: each.row), ""
+        if is_user and found[1:] and all(covered[each] == covered[found[0]] for each in found):
+            exact = [each for each in found if _has_id(text, each)]
+            if len(exact) == 1:
+                found.remove(exact[0])
+                doubt = f"has the user name of {_listed(exact)}, and is similar to {_listed(found)}"
+                found = exact
         if len(found) != 1:
-            return Owned(doubt=f"fits {named or 'no student of the list'}")
+            return Owned(doubt=f"fits {_listed(found) or 'no student of the list'}")
         has_mail = found[0].identity.mail in text.casefold().split()
         if not has_mail and not self._is_sure(found[0], words, covered[found[0]]):
-            return Owned(doubt=f"fits {named} only in part")
-        return Owned(found)
+            return Owned(doubt=f"fits {_listed(found)} only in part")
+        return Owned(found, doubt)
 
     def _covered(self, words: Sequence[str]) -> dict[Entry, set[int]]:
-        """For each student, the places of the words that spell a name, an ID or an address."""
+        """For each student, the places of the words that spell a name, an ID or an address.
+
+        A student is left out if another one has the same places and more.
+        """
         covered = defaultdict[Entry, set[int]](set)
         for start in range(len(words)):
             for end in range(start + 1, min(start + RUN_WORDS_MAX, len(words)) + 1):
@@ -131,10 +194,10 @@ class Owners:
                 is_odd = text.isdecimal() and (len(text) < NUMBER_DIGITS_MIN or len(run) > 1)
                 if (is_odd and run != words) or set(map(plain, run)) <= self._of_task:
                     continue
-                for key in _spellings(text):
-                    for student in self._by_key.get(key, ()):
-                        covered[student].update(range(start, end))
-        return covered
+                for student in self._matcher.like(_spellings(text)):
+                    covered[student].update(range(start, end))
+        parts = set(map(frozenset, covered.values()))
+        return {each: own for each, own in covered.items() if not any(own < e for e in parts)}
 
     def _is_sure(self, student: Entry, words: Sequence[str], places: set[int]) -> bool:
         """Whether the words have a student number, or nothing that may name another student."""
@@ -171,26 +234,33 @@ def _texts(student: Entry) -> Iterator[str]:
     yield from ("".join(parts[first:] + parts[:first]) for first in range(len(parts)))
 
 
-def _by_number(listed: ClassList) -> dict[tuple[str, str], Entry]:
-    """Students by the numbers that Moodle and Canvas give them, if the list is from there."""
-    is_canvas = {"student", "id", "section"} <= set(map(folded, listed.titles))
-    found = {}
-    for student in listed.students:
-        for title, cell in zip(listed.titles, student.cells, strict=True):
-            if is_canvas and folded(title) == "id":
-                found["canvas", id_in(cell)] = student
-            elif title == listed.titles[0] and PARTICIPANT.fullmatch(cell):
-                found["moodle", re.sub(r"\D", "", cell)] = student
-    return found
+def _group_keys(name: str) -> list[str]:
+    key = plain(name)
+    return [key, f"group{key}", f"team{key}"]
 
 
-def _submitters(path: Path) -> dict[str, list[str]]:
-    """For each folder, a text with the name, ID and address of each of its students.
+def _has_id(text: str, student: Entry) -> bool:
+    """Whether the text has an ID or a user name with exactly its signs."""
+    forms = (rf"(?<![^\W_]){re.escape(each)}(?![^\W_])" for each in student.identity.ids)
+    return any(re.search(each, text.casefold()) for each in forms)
+
+
+def _listed(students: Sequence[Entry]) -> str:
+    return " and ".join(f"{each.identity.name} (row {each.row})" for each in students[:3])
+
+
+def _submitters(path: Path) -> dict[str, list[Identity]]:
+    """The students of each folder.
 
     Gradescope writes these lines in one fixed form, and the rest of the file is large.
     """
     text = read_text(path, METADATA_BYTES_MAX) if path.exists() else ""
     return {
-        folder: [" ".join(_FIELD.findall(each)) for each in re.split(r"\n(?=  - )", students)]
+        folder: [_identity(each) for each in re.split(r"\n(?=  - )", students)]
         for folder, students in _SUBMITTERS.findall(text)
     }
+
+
+def _identity(lines: str) -> Identity:
+    fields = defaultdict(str, _FIELD.findall(lines))
+    return Identity.of(fields["name"], fields["sid"], fields["email"])

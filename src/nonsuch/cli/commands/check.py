@@ -86,10 +86,10 @@ def check(
     gradescope: Annotated[Path | None, option("PATH", "File for Gradescope: results.json")] = None,
     junit: Annotated[Path | None, option("PATH", "File for JUnit XML")] = None,
     submissions: Annotated[
-        Path | None, option("FOLDER", "Folder with a subfolder for each student")
+        Path | None, option("PATH", "Zip file or folder with the work of a class")
     ] = None,
     students: Annotated[
-        Path | None, option("PATH", "List of students as a .csv file", usual="the subfolders")
+        Path | None, option("PATH", "List of students (.csv or .xlsx)", usual="the submissions")
     ] = None,
     name_column: options.NameColumns = None,
     id_column: options.IdColumn = None,
@@ -98,6 +98,9 @@ def check(
         int | None, option("N", "Submissions at a time", usual="one per processor", least=1)
     ] = None,
     out: Annotated[Path | None, option("FOLDER", "Folder for the marks and all reports")] = None,
+    assignment: Annotated[
+        str | None, option("NAME", "Assignment in the gradebook", usual="a new one")
+    ] = None,
     json: options.Json = False,
 ) -> int:
     """Each step starts the program anew, with the arguments of its task.
@@ -106,11 +109,11 @@ def check(
     command. The exit code is 0 if nothing is wrong, 1 if something is, and 3 if the check cannot
     tell. This is no sandbox: the program runs with your rights.
 
-    With --submissions, the command runs in the subfolder of each student.
+    With --submissions, the command runs in a copy of each student's files.
 
     Example: nonsuch check gossip -- python3 miner.py
     """
-    refuse_useless(context, _useless(submissions, students))
+    refuse_useless(context, _useless(submissions, students, out))
     kept = {"--target": target, "--port": port, "--patience": patience if patience != 1 else None}
     typed = [word for name, value in kept.items() if value for word in (name, str(value))]
     order = Order(
@@ -131,11 +134,18 @@ def check(
             raise LocalError(f"--submissions needs a command: add one, such as {example}")
         _list(order)
         return 0
-    _check_program(command[0], is_class=submissions is not None)
+    _check_program(command, is_class=submissions is not None)
     if submissions is not None:
         chosen = Chosen(tuple(name_column or ()), id_column, mail_column)
         verdict, stopped_by = check_class(
-            order, submissions, students, chosen, jobs=jobs, out=out, json=json
+            order,
+            submissions,
+            students,
+            chosen,
+            jobs=jobs,
+            out=out,
+            json=json,
+            assignment=assignment,
         )
         return EXIT_SIGNAL + stopped_by if stopped_by else EXIT_CODES[verdict]
     forms = ((html, page_of), (gradescope, gradescope_of), (junit, junit_of))
@@ -159,20 +169,24 @@ def check(
     return EXIT_CODES[report.verdict]
 
 
-def _useless(submissions: Path | None, students: Path | None) -> dict[str, str]:
+def _useless(submissions: Path | None, students: Path | None, out: Path | None) -> dict[str, str]:
     columns = () if students else ("name_column", "id_column", "mail_column")
     useless = dict.fromkeys(columns, "it needs a list; add --students")
+    if not (students and out):
+        useless["assignment"] = "a gradebook needs --students and --out"
     if submissions is None:
         return useless | dict.fromkeys(("students", "jobs", "out"), "add --submissions FOLDER")
     return useless | dict.fromkeys(("html", "gradescope", "junit"), "a class needs --out FOLDER")
 
 
-def _check_program(word: str, *, is_class: bool) -> None:
-    """For a class, a path such as `./miner` is sought later, in each submission."""
-    if is_class and programs.has_folder(word) and not Path(word).is_absolute():
-        if ".." in Path(word).parts:
+def _check_program(command: Sequence[str], *, is_class: bool) -> None:
+    """For a class, a path such as `./miner` is sought later, in the copy of each submission."""
+    for word in command:
+        if is_class and Path(word).parts[:1] == ("..",):
             raise LocalError(f"{word[:80]} is outside the submissions: give its whole path")
-    elif not programs.find_program(word):
+    word = command[0]
+    is_own = is_class and programs.has_folder(word) and not Path(word).is_absolute()
+    if not is_own and not programs.find_program(word):
         raise LocalError(f"cannot find the program '{word[:80]}', or it is not executable")
 
 

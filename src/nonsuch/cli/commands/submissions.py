@@ -12,19 +12,22 @@ from pathlib import Path
 import msgspec
 
 from nonsuch import LocalError
-from nonsuch.checking.marking.folders import Submission, submissions_in
-from nonsuch.checking.marking.marks import Marking, points_text
+from nonsuch.checking.marking.copies import safe_name
+from nonsuch.checking.marking.folders import Submission, opened, submissions_in
+from nonsuch.checking.marking.marks import MISSING, Marking
 from nonsuch.checking.page import page_of
 from nonsuch.checking.program import swept
 from nonsuch.checking.results import VERDICT_WIDTH, Verdict
 from nonsuch.checking.running import Order
 from nonsuch.cli.terminal import errors, output, print_result, printable
 from nonsuch.errors import os_errors_told
+from nonsuch.live.folders import temporary_folder
 from nonsuch.live.run import run_until_signal
 from nonsuch.search.machine import default_threads
 from nonsuch.system.files import MOMENT_SECONDS, InUse, is_in_use
 from nonsuch.system.storing import write_common, write_result
 from nonsuch.text.lists.columns import Chosen
+from nonsuch.text.lists.gradebook import GRADEBOOK, Gradebook
 from nonsuch.text.lists.reading import read_list
 from nonsuch.text.rows import aligned
 from nonsuch.text.tables import table_bytes
@@ -36,26 +39,41 @@ REPORTS = "reports"
 STEM_BYTES_MAX = 200
 """File systems allow 255 for a name."""
 
-_DEVICE = re.compile(r"(con|prn|aux|nul|(com|lpt)[\d¹²³])(\.|$)", re.IGNORECASE)
-"""Names that no file can have on Windows, with any ending. A folder may be copied there."""
-
 
 def check_class(
     order: Order,
-    root: Path,
+    download: Path,
     students: Path | None,
     chosen: Chosen,
     *,
     jobs: int | None,
     out: Path | None,
     json: bool,
+    assignment: str | None = None,
 ) -> tuple[Verdict, int]:
     """Check all submissions. Returns the worst verdict, and the signal that has ended it or 0."""
     listed = None if students is None else read_list(students, chosen)
     ours = [] if students is None else [students]
-    ours += () if out is None else (out, out / TABLE, out / REPORTS)
-    marking = Marking(order, root, submissions_in(root, order.command, ours), listed)
-    files = None if out is None else _Files(marking, out, students)
+    ours += () if out is None else (out, out / TABLE, out / GRADEBOOK, out / REPORTS)
+    title, points_max = assignment or f"Homework {order.name}", sum(map(order.weight, order.steps))
+    gradebook = Gradebook(listed, title, points_max) if listed else None
+    with temporary_folder() as work:
+        root = opened(download, work)
+        marking = Marking(order, root, submissions_in(root, order.command, ours, work), listed)
+        files = None if out is None else _Files(marking, out, students, gradebook)
+        try:
+            stopped_by = _run(marking, files, jobs, json=json)
+        finally:
+            table = None if files is None else files.finish()
+    marks = marking.marks
+    print_result(
+        marks, lambda: _summarise(marking, table, files.advice() if files else ""), json=json
+    )
+    return marks.verdict, stopped_by
+
+
+def _run(marking: Marking, files: _Files | None, jobs: int | None, *, json: bool) -> int:
+    order = marking.order
     jobs = 1 if order.fixed_ports else jobs or default_threads()
     pace = f"{min(jobs, len(marking.ready))} at a time"
     if order.fixed_ports:
@@ -69,38 +87,40 @@ def check_class(
         if not json:
             output.print(printable(_line(marking, submission)))
 
-    try:
-        with swept():
-            stopped_by = run_until_signal(lambda: marking.run(jobs, tell))
-    finally:
-        table = None if files is None else files.finish()
-    marks = marking.marks
-    print_result(marks, lambda: _summarise(marking, table), json=json)
-    return marks.verdict, stopped_by
+    with swept():
+        return run_until_signal(lambda: marking.run(jobs, tell))
 
 
 class _Files:
     """The folder of `--out`. It is written after each submission, so any end keeps the results."""
 
-    def __init__(self, marking: Marking, out: Path, students: Path | None) -> None:
+    def __init__(
+        self, marking: Marking, out: Path, students: Path | None, gradebook: Gradebook | None = None
+    ) -> None:
         self._marking, self._table, self._reports = marking, out / TABLE, out / REPORTS
+        self._gradebook, self._grades = gradebook, out / GRADEBOOK
         self._stems = dict(zip(marking.ready, _stems(marking.ready), strict=True))
         self._waiting: dict[Path, bytes] = {}
         """What could not be written, because its file is open in another program."""
         with os_errors_told(f"cannot write to {out}"):
-            if students is not None and self._table.exists() and self._table.samefile(students):
+            if students and any(
+                e.exists() and e.samefile(students) for e in (self._table, self._grades)
+            ):
                 raise LocalError(f"--out {out} would overwrite {students}: name another folder")
             self._reports.mkdir(parents=True, exist_ok=True)
 
     def keep(self, submission: Submission) -> None:
-        """Write the reports of a submission, and the table."""
+        """Write the reports of a submission, and the tables."""
         marking, stem = self._marking, self._stems[submission]
         report = marking.reports[submission]
-        for path, data in {
+        contents = {
             self._reports / f"{stem}.html": page_of(report).encode(errors="replace"),
             self._reports / f"{stem}.json": msgspec.json.encode(report),
             self._table: table_bytes(marking.separator, marking.table()),
-        }.items():
+        }
+        if self._gradebook:
+            contents[self._grades] = self._gradebook.file(marking.grades)
+        for path, data in contents.items():
             self._waiting.pop(path, None)
             with os_errors_told(f"cannot write {path}"):
                 try:
@@ -116,7 +136,15 @@ class _Files:
         for path, data in self._waiting.items():
             with os_errors_told(f"cannot write {path}"):
                 places[path] = write_result(path, data)
+        self._grades = places.get(self._grades, self._grades)
         return places.get(self._table, self._table)
+
+    def advice(self) -> str:
+        """What to import into the course system, if there is a list."""
+        if self._gradebook is None:
+            return ""
+        marks = plural(len(self._marking.grades), "mark")
+        return " ".join([f"To hand back {marks}, import {self._grades}.", *self._gradebook.remarks])
 
 
 def _stems(submissions: Iterable[Submission]) -> Iterable[str]:
@@ -124,8 +152,7 @@ def _stems(submissions: Iterable[Submission]) -> Iterable[str]:
     taken: set[str] = set()
     for each in submissions:
         safe = re.sub(r"[^\w.@-]+", "_", each.name).strip("._-") or "submission"
-        safe = f"_{safe}" if _DEVICE.match(safe) else safe
-        safe = safe.encode()[:STEM_BYTES_MAX].decode(errors="ignore")
+        safe = safe_name(safe).encode()[:STEM_BYTES_MAX].decode(errors="ignore")
         stems = itertools.chain([safe], (f"{safe}-{number}" for number in itertools.count(2)))
         stem = next(stem for stem in stems if stem.casefold() not in taken)
         taken.add(stem.casefold())
@@ -135,19 +162,31 @@ def _stems(submissions: Iterable[Submission]) -> Iterable[str]:
 def _line(marking: Marking, submission: Submission) -> str:
     report, total = marking.reports[submission], str(len(marking.ready))
     steps = [each.step for each in report.steps if each.is_required and each.is_finding]
+    about = ", ".join(filter(None, (report.file, report.late or submission.label.sortable_time)))
     return (
         f"{len(marking.reports):{len(total)}}/{total}  {report.verdict:{VERDICT_WIDTH}}"
-        f"{marking.title(submission)}: {points_text(report)}"
+        f"{report.student} ({about}): {marking.points_text(submission)}"
     ) + (f"; see {', '.join(steps)}" if steps else "")
 
 
-def _summarise(marking: Marking, table: Path | None) -> None:
+def _summarise(marking: Marking, table: Path | None, advice: str) -> None:
     if table is None:
-        output.print(f"\n{aligned([row[:-1] for row in marking.table()])}")
+        rows = marking.table()
+        output.print(f"\n{aligned([row[: rows[0].index('note')] for row in rows])}")
     marks = marking.marks
     counts = Counter(each.verdict for each in marks.rows)
     told = ", ".join(f"{count} {verdict}" for verdict, count in counts.most_common())
     output.print(f"\n{plural(len(marks.rows), 'row')}: {told}.")
+    unmarked = [e for e in marks.rows if e.points is None and e.verdict != MISSING]
+    late = [each for each in marks.rows if each.late]
+    for what, found in (
+        ("Handed in, but without a mark", unmarked),
+        ("Late, without a penalty", late),
+    ):
+        if found:
+            output.print(
+                printable(f"{what}: {', '.join(e.student or e.submission for e in found)}.")
+            )
     if marks.remarks:
         output.print(f"Read the {plural(len(marks.remarks), 'remark')} at the beginning.")
     if table is None:
@@ -155,3 +194,5 @@ def _summarise(marking: Marking, table: Path | None) -> None:
     elif marking.reports:
         reports = table.with_name(REPORTS)
         output.print(printable(f"The table is {table}; the reports are in {reports}."))
+        if advice:
+            output.print(printable(advice))

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Sequence
 
 import msgspec
@@ -10,6 +9,7 @@ import msgspec
 from nonsuch.errors import LocalError
 from nonsuch.networks.contest import facts
 from nonsuch.text.lists.identity import Identity
+from nonsuch.text.lists.matching import Matcher
 
 
 class Person(msgspec.Struct, frozen=True):
@@ -49,15 +49,11 @@ def matched(listed: Sequence[Person], known: Sequence[Person]) -> dict[int, int]
 
     Raises `LocalError` if the IDs of the list have moved to other rows.
     """
-    by_key = defaultdict[str, list[int]](list)
-    for old, person in enumerate(known):
-        for key in _keys(person):
-            by_key[key].append(old)
+    matcher = Matcher(range(len(known)), lambda old: _keys(known[old]))
     pairs = [
         (likeness, new, old)
         for new, person in enumerate(listed)
-        for key in _keys(person)
-        for old in by_key[key]
+        for old in matcher.like(_keys(person))
         if (likeness := _likeness(person, known[old]))
     ]
     places: dict[int, int] = {}

@@ -14,13 +14,14 @@ from collections.abc import Iterable, Mapping, Sequence
 from nonsuch.networks.contest.chainfile import header, line_of
 from nonsuch.networks.contest.marks import TASKS, Marks, Results, points_text, ranking
 from nonsuch.networks.contest.records import Answer, Roster, Stage
+from nonsuch.text.lists import gradebook
 from nonsuch.text.tables import table_bytes
 
 JOURNAL = "contest.journal"
 CHAIN = "chain.txt"
 SCORES = "scores.csv"
 POINTS = "points.csv"
-GRADEBOOK = "gradebook.csv"
+GRADEBOOK = gradebook.GRADEBOOK
 TASK = "task.txt"
 
 SCORE_COLUMNS = ("round", "rank", "name", "name in blocks", "points", *TASKS.values())
@@ -54,9 +55,9 @@ def point_rows(results: Results, names: Mapping[str, str]) -> list[Sequence[str]
 
 
 def gradebook_rows(marks: Marks, roster: Roster, title: str) -> list[Sequence[str]]:
-    """The rows of `gradebook.csv`. It has no further column: Canvas makes an assignment of each."""
-    rows = ((*cells, points_text(marks.total(word))) for word, cells in roster.cells.items())
-    return [(*roster.columns, title), *rows]
+    """The rows of `gradebook.csv`."""
+    totals = ((cells, points_text(marks.total(word))) for word, cells in roster.cells.items())
+    return gradebook.plain_rows(roster.columns, title, totals)
 
 
 def title_of(folder: str) -> str:
@@ -67,17 +68,13 @@ def title_of(folder: str) -> str:
 def tables_of(
     results: Results, names: Mapping[str, str], roster: Roster | None, separator: str, title: str
 ) -> dict[str, bytes]:
-    """The tables by the names of their files, with the separator of the lecturer's list.
-
-    The gradebook is for programs, and always has commas and a decimal point: Canvas knows no tabs,
-    and Moodle takes no decimal comma for a new grade item.
-    """
+    """The tables by the names of their files. All but the gradebook have the list's separator."""
     tables = {
         SCORES: _for_spreadsheet(score_rows(results.marks, names), separator),
         POINTS: _for_spreadsheet(point_rows(results, names), separator),
     }
     if roster is not None:
-        tables[GRADEBOOK] = table_bytes(",", gradebook_rows(results.marks, roster, title))
+        tables[GRADEBOOK] = gradebook.gradebook_bytes(gradebook_rows(results.marks, roster, title))
     return tables
 
 
