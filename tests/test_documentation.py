@@ -96,7 +96,9 @@ def test_a_command_parses(page: str, arguments: list[str]) -> None:
 FOR_ALL_SHELLS = [
     page
     for page in PAGES
-    if re.search(r"tutorial/|course/|howto/(.*class|contest|check|marking|home)", name_of(page))
+    if re.search(
+        r"tutorial/|course/|howto/(.*class|contest|check|marking|grade|home)", name_of(page)
+    )
 ]
 
 WORD = r"""[\w.:/=~-][\w.:/=~@-]*|"[^"$`%!\\]+"|>"""

@@ -44,6 +44,8 @@ SAMPLES = {
     "talk.py": Sample("A way to type lines to a contest without nc"),
     "gossip_miner.py": Sample("The beginning of a gossip miner, for a homework"),
     "pool_miner.py": Sample("The beginning of a pool's miner, for a homework"),
+    "setup.sh": Sample("The installation of Nonsuch, for Gradescope"),
+    "run_autograder": Sample("The check of one submission, for Gradescope"),
     "nonsuch-pool.service": Sample("A pool as a service of systemd"),
     "nonsuch-bitcoin.service": Sample("A Bitcoin pool as a service of systemd"),
     "nonsuch-bitcoin.xml": Sample("A Bitcoin pool as a task of Windows"),
