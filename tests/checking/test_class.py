@@ -158,7 +158,7 @@ def test_moodle_s_download_goes_back_as_its_worksheet(tmp_path):
     assert {number: each[0] for number, each in taken.items()} == {411: 66.67, 412: 100, 413: 66.67}
     assert "The letters are small." in taken[413][1]
     assert "has new/echo.py beside echo.py" in errors
-    assert "without a mark: Tom Kay, Eva Roth." in output
+    assert "without a mark: Tom Kay; Eva Roth." in output
     assert [row[-1] for row in table(tmp_path)[1:]] == ["2 hours late", "", "2 hours late", "", ""]
     page = next(tmp_path.glob("out/reports/Blue*.html")).read_text("utf-8")
     for text in ("Anna Berg, Wei Li", "hw.zip/Echo (1).py", "11:59 PM, 2 hours late", "Checked: 2"):

@@ -91,7 +91,7 @@ def opened(download: Path, work: Path) -> Path:
 def submissions_in(
     root: Path, command: Sequence[str], ours: Collection[Path], work: Path
 ) -> list[Submission]:
-    """All submissions by name, copied to `work`. `ours` are none of them. Raises `LocalError`."""
+    """The submissions by name, copied to `work`. `ours` are left out. Raises `LocalError`."""
     with os_errors_told(f"cannot read {root}"):
         parts = _parts(root, [*ours, work, root / METADATA, root / _INDEX])
         if not parts or len(parts) > 2 * STUDENTS_MAX:

@@ -6,7 +6,7 @@ import itertools
 import os
 import re
 from collections import Counter
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from pathlib import Path
 
 import msgspec
@@ -14,7 +14,7 @@ import msgspec
 from nonsuch import LocalError
 from nonsuch.checking.marking.copies import safe_name
 from nonsuch.checking.marking.folders import Submission, opened, submissions_in
-from nonsuch.checking.marking.marks import MISSING, Marking
+from nonsuch.checking.marking.marks import MISSING, Mark, Marking
 from nonsuch.checking.page import page_of
 from nonsuch.checking.program import swept
 from nonsuch.checking.results import VERDICT_WIDTH, Verdict
@@ -169,6 +169,19 @@ def _line(marking: Marking, submission: Submission) -> str:
     ) + (f"; see {', '.join(steps)}" if steps else "")
 
 
+def _to_look_at(rows: Sequence[Mark]) -> Iterable[str]:
+    kinds = {
+        "Handed in, but without a mark": [
+            e for e in rows if e.points is None and e.verdict != MISSING
+        ],
+        "In no student's row": [each for each in rows if not (each.student or any(each.cells))],
+        "Late, with no points taken off": [each for each in rows if each.late],
+    }
+    for what, found in kinds.items():
+        if found:
+            yield f"{what}: {'; '.join(each.student or each.submission for each in found)}."
+
+
 def _summarise(marking: Marking, table: Path | None, advice: str) -> None:
     if table is None:
         rows = marking.table()
@@ -177,16 +190,8 @@ def _summarise(marking: Marking, table: Path | None, advice: str) -> None:
     counts = Counter(each.verdict for each in marks.rows)
     told = ", ".join(f"{count} {verdict}" for verdict, count in counts.most_common())
     output.print(f"\n{plural(len(marks.rows), 'row')}: {told}.")
-    unmarked = [e for e in marks.rows if e.points is None and e.verdict != MISSING]
-    late = [each for each in marks.rows if each.late]
-    for what, found in (
-        ("Handed in, but without a mark", unmarked),
-        ("Late, without a penalty", late),
-    ):
-        if found:
-            output.print(
-                printable(f"{what}: {', '.join(e.student or e.submission for e in found)}.")
-            )
+    for line in _to_look_at(marks.rows):
+        output.print(printable(line))
     if marks.remarks:
         output.print(f"Read the {plural(len(marks.remarks), 'remark')} at the beginning.")
     if table is None:
