@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections import Counter, defaultdict
+from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 
@@ -21,6 +21,7 @@ from nonsuch.text.lists.columns import Column, Roles
 from nonsuch.text.lists.headers import KNOWN_BY, SHOWN_AS, Kind, header_of
 from nonsuch.text.lists.identity import NAME_CHARACTERS_MAX, Identity
 from nonsuch.text.lists.layout import LeftOut
+from nonsuch.text.lists.matching import Matcher, surest
 from nonsuch.text.tables import Table, folded
 
 STUDENTS_MAX = 2000
@@ -50,22 +51,9 @@ class Entry:
         return bool(self.identity.ids or self.identity.mail)
 
 
-class Index:
-    """Finds the entries that may be the same person, without a look at all others."""
-
-    def __init__(self, entries: Iterable[Entry] = ()) -> None:
-        self._entries: defaultdict[str, list[Entry]] = defaultdict(list)
-        for each in entries:
-            self.add(each)
-
-    def add(self, entry: Entry) -> None:
-        """Add an entry, or add it again if more of its identity is known."""
-        for key in entry.identity.keys:
-            self._entries[key].append(entry)
-
-    def like(self, entry: Entry) -> Iterator[Entry]:
-        """Those with the same ID, mail address or name; some come more than once."""
-        return (each for key in entry.identity.keys for each in self._entries.get(key, ()))
+def matcher_of(entries: Iterable[Entry] = ()) -> Matcher[Entry]:
+    """Finds the entries with an ID, a mail address or a name."""
+    return Matcher(entries, lambda each: each.identity.keys)
 
 
 def entries_of(table: Table, columns: Sequence[Column], roles: Roles) -> list[Entry]:
@@ -95,15 +83,15 @@ def students_in(file: str, entries: Sequence[Entry]) -> tuple[list[Entry], list[
     is_strict = 2 * len(identified) >= len(entries) - 2 and mostly(is_whole_name, identified)
     students: list[Entry] = []
     left_out: list[LeftOut] = []
-    index = Index()
+    matcher = matcher_of()
     for entry in entries:
-        why = _why_no_student(entry, is_strict=is_strict) or _merged(entry, index)
+        why = _why_no_student(entry, is_strict=is_strict) or _merged(entry, matcher)
         if why:
             left_out.append(LeftOut(entry.row, why, entry.identity.name))
             continue
         _check(f"{file}, row {entry.row}", entry)
         students.append(entry)
-        index.add(entry)
+        matcher.add(entry)
         if len(students) > STUDENTS_MAX:
             raise LocalError(f"{file} has {len(entries)} names; the limit is {STUDENTS_MAX}")
     check_codes(file, students)
@@ -128,17 +116,18 @@ def _why_no_student(entry: Entry, *, is_strict: bool) -> str:
     return ""
 
 
-def _merged(entry: Entry, index: Index) -> str:
+def _merged(entry: Entry, matcher: Matcher[Entry]) -> str:
     """If an earlier row is the same student, complete it, and say so."""
     if not entry.is_identified:
         return ""
-    same = max(index.like(entry), key=lambda e: entry.identity.sureness(e.identity), default=None)
+    like = matcher.like(entry.identity.keys)
+    same = next(iter(surest(like, lambda each: entry.identity.sureness(each.identity))), None)
     if same is None or entry.identity.sureness(same.identity) <= BY_NAME:
         return ""
     what = "ID" if entry.identity.ids & same.identity.ids else "mail address"
     if (whole := same.identity.completed(entry.identity)) != same.identity:
         same.identity = whole
-        index.add(same)
+        matcher.add(same)
     same.code = same.code or entry.code
     unused = ", whose code counts" if entry.code not in ("", same.code) else ""
     return f"the same {what} as row {same.row}{unused}"

@@ -31,7 +31,7 @@ from nonsuch.text.lists.headers import (
     exact_kind,
     words_of,
 )
-from nonsuch.text.lists.rows import BY_NAME, Entry, Index, check_codes, entries_of
+from nonsuch.text.lists.rows import BY_NAME, Entry, check_codes, entries_of, matcher_of
 from nonsuch.text.tables import FILE_BYTES_MAX, folded, is_workbook, read_table, table_bytes
 
 CODE_DIGITS = 8
@@ -162,7 +162,7 @@ def recall(
 
 def _pairs(entries: Sequence[Entry], earlier: Sequence[Entry]) -> list[tuple[Entry, Entry]]:
     """Students with their earlier rows. The surest pairs come first, and then the most similar."""
-    index = Index(earlier)
+    matcher = matcher_of(earlier)
     pairs: dict[Entry, Entry] = {}
     taken = set[Entry]()
 
@@ -173,7 +173,7 @@ def _pairs(entries: Sequence[Entry], earlier: Sequence[Entry]) -> list[tuple[Ent
         cells = set(new.cells)
         found = [
             (level, len(cells.intersection(old.cells)), old)
-            for old in index.like(new)
+            for old in matcher.like(new.identity.keys)
             if (level := sureness(new, old))
         ]
         # Rows with the same ID are one student, whose first code counts.
@@ -189,9 +189,9 @@ def _pairs(entries: Sequence[Entry], earlier: Sequence[Entry]) -> list[tuple[Ent
 
 def _remarks_about(entries: Sequence[Entry], left: Sequence[Entry]) -> Iterator[str]:
     """What the lecturer should know about the rows of the codes file that no student has got."""
-    index = Index(entries)
+    matcher = matcher_of(entries)
     for old in left:
-        for each in dict.fromkeys(index.like(old)):
+        for each in matcher.like(old.identity.keys):
             if each.identity.sureness(old.identity):
                 yield (
                     f"row {each.row}: the codes file has a second code for this student;"
