@@ -103,6 +103,13 @@ def test_loose_files_of_one_student_come_together(tmp_path):
         assert [(each.choice.folder / name).read_bytes() for name in names] == [b"1", b"2"]
 
 
+def test_two_folders_stay_two_submissions(tmp_path):
+    names = ["pow_3_1001_anna", "pow_3_1002_ben"]
+    assert chosen(tmp_path, {f"{each}/{MINER}": each for each in names}) == dict.fromkeys(
+        names, MINER
+    )
+
+
 def test_the_last_attempt_with_the_program_counts(tmp_path):
     times = ["Sep 30, 2026 1159 PM", "Oct 5, 2026 1230 PM", "Oct 5, 2026 105 PM"]
     files = {f"1-9 - Wei Li - {each}/{MINER}": each for each in times}

@@ -53,6 +53,7 @@ def test_a_folder_has_its_student_or_a_doubt(tmp_path):
         "12345-67890 - wli2 Wei Li - 5 okt. 2026 2359": [7],
         "Anna Berg - Oct 5, 2026 1159 PM": [2],
         "Anna Berg 2026-10-05.zip": [2],
+        "hw_3_1001234_anna.zip": [2],
         "aberg_pool_miner.py": [2],
         "Wei Li 1001239": [7],
         "Wei Li": "fits Wei Li (row 6) and Wei Li (row 7)",

@@ -124,7 +124,9 @@ def _parts(root: Path, ours: Collection[Path]) -> list[list[Path]]:
     for path in sorted(_visible(root), key=lambda each: label_of(each.name).is_text):
         label = label_of(path.name)
         if os.path.realpath(path) not in others and not (label.is_text and label.prefix in parts):
-            parts[ARCHIVE.sub("", label.prefix)].append(path)
+            key = ARCHIVE.sub("", label.prefix)
+            is_second_folder = path.is_dir() and any(each.is_dir() for each in parts.get(key, ()))
+            parts[path.name if is_second_folder else key].append(path)
     return list(parts.values())
 
 

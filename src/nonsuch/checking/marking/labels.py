@@ -23,9 +23,10 @@ _FORMS = {
     ),
     System.BRIGHTSPACE: re.compile(
         r"(?P<prefix>(?P<number>\d+-\d+) - (?P<who>.+?) ?- "
-        r"(?P<time>((?! - ).)*\b20\d\d\b((?! - ).)*\d\d( ?[APap][Mm])?))( ?- |\b)(?P<file>.*)"
+        r"(?P<time>((?! - ).)*\b20\d\d\b((?! - ).)*\d\d(\s?[APap][Mm])?))( ?- |\b)(?P<file>.*)"
     ),
     System.CANVAS: re.compile(
+        r"(?!(?i:hw|homework|assignment|lab|project|task|exercise|week)\d*_)"  # hw_3_1001234_anna
         r"(?P<prefix>(?P<who>[^\W_]+([_-]+[a-z]+)*?)(?P<late>_LATE|_late)?_(?P<number>\d+))_"
         r"(\d{3,}_(?P<file>.+)|(?P<text>text|link)\.html)"
     ),
@@ -34,7 +35,7 @@ _FORMS = {
 _MONTHS = ("jan", "feb", "mar", "apr", "may", "jun", "jul", "aug", "sep", "oct", "nov", "dec")
 _TIME = re.compile(
     rf"\b(?:(\d\d?) )?({'|'.join(_MONTHS)})[a-z.]*(?(1)| (\d\d?)),? (\d{{4}})"
-    r" (\d\d?)[:_ ]?(\d\d)(?: ?([ap])m)?\b",
+    r" (\d\d?)[:_ ]?(\d\d)(?:\s?([ap])m)?\b",
     re.IGNORECASE,
 )
 _DAY = re.compile(r"(?<!\d)20\d\d-[01]\d-[0-3]\d(?!\d)")
