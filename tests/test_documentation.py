@@ -108,7 +108,6 @@ PORTABLE = re.compile(rf"(nonsuch|python3?|echo)( +({WORD}))*")
 WITH_ANOTHER_WAY = {
     "alias nonsuch=": "`py dev.py run`",
     "nc 192.168.1.20 7272": "`py talk.py 192.168.1.20 7272`",
-    "for file in week3/": "Expand-Archive",
     "sudo install -m 600": "windows.md#start-the-home-pool",
     "#!/bin/sh": "Gradescope",
     "podman volume create": "container",
