@@ -7,7 +7,8 @@ from pathlib import Path
 import pytest
 
 from nonsuch import LocalError, Target
-from nonsuch.networks.gossip.check.prepared import GENESIS, branch
+from nonsuch.networks.gossip.check import searches
+from nonsuch.networks.gossip.check.prepared import GENESIS, HARDEST, branch, just_above
 from tests.checking.checks import CROWD, all_checked, assert_named, checked, homework, python
 from tests.cli.conftest import run_here
 
@@ -26,19 +27,30 @@ HABITS = {
     "hex-data": ("wrong", "work", f"{WORK}the field data is read as hex digits"),
     "hex-parent": ("wrong", "work", f"{WORK}the parent's hash is hashed as hex digits"),
     "lazy": ("wrong", "work", "no usual mistake explains them"),
+    "sloppy": ("wrong", "work", "hashes are above the target"),
     "bare-link": ("wrong", "links", "only if p_o_w is left out"),
     "flat": ("wrong", "links", "All your blocks have the same parent."),
     "deaf": ("wrong", "follows", "does not build on the last block"),
     "first": ("wrong", "longest", "stays on the branch that came first"),
+    "goes-deaf,busy": [
+        ("wrong", "follows", "Read the datagrams at least once a second"),
+        ("wrong", "longest", "stays on its own branch"),
+    ],
 }
 
 FURTHER = {
     "one-peer": ("wrong", "sends", "only one of the two"),
     "previous-hash": ("wrong", "format", "The task names it previous."),
     "parent": ("wrong", "genesis", "Your first block has a parent."),
-    "free-genesis": ("advice", "work", "Your genesis block has no proof of work."),
+    "ten": ("wrong", "genesis", "no block number 12. Your program has ended with code 0."),
+    "free-genesis": ("wrong", "work", "Your genesis block has no proof of work."),
     "last": ("wrong", "shorter", "for a shorter one that came later"),
-    "stops": ("advice", "shorter", "A block on a shorter branch stops your mining"),
+    "stops": ("wrong", "shorter", "A block on a shorter branch stops your mining"),
+    "ties": ("wrong", "shorter", "only as long as its chain"),
+    "one-more": ("wrong", "no-work", "just above the target"),
+    "trusts-root": ("wrong", "no-work", "a genesis block whose hash is above"),
+    "roots": ("wrong", "no-parent", "a block whose parent it has never got"),
+    "any-root": ("wrong", "no-parent", "takes the first block for a genesis block"),
     "trusts": ("wrong", "no-work", "a block whose hash is above the target"),
     "orphans": ("wrong", "no-parent", "a block whose parent it has never got"),
     "buffer": ("wrong", "sizes", "is your buffer smaller?"),
@@ -50,9 +62,9 @@ FURTHER = {
 """Mistakes after which all steps run. One miner makes several, which saves a hundred starts."""
 
 TOGETHER = (
-    "one-peer,free-genesis,trusts,buffer",
-    "previous-hash,stops,prints,less,fragile",
-    "parent,last,orphans,forgets",
+    "one-peer,free-genesis,ties,trusts,roots",
+    "previous-hash,ten,stops,trusts-root,any-root,buffer,prints,less,fragile",
+    "parent,last,one-more,orphans,forgets",
 )
 
 
@@ -77,8 +89,38 @@ async def test_a_miner_that_outruns_our_blocks_is_not_called_wrong():
     assert_named(reports, {"floods": None, "floods,deaf": overtaken})
 
 
+@CROWD
+async def test_a_miner_with_a_fixed_target_has_only_the_rules_of_com_402():
+    expected = {
+        "free-genesis,busy,ties": ("advice", "work", "Your genesis block has no proof of work."),
+        "lags": ("wrong", "longest", "longer by one block"),
+    }
+    commands = {each: miner(each, EASY.value) for each in expected}
+    reports = await all_checked("gossip", commands, target=EASY, patience=0.2, only=("shorter",))
+    assert_named(reports, expected)
+
+
+async def test_a_miner_waits_for_a_genesis_block():
+    report = await checked("gossip", miner("eager,floods"), target=EASY, only=("genesis",))
+    assert_named({0: report}, {0: ("wrong", "genesis", "mines at once without the word genesis")})
+
+
+async def test_an_endless_search_is_wrong_and_not_slow(monkeypatch):
+    monkeypatch.setattr(searches, "VAIN_SECONDS", 0.1)
+    report = await checked("gossip", miner("floods,never"), target=EASY, patience=0.03)
+    assert_named({0: report}, {0: ("wrong", "sends", "in vain, even with the target 2**250")})
+
+
+async def test_the_solution_of_the_homework_gets_all_points():
+    command = python("../solutions/gossip.py", "{target}")
+    steps = ("no-work", "no-parent", "sizes", "binary", "equal")
+    report = await checked("gossip", command, target=Target(2**243), only=steps)
+    assert_named({0: report}, {0: None})
+    assert report.points == 21
+
+
 async def test_an_easier_target_of_the_miner_is_guessed():
-    report = await checked("gossip", miner("floods", 2**244), target=Target(2**236))
+    report = await checked("gossip", miner("floods", 2**244), target=Target(2**236), only=("work",))
     assert_named({0: report}, {0: ("cannot tell", "work", "Name your target with --target.")})
 
 
@@ -94,6 +136,9 @@ def test_the_prepared_blocks_have_their_work():
     assert len(blocks) == 130
     assert max(each.rank for each in blocks) <= 2**235 < first.rank <= 2**241
     assert max((GENESIS, *branch("main")), key=lambda each: each.rank) is branch("main")[0]
+    assert [each.rank <= 2**235 for each in branch("rival")] == [True] * 32
+    assert [HARDEST.admits(each.rank) for each in branch("hard")] == [True] * 2
+    assert all(1 < just_above(Target(2**n)).rank / 2**n < 1.01 for n in range(235, 251))
 
 
 async def test_the_example_which_runs_our_own_miner_follows_the_checker():
@@ -108,7 +153,7 @@ async def test_the_example_which_runs_our_own_miner_follows_the_checker():
         "--target",
         "{target}",
     )
-    report = await checked("gossip", command, target=EASY, only=("follows",))
+    report = await checked("gossip", command, target=Target(2**235), only=("follows",))
     assert_named({0: report}, {0: None})
 
 

@@ -2,6 +2,7 @@
 
 import asyncio
 import os
+import shutil
 import signal
 import sys
 import time
@@ -17,6 +18,7 @@ from nonsuch.checking.running import Order, check
 from nonsuch.cli.commands.check import role_named
 from tests.checking.checks import CROWD, assert_named, python
 from tests.checking.echoes import Echo, Fixed
+from tests.needs import IPV6
 from tests.ports import free_port, taken
 
 
@@ -129,6 +131,53 @@ async def test_advice_and_a_failure_of_the_checker_are_not_wrong():
         ("equal", "skipped", 0),
     ]
     assert (report.verdict, report.points_max) == ("cannot tell", 2)
+
+
+@pytest.mark.parametrize(
+    ("command", "words"),
+    [
+        (python("echo.py", "imports"), "lacks the module numpy. Install it"),
+        (("node", "-e", "require('no-such')"), "lacks the module no-such."),
+        (("perl", "-e", "use No::Such"), "lacks the module No/Such."),
+        (("sh", "-c", "no-such-compiler"), "lacks a command"),
+    ],
+)
+async def test_what_this_machine_lacks_is_no_mistake(command, words):
+    if not shutil.which(command[0]):
+        pytest.skip(f"{command[0]} is not installed")
+    report = await check(Order("echo", Echo, command))
+    assert_named({0: report}, {0: ("cannot tell", "answers", words)})
+
+
+@pytest.mark.posix
+async def test_a_script_without_its_interpreter_is_no_mistake(tmp_path):
+    (script := tmp_path / "echo").touch(0o755)
+    script.write_text("#!/no/such/python\n")
+    report = await check(Order("echo", Echo, (str(script),)))
+    assert_named({0: report}, {0: ("cannot tell", "answers", "This machine cannot start")})
+
+
+async def test_a_datagram_that_cannot_be_sent_is_no_mistake():
+    class Sending(Role):
+        @step("")
+        async def sends(self, trial):
+            (await trial.datagrams("peer")).send(b"", ("::1", trial.port()))
+            raise Wrong("No answer comes.")
+
+    report = await check(order(role=Sending))
+    assert_named({0: report}, {0: ("cannot tell", "sends", "cannot reach your program at ::1")})
+
+
+async def test_a_failure_of_psutil_ends_the_step_at_once(monkeypatch):
+    answers = [(0, 0)] * 2
+    monkeypatch.setattr(psutil.Process, "cpu_times", lambda _: answers.pop())
+    report = await check(order("hangs"))
+    assert_named({0: report}, {0: ("cannot tell", "answers", "The checker has failed: IndexError")})
+
+
+@IPV6
+async def test_a_server_that_refuses_ipv4_is_reached():
+    assert (await check(order("ipv6"))).verdict == "right"
 
 
 async def test_a_program_that_still_computes_is_not_called_wrong():

@@ -12,6 +12,7 @@ from pathlib import Path
 import psutil
 import pytest
 
+from nonsuch import Target
 from nonsuch.fleets.localhost import LocalHost
 from nonsuch.live.sockets.listening import opened
 from nonsuch.system import sockets
@@ -34,7 +35,8 @@ def on_a_mac(story):
     def test():
         call = f"{__name__}.{story.__name__}.story({free_port()})"
         command = [sys.executable, "-c", f"import asyncio, {__name__}; asyncio.run({call})"]
-        subprocess.run(command, cwd=Path(__file__).parents[2], check=True)
+        done = subprocess.run(command, cwd=Path(__file__).parents[2], stderr=subprocess.PIPE)
+        assert (done.returncode, b"Traceback" in done.stderr) == (0, False), done.stderr.decode()
 
     test.story = story
     return test
@@ -99,6 +101,20 @@ async def test_a_network_has_more_links_than_a_new_program_has_files(port):
     host = LocalHost(Path(os.devnull), port, threads=1, control=True, rng=random.Random(1))
     assert len({await host.port_to(f"node-{number}", "hub") for number in range(300)}) == 300
     await host.close()
+
+
+@IPV6
+@on_a_mac
+async def test_the_check_reaches_the_socket_of_java_and_names_airplay(port):
+    from nonsuch.checking.program import swept  # Each story imports this file anew.
+    from tests.checking.checks import assert_named, checked, python
+
+    sockets.AIRPLAY_PORTS = (port,)
+    command = python("gossip.py", "as-java", "{target}")
+    with swept(), socket.create_server((ANY, port)):
+        java = await checked("gossip", command, target=Target(2**245), only=("follows",))
+        agent = await checked("agent", command[:1], port=port)
+    assert_named({0: java, 1: agent}, {0: None, 1: ("cannot tell", "answers", "by AirPlay")})
 
 
 def test_a_repeated_answer_does_not_make_an_idle_machine_busy(monkeypatch):

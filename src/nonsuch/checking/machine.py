@@ -14,7 +14,6 @@ _MODULE = "This machine lacks the module {}. Install it, or add it to the progra
 _SIGNS = {
     r"^ModuleNotFoundError: No module named '([\w.]+)'": _MODULE,
     r"^Error.*: Cannot find (?:module|package) '([\w@][\w./-]*)'": _MODULE,  # Node.js, not a path
-    r"cannot load such file -- (\w[\w/-]*) \(LoadError\)": _MODULE,  # Ruby
     r"^Can't locate ([\w/]+)\.pm in @INC": _MODULE,  # Perl
     r"(?:error while loading shared libraries|Library not loaded): ([^\s:]+)": (
         "This machine lacks the library {}. Install it, or compile the program here."
@@ -28,7 +27,7 @@ _SIGNS = {
 
 
 def fault_of_machine(program: Program) -> str:
-    """What a program that has been stopped has missed on this machine, as sentences; or nothing."""
+    """Sentences that name what this machine lacks for the program; empty if there is no sign."""
     for sign, text in _SIGNS.items():
         if found := re.search(sign, program.output, re.MULTILINE):
             return text.format(*found.groups())

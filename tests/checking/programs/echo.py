@@ -33,8 +33,13 @@ if habit == ["right"]:
 if habit == ["crashes"]:
     raise ValueError("no \x1b[1;31msuch\x1b[0m \x1b[2J<b>thing")
 
-server = socket.socket()  # Without SO_REUSEADDR, as in most homework.
-server.bind(("127.0.0.1", int(port)))
+if habit == ["imports"]:
+    __import__("numpy")  # The tests start Python without its packages.
+if habit == ["ipv6"]:
+    server = socket.create_server(("::", int(port)), family=socket.AF_INET6)
+else:
+    server = socket.socket()  # Without SO_REUSEADDR, as in most homework.
+    server.bind(("127.0.0.1", int(port)))
 server.listen()
 while True:
     client, _ = server.accept()

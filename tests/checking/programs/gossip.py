@@ -17,6 +17,7 @@ own, *peers = [
 FIELD = "previous_hash" if "previous-hash" in habits else "previous"
 REST = 0 if "floods" in habits else 0.6 if "slow" in habits else 0.1
 QUIET = 0 if "floods" in habits or "genesis" in sys.argv else 0.05  # Ends a burst of datagrams.
+LEAD = -99 if "last" in habits else 0 if "ties" in habits else 2 if "lags" in habits else 1
 ZEROS = bytes(32)
 heights, waiting, sent, tip = {}, {}, [], None
 
@@ -55,7 +56,8 @@ def decode(datagram):
 def add(block):
     global tip
     name = sha256(block[0] + block[1]).digest() if "bare-link" in habits else hash_of(*block)
-    if tip is not None and block[1] not in heights:
+    is_root = tip is None and (block[1] == ZEROS or "genesis" in sys.argv or "any-root" in habits)
+    if not is_root and block[1] not in heights and "roots" not in habits:
         if "orphans" not in habits:
             waiting[block[1]] = None if "forgets" in habits else block
             return
@@ -63,7 +65,7 @@ def add(block):
     if "first" in habits and tip not in (None, block[1]):
         return
     heights[name] = heights.get(block[1], -1) + 1
-    if tip is None or heights[name] > heights[tip] or "last" in habits:
+    if tip is None or heights[name] >= heights[tip] + LEAD or block[1] == tip:
         tip = name
     if child := waiting.pop(name, None):
         add(child)
@@ -84,7 +86,8 @@ def receive(seconds):
         return True
     if "prints" in habits:
         block[0].decode()
-    if "trusts" in habits or has_work(block):
+    is_trusted = "trusts" in habits or ("trusts-root" in habits and tip is None)
+    if is_trusted or has_work(block, target + ("one-more" in habits)):
         before = tip
         add(block)
         while "stops" in habits and tip == before:
@@ -92,9 +95,16 @@ def receive(seconds):
     return True
 
 
+def reads(seconds):
+    return not ("deaf" in habits or ("goes-deaf" in habits and sent)) and receive(seconds)
+
+
 def mine(parent, data):
-    wanted = 2**248 if "own-target" in habits else 2**256 if "lazy" in habits else target
+    wanted = 0 if "never" in habits else 2**256 if "lazy" in habits else target
+    wanted = 2**256 if "sloppy" in habits and len(sent) > 8 else wanted
     for number in range(2**64):
+        while number % 500 == 499 and "busy" not in habits and reads(0):
+            parent = tip
         if has_work(block := (data, parent, number.to_bytes(8, "little")), wanted):
             return block
     return None
@@ -108,21 +118,25 @@ def publish(block):
     send(*block)
 
 
-listener = _socket.socket(_socket.AF_INET, _socket.SOCK_DGRAM)
+if "as-java" in habits:
+    own, *peers = [(f"::ffff:{host}", port) for host, port in (own, *peers)]
+family = _socket.AF_INET6 if "as-java" in habits else _socket.AF_INET
+listener = _socket.socket(family, _socket.SOCK_DGRAM)
 listener.bind(("", own[1]) if "unusual" in habits else own)
 sender = _socket.socket(_socket.AF_INET, _socket.SOCK_DGRAM) if "unusual" in habits else listener
 if "slow" in habits:
     time.sleep(REST)
-if "genesis" not in sys.argv[5:]:
-    receive(None)
+if "genesis" not in sys.argv[5:] and "eager" not in habits:
+    while tip is None:
+        receive(None)
 elif "free-genesis" in habits:
     publish((b"genesis", ZEROS, bytes(8)))
 else:
     publish(mine(sha256(ZEROS).digest() if "parent" in habits else ZEROS, b"root"))
-for count in range(0 if "ends" in habits else 2**64):
+for count in range(0 if "ends" in habits else 10 if "ten" in habits else 2**64):
     if "unusual" in habits and not count:
         publish(mine(tip, b""))  # It finds a block before it reads the next datagram.
-    while "deaf" not in habits and receive(QUIET):
+    while reads(QUIET):
         pass
     publish(mine(tip, b"%06d" % count))
     time.sleep(REST / 10 if "genesis" in sys.argv[5:] else REST)

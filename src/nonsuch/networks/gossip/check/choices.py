@@ -8,62 +8,21 @@ is started again: frozen while our blocks are sent, and with a harder target if 
 
 from __future__ import annotations
 
-import contextlib
 import math
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from nonsuch.checking import CannotTell, Datagrams, Trial, Wrong
+from nonsuch.checking import CannotTell, Trial, Wrong
 from nonsuch.checking.links import shown
-from nonsuch.checking.trial import COMPUTING_SECONDS, HOST, START_SECONDS
-from nonsuch.errors import RemoteProtocolError
+from nonsuch.networks.gossip.check.peers import READ_SECONDS, Peers, decoded
 from nonsuch.networks.gossip.check.prepared import GENESIS
-from nonsuch.networks.gossip.messages import ROOT, Announcement, Block
+from nonsuch.networks.gossip.check.searches import STRAY_BLOCKS
+from nonsuch.networks.gossip.messages import ROOT, Block
 from nonsuch.networks.gossip.wire import GossipWire
 from nonsuch.work.target import Target
 
-READ_SECONDS = 2.0
-"""Time in which a miner reads our datagrams, and may build on any branch."""
-
-STRAY_BLOCKS = 3
-"""Later blocks on a shorter branch that prove a mistake. One or two may have been under way."""
-
 WATCH_SECONDS = 0.25
 """Least time in which a step looks for children of blocks that the miner must refuse."""
-
-HASHES_SECOND_MIN = 15_000
-"""A block may take as long as at this speed. A miner in Python has at least 15 times as much."""
-
-_MISREAD = {
-    b"\x80": "It looks like a pickle; send JSON.",
-    b"{'": "It looks like str() of a dict; use json.dumps.",
-    b'{"data": "b\'': "It has str() of bytes; use their method decode.",
-}
-
-
-def decoded(datagram: bytes) -> Block:
-    """The block in a datagram of the miner. Raises `Wrong` if it is invalid."""
-    try:
-        (found,) = GossipWire().feed(datagram)
-    except RemoteProtocolError as error:
-        form = "The task asks for a JSON object with the strings data, previous and p_o_w."
-        hint = next((text for sign, text in _MISREAD.items() if datagram.startswith(sign)), form)
-        why = str(error)
-        raise Wrong(f"{why[0].upper()}{why[1:]}. {hint}", came=shown(datagram)) from None
-    assert isinstance(found, Announcement)
-    return Block.of(found, 1)
-
-
-def block_seconds(target: Target) -> float:
-    """How long a step waits for a block of a miner that computes."""
-    return max(COMPUTING_SECONDS, target.work / HASHES_SECOND_MIN)
-
-
-async def started(trial: Trial, **values: object) -> tuple[int, list[Datagrams]]:
-    """Start the miner with two peers. Returns its port, and the peers."""
-    port, peers = trial.port(), [await trial.datagrams(name) for name in ("peer 1", "peer 2")]
-    await trial.start(port, peers=",".join(f"{HOST}:{each.port}" for each in peers), **values)
-    return port, peers
 
 
 @dataclass(frozen=True)
@@ -72,6 +31,7 @@ class Choice:
 
     The miner must build on the last block of `chain`, and never on a `refused` one; otherwise the
     step says `complaint`. If it only stops at refused blocks, the `following` block wakes it.
+    If the choice `is_late`, its blocks wait until the miner has found one of its own.
     """
 
     sent: str
@@ -80,6 +40,11 @@ class Choice:
     blocks: Sequence[Block | bytes]
     refused: Sequence[Block] = ()
     following: Block | None = None
+    is_late: bool = False
+
+
+class Overtaken(CannotTell):
+    """The miner was too fast in each try."""
 
 
 class Watch:
@@ -88,8 +53,8 @@ class Watch:
     `has_stopped` is true if the miner has mined only after the `following` block of the choice.
     """
 
-    def __init__(self, trial: Trial, choice: Choice, wire: GossipWire) -> None:
-        self._trial, self._choice, self._wire = trial, choice, wire
+    def __init__(self, peers: Peers, choice: Choice, wire: GossipWire) -> None:
+        self._trial, self._peers, self._choice, self._wire = peers.trial, peers, choice, wire
         self._heights: dict[bytes, float] = {ROOT: -1}
         for each in (GENESIS, *choice.chain, *choice.blocks):
             if isinstance(each, Block):
@@ -98,46 +63,31 @@ class Watch:
         self._refused = {each.id for each in choice.refused}
         self._read = [0, 0]
         self._strays: list[bytes] = []
-        self._peers: list[Datagrams] = []
-        self._address = HOST, 0
         self._has_followed = self._has_overtaken = self.has_stopped = False
 
-    async def follows(self, target: Target, *, is_frozen: bool) -> bool:
+    async def follows(self, *, is_frozen: bool) -> bool:
         """Whether the miner builds on the chain; False if it was too fast. Raises `Wrong`."""
         trial, choice = self._trial, self._choice
-        port, self._peers = await started(trial, genesis="", target=target.value)
-        self._address = await trial.listening(port, "udp")
-        with trial.program.frozen() if is_frozen else contextlib.nullcontext():
-            for each in (GENESIS, *choice.blocks):
-                self._send(each)
+        blocks = [GENESIS, *choice.blocks]
+        if choice.is_late:
+            await self._peers.send(self._wire, [blocks.pop(0)])
+            await self._next_block()
+        await self._peers.send(self._wire, blocks, is_frozen=is_frozen)
         watched = trial.program.clock + WATCH_SECONDS * bool(choice.refused)
         await trial.wait(self._is_decided, READ_SECONDS)
         enough = len(self._strays) + STRAY_BLOCKS
         while not self._is_decided():
             if len(self._strays) >= enough:
                 raise self._wrong("", self._strays[-1])
-            await self._next_block(target)
+            await self._next_block()
         await trial.pause(watched - trial.program.clock)
         self._is_decided()
         return self._has_followed
 
-    def _send(self, each: Block | bytes) -> None:
-        if isinstance(each, bytes):
-            self._peers[0].send(each, self._address)
-            return
-        told = f"block {each.id.hex()[:12]} on {each.parent.hex()[:12]}: {shown(each.data[:16])}"
-        self._peers[0].send(self._wire.encode(each.announcement), self._address, told)
-
-    async def _next_block(self, target: Target) -> None:
+    async def _next_block(self) -> None:
         count, following = len(self._strays), self._choice.following
         try:
-            await self._trial.expect(
-                lambda: self._is_decided() or len(self._strays) > count,
-                "Your miner sends no further block.",
-                idle=START_SECONDS,
-                seconds=block_seconds(target),
-                searches=True,
-            )
+            await self._peers.expect(lambda: self._is_decided() or len(self._strays) > count)
         except Wrong as error:
             if error.came != "nothing":
                 raise
@@ -146,10 +96,10 @@ class Watch:
             self.has_stopped = True
             self._tips.add(following.id)
             self._heights[following.id] = len(self._choice.chain) + 1
-            self._send(following)
+            await self._peers.send(self._wire, [following])
 
     def _is_decided(self) -> bool:
-        for number, peer in enumerate(self._peers):
+        for number, peer in enumerate(self._peers.sockets):
             for datagram in peer.received[self._read[number] :]:
                 self._take(decoded(datagram), datagram)
             self._read[number] = len(peer.received)
@@ -177,10 +127,11 @@ class Watch:
 async def chosen(trial: Trial, wire: GossipWire, tries: Sequence[tuple[Choice, Target]]) -> Watch:
     """The first of these tries in which the miner builds on the chain. Raises a finding."""
     for number, (choice, target) in enumerate(tries):
-        watch = Watch(trial, choice, wire)
-        if await watch.follows(target, is_frozen=number > 0):
+        watch = Watch(await Peers.started(trial, target), choice, wire)
+        # A block of the miner just before a refused one would hide that the miner takes it.
+        if await watch.follows(is_frozen=number > 0 or bool(choice.refused)):
             return watch
-    raise CannotTell(
+    raise Overtaken(
         "Your miner's own branch has overtaken ours each time, so the miner may rightly stay on it."
         " Give your miner a harder target, or let it take {target} as an argument."
     )

@@ -9,6 +9,16 @@ import functools
 import itertools
 
 from nonsuch.networks.gossip.messages import DATA_BYTES_MAX, NONCE_SIZE, ROOT, Block
+from nonsuch.work.target import Target
+
+EASIEST = Target(2**250)
+"""The easiest target of a check."""
+
+HARDEST = Target(2**228)
+"""The target of the branch "hard". A miner in C needs some seconds for such a block."""
+
+FORK_HEIGHT = 24
+"""The branch "rival" shares this number of blocks with "main"."""
 
 _NONCES = {
     "main": """
@@ -17,6 +27,8 @@ _NONCES = {
         25543c 275bcd 3196dd 4bac1e 1737c1 2b1de3 33a436
     """,
     "side": "3435b 9f9d3",
+    "rival": "522d5a 12d952 477f7c 385fae 316fd 37411e f1e5c afdeb",
+    "hard": "244d22c 74a50d2",
     "large": """
         25da7d 1a15a7 28102c 24800b 3547e7 ed2c3 1273f7 53a90 6298e4 277fbe 2dcd 470ec 3d6db
         c9fe6 ee6a3 10a7cd f2004 4f35c7 298182 3ed3a 1b877 6cea9f 15ffd8 169a20 5a700b 24fe7
@@ -35,6 +47,12 @@ _NONCES = {
 }
 """The nonces of each branch, in hex. A long branch stays ahead of a miner for some seconds."""
 
+_NEAR_NONCES = """
+    195db51e 125491b6 93b6ded e0cdb7 d30fdd 10ef6c 151948 31bb9 c4739 2bb00 50cd4 2e8bd dd93
+    116cc 191 163f
+"""
+"""For each target 2**235, 2**236, … 2**250, a hash that is less than 1 % above it."""
+
 _FIRST_DATA = {"large": (b"x" * DATA_BYTES_MAX, b""), "binary": (b"\xff\xfe\x00\x80",)}
 
 
@@ -48,23 +66,32 @@ GENESIS = block_of(b"genesis", ROOT, 790495)
 
 @functools.cache
 def branch(name: str) -> tuple[Block, ...]:
-    """The blocks after `GENESIS`.
+    """The blocks after `GENESIS`; only "hard" begins with a genesis block of its own.
 
     The first block of "main" has its highest hash. That of "equal" is the one exception to the
     target: its hash is near 2**241, so a miner with this hash as its target is quick.
     """
-    blocks = [GENESIS]
+    blocks = list(branch("main")[:FORK_HEIGHT] if name == "rival" else ())
+    root = ROOT if name == "hard" else GENESIS.id
     counted = (f"{name} {number}".encode() for number in itertools.count(1))
     contents = itertools.chain(_FIRST_DATA.get(name, ()), counted)
     for nonce, data in zip(_NONCES[name].split(), contents, strict=False):
-        blocks.append(block_of(data, blocks[-1].id, int(nonce, 16)))
-    return tuple(blocks[1:])
+        blocks.append(block_of(data, blocks[-1].id if blocks else root, int(nonce, 16)))
+    return tuple(blocks)
 
 
-def without_work(parent: Block, count: int) -> list[Block]:
-    """Blocks after this one whose hashes begin with a 1 bit, and so meet no target of a check."""
-    blocks = [parent]
+def just_above(target: Target) -> Block:
+    """A block in place of the last one of "main", whose hash is a little above this target."""
+    parent = branch("main")[-1].parent
+    blocks = (block_of(b"near", parent, int(each, 16)) for each in _NEAR_NONCES.split())
+    return next(each for each in blocks if not target.admits(each.rank))
+
+
+def without_work(parent: bytes, count: int) -> list[Block]:
+    """Blocks after this hash whose own begin with a 1 bit, and so meet no target of a check."""
+    blocks = []
     for _ in range(count):
-        children = (block_of(b"no work", blocks[-1].id, nonce) for nonce in itertools.count())
+        children = (block_of(b"no work", parent, nonce) for nonce in itertools.count())
         blocks.append(next(each for each in children if each.id[0] >> 7))
-    return blocks[1:]
+        parent = blocks[-1].id
+    return blocks

@@ -1,28 +1,31 @@
 """The steps for a gossip miner. The first five look at a miner that begins a chain alone.
 
 The others start it without `genesis`, and send it prepared blocks (`choices.py`).
+
+Our homework has rules that programs for COM-402 do not follow. They give points only if the command
+has `{target}`, as the homework's has.
 """
 
 from __future__ import annotations
 
 import contextlib
 import math
+from collections.abc import Iterator
+from dataclasses import replace
 
-from nonsuch.checking import Advice, CannotTell, Datagrams, Role, Skipped, Trial, Wrong, step
+from nonsuch.checking import Advice, CannotTell, Role, Skipped, Trial, Wrong, step
 from nonsuch.checking.links import shown
-from nonsuch.checking.trial import START_SECONDS
 from nonsuch.errors import RemoteProtocolError
-from nonsuch.networks.gossip.check.choices import (
-    READ_SECONDS,
-    STRAY_BLOCKS,
-    Choice,
-    Watch,
-    block_seconds,
-    chosen,
-    decoded,
-    started,
+from nonsuch.networks.gossip.check import searches
+from nonsuch.networks.gossip.check.choices import Choice, Overtaken, Watch, chosen
+from nonsuch.networks.gossip.check.peers import READ_SECONDS, Peers, decoded
+from nonsuch.networks.gossip.check.prepared import (
+    EASIEST,
+    FORK_HEIGHT,
+    branch,
+    just_above,
+    without_work,
 )
-from nonsuch.networks.gossip.check.prepared import branch, without_work
 from nonsuch.networks.gossip.messages import ROOT, Block
 from nonsuch.networks.gossip.wire import GossipWire
 from nonsuch.work.mistakes import mistake_in_hash, mistake_in_work
@@ -53,11 +56,13 @@ class GossipMiner(Role):
 
     arguments = ("{address}", "{peers}", "{genesis}")
     usual_target = hardest_target = GOSSIP_TARGET
-    easiest_target = Target(2**250)
+    easiest_target = EASIEST
     together = 3
 
     def __init__(self) -> None:
         self._datagrams: list[bytes] = []
+        self._later: list[bytes] = []
+        """The datagrams of a longer run, with the `quick_target`."""
         self._blocks: list[Block] = []
         self._shortage: Wrong | CannotTell | None = None
         self._wire = GossipWire("previous")
@@ -68,36 +73,62 @@ class GossipMiner(Role):
     @step("Datagrams reach both other miners")
     async def sends(self, trial: Trial) -> None:
         """Collect the first blocks, for the next four steps too."""
-        _, peers = await started(trial, genesis="genesis")
-        await _comes(trial, peers, 1)
+        peers = await Peers.started(trial, trial.target, genesis=True)
+        missing = "Your miner sends no UDP datagram when it is started with the word genesis."
+        try:
+            await peers.expect(lambda: peers.received, missing)
+        except CannotTell:
+            await searches.finds_any(trial, self._wire, missing, genesis=True)
+            raise
         self._shortage = None
         wanted = 1 + math.ceil(PROOF_BITS / math.log2(trial.target.work))
-        try:
-            for number in range(2, wanted + 1) if _is_block(_most(peers)[0]) else ():
-                await _comes(trial, peers, number)
-        except (Wrong, CannotTell) as finding:
-            self._shortage = finding
-        count = min(len(_most(peers)), wanted)
+        has_block = _is_block(peers.received[0])
+        with self._noting_shortage():
+            for number in range(2, wanted + 1) if has_block else ():
+                await peers.get(number)
+        count = min(len(peers.received), wanted)
         is_shared = await trial.wait(
-            lambda: all(len(each.received) >= count for each in peers), READ_SECONDS
+            lambda: all(len(each.received) >= count for each in peers.sockets), READ_SECONDS
         )
-        self._datagrams = _most(peers)[:BLOCKS_MAX]
+        self._datagrams = peers.received[:BLOCKS_MAX]
+        if has_block and self._shortage is None:
+            await self._run_longer(trial, peers)
         if not is_shared:
             text = "Your blocks reach only one of the two other miners. Send each block to all."
             raise Wrong(text, goes_on=True)
+
+    async def _run_longer(self, trial: Trial, peers: Peers) -> None:
+        if (quick := searches.quick_target(trial)) != peers.target:
+            peers = await Peers.started(trial, quick, genesis=True)
+        with self._noting_shortage(), _going_on():
+            await searches.lasts(trial, peers)
+        self._later = peers.received[: searches.BLOCKS_MANY]
+
+    @contextlib.contextmanager
+    def _noting_shortage(self) -> Iterator[None]:
+        """Keep a finding for the step `genesis`."""
+        try:
+            yield
+        except (Wrong, CannotTell) as finding:
+            self._shortage = finding
 
     @step("Three fields, as the task says", sends)
     async def format_(self, _trial: Trial) -> None:
         """If the parent's field has the other known name, later steps use that name."""
         self._blocks = [*map(decoded, self._datagrams)]
+        for each in self._later:  # Zeros at the beginning of a field may be missing only rarely.
+            decoded(each)
         if b'"previous"' not in self._datagrams[0]:
             self._wire = GossipWire("previous_hash")
             text = "Your blocks have the field previous_hash. The task names it previous."
             raise Wrong(text, came=self._came(0), goes_on=True)
 
     @step("A genesis block begins the chain, and more blocks follow", format_)
-    async def genesis(self, _trial: Trial) -> None:
+    async def genesis(self, trial: Trial) -> None:
         """Threads may send the first blocks in another order."""
+        if isinstance(self._shortage, CannotTell):
+            missing = "Your miner sends no new block after its first one."
+            await searches.finds_any(trial, self._wire, missing, genesis=True)
         if self._shortage is not None:
             raise self._shortage
         self._blocks.sort(key=lambda each: each.parent != ROOT)
@@ -108,18 +139,21 @@ class GossipMiner(Role):
                 came=self._came(0),
                 goes_on=True,
             )
+        early = "Your miner mines at once without the word genesis. Wait for a genesis block."
+        await searches.waits(trial, self._wire, early)
 
-    @step("Hashes meet the target", genesis, weight=3)
+    @step("Hashes meet the target", format_, genesis, weight=3)
     async def work(self, trial: Trial) -> None:
-        """The task does not say clearly that a genesis block needs work."""
+        """COM-402 does not say clearly that a genesis block needs work."""
         first, *blocks = self._blocks
         worst = max(blocks, key=lambda each: each.rank)
         came = f"{self._came(self._blocks.index(worst))}\nits hash is {worst.id.hex()}"
         if trial.target.admits(worst.rank):
+            self._check_later(searches.quick_target(trial))
             if trial.target.admits(first.rank):
                 return
             text = "Your genesis block has no proof of work. Other miners may refuse it."
-            raise Advice(text, came=self._came(0))
+            raise _against_homework(trial, text, came=self._came(0))
         if mistake := mistake_in_work([each.attempt for each in blocks], trial.target):
             raise Wrong(f"Your hashes meet the target only {mistake}", came=came)
         bits = worst.rank.bit_length()
@@ -134,11 +168,20 @@ class GossipMiner(Role):
             raise Wrong(f"{text} Use the target from its argument.", came=came)
         raise CannotTell(f"{text} Name your target with --target.", came=came)
 
-    @step("Each block names the hash of an earlier one", genesis, weight=2)
+    def _check_later(self, target: Target) -> None:
+        """A target that is only a little too easy shows in few blocks."""
+        for datagram in self._later[1:]:
+            if (block := decoded(datagram)).parent != ROOT and not target.admits(block.rank):
+                raise Wrong(
+                    "Some of your hashes are above the target. Compare the whole hash with it.",
+                    came=f"{shown(datagram)}\nhash   {block.id.hex()}\ntarget {target}",
+                )
+
+    @step("Each block names the hash of an earlier one", format_, genesis, weight=2)
     async def links(self, trial: Trial) -> None:
         """A mistake that also spoils the work is named there."""
         blocks, parents = self._blocks, {each.parent for each in self._blocks[1:]}
-        known = {each.id for each in blocks}
+        known = {each.id for each in blocks} | ({ROOT} if parents == {ROOT} else set())
         strays = [each for each in blocks[1:] if each.parent not in known]
         if 2 * len(strays) >= len(blocks):  # A single parent may still have been under way.
             found = mistake_in_hash(blocks[0].attempt, parents.__contains__)
@@ -150,7 +193,7 @@ class GossipMiner(Role):
             text = f"The field previous has the parent's hash only {found}" if found else text
             raise Wrong(text, came=self._came(blocks.index(strays[0])))
         if len(parents) == 1:
-            await _grows(trial)
+            await searches.grows(trial)
 
     def _came(self, number: int) -> str:
         block = self._blocks[number]
@@ -160,10 +203,7 @@ class GossipMiner(Role):
 
     async def _chooses(self, trial: Trial, choice: Choice) -> bool:
         """Check the miner's choice. Returns whether refused blocks have stopped its mining."""
-        targets = [trial.target] * TRIES
-        if trial.fills("{target}"):
-            targets[1:] = (each for each in HARDER if each < trial.target or each == GOSSIP_TARGET)
-        tries = [(choice, each) for each in targets]
+        tries = [(choice, each) for each in _targets(trial)]
         return (await chosen(trial, self._wire, tries)).has_stopped
 
     async def _builds_on(self, trial: Trial, name: str, sent: str, complaint: str) -> None:
@@ -173,7 +213,7 @@ class GossipMiner(Role):
         if await self._chooses(trial, choice) and not self._has_stopped:
             self._has_stopped = True
             text = f"{what} stops your mining until the chain grows. Go on with your search."
-            raise Advice(text, sent=choice.sent, came="nothing")
+            raise _against_homework(trial, text, sent=choice.sent, came="nothing")
 
     @step("It builds on the blocks of other miners", work, links, weight=3)
     async def follows(self, trial: Trial) -> None:
@@ -183,10 +223,19 @@ class GossipMiner(Role):
         try:
             await self._chooses(trial, choice)
         except Wrong:
-            with contextlib.suppress(CannotTell):
-                if await Watch(trial, choice, self._wire).follows(trial.target, is_frozen=True):
-                    return
+            if not await self._follows_if_frozen(trial, choice):
+                raise
+        except CannotTell:
+            await searches.finds_any(trial, self._wire, complaint, genesis=False)
             raise
+        if _is_homework(trial):
+            await searches.reads(trial, self._wire)
+
+    async def _follows_if_frozen(self, trial: Trial, choice: Choice) -> bool:
+        with contextlib.suppress(CannotTell):
+            peers = await Peers.started(trial, trial.target)
+            return await Watch(peers, choice, self._wire).follows(is_frozen=True)
+        return False
 
     @step("It changes to a longer branch", follows, weight=2)
     async def longest(self, trial: Trial) -> None:
@@ -195,39 +244,80 @@ class GossipMiner(Role):
         complaint = "Your miner stays on the branch that came first. The longest one counts."
         sent = "2 blocks, then a branch of 32"
         await self._chooses(trial, Choice(sent, complaint, main, (*branch("side"), *main)))
+        complaint = "Your miner stays on its own branch if a longer one comes while it mines."
+        sent = "32 blocks after your first one"
+        with contextlib.suppress(Overtaken):
+            await self._chooses(trial, Choice(sent, complaint, main, main, is_late=True))
+        with _going_on():
+            await self._changes_for_one_block(trial)
+
+    async def _changes_for_one_block(self, trial: Trial) -> None:
+        """A miner that stays makes its branch as long as ours, and may not have read ours yet.
+
+        So a further try ends with one more block for its branch. A child of that block proves that
+        the miner has read the longer branch before, and has not changed to it.
+        """
+        (*main, last), rival = branch("main"), branch("rival")
+        blocks = (*main[:-1], *rival[FORK_HEIGHT:-2], main[-1], *rival[-2:])
+        complaint = "Your miner does not change to a branch that is longer by one block."
+        choice = Choice("a branch of 31 blocks, and one of 32", complaint, rival, blocks)
+        try:
+            await self._chooses(trial, choice)
+        except Overtaken:
+            sent = f"{choice.sent}, then block 32 of the first"
+            proof = replace(choice, sent=sent, blocks=(*blocks, last), refused=[last])
+            await self._chooses(trial, proof)
 
     @step("It stays on the longest branch", longest, weight=2)
     async def shorter(self, trial: Trial) -> None:
         """The miner is watched for a stop here first, so that later steps do not repeat that."""
-        (*main, following), side = branch("main"), branch("side")
+        *main, following = branch("main")
+        short = (*branch("side"), *branch("rival")[FORK_HEIGHT:-2])
         complaint = "Your miner leaves the longest branch for a shorter one that came later."
-        sent = "31 blocks, then a branch of 2"
-        choice = Choice(sent, complaint, main, (*main, *side), side, following)
-        try:
+        sent = "31 blocks, then branches of 2 and 30"
+        choice = Choice(sent, complaint, main, (*main, *short), short, following)
+        with _going_on():
             await self._refuses(trial, choice, "A block on a shorter branch")
-        except (Wrong, CannotTell) as finding:
-            finding.goes_on = True
-            raise
+            if _is_homework(trial):  # In both orders, since a miner may choose by the hash.
+                await self._stays_at_a_tie(trial, "main", "rival")
+                await self._stays_at_a_tie(trial, "rival", "main")
+
+    async def _stays_at_a_tie(self, trial: Trial, first: str, second: str) -> None:
+        chain, other = branch(first), branch(second)[FORK_HEIGHT:]
+        complaint = "Your miner changes to a branch that is only as long as its chain."
+        sent = "32 blocks, then another branch of 32"
+        await self._chooses(trial, Choice(sent, complaint, chain, (*chain, *other), other))
 
     @step("It refuses blocks without work", shorter, weight=2)
     async def no_work(self, trial: Trial) -> None:
         """Several such blocks stay ahead of those that the miner finds meanwhile."""
         *main, following = branch("main")
-        false = without_work(main[-1], 6)
+        false = without_work(main[-1].id, 6)
         complaint = "Your miner does not ignore a block whose hash is above the target."
         sent = "31 blocks, then 6 without work"
         choice = Choice(sent, complaint, main, (*main, *false), false, following)
         await self._refuses(trial, choice, "A block without work")
+        await chosen(trial, self._wire, [_near_miss(trial, each) for each in _targets(trial)])
+        if _is_homework(trial):
+            complaint = "Your miner takes a genesis block whose hash is above the target."
+            await searches.waits(trial, self._wire, complaint, without_work(ROOT, 1))
 
     @step("It refuses blocks that do not lead to the genesis block", shorter)
     async def no_parent(self, trial: Trial) -> None:
-        """The gap stays open after the `following` block."""
+        """The gap stays open after the `following` block. A miner may count from 0 behind it."""
         blocks = branch("main")
         main, following, beyond = blocks[:26], blocks[26], blocks[28:]
         complaint = "Your miner does not ignore a block whose parent it has never got."
         sent = "26 blocks, then 4 behind a gap"
         choice = Choice(sent, complaint, main, (*main, *beyond), beyond, following)
         await self._refuses(trial, choice, "A block with an unknown parent")
+        sent = "1 block, then 4 behind a gap"
+        choice = Choice(sent, complaint, main[:1], (main[0], *beyond), beyond, main[1])
+        with contextlib.suppress(Overtaken):
+            await self._chooses(trial, choice)
+        if _is_homework(trial):
+            complaint = "Your miner takes the first block for a genesis block, even with a parent."
+            await searches.waits(trial, self._wire, complaint, [following])
 
     @step("It takes blocks with 0 to 4,096 bytes of data", longest)
     async def sizes(self, trial: Trial) -> None:
@@ -272,41 +362,44 @@ class GossipMiner(Role):
         await self._chooses(trial, Choice(sent, complaint, main, (*main[1:], main[0])))
 
 
-async def _grows(trial: Trial) -> None:
-    """Watch a miner for longer. It may learn of its own blocks late, through a queue."""
-    _, peers = await started(trial, genesis="genesis")
-
-    def has_grandchild() -> bool:
-        ends = (
-            datagram for peer in peers for datagram in (*peer.received[:2], *peer.received[-1:])
-        )
-        return len({decoded(each).parent for each in ends} - {ROOT}) > 1
-
-    await _comes(trial, peers, 2)
-    await trial.wait(has_grandchild, READ_SECONDS)
-    for _ in range(STRAY_BLOCKS):
-        if not has_grandchild():
-            await _comes(trial, peers, len(_most(peers)) + 1)
-    if not has_grandchild():
-        raise Wrong("All your blocks have the same parent. Add your own blocks to your chain too.")
+def _is_homework(trial: Trial) -> bool:
+    return trial.fills("{target}")
 
 
-def _most(peers: list[Datagrams]) -> list[bytes]:
-    return max((each.received for each in peers), key=len)
+def _against_homework(
+    trial: Trial, text: str, *, sent: str | None = None, came: str
+) -> Wrong | Advice:
+    return (Wrong if _is_homework(trial) else Advice)(text, sent=sent, came=came, goes_on=True)
 
 
-async def _comes(trial: Trial, peers: list[Datagrams], number: int) -> None:
-    """Wait until a peer has this number of datagrams."""
-    missing = f"Your miner sends no block number {number}."
-    if number == 1:
-        missing = "Your miner sends no UDP datagram when it is started with the word genesis."
-    await trial.expect(
-        lambda: len(_most(peers)) >= number,
-        missing,
-        idle=START_SECONDS,
-        seconds=block_seconds(trial.target),
-        searches=True,
+@contextlib.contextmanager
+def _going_on() -> Iterator[None]:
+    """Let later steps run after a finding in this block."""
+    try:
+        yield
+    except (Wrong, CannotTell) as finding:
+        finding.goes_on = True
+        raise
+
+
+def _targets(trial: Trial) -> list[Target]:
+    """The target for each try of a choice."""
+    targets = [trial.target] * TRIES
+    if trial.fills("{target}"):
+        targets[1:] = (each for each in HARDER if each < trial.target or each == GOSSIP_TARGET)
+    return targets
+
+
+def _near_miss(trial: Trial, target: Target) -> tuple[Choice, Target]:
+    """A try with a block just above the target; above it by 1, if the miner takes a target."""
+    (*main, following), near = branch("main"), just_above(target)
+    complaint = (
+        "Your miner takes a block whose hash is just above the target. Compare the whole hash with"
+        " it, as an integer."
     )
+    sent = f"31 blocks, then one with the hash {near.id.hex()}"
+    choice = Choice(sent, complaint, main, (*main, near), [near], following)
+    return choice, Target(near.rank - 1) if trial.fills("{target}") else target
 
 
 def _is_block(datagram: bytes) -> bool:

@@ -1,0 +1,97 @@
+"""The two other miners that a step plays: they send prepared blocks, and wait for the miner's."""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Callable, Iterable, Sequence
+from dataclasses import dataclass
+from typing import TypeVar
+
+from nonsuch.checking import Datagrams, Trial, Wrong
+from nonsuch.checking.links import shown
+from nonsuch.checking.trial import COMPUTING_SECONDS, HOST, START_SECONDS
+from nonsuch.errors import RemoteProtocolError
+from nonsuch.networks.gossip.messages import Announcement, Block
+from nonsuch.networks.gossip.wire import GossipWire
+from nonsuch.work.target import Target
+
+T = TypeVar("T")
+
+READ_SECONDS = 2.0
+"""Time in which a miner reads our datagrams, and may build on any branch."""
+
+HASHES_SECOND_MIN = 15_000
+"""A block may take as long as at this speed. A miner in Python has at least 15 times as much."""
+
+_MISREAD = {
+    b"\x80": "It looks like a pickle; send JSON.",
+    b"{'": "It looks like str() of a dict; use json.dumps.",
+    b'{"data": "b\'': "It has str() of bytes; use their method decode.",
+}
+
+
+def decoded(datagram: bytes) -> Block:
+    """The block in a datagram of the miner. Raises `Wrong` if it is invalid."""
+    try:
+        (found,) = GossipWire().feed(datagram)
+    except RemoteProtocolError as error:
+        form = "The task asks for a JSON object with the strings data, previous and p_o_w."
+        hint = next((text for sign, text in _MISREAD.items() if datagram.startswith(sign)), form)
+        why = str(error)
+        raise Wrong(f"{why[0].upper()}{why[1:]}. {hint}", came=shown(datagram)) from None
+    assert isinstance(found, Announcement)
+    return Block.of(found, 1)
+
+
+@dataclass
+class Peers:
+    """The `sockets` of both, for one start of a miner at this `port` and with this `target`."""
+
+    trial: Trial
+    target: Target
+    port: int
+    sockets: Sequence[Datagrams]
+    _address: tuple[str, int] | None = None
+
+    @classmethod
+    async def started(cls, trial: Trial, target: Target, *, genesis: bool = False) -> Peers:
+        """Start the miner anew."""
+        port, sockets = trial.port(), [await trial.datagrams(f"peer {each}") for each in (1, 2)]
+        addresses = ",".join(f"{HOST}:{each.port}" for each in sockets)
+        await trial.start(port, peers=addresses, genesis="genesis" * genesis, target=target.value)
+        return cls(trial, target, port, sockets)
+
+    @property
+    def received(self) -> list[bytes]:
+        """The datagrams of the peer that has got more."""
+        return max((each.received for each in self.sockets), key=len)
+
+    async def send(
+        self, wire: GossipWire, blocks: Iterable[Block | bytes], *, is_frozen: bool = False
+    ) -> None:
+        """Send blocks when the miner listens. A frozen miner gets them all at once."""
+        self._address = self._address or await self.trial.listening(self.port, "udp")
+        with self.trial.program.frozen() if is_frozen else contextlib.nullcontext():
+            for each in blocks:
+                if isinstance(each, bytes):
+                    self.sockets[0].send(each, self._address)
+                else:
+                    self.sockets[0].send(wire.encode(each.announcement), self._address, _told(each))
+
+    async def expect(
+        self, condition: Callable[[], T | None], missing: str = "Your miner sends no further block."
+    ) -> T:
+        """Wait for something that takes the miner one search."""
+        seconds = max(COMPUTING_SECONDS, self.target.work / HASHES_SECOND_MIN)
+        return await self.trial.expect(
+            condition, missing, idle=START_SECONDS, seconds=seconds, searches=True
+        )
+
+    async def get(self, count: int) -> None:
+        """Wait until a peer has this number of datagrams."""
+        missing = f"Your miner sends no block number {count}."
+        await self.expect(lambda: len(self.received) >= count, missing)
+
+
+def _told(block: Block) -> str:
+    return f"block {block.id.hex()[:12]} on {block.parent.hex()[:12]}: {shown(block.data[:16])}"
