@@ -5,19 +5,33 @@ another step.
 """
 
 import asyncio
+import json
+import os
+import pickle
 import sys
+from datetime import UTC, datetime, timedelta, timezone
+from hashlib import sha256
 from pathlib import Path
 
 import pytest
 
 from nonsuch.checking import Wrong
-from nonsuch.networks.peer.check.reading import Chain, Messages, Said
+from nonsuch.networks.peer.check import blocks
+from nonsuch.networks.peer.check.reading import Block, Chain, Messages, Said
 from tests.checking.checks import CROWD, NONSUCH, checked, python, told
+from tests.needs import IPV6
 
 EXAMPLE = Path(__file__).parents[2] / "examples" / "comp3221" / "BlockchainPeer.py"
 
+SOLUTION = Path(__file__).with_name("solutions") / "peer.py"
+
+
+HURRIED = f"""import runpy, time
+time.sleep = lambda seconds, sleep=time.sleep: sleep(seconds / 20)
+runpy.run_path({str(SOLUTION)!r})"""
+
 ALL_STEPS = {
-    ("strict", "needs-neighbours", "pieces"): {},
+    ("strict", "needs-neighbours", "pieces", "whole-seconds"): {},
     ("pickle",): {
         "small-letters": ("wrong", "rules", "the sender Comp3221 must get `Accepted`"),
         "rewards-all": ("wrong", "proof", "its hash does not begin with 00"),
@@ -46,6 +60,11 @@ ALL_STEPS = {
         "keeps-pool": ("wrong", "burst", "more than once"),
         "keeps-chain": ("wrong", "longer", "your peer keeps its chain"),
     },
+    ("pickle", "datetime"): {
+        "hashes-time": ("advice", "block", "cannot compute your `currentHash`"),
+        "pair": ("advice", "heartbeat", "has the chain inside another value"),
+        "any-hash": ("advice", "false-chain", "with a false `currentHash`"),
+    },
 }
 """By the legal habits of a program, its mistakes and what the check says about each."""
 
@@ -64,15 +83,44 @@ BLOCKING = [
         "only-prints": ("wrong", "print", "to print it is not enough"),
         "last-block": ("wrong", "heartbeat", "is one block"),
     },
-    {"objects": ("wrong", "print", "a pickle of your own objects")},
+    {"objects": ("wrong", "print", "objects that the checker cannot read")},
     {"spins": ("advice", "hang-up", "Leave the loop")},
 ]
 """Mistakes that stop later steps, or that hide each other."""
 
+EDGES = [
+    {
+        "long-sender": ("wrong", "rules", "the sender abcd12345 must get `Rejected`"),
+        "x-hashes": ("wrong", "block", "`currentHash` is 'x', which is not a hash"),
+        "object": ("advice", "heartbeat", "has the chain inside another value"),
+        "spends-again": ("wrong", "longer", "Delete that chain's transactions from your pool"),
+        "no-fork": ("wrong", "long", "has made 11 blocks, and keeps them"),
+        "last-neighbour": ("wrong", "shorter", "If only B has a longer chain"),
+        "last-only": ("wrong", "false-chain", "Do you check only the last one?"),
+        "only-cc": ("wrong", "close", "does not print the server's answer"),
+    },
+    {"three-zeros": ("wrong", "proof", "only if its hash begins with 000")},
+    {
+        "mines-once": ("wrong", "block", "The next five transactions get into a block only after"),
+        "mines-rejected": ("wrong", "burst", "but put it into a block"),
+        "needs-all": ("wrong", "heartbeat", "While neighbour B does not run"),
+    },
+    {
+        "one-time": ("wrong", "block", "have the same `timestamp`"),
+        "ten-blocks": ("wrong", "long", "Your p"),
+        "any-link": ("wrong", "false-chain", "whose `previousHash` is not the hash"),
+    },
+    {
+        "any-sender": ("wrong", "false-chain", "a transaction that has no sender"),
+        "no-broadcast": ("advice", "broadcast", "do not get new transactions"),
+    },
+]
+"""Mistakes for which only their own steps run."""
 
-async def assert_found(habits, mistakes):
+
+async def assert_found(habits, mistakes, only=()):
     command = python("peer.py", ",".join(("quick", *habits, *mistakes)))
-    report = await checked("peer", command, patience=0.2)
+    report = await checked("peer", command, patience=0.2, only=only)
     found = {each.step: each for each in report.steps if each.is_finding}
     verdicts = {step: verdict for verdict, step, _ in mistakes.values()}
     assert {step: each.verdict for step, each in found.items()} == verdicts, told(report)
@@ -83,21 +131,34 @@ async def assert_found(habits, mistakes):
 
 @CROWD
 async def test_each_mistake_is_named_and_nothing_else():
-    right, *_ = await asyncio.gather(
-        *(assert_found(*each) for each in ALL_STEPS.items()),
-    )
+    right, *_, paired = await asyncio.gather(*(assert_found(*each) for each in ALL_STEPS.items()))
     assert {each.verdict for each in right.steps} == {"right"}
+    assert paired.points == 15
 
 
-@pytest.mark.parametrize("half", [BLOCKING[::2], BLOCKING[1::2]], ids=["even", "odd"])
 @CROWD
-async def test_a_mistake_that_stops_later_steps_gives_one_message(half):
-    await asyncio.gather(*(assert_found((), each) for each in half))
+async def test_a_mistake_at_an_edge_or_one_that_stops_later_steps_gives_one_message():
+    await asyncio.gather(
+        *(assert_found((), each, tuple(step for _, step, _ in each.values())) for each in EDGES),
+        *(assert_found((), each) for each in BLOCKING),
+    )
 
 
-async def test_our_own_peers_pass():
+async def test_heartbeats_without_a_pause_are_wrong():
+    await assert_found(
+        (), {"floods": ("wrong", "heartbeat", "Let the loop sleep.")}, ("heartbeat",)
+    )
+
+
+@IPV6
+async def test_a_peer_may_use_only_ipv6():
+    await assert_found(("ipv6",), {}, ("heartbeat",))
+
+
+async def test_our_own_peers_and_a_plain_solution_pass():
     ours = (*NONSUCH, "peer", "--dialect", "text", "--journal", "off")
     for report in await asyncio.gather(
+        checked("peer", (sys._base_executable, "-S", "-c", HURRIED), patience=0.2),
         checked("peer", ours, only=("rules",)),
         checked("peer", (sys.executable, str(EXAMPLE)), only=("print",)),
     ):
@@ -131,7 +192,68 @@ def test_junk_in_place_of_a_chain_is_a_finding(text):
         Said("[{'proof': 100, 'currentHash': None}]"),
         Said(([], [{"proof": 100}], False), is_pickled=True),
         Said([{"proof": 100}], is_pickled=True),
+        Said(([{"proof": 100}], []), is_pickled=True),
+        Said(([{"sender": "abcd1234"}], '[{"proof": 100}]'), is_pickled=True),
+        Said('{"pool": [], "data": {"chain": [{"proof": 100}], "length": 1}}'),
+        Said('[[{"proof": 100}], ["tx|abcd1234|a"]]'),
+        Said("([{'proof': 100, 'timestamp': datetime.datetime(2022, 4, 11, 15, 30)}], [1.5])"),
     ],
 )
 def test_a_neighbour_shows_a_chain_in_the_form_in_which_it_came(said):
     assert Chain.of(said, "hb").answer == said.value
+
+
+@pytest.mark.parametrize("protocol", [4, 5])
+def test_a_pickle_may_have_times_floats_and_bytes(protocol):
+    zones = None, UTC, timezone(timedelta(hours=-3), "West")
+    times = [datetime(2022, 4, 11, 15, 30, 55, 778685, each, fold=1) for each in zones]
+    value = [{"transaction": [("tx", each) for each in times], "more": [0.1, b".", *times]}], []
+    reader = Messages()
+    (said,) = [
+        each for byte in pickle.dumps(value, protocol) for each in reader.feed(bytes([byte]))
+    ]
+    assert said.text == str(value)
+
+
+def test_no_call_in_an_answer_is_run(tmp_path):
+    class Maker:
+        def __reduce__(self):
+            return os.mkdir, (str(tmp_path / "made"),)
+
+    (said,) = Messages().feed(pickle.dumps([Maker()]))
+    assert "mkdir" in said.fault
+    Chain.of(Said(f"[{{'proof': 1, 'x': open({str(tmp_path / 'made')!r}, 'w')}}]"), "pb")
+    assert not (tmp_path / "made").exists()
+
+
+def test_the_hashes_of_published_peers_are_computed_again():
+    recorded = json.loads((Path(__file__).parents[1] / "data" / "peer_published.json").read_bytes())
+    (said,) = Messages().feed(bytes.fromhex(recorded["pickle hb"]))
+    blocks.check_fields(Chain.of(said, "hb"), set())
+    blocks.advise_on_hashes(Chain.of(said, "hb"))
+    with pytest.raises(Wrong, match="computed without `proof`"):  # Its source confirms that.
+        blocks.check_fields(Chain.of(Said(recorded["text pb"]), "pb"), set())
+
+
+@pytest.mark.parametrize(
+    ("change", "words"),
+    [
+        ({"index": 2}, "have the index 2"),
+        ({"timestamp": None}, "not a time"),
+        ({"transaction": []}, "without transactions"),
+        ({"transaction": ["pay000000000000"]}, "lack their sender"),
+        ({"currentHash": "c" * 40}, "not a hash"),
+        ({"currentHash": "b" * 64}, "the same `currentHash`"),
+        ({"currentHash": sha256(b"b" * 64 + b"[]33").hexdigest()}, "without `transaction`"),
+        ({"previousHash": "0"}, "not the hash of the block before"),
+        ({"previousHash": "a" * 64}, "not the hash of the block before"),
+        ({"previousHash": "c" * 64}, "not the hash of the block before"),
+    ],
+)
+def test_each_field_of_a_block_needs_substance(change, words):
+    same = {"timestamp": 1.5, "transaction": ["tx|abcd1234|a"], "proof": 33}
+    parent = Block({"index": 2, "previousHash": "a" * 64, "currentHash": "b" * 64, **same})
+    block = parent.changed(index=3, previousHash="b" * 64, currentHash="c" * 64)
+    blocks.check_fields(Chain((parent, block)), set())
+    with pytest.raises(Wrong, match=words):
+        blocks.check_fields(Chain((parent, block.changed(**change))), {"pay000000000000"})

@@ -17,11 +17,18 @@ from hashlib import sha256
 HABITS = set(sys.argv[1].split(","))
 has = HABITS.__contains__
 SECOND = 0.05 if has("quick") else 1
+FAMILY, HOST = (sockets.AF_INET6, "::1") if has("ipv6") else (sockets.AF_INET, "127.0.0.1")
 PORT = int(sys.argv[3])
 with open(sys.argv[4]) as config:  # noqa: PTH123  # pathlib is slow to import.
     NEIGHBOURS = [int(line.split()[1]) for line in config.readlines()[1:]]
 if has("needs-neighbours") and not NEIGHBOURS:
     sys.exit("a network has at least three peers")
+
+if has("datetime"):
+    from datetime import datetime
+
+SLEEPY = HABITS & {"old-proof", "whole-pool", "drops-sixth"}
+"""These mistakes show only while the miner sleeps. So it wakes only for `pb`."""
 
 lock = allocate_lock()
 chain, pool = [], []
@@ -38,24 +45,35 @@ def proves(old, new, is_miner=False):
         number = new ^ 2 - old ^ 2
     if has("miner-adds") and is_miner:
         number = new**2 + old**2
-    return digest(number).startswith("0" if has("one-zero") and not is_miner else "00")
+    zeros = 1 if has("one-zero") and not is_miner else 2 + has("three-zeros")
+    return digest(number).startswith("0" * zeros)
 
 
 def block_hash(block):
     hashed = f"{block['previousHash']}{''.join(block['transaction'])}{block['proof']}"
-    return digest(f"{block['timestamp']}{hashed}" if has("strict") else hashed)
+    if has("x-hashes"):
+        return "x"
+    return digest(f"{block['timestamp']}{hashed}" if has("hashes-time") else hashed)
+
+
+def now():
+    if has("datetime"):
+        return datetime.now().astimezone()
+    if has("one-time"):
+        return "2022-04-11 15:30:55.778685"
+    return time.ctime() if has("whole-seconds") else time.time()
 
 
 def add_block(texts, proof):
     block = {
         "index": len(chain) + (not has("index-0")),
-        "timestamp": time.time() if has("strict") else time.strftime("%Y-%m-%d %H:%M:%S.000000"),
+        "timestamp": now(),
         "transaction": texts,
         "proof": proof,
         "previousHash": chain[-1]["currentHash"] if chain else None,
     }
     if has("unlinked"):
-        block["previousHash"] = "0"
+        block["previousHash"] = digest(chain[-1:])
     chain.append({**block, "currentHash": block_hash(block)})
 
 
@@ -66,10 +84,18 @@ def mine_pool():
         return
     count = len(pool) if has("whole-pool") else 5
     add_block(pool[:count], next_proof + has("proof-plus-one"))
+    broadcast("nb")
+    if has("ten-blocks") and len(chain) > 10:
+        os._exit(0)
     if not has("keeps-pool"):
         del pool[:count]
     if not has("old-proof"):
         next_proof = None
+
+
+def broadcast(request):
+    for port in NEIGHBOURS * (not has("no-broadcast")):
+        start_new_thread(ask, (port, request))
 
 
 def is_valid(text):
@@ -77,6 +103,7 @@ def is_valid(text):
     if has("no-bar-crashes"):
         parts[1]
     sender = "[a-z]{4}[0-9]{4}" if has("small-letters") else "[a-zA-Z]{4}[0-9]{4}"
+    sender += ".*" * has("long-sender")
     limit = 69 if has("69-characters") else 70
     return len(parts) == 2 and re.fullmatch(sender, parts[0]) and len(parts[1]) <= limit
 
@@ -92,6 +119,7 @@ def answer(request):
     match request[:2]:
         case "tx":
             if not is_valid(request):
+                pool.extend([request] * has("mines-rejected"))
                 return "Rejected"
             if len(pool) < 5 or not has("drops-sixth"):
                 pool.append(request)
@@ -118,9 +146,15 @@ def answer(request):
                 bomb = [bomb] * 100
             return bomb
         case "pb":
+            if SLEEPY:
+                find_proof()
             return written(chain)
         case "hb" if has("last-block"):
             return json.dumps(chain[-1])
+        case "hb" if has("pair"):
+            return chain, pool
+        case "hb" if has("object"):
+            return json.dumps({"pool": pool, "blockchain": chain})
         case "hb":
             return ([], chain, False) if has("pickle") else written(chain)
         case "cc" if not has("stays") and not has("only-typed"):
@@ -171,58 +205,82 @@ def serve(link):
 
 
 def ask(port, request, is_list=False):
-    link = sockets.socket()
+    link = sockets.socket(FAMILY)
     try:
-        link.connect(("127.0.0.1", port))
+        link.connect((HOST, port))
         link.sendall(_pickle.dumps(request, 4) if has("pickle") else request.encode())
         return receive(link, is_list)
     except OSError:
+        if has("needs-all"):
+            raise
         return None
     finally:
         link.close()
 
 
-def miner():
+def find_proof():
     """It calls the server's function, so that it adds no connection to those of a step."""
-    last = None
+    old, new = chain[-1]["proof"], 1
+    while not proves(old, new, is_miner=True):
+        new += 1
+    answer(f"up|{new}")
+
+
+def miner():
     while not has("no-miner"):
         with lock:
-            if (old := chain[-1]["proof"]) != last or next_proof is None:
-                last, new = old, 1
-                while not proves(old, new, is_miner=True):
-                    new += 1
-                answer(f"up|{new}")
-        if HABITS & {"old-proof", "whole-pool", "drops-sixth"}:
-            return  # These mistakes show only while the miner sleeps.
+            if next_proof is None:
+                find_proof()
+        if SLEEPY or has("mines-once"):
+            return
         time.sleep(SECOND * (3 if has("late") else 1))
 
 
-def is_chain(blocks):
-    pairs = list(zip(blocks, blocks[1:]))  # noqa: B905, RUF007
-    if has("strict") and any(each["currentHash"] != block_hash(each) for each in blocks):
+def follows(old, new):
+    is_linked = new["previousHash"] in (old["currentHash"], digest([old])) or has("any-link")
+    is_hashed = new["currentHash"] == block_hash(new) or has("any-hash")
+    is_proved = proves(old["proof"], new["proof"]) or has("trusts")
+    are_valid = all(map(is_valid, new["transaction"])) or has("any-sender")
+    are_new = not {*old["transaction"]} & {*new["transaction"]} or has("keeps-pool")
+    return is_linked and is_hashed and is_proved and are_valid and are_new
+
+
+def is_better(other):
+    if has("keeps-chain") or (has("no-fork") and other[1 : len(chain)] != chain[1:]):
         return False
-    return has("trusts") or all(proves(old["proof"], new["proof"]) for old, new in pairs)
+    checked = other[-2:] if has("last-only") else other
+    is_longer = len(other) > len(chain) or (has("takes-any") and other != chain)
+    return is_longer and all(map(follows, checked, checked[1:]))
 
 
 def heartbeats():
     global next_proof
+    place = (
+        0 if has("pair") else "blockchain" if has("object") else 1 if has("pickle") else slice(None)
+    )
     while not has("no-heartbeat"):
         for port in NEIGHBOURS[: 1 if has("one-neighbour") else None]:
             other = ask(port, "hb", is_list=True)
-            other = other[1] if other and has("pickle") else other
+            if has("last-neighbour") and port != NEIGHBOURS[-1]:
+                continue
             with lock:
-                is_longer = other and (len(other) > len(chain) or has("takes-any"))
-                if is_longer and is_chain(other) and other != chain and not has("keeps-chain"):
-                    chain[:], next_proof = other, None
+                if other and is_better(other[place]):
+                    chain[:], next_proof = other[place], None
                     held = [text for each in chain for text in each["transaction"]]
-                    pool[:] = [text for text in pool if text not in held]
-        time.sleep(5 * SECOND)
+                    pool[:] = [text for text in pool if text not in held or has("spends-again")]
+        time.sleep(0 if has("floods") else 5 * SECOND)
 
 
 def prompt():
     for line in sys.stdin:
-        if line.strip() == "cc" and not has("stays"):
+        request = "|".join(line.split())
+        if request == "cc" and not has("stays"):
             os._exit(0)
+        if request[:2] == "tx":
+            broadcast(request)
+        if not has("only-cc"):
+            with lock:
+                print(answer(request) or "Type tx, pb or cc.")
 
 
 def never_sleep():
@@ -236,8 +294,8 @@ def later(work):
 
 
 add_block([], 7 if has("strict") else 100)
-server = sockets.socket()
-server.bind(("127.0.0.1", PORT))
+server = sockets.socket(FAMILY)
+server.bind((HOST, PORT))
 server.listen(16)
 for work in (miner, heartbeats, prompt, never_sleep):
     start_new_thread(later, (work,))

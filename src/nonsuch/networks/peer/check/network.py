@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 import functools
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 
 from nonsuch.checking import CannotTell, Link, Trial, Wrong
 from nonsuch.checking.links import shown
 from nonsuch.networks.peer.block import BLOCK_TRANSACTIONS
 from nonsuch.networks.peer.check.reading import (
+    PICKLE_WRAPPER,
+    SENDER,
     Chain,
     Messages,
     Said,
@@ -35,11 +37,14 @@ HEARTBEATS_ASKED_MAX = 12
 HEARTBEAT_SECONDS = 25.0
 """Time for two heartbeats. The task sends one every 5 s, but a peer may start late."""
 
+HANDLING_SECONDS = 2.0
+"""Further time for a chain that the peer has already got twice."""
+
 GROW_SECONDS = 4.0
 """Time after which a peer without a new block gets five more transactions."""
 
 STALLS_MAX = 4
-"""How often it gets them."""
+"""How often in a row it gets them."""
 
 _NO_JSON = "The task asks for UTF-8 text, and for chains in JSON."
 
@@ -47,27 +52,36 @@ _next_proof = functools.lru_cache(next_proof)
 
 
 class Neighbour:
-    """A neighbour that shows a `chain`. It counts the `heartbeats` that it has answered."""
+    """A neighbour that shows a `chain`. It counts the `heartbeats` that it has answered.
+
+    It notes whether it `hears_transactions`, and whether it `hears_blocks` or other news. It
+    `may_confuse` the peer if it has guessed an answer on a connection that is also used for `hb`.
+    """
 
     def __init__(self, name: str, dialect: str, chain: Chain) -> None:
         self.name = name
         self.chain = chain
-        self.heartbeats = 0
+        self.heartbeats = self.port = 0
+        self.hears_transactions = self.hears_blocks = self.may_confuse = False
         self._dialect = dialect
 
     def accept(self, link: Link) -> None:
         """Answer the requests on a new connection."""
         link.reader = Messages().feed
-        link.handle = lambda: self._answer(link)
+        link.handle = functools.partial(self._answer, link, set())
 
-    def _answer(self, link: Link) -> None:
+    def _answer(self, link: Link, kinds: set[str]) -> None:
         while link.messages:
             said = link.messages.popleft()
             assert isinstance(said, Said)
             kind, chain = said.text[:2], self.chain
             self.heartbeats += kind == "hb"
-            printed = Chain(chain.blocks, is_printed=True) if chain.has_pool else chain
+            printed = Chain(chain.blocks, (str,)) if PICKLE_WRAPPER in chain.form else chain
             answers = {"hb": chain.answer, "pb": printed.answer, "gp": chain.blocks[-1].proof}
+            self.hears_transactions |= SENDER in said.text
+            kinds.add(kind if kind in (*answers, "tx") else "news")
+            self.hears_blocks |= "news" in kinds
+            self.may_confuse |= kinds >= {"hb", "news"}
             # The task lets each program choose its message for a new block.
             _send(link, answers.get(kind, "Accepted"), self._dialect)
 
@@ -150,7 +164,7 @@ class Client:
         """The answer to a request, in the peer's dialect. Raises `Wrong` if none comes."""
         said = await self.hear(request)
         if said.fault or (said.is_pickled and self._dialect == TEXT):
-            what = "a pickle of your own objects" if said.fault else "a pickle"
+            what = "a pickle" + " with objects that the checker cannot read" * bool(said.fault)
             raise Wrong(f"Your answer to `{request[:2]}` is {what}. {_NO_JSON}")
         return said
 
@@ -158,27 +172,35 @@ class Client:
 class Running:
     """A peer that was started, with its `client` and its `neighbours`.
 
-    `accepted` are the contents that it has accepted from `submit`.
+    `accepted` are the contents that it has accepted.
     """
 
-    def __init__(self, trial: Trial, dialect: str, shows: Chain | None) -> None:
+    def __init__(self, trial: Trial, dialect: str, shows: Sequence[Chain]) -> None:
         self._trial = trial
         self._dialect = dialect
         self._port = trial.port()
         self.accepted: set[str] = set()
         self.client = self.another("client")
-        self.neighbours = [Neighbour(name, dialect, shows) for name in "BC"] if shows else []
+        self.neighbours = [Neighbour("BC"[at], dialect, each) for at, each in enumerate(shows)]
 
-    async def start(self) -> Running:
-        """Start the peer, and wait until it listens."""
+    async def start(self, absent: str = "") -> Running:
+        """Start the peer, and wait until it listens. The neighbour `absent` does not run yet."""
         lines = [str(len(self.neighbours))]
         for each in self.neighbours:
-            listener = await self._trial.listen(f"neighbour {each.name}", each.accept)
-            lines.append(f"{each.name} {listener.port}")
+            if each.name == absent:
+                each.port = self._trial.port()
+            else:
+                await self.join(each)
+            lines.append(f"{each.name} {each.port}")
         config = self._trial.file("config_A.txt", "\n".join(lines))
         await self._trial.start(self._port, config=config)
         await self._trial.listening(self._port)
         return self
+
+    async def join(self, neighbour: Neighbour) -> None:
+        """Let a neighbour listen."""
+        name = f"neighbour {neighbour.name}"
+        neighbour.port = (await self._trial.listen(name, neighbour.accept, neighbour.port)).port
 
     def another(self, name: str) -> Client:
         """A further client."""
@@ -187,9 +209,13 @@ class Running:
     async def submit(self, count: int = BLOCK_TRANSACTIONS) -> None:
         """Send new transactions."""
         for _ in range(count):
-            content = new_content()
-            if "accepted" in (await self.client.ask(f"tx|abcd1234|{content}")).text.lower():
-                self.accepted.add(content)
+            await self.accepts(new_content())
+
+    async def accepts(self, content: str, sender: str = SENDER) -> bool:
+        """Whether the peer accepts a transaction."""
+        if "accepted" in (await self.client.ask(f"tx|{sender}|{content}")).text.lower():
+            self.accepted.add(content)
+        return content in self.accepted
 
     async def rewards(self, proof: int) -> bool:
         """Whether the peer rewards a proof."""
@@ -235,12 +261,34 @@ class Running:
 
         return await self.watch(is_over, HEARTBEAT_SECONDS)
 
+    def show(self, chain: Chain) -> None:
+        """Let all neighbours show this chain from now on."""
+        for each in self.neighbours:
+            each.chain = chain
+
+    async def adopts(self, longer: Chain) -> bool:
+        """Whether the peer takes this chain, which a neighbour shows.
+
+        Raises `CannotTell` if its own chain is as long.
+        """
+        wanted = [each.contents for each in longer.blocks]
+
+        def has_it(chain: Chain) -> bool:
+            return [each.contents for each in chain.blocks[: len(wanted)]] == wanted
+
+        chain = await self.watch_heartbeats(has_it)
+        if not has_it(chain):
+            chain = await self.watch(has_it, HANDLING_SECONDS)
+        if has_it(chain) or len(chain.blocks) < len(wanted) or chain.holding(wanted[-1]):
+            return has_it(chain)
+        raise CannotTell("Your chain grows by itself, so no other chain is longer.")
+
     async def grow(self, length: int, seen: Callable[[Chain], object] = lambda _: None) -> Chain:
         """Let the peer make blocks until it has `length` of them. `seen` gets each chain.
 
         Raises `CannotTell` if it makes none.
         """
-        chain, stalls = await self.chain(), 0
+        chain, stalls, longest = await self.chain(), 0, 0
 
         def has_grown(now: Chain) -> bool:
             seen(now)
@@ -250,7 +298,8 @@ class Running:
             await self.rewards(_next_proof(chain.blocks[-1].proof))
             await self.submit()
             chain = await self.watch(has_grown, GROW_SECONDS, mines=True)
-            stalls += not has_grown(chain)
+            is_longest = has_grown(chain) and len(chain.blocks) > longest
+            stalls, longest = 0 if is_longest else stalls + 1, max(longest, len(chain.blocks))
             if stalls == STALLS_MAX:
                 raise CannotTell(f"This step needs {length} blocks, and your peer makes {count}.")
         return chain

@@ -11,18 +11,24 @@ import json
 import pickle
 import re
 import secrets
-from collections.abc import Container, Sequence, Sized
-from dataclasses import dataclass, replace
-from itertools import pairwise
+from collections.abc import Callable, Container, Iterator, Sequence
+from dataclasses import dataclass
+from itertools import islice, pairwise
+from typing import TypeGuard
 
 from nonsuch.checking import Wrong
 from nonsuch.checking.links import shown
 from nonsuch.errors import RemoteProtocolError
+from nonsuch.networks.peer.check.values import parsed, unpickled
 from nonsuch.networks.peer.dialects.messages import ANSWER_BYTES_MAX, BLOCKS_MAX, NUMBER_MAX
-from nonsuch.networks.peer.dialects.pickle import PICKLE, PROTOCOL, PickleReader
-from nonsuch.networks.peer.dialects.records import NESTING_MAX, value_of_text
+from nonsuch.networks.peer.dialects.pickle import PICKLE, PROTOCOL
 
 FIELDS = ("index", "timestamp", "transaction", "proof", "previousHash", "currentHash")
+
+SENDER = "abcd1234"
+
+WRAPPERS_MAX, WRAPPED_MAX = 4, 16
+"""Levels around a chain in an answer, and values beside it on each level."""
 
 _WORDS = ("Accepted", "Rejected", "Reward", "No reward", "No Reward", "gp", "pb", "hb")
 _NUMBER = re.compile(r"[0-9]{1,20}")
@@ -66,24 +72,20 @@ class Messages:
 
     def __init__(self) -> None:
         self.rest = bytearray()
-        self._pickle: PickleReader | None = None
 
     def feed(self, data: bytes) -> list[object]:
         """Take the next bytes, and return the message if it is complete."""
         self.rest += data
-        if self._pickle is None and self.rest.startswith(pickle.PROTO):
-            self._pickle = PickleReader()
-        said = self._text() if self._pickle is None else self._pickled(self._pickle)
+        said = self._pickled() if self.rest.startswith(pickle.PROTO) else self._text()
         if said is None:
             return []
         self.rest.clear()
-        self._pickle = None
         return [said]
 
-    def _pickled(self, reader: PickleReader) -> Said | None:
+    def _pickled(self) -> Said | None:
         try:
-            taken = reader.take(self.rest, ANSWER_BYTES_MAX)
-            return Said(_bounded(taken[0]), is_pickled=True) if taken else None
+            taken = unpickled(bytes(self.rest))
+            return Said(taken[0], is_pickled=True) if taken else None
         except RemoteProtocolError as error:
             return Said(None, is_pickled=True, fault=str(error))
 
@@ -91,33 +93,8 @@ class Messages:
         text = self.rest.decode(errors="replace").strip()
         if any(word.startswith(text) and word != text for word in _WORDS):
             return None
-        is_open = text[0] in "[{" and (text[-1] not in "]}" or _parsed(text)[0] is None)
+        is_open = text[0] in "[{(" and (text[-1] not in "]})" or parsed(text)[0] is None)
         return None if is_open and len(self.rest) <= ANSWER_BYTES_MAX else Said(text)
-
-
-def _bounded(value: object) -> object:
-    """A value that can be printed. A short pickle can name the same list a billion times."""
-    level, size = [value], 0
-    for _ in range(NESTING_MAX):
-        size += sum(len(each) for each in level if isinstance(each, Sized))
-        if size > ANSWER_BYTES_MAX:
-            break
-        groups = ([*each, *each.values()] if isinstance(each, dict) else each for each in level)
-        level = [each for group in groups if isinstance(group, list | tuple) for each in group]
-        if not level:
-            return value
-    raise RemoteProtocolError("it is too large, or nested too deep")
-
-
-def _parsed(text: str) -> tuple[object, bool]:
-    """The value in a text, or None; and whether the text is JSON."""
-    try:
-        return _bounded(json.loads(text)), True
-    except (ValueError, RecursionError, RemoteProtocolError):
-        try:
-            return value_of_text(text), False
-        except RemoteProtocolError:
-            return None, False
 
 
 def number_in(value: object) -> int | None:
@@ -142,6 +119,28 @@ class Block:
     def __getitem__(self, name: str) -> object:
         return self.fields.get(self.key(name))
 
+    def changed(self, **fields: object) -> Block:
+        """The block with other values for those of these fields that it has."""
+        new = {self.key(name): value for name, value in fields.items() if self.key(name)}
+        return Block(self.fields | new)
+
+    @property
+    def entries(self) -> list[object]:
+        """Its transactions, each in the program's form."""
+        entries = self["transaction"]
+        return list(entries) if isinstance(entries, list | tuple) else [entries]
+
+    @property
+    def contents(self) -> list[str]:
+        """The contents of those transactions that a checker has sent."""
+        return _CONTENT.findall(str(self["transaction"]))
+
+    @property
+    def marks(self) -> tuple[object, ...]:
+        """What tells it from other blocks, even if `pb` and `hb` write times differently."""
+        senders = str(self["transaction"]).count(SENDER)
+        return self.proof, self.contents, senders, self["previousHash"], self["currentHash"]
+
     @property
     def proof(self) -> int:
         """Its proof. `Chain.of` has checked that it is a number."""
@@ -149,52 +148,69 @@ class Block:
 
     def holding(self, contents: Container[str]) -> list[str]:
         """Those of these contents that it has, each as often as it has it."""
-        return [each for each in _CONTENT.findall(str(self["transaction"])) if each in contents]
+        return [each for each in self.contents if each in contents]
+
+
+@dataclass(frozen=True)
+class Wrapper:
+    """A dict, list or tuple that has the chain at a `place`, usually beside the pool."""
+
+    around: dict[str, object] | list[object] | tuple[object, ...]
+    place: str | int
+
+    def __call__(self, chain: object) -> object:
+        """The same value around another chain."""
+        if isinstance(self.around, dict):
+            return {**self.around, str(self.place): chain}
+        items = (chain if at == self.place else each for at, each in enumerate(self.around))
+        return type(self.around)(items)
+
+
+PICKLE_WRAPPER = Wrapper(([], None, False), 1)
+"""The answer to `hb` in the dialect `pickle`: pool, chain, and a flag that empties other pools."""
+
+Form = tuple[Callable[[object], object], ...]
+"""The functions that make an answer of a list of blocks, from the inside out."""
 
 
 @dataclass(frozen=True)
 class Chain:
-    """The `blocks` in an answer, and their form.
-
-    The list was a text if it `is_json` or `is_printed` by Python. It `has_texts` if each block was
-    JSON of its own, and `has_pool` if it stood between a pool and a flag.
-    """
+    """The `blocks` in an answer, and their `form`. It `has_texts` if each block was JSON itself."""
 
     blocks: tuple[Block, ...]
-    is_json: bool = False
-    is_printed: bool = False
+    form: Form = ()
     has_texts: bool = False
-    has_pool: bool = False
 
     @classmethod
     def of(cls, said: Said, request: str) -> Chain:
         """The chain in the answer to `pb` or `hb`. Raises `Wrong` if it has no chain."""
-        value, form = said.value, cls(())
-        if said.is_pickled and isinstance(value, list | tuple) and _has_pool(value):
-            value, form = value[1], replace(form, has_pool=True)
-        if isinstance(value, str):
-            value, is_json = _parsed(value)
-            form = replace(form, is_json=is_json, is_printed=not is_json)
-        if isinstance(value, list) and all(isinstance(each, str) for each in value):
-            value, form = [_parsed(each)[0] for each in value], replace(form, has_texts=True)
-        asked = "The task asks for the whole chain, as a list in JSON."
-        if isinstance(value, dict):
-            raise Wrong(f"Your answer to `{request}` is one block or object. {asked}")
-        if not (isinstance(value, list) and 0 < len(value) <= BLOCKS_MAX) or not all(
-            isinstance(each, dict) for each in value
-        ):
-            raise Wrong(f"Your answer to `{request}` is not a list of blocks. {asked}")
-        blocks = tuple(map(Block, value))
-        if any(number_in(each["proof"]) is None for each in blocks):
+        found = list(_lists_in(said.value, ()))
+        chains = [each for each in found if all(_has_proof(block) for block in each.blocks)]
+        if chains:
+            return max(chains, key=lambda each: len(each.blocks))
+        if any(each.blocks[0].key("index") for each in found):
             raise Wrong("One of your blocks has no `proof` that is a whole number from 0.")
-        return replace(form, blocks=blocks)
+        what = "one block or object" if said.text.startswith("{") else "not a list of blocks"
+        asked = "The task asks for the whole chain, as a list in JSON."
+        raise Wrong(f"Your answer to `{request}` is {what}. {asked}")
+
+    @property
+    def is_printed(self) -> bool:
+        """Whether Python's `str` has written it."""
+        return str in self.form
+
+    @property
+    def is_wrapped(self) -> bool:
+        """Whether the answer has more than the chain, in a way that no dialect has."""
+        return any(isinstance(each, Wrapper) and each is not PICKLE_WRAPPER for each in self.form)
 
     @property
     def answer(self) -> object:
         """The chain in its form, as a neighbour shows it."""
-        items = [json.dumps(each.fields) if self.has_texts else each.fields for each in self.blocks]
-        value = json.dumps(items) if self.is_json else str(items) if self.is_printed else items
-        return ([], value, False) if self.has_pool else value
+        value: object = [json.dumps(b.fields) if self.has_texts else b.fields for b in self.blocks]
+        for write in self.form:
+            value = write(value)
+        return value
 
     @property
     def pairs(self) -> list[tuple[int, int]]:
@@ -206,11 +222,37 @@ class Chain:
         return [each for block in self.blocks for each in block.holding(contents)]
 
 
+def _has_proof(block: Block) -> bool:
+    return number_in(block["proof"]) is not None
+
+
+def _lists_in(value: object, form: Form) -> Iterator[Chain]:
+    """Each list of dicts in a value that stands in this form. A pool may be such a list too."""
+    if isinstance(value, str):
+        value, is_json = parsed(value)
+        form = (json.dumps if is_json else str, *form)
+    if isinstance(value, list) and 0 < len(value) <= BLOCKS_MAX:
+        items = [parsed(each)[0] if isinstance(each, str) else each for each in value]
+        blocks = tuple(Block(each) for each in items if isinstance(each, dict))
+        if len(blocks) == len(items):
+            yield Chain(blocks, form, has_texts=isinstance(value[0], str))
+            return
+    if isinstance(value, dict | list | tuple) and len(form) < WRAPPERS_MAX:
+        places = value.items() if isinstance(value, dict) else enumerate(value)
+        for place, inner in islice(places, WRAPPED_MAX):
+            is_dialect = not form and place == PICKLE_WRAPPER.place and _has_flag(value)
+            wrapper = PICKLE_WRAPPER if is_dialect else Wrapper(value, place)
+            yield from _lists_in(inner, (wrapper, *form))
+
+
 def hides_chain(said: Said) -> bool:
     """Whether this answer to `hb` has a pool, and None for the chain, as `pickle` allows."""
-    value = said.value
-    return isinstance(value, list | tuple) and _has_pool(value) and value[1] is None
+    return _has_flag(said.value) and said.value[1] is None
 
 
-def _has_pool(value: Sequence[object]) -> bool:
-    return len(value) == len(("pool", "chain", "flag")) and isinstance(value[-1], bool)
+def _has_flag(value: object) -> TypeGuard[Sequence[object]]:
+    match value:
+        case (_, _, bool()):
+            return True
+        case _:
+            return False

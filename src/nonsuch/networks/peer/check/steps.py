@@ -7,28 +7,38 @@ are not about neighbours the peer has none, so that a mistake with them gives on
 
 from __future__ import annotations
 
+import contextlib
 import itertools
-import re
-from collections import Counter
-from dataclasses import replace
+import json
+from collections.abc import Iterator
 
 from nonsuch.checking import Advice, CannotTell, Role, Skipped, Trial, Wrong, step
 from nonsuch.checking.links import shown
 from nonsuch.networks.peer.block import BLOCK_TRANSACTIONS, CONTENT_CHARACTERS_MAX
-from nonsuch.networks.peer.check.network import HEARTBEAT_SECONDS, Running
-from nonsuch.networks.peer.check.reading import FIELDS, Block, Chain, Said, number_in
-from nonsuch.networks.peer.dialects.mistakes import FORMULAS, explained, proofs_with
+from nonsuch.networks.peer.check import blocks, forgeries, neighbours
+from nonsuch.networks.peer.check.forgeries import Forgery, false_proof
+from nonsuch.networks.peer.check.network import Running
+from nonsuch.networks.peer.check.prompt import check_prompt
+from nonsuch.networks.peer.check.reading import (
+    PICKLE_WRAPPER,
+    Block,
+    Chain,
+    Said,
+    new_content,
+    number_in,
+)
+from nonsuch.networks.peer.dialects.mistakes import FORMULAS, proofs_with
 from nonsuch.networks.peer.dialects.pickle import PICKLE
 from nonsuch.networks.peer.dialects.records import plain
 from nonsuch.networks.peer.dialects.text import TEXT
-from nonsuch.networks.peer.original import GENESIS_INDEX, genesis, json_hash, next_proof, proves
+from nonsuch.networks.peer.original import genesis, next_proof, proves
 from nonsuch.work import presets
 
 MINER_SECONDS = 12.0
 """Time for a block. The task's miner asks every second, but it may start late."""
 
-HANDLING_SECONDS = 2.0
-"""Further time for a chain that the peer has already got twice."""
+TIMESTAMP_SECONDS = 1.1
+"""After this time, even a timestamp in whole seconds is another one."""
 
 THREADS_SECONDS = 2.0
 """Time in which a peer that listens starts its other threads."""
@@ -38,16 +48,22 @@ END_SECONDS = 10.0
 
 CLIENTS = 8
 BURST = 3 * BLOCK_TRANSACTIONS
-LONG_BLOCKS, VERY_LONG_BLOCKS = 6, 40
+LONG_BLOCKS, VERY_LONG_BLOCKS = 12, 40
+FAULTS_NAMED_MAX = 4
 
 BUSY_SECONDS = 5.0
 """A peer that computes for longer is in an endless loop."""
+
+_FALSE_SENDERS = "abc1234", "abcde1234", "abcd123", "abcd12345", "abc01234", "abcde123", "abc_1234"
 
 CASES = {
     "70 characters of content": (f"abcd1234|{'x' * CONTENT_CHARACTERS_MAX}", "Accepted"),
     "71 characters of content": (f"abcd1234|{'x' * CONTENT_CHARACTERS_MAX}x", "Rejected"),
     "the sender Comp3221": ("Comp3221|100BTC", "Accepted"),
-    "the sender ab12": ("ab12|short", "Rejected"),
+    "the sender azAZ0909": ("azAZ0909|edges", "Accepted"),
+    "blanks and punctuation in its content": ("abcd1234|Pay 2.50 to Bob, please!", "Accepted"),
+    **{f"the sender {sender}": (f"{sender}|hello", "Rejected") for sender in _FALSE_SENDERS},
+    "no sender": ("|hello", "Rejected"),
     "a bar in its content": ("abcd1234|a|b", "Rejected"),
     "no second bar": ("no second bar", "Rejected"),  # The last one, since it may end the peer.
 }
@@ -64,18 +80,30 @@ class Peer(Role):
         self._dialect = TEXT
         self._needs_neighbours = False
         self._prints = self._serves_several = False
+        self._faulty: set[str] = set()  # Rules that a step has found broken. One message is enough.
         self._first = Chain(())  # The answer of a new peer to `hb`.
         self._sample = Chain(())  # That of a peer with one more block.
 
-    async def _started(self, trial: Trial, shows: Chain | None = None) -> Running:
-        if shows is None and self._needs_neighbours:
-            shows = self._stock()
-        return await Running(trial, self._dialect, shows).start()
+    async def _started(self, trial: Trial, *shows: Chain) -> Running:
+        """A new peer. B `shows` the first chain, and C the last."""
+        if not shows and self._needs_neighbours:
+            shows = (self._stock(),)
+        return await Running(trial, self._dialect, shows[:1] + shows[-1:]).start()
+
+    @contextlib.contextmanager
+    def _judging(self, rule: str) -> Iterator[None]:
+        """Remember a mistake, so that later steps leave out their trials of the same rule."""
+        self._faulty.discard(rule)
+        try:
+            yield
+        except Wrong:
+            self._faulty.add(rule)
+            raise
 
     def _stock(self) -> Chain:
         """A neighbour's chain, as long as the program's own form is unknown."""
         first = Block(plain(genesis(self._dialect, "2022-04-11 15:30:55.778685")))
-        return Chain((first,), is_json=self._dialect == TEXT, has_pool=self._dialect == PICKLE)
+        return Chain((first,), (PICKLE_WRAPPER if self._pickles else json.dumps,))
 
     # Requests.
 
@@ -100,6 +128,7 @@ class Peer(Role):
             # Once more, so that the evidence and the output are those of the right dialect.
             said = await (await self._started(trial)).client.ask(_HELLO)
         if said.text != "Accepted":
+            self._faulty.add("words")
             text = "Your answer to a valid transaction is not `Accepted`, as the task writes it."
             raise Wrong(text, goes_on="accepted" in said.text.lower())
 
@@ -109,20 +138,22 @@ class Peer(Role):
 
     @step("Senders and contents are checked by the task's rules", speaks)
     async def rules(self, trial: Trial) -> None:
-        """Names each case that fails."""
+        """Names the first cases that fail."""
         peer, faults, sent, came = await self._started(trial), [], [], []
         for case, (text, right) in CASES.items():
             try:
                 answer = (await peer.client.ask(f"tx|{text}")).text
             except Wrong:
                 answer = "nothing"
-            if right.lower() not in answer.lower():
+            is_similar = "words" in self._faulty and right.lower() in answer.lower()
+            if not (answer.startswith(right) or is_similar):  # A reason may follow.
                 faults.append(f"A transaction with {case} must get `{right}`.")
                 sent.append(f"tx|{text}")
                 came.append(shown(answer.encode()))
-            if not trial.program.is_alive:
+            if not trial.program.is_alive or len(faults) == FAULTS_NAMED_MAX:
                 break
         if faults:
+            self._faulty.add("senders")
             raise Wrong(" ".join(faults), sent="\n".join(sent), came="\n".join(came))
 
     @step("`pb` gives the chain as JSON, with six fields in a block", speaks)
@@ -139,17 +170,23 @@ class Peer(Role):
             said = await peer.client.ask("pb")  # Other answers may be pickles too.
         chain = Chain.of(said, "pb")
         self._prints = bool(chain.blocks[0].key("transaction"))
-        _check_form(chain, may_be_printed=self._pickles)
+        blocks.check_form(chain, may_be_printed=self._pickles)
+        _advise_on_wrapper(chain, "pb")
 
     @step("`gp` gives a proof, and `up` rewards only a valid one", print_)
     async def proof(self, trial: Trial) -> None:
         """Later steps go on unless the peer has a formula of its own."""
         peer = await self._started(trial)
-        await _refusal(trial, peer, 0, "does not begin with 00")
-        false, said = await _refusal(trial, peer, 1, "begins with only one 0")
+        with self._judging("zeros"):
+            await _refusal(trial, peer, 0, "does not begin with 00")
+            false, said = await _refusal(trial, peer, 1, "begins with only one 0")
         last = await _last_proof(trial, peer)
         right = next_proof(last)
         reward = await peer.client.ask(f"up|{right}")
+        wording = Advice if "words" in self._faulty else Wrong
+        if reward.text != said.text and not reward.text.startswith(("Reward", "No ")):
+            text = "The task answers a valid proof with exactly `Reward`."
+            raise wording(text, sent=f"up|{right}", came=str(reward), goes_on=True)
         if reward.text != "Reward" and await _last_proof(trial, peer) == last:
             await _check_formula(peer, last)
             raise Advice(
@@ -159,7 +196,7 @@ class Peer(Role):
                 came=str(reward),
             )
         if said.text != "No reward" and not (self._pickles and said.text == "No Reward"):
-            kind = Advice if said.text.lower() == "no reward" else Wrong
+            kind = Advice if said.text == "No Reward" else wording
             text = "The task answers an invalid proof with exactly `No reward`."
             raise kind(text, sent=f"up|{false}", came=str(said), goes_on=True)
 
@@ -184,45 +221,71 @@ class Peer(Role):
 
     # Blocks.
 
-    @step("Five transactions become a block with a valid proof", proof, clients, weight=2)
+    @step("Five transactions become a block with valid proof and hashes", proof, clients, weight=2)
     async def block(self, trial: Trial) -> None:
-        """The only step in which the peer's own miner must find the proof."""
+        """The only step in which the peer's own miner must find the proofs, of two blocks."""
         if not self._prints:
             raise Skipped("The step print must pass first.")
         peer = await self._started(trial)
+        await self._mined(trial, peer, "Five transactions")
+        if self._serves_several:  # All clients must share one chain.
+            peer.client = peer.another("client 2")
+        chain = await self._mined(trial, peer, "The next five transactions")
+        with self._judging("fields"):
+            blocks.check_fields(chain, peer.accepted)
+        await _check_timestamps(trial, peer, chain)
+        blocks.advise_on_hashes(chain)
+
+    async def _mined(self, trial: Trial, peer: Running, which: str) -> Chain:
+        """The chain after the peer's miner has put five more transactions into it."""
+        count = len(peer.accepted) + BLOCK_TRANSACTIONS
         await peer.submit()
 
         def is_done(chain: Chain) -> bool:
-            return len(set(chain.holding(peer.accepted))) == BLOCK_TRANSACTIONS
+            # A transaction that comes twice is the subject of the step burst.
+            return len(chain.holding(peer.accepted)) >= count
 
         # The checker's client may keep the miner out of a server that has one thread.
         chain = await peer.watch(is_done, MINER_SECONDS, mines=not self._serves_several)
         has_miner = is_done(chain)
         if not has_miner and not is_done(chain := await peer.watch(is_done, 4, mines=True)):
             raise Wrong(
-                "Five transactions do not get into your chain, even after `up` with a valid proof."
+                f"{which} do not get into your chain, even after `up` with a valid proof."
                 " The task puts every five transactions into a block."
             )
         # A block that comes before its proof is the subject of the step burst.
-        _check_proofs([(old, new) for old, new in chain.pairs if old != new], chain)
+        blocks.check_proofs([(old, new) for old, new in chain.pairs if old != new], chain)
+        await _check_last_proof(trial, peer, chain)
         if not has_miner:
             raise Wrong(
-                "Your peer makes a block only after the checker has sent a proof. Your own miner"
+                f"{which} get into a block only after the checker has sent a proof. Your own miner"
                 " must ask `gp` every second, and send a valid proof with `up`.",
                 goes_on=True,
             )
-        await _check_last_proof(trial, peer, chain)
-        _check_links(chain)
+        return chain
 
     @step("Fifteen transactions at once get into the chain, each once", block)
     async def burst(self, trial: Trial) -> None:
         """The transactions come faster than a miner that asks every second."""
-        peer = await self._started(trial)
-        await peer.submit(BURST)
+        with self._judging("pool"):
+            await self._burst(trial)
+
+    async def _burst(self, trial: Trial) -> None:
+        peer, invalid = await self._started(trial), new_content()
+        with contextlib.suppress(Wrong):  # The answer is the subject of the step rules.
+            await peer.accepts(invalid, "ab12")
+        if not trial.program.is_alive:
+            peer = await self._started(trial)
+        await peer.submit(BURST - len(peer.accepted))
+        refused = BURST - len(peer.accepted)
+        if "zeros" not in self._faulty:  # A refused proof must not make a block.
+            await peer.rewards(false_proof((await peer.chain()).blocks[-1].proof, 1))
 
         def missing(chain: Chain) -> int:
-            _check_proofs(chain.pairs, chain)
-            _check_transactions(chain, peer.accepted)
+            if chain.holding({invalid} - peer.accepted):
+                raise Wrong(f"You reject tx|ab12|{invalid}, but put it into a block.")
+            blocks.check_proofs(chain.pairs, chain)
+            blocks.check_transactions(chain, peer.accepted)
             return len(peer.accepted) - len(chain.holding(peer.accepted))
 
         def is_done(chain: Chain) -> bool:
@@ -234,8 +297,7 @@ class Peer(Role):
                 f"You accept {len(peer.accepted)} transactions, but {missing(chain)} of them do not"
                 " get into a block. Do you drop those that come while five are waiting?"
             )
-        if len(peer.accepted) < BURST:
-            refused = BURST - len(peer.accepted)
+        if refused:
             raise Advice(f"You reject {refused} of {BURST} valid transactions. Let them wait.")
 
     # Neighbours.
@@ -244,19 +306,10 @@ class Peer(Role):
     async def heartbeat(self, trial: Trial) -> None:
         """Neighbours answer in the form that the peer itself uses."""
         self._first = await (await self._started(trial)).chain("hb")
-        peer = await self._started(trial, self._first)
-
-        def fewest() -> int:
-            return min(each.heartbeats for each in peer.neighbours)
-
-        if not await trial.wait(lambda: fewest() > 1, HEARTBEAT_SECONDS):
-            counts = " and ".join(f"{each.name} gets {each.heartbeats}" for each in peer.neighbours)
-            raise Wrong(
-                f"The task sends `hb` to each neighbour every 5 s. Of your heartbeats, {counts}."
-                + " Your program has ended." * (not trial.program.is_alive),
-                came=f"{sum(each.heartbeats for each in peer.neighbours)} times hb",
-                goes_on=any(each.heartbeats > 1 for each in peer.neighbours),
-            )
+        with self._judging("heartbeats"):
+            await neighbours.check_heartbeats(trial, await self._started(trial, self._first))
+        await neighbours.check_absence(trial, Running(trial, self._dialect, [self._first] * 2))
+        _advise_on_wrapper(self._first, "hb")
 
     @step("A neighbour's longer chain replaces the peer's own", heartbeat, block, weight=2)
     async def longer(self, trial: Trial) -> None:
@@ -268,11 +321,18 @@ class Peer(Role):
                 " keeps its chain. The task replaces it by the longer one.",
                 sent=shown(chain.answer),
             )
+        peer = await self._started(trial, self._first)
+        after = await neighbours.next_block_after(peer, chain)
+        if after and "pool" not in self._faulty:
+            neighbours.check_next_block(after, chain)
 
-    @step("A chain of six blocks is taken too", longer)
+    @step("A chain of twelve blocks is taken too", longer)
     async def long(self, trial: Trial) -> None:
-        """More than 2,048 bytes."""
-        await self._check_length(trial, LONG_BLOCKS)
+        """More than 4,096 bytes. In a second run, the peer has eleven blocks of its own."""
+        # A server with one thread must get all requests on one connection.
+        length = LONG_BLOCKS if self._serves_several else LONG_BLOCKS // 2
+        chain = await self._check_length(trial, length)
+        await neighbours.check_fork(await self._started(trial, self._first), chain)
 
     @step("A chain of forty blocks is taken too", long, advice=True)
     async def very_long(self, trial: Trial) -> None:
@@ -298,24 +358,53 @@ class Peer(Role):
 
         await peer.grow(len(self._sample.blocks) + 1, see)
         await peer.watch_heartbeats(see)
-
-    @step("A longer chain with a false proof is refused", longer)
-    async def false_chain(self, trial: Trial) -> None:
-        """Only the proof of the last block is changed."""
-        *blocks, tip = self._sample.blocks
-        false = _false_proof(blocks[-1].proof, 0)
-        changed = Block({**tip.fields, tip.key("proof"): false})
-        peer = await self._started(trial, replace(self._sample, blocks=(*blocks, changed)))
-
-        def see(chain: Chain) -> None:
-            if (blocks[-1].proof, false) in chain.pairs:
+        if "heartbeats" in self._faulty:
+            return
+        for name, shows in (("B", (self._sample, self._first)), ("C", (self._first, self._sample))):
+            if not await (await self._started(trial, *shows)).adopts(self._sample):
                 raise Wrong(
-                    f"You take a neighbour's block with the proof {false}, which is invalid after"
-                    f" {blocks[-1].proof}. The task checks the proof of each new block.",
-                    sent=f"a chain that ends with {shown(changed.fields)}",
+                    f"If only {name} has a longer chain, your peer does not take it. Compare your"
+                    " chain with that of each neighbour.",
+                    sent=shown(self._sample.answer),
                 )
 
+    @step("A longer chain with a false proof, link or transaction is refused", longer)
+    async def false_chain(self, trial: Trial) -> None:
+        """Each neighbour shows another forgery.
+
+        Two are only advice, since the task leaves open how a block is hashed, and whether the same
+        text can be a new transaction.
+        """
+        short = self._sample
+        offers = [forgeries.with_false_proof(short, zeros=0 if "zeros" in self._faulty else 1)]
+        if "fields" not in self._faulty:
+            offers.append(forgeries.with_false_link(short))
+        await self._offer(trial, Wrong, *offers)
+        if "pool" in self._faulty:
+            return
+        long = await self._made(trial, len(short.blocks) + 1)
+        offers = [forgeries.with_earlier_false_proof(long)]
+        if "senders" not in self._faulty:
+            offers.append(forgeries.with_false_sender(long))
+        await self._offer(trial, Wrong, *offers)
+        if "fields" not in self._faulty:
+            unwise = forgeries.with_false_hash(long), forgeries.with_spent_transaction(long)
+            await self._offer(trial, Advice, *unwise)
+
+    async def _offer(self, trial: Trial, finding: type[Wrong | Advice], *offers: Forgery) -> None:
+        def see(chain: Chain) -> None:
+            for each in offers:
+                if each.is_in(chain):
+                    sent = f"a chain with {shown(each.block.fields)}"
+                    raise finding(f"You take a neighbour's block {each.fault}", sent=sent)
+
+        peer = await self._started(trial, *(each.chain for each in offers))
         await peer.watch_heartbeats(see)
+
+    @step("Neighbours are told of a new transaction and a new block", longer, advice=True)
+    async def broadcast(self, trial: Trial) -> None:
+        """The task has no message for a block, and peers may pass on all news with `hb`."""
+        await neighbours.check_broadcasts(trial, await self._started(trial, self._first))
 
     async def _made(self, trial: Trial, length: int) -> Chain:
         """The answer to `hb` of a peer that has made this many blocks."""
@@ -330,21 +419,9 @@ class Peer(Role):
         return chain
 
     async def _adopts(self, trial: Trial, shows: Chain) -> bool:
-        peer = await self._started(trial, shows)
-        wanted = shows.blocks[-1]["transaction"], shows.blocks[-2]["transaction"]
+        return await (await self._started(trial, shows)).adopts(shows)
 
-        def has_it(chain: Chain) -> bool:
-            at = chain.blocks[len(shows.blocks) - 2 : len(shows.blocks)][::-1]
-            return tuple(each["transaction"] for each in at) == wanted
-
-        chain = await peer.watch_heartbeats(has_it)
-        if not has_it(chain):
-            chain = await peer.watch(has_it, HANDLING_SECONDS)
-        if not has_it(chain) and len(chain.blocks) >= len(shows.blocks):
-            raise CannotTell("Your chain grows without transactions, so no other chain is longer.")
-        return has_it(chain)
-
-    async def _check_length(self, trial: Trial, length: int) -> None:
+    async def _check_length(self, trial: Trial, length: int) -> Chain:
         chain = await self._made(trial, length)
         if not await self._adopts(trial, chain):
             raise Wrong(
@@ -353,10 +430,11 @@ class Peer(Role):
                 " until the list is complete.",
                 sent=shown(chain.answer),
             )
+        return chain
 
     # The end.
 
-    @step("`cc` ends the peer", speaks)
+    @step("The prompt takes `tx` and `pb`, and `cc` ends the peer", speaks)
     async def close(self, trial: Trial) -> None:
         """The task has `cc` as a request, and as a command at the prompt."""
 
@@ -366,17 +444,21 @@ class Peer(Role):
         peer = await self._started(trial)
         await trial.wait(lambda: None, THREADS_SECONDS)
         await peer.client.tell("cc")
-        if await trial.wait(has_ended, END_SECONDS):
-            return
+        obeys = await trial.wait(has_ended, END_SECONDS)
         await self._started(trial)
         await trial.wait(lambda: None, THREADS_SECONDS)
+        await check_prompt(trial, shows_chain=self._prints)
         trial.type("cc")
-        missing = "`cc` does not end your peer, neither as a request nor at its prompt."
+        how = " if it is typed" if obeys else ", neither as a request nor at its prompt"
+        missing = f"`cc` does not end your peer{how}."
         try:
             await trial.expect(has_ended, missing, idle=END_SECONDS, seconds=END_SECONDS)
         except Wrong:
             raise Wrong(f"{missing} Do some of its threads run on?", sent="cc", came="") from None
-        raise Advice("`cc` ends your peer only if it is typed at its prompt.", sent="cc", came="")
+        if not obeys:
+            raise Advice(
+                "`cc` ends your peer only if it is typed at its prompt.", sent="cc", came=""
+            )
 
     @step("A client that hangs up leaves the peer idle", speaks, advice=True)
     async def hang_up(self, trial: Trial) -> None:
@@ -405,19 +487,14 @@ async def _first_answer(peer: Running) -> Said | None:
         return None
 
 
-def _check_form(chain: Chain, *, may_be_printed: bool) -> None:
-    first = chain.blocks[0]
-    # The task says that the genesis has no previous hash.
-    if missing := [name for name in FIELDS if not first.key(name) and name != "previousHash"]:
-        text = f"Your block lacks {', '.join(missing)}. The task's blocks have {', '.join(FIELDS)}."
-        raise Wrong(text, goes_on=True)
-    if chain.is_printed and not may_be_printed:
-        text = "You send the chain as `str` writes it. The task asks for JSON: use json.dumps."
-        raise Wrong(text, goes_on=True)
-    if number_in(first["index"]) != GENESIS_INDEX:
-        raise Wrong("The task gives the first block the index 1.", goes_on=True)
-    if other := [name for name in FIELDS if first.key(name) not in (name, "")]:
-        raise Advice(f"The task's example writes `{other[0]}`, not `{first.key(other[0])}`.")
+def _advise_on_wrapper(chain: Chain, request: str) -> None:
+    if chain.is_wrapped:
+        raise Advice(
+            f"Your answer to `{request}` has the chain inside another value. The task asks for only"
+            " the list of blocks, so other programs may not understand you.",
+            sent=request,
+            came=shown(chain.answer),
+        )
 
 
 async def _last_proof(trial: Trial, peer: Running) -> int:
@@ -432,23 +509,12 @@ async def _last_proof(trial: Trial, peer: Running) -> int:
 async def _refusal(trial: Trial, peer: Running, zeros: int, fault: str) -> tuple[int, Said]:
     """Offer a false proof. Returns it and the answer; raises `Wrong` if that is a reward."""
     last = await _last_proof(trial, peer)
-    false = _false_proof(last, zeros)
+    false = false_proof(last, zeros)
     said = await peer.client.ask(f"up|{false}")
     if said.text.lower().startswith("reward") and not proves(await _last_proof(trial, peer), false):
         text = f"You reward {false} after the proof {last}, but its hash {fault}."
         raise Wrong(text, sent=f"up|{false}", came=str(said), goes_on=True)
     return false, said
-
-
-def _false_proof(last: int, zeros: int) -> int:
-    """A number whose hash begins with this many zeros. It is no proof after the next one either."""
-    puzzle, following = presets.peer(last), next_proof(last)
-    return next(
-        number
-        for number in itertools.count(1)
-        if re.match(f"0{{{zeros}}}[^0]", puzzle.digest(number).hex())
-        and not proves(following, number)
-    )
 
 
 async def _check_formula(peer: Running, last: int) -> None:
@@ -458,15 +524,10 @@ async def _check_formula(peer: Running, last: int) -> None:
         pair = list(itertools.islice(offers, 2))
         if len(pair) > 1 and await peer.rewards(pair[0]) and await peer.rewards(pair[1]):
             raise Wrong(f"You refuse a valid proof, and reward those that are valid only {mistake}")
-
-
-def _check_proofs(pairs: list[tuple[int, int]], chain: Chain) -> None:
-    for old, new in pairs:
-        if not proves(old, new):
-            again = "You make a block with the old proof, before a new one has come."
-            cause = again if old == new else explained(chain.pairs)
-            rule = "The hash of newProof**2 - previousProof**2 must begin with 00."
-            raise Wrong(f"Your proof {new} is invalid after {old}. {cause or rule}")
+    puzzle = presets.peer(last)
+    harder = next(n for n in itertools.count(1) if puzzle.digest(n).hex().startswith("000"))
+    if await peer.rewards(harder):
+        raise Wrong("You reward a proof only if its hash begins with 000. The task asks for 00.")
 
 
 async def _check_last_proof(trial: Trial, peer: Running, chain: Chain) -> None:
@@ -476,21 +537,15 @@ async def _check_last_proof(trial: Trial, peer: Running, chain: Chain) -> None:
         raise Wrong(text, sent="gp", came=str(told), goes_on=True)
 
 
-def _check_links(chain: Chain) -> None:
-    for parent, block in itertools.pairwise(chain.blocks):
-        named = block["previousHash"]
-        if not named or named not in (parent["currentHash"], json_hash(parent.fields)):
-            raise Advice(
-                "Your `previousHash` is neither the `currentHash` of the block before, nor the hash"
-                " of that block as JSON. Other peers cannot check it."
-            )
-
-
-def _check_transactions(chain: Chain, contents: set[str]) -> None:
-    if (most := max(len(each.holding(contents)) for each in chain.blocks)) > BLOCK_TRANSACTIONS:
-        raise Wrong(f"One of your blocks has {most} transactions. The task allows at most five.")
-    if twice := [text for text, count in Counter(chain.holding(contents)).items() if count > 1]:
-        raise Wrong(
-            f"The content {twice[0]} is in your chain more than once. Delete the transactions"
-            " of a new block from the pool."
-        )
+async def _check_timestamps(trial: Trial, peer: Running, chain: Chain) -> None:
+    """Two further blocks decide, since a peer may take the time before it mines."""
+    stamp = chain.blocks[-2]["timestamp"]
+    is_coarse = str(stamp).count(":") == 1  # Hours and minutes.
+    for _ in range(2):
+        if stamp is None or is_coarse or chain.blocks[-1]["timestamp"] != stamp:
+            return
+        await trial.pause(TIMESTAMP_SECONDS)
+        chain = await peer.grow(len(chain.blocks) + 1)
+    if chain.blocks[-1]["timestamp"] == stamp:
+        text = f"Blocks that you make 2 s apart have the same `timestamp`, {shown(stamp)}."
+        raise Wrong(f"{text} Take the time when you make a block.", goes_on=True)
