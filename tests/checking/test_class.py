@@ -60,7 +60,7 @@ def programs(root):
     found = []
     for each in psutil.process_iter():
         with suppress(psutil.Error):
-            if Path(each.cwd()).is_relative_to(root.resolve() / "copies"):
+            if Path(each.cwd()).is_relative_to(root.resolve() / "week"):
                 found.append(each)
     return found
 
@@ -166,6 +166,19 @@ def test_moodle_s_download_goes_back_as_its_worksheet(tmp_path):
     assert not any((tmp_path / "copies").iterdir())
 
 
+def test_the_lecturer_s_own_script_and_list_may_lie_beside_the_submissions(tmp_path):
+    hand_in(tmp_path, {"Anna Berg": "right"})
+    (tmp_path / "week" / "Wei Li.zip").write_bytes(zipped({"habit": "lower"}))
+    (tmp_path / "run.py").write_bytes((PROGRAMS / "echo.py").read_bytes())
+    (tmp_path / "gradebook.csv").write_text(names := "name\nAnna Berg\nWei Li\n")
+    options = "--students", "gradebook.csv", "--out", "."
+    with checker(tmp_path, "echo", *options, "--", sys.executable, "../../run.py") as process:
+        process.communicate(timeout=100)
+    marks = (tmp_path / "gradebook-new.csv").read_text("utf-8")
+    assert marks.splitlines()[1:] == ["Anna Berg,3", "Wei Li,2"]
+    assert (tmp_path / "gradebook.csv").read_text() == names
+
+
 def test_programs_with_a_fixed_port_take_turns(tmp_path):
     hand_in(tmp_path, dict.fromkeys("abc", ""))
     port = str(free_port())
@@ -180,7 +193,7 @@ def test_programs_with_a_fixed_port_take_turns(tmp_path):
 def test_a_killed_checker_leaves_no_process(tmp_path):
     hand_in(tmp_path, {"a": "children starves"})
     with checker(tmp_path, "echo", *COMMAND) as process:
-        until(lambda: any(tmp_path.glob("copies/*/*/starved")))
+        until((tmp_path / "week" / "a" / "starved").exists)
         assert len(programs(tmp_path)) >= 3
         process.kill()
         until(lambda: not programs(tmp_path))
@@ -201,7 +214,7 @@ def test_any_end_keeps_what_is_finished_and_leaves_no_process(tmp_path, name):
     hand_in(tmp_path, {"a": "right", "b": "children starves", "c": "right"})
     number = signal.Signals[name]
     with checker(tmp_path, "echo", "--jobs", "1", "--out", "out", *COMMAND) as process:
-        until(lambda: any(tmp_path.glob("copies/*/*/starved")))
+        until((tmp_path / "week" / "b" / "starved").exists)
         assert len(programs(tmp_path)) == 3
         os.killpg(process.pid, number)
         _, errors = process.communicate(timeout=100)

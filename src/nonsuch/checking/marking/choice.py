@@ -16,9 +16,10 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 from importlib import resources
 from importlib.resources.abc import Traversable
+from itertools import islice
 from pathlib import Path
 
-from nonsuch.checking.marking.copies import ARCHIVE, DEPTH_MAX, as_valid
+from nonsuch.checking.marking.copies import ARCHIVE, DEPTH_MAX, LITTER, SUBMISSION_MAX, as_valid
 from nonsuch.checking.results import Report
 from nonsuch.system.programs import files_of, has_folder
 from nonsuch.text.tables import folded
@@ -64,7 +65,7 @@ class Choice:
 def files_in(top: Path) -> list[Path]:
     """The student's own files, the highest first."""
     found: list[Path] = []
-    for folder, folders, files in os.walk(top):
+    for folder, folders, files in islice(os.walk(top), SUBMISSION_MAX.files):
         folders[:] = (e for e in folders if not _is_ignored(e))
         found += (Path(folder, each) for each in files if not _is_ignored(each))
     own = (e for e in found if Path(os.path.realpath(e)).is_relative_to(top) and e.is_file())
@@ -72,7 +73,7 @@ def files_in(top: Path) -> list[Path]:
 
 
 def _is_ignored(name: str) -> bool:
-    return name.startswith(".") or name in _LIBRARIES
+    return name.startswith(".") or name in _LIBRARIES or name in LITTER
 
 
 def shown(path: Path, top: Path) -> str:

@@ -1,4 +1,4 @@
-"""Copies of folders and archives, within limits. Programs run in these, not in the originals.
+"""Copies of folders and archives, within limits. The originals stay unchanged.
 
 An archive gives only plain files and folders, and is unpacked into a new folder. So none of its
 names can lead to another place.

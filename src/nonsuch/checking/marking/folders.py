@@ -1,4 +1,7 @@
-"""The submissions in a lecturer's download, each as a copy in which the command can run."""
+"""The submissions in a lecturer's download, each as a folder in which the command can run.
+
+A submission is copied if the check must unpack, rename or change one of its files.
+"""
 
 from __future__ import annotations
 
@@ -26,7 +29,7 @@ from nonsuch.checking.marking.choice import (
 from nonsuch.checking.marking.copies import ARCHIVE, Copier, Unreadable, as_valid
 from nonsuch.checking.marking.labels import Label, label_of
 from nonsuch.errors import LocalError, os_errors_told
-from nonsuch.system.programs import HOW_EXECUTABLE, find_program, made_executable
+from nonsuch.system.programs import HOW_EXECUTABLE, find_program, has_folder, made_executable
 from nonsuch.text.lists.rows import STUDENTS_MAX
 from nonsuch.text.lists.systems import System
 
@@ -50,13 +53,14 @@ _COPY_NUMBER = re.compile(r"(-\d\d?| ?\(\d\d?\))+$")
 class Submission:
     """What was handed in at one time. It has a `choice` and a `command`, or else a `problem`.
 
-    `top` is the folder of its copy, and `closed` has the archives that could not be unpacked, each
-    with the reason. A file at the top of the download `is_stray` if it cannot be a submission.
+    `top` is its folder, or a copy of its `origin`. `closed` has the archives that could not be
+    unpacked, each with the reason. A file of the download `is_stray` if it is no submission.
     """
 
     name: str
     label: Label
     top: Path = Path()
+    origin: Path = Path()
     files: Sequence[Path] = ()
     closed: dict[str, str] = field(default_factory=dict)
     choice: Choice | None = None
@@ -91,12 +95,14 @@ def opened(download: Path, work: Path) -> Path:
 def submissions_in(
     root: Path, command: Sequence[str], ours: Collection[Path], work: Path
 ) -> list[Submission]:
-    """The submissions by name, copied to `work`. `ours` are left out. Raises `LocalError`."""
+    """The submissions by name, without `ours`. Copies go to `work`. Raises `LocalError`."""
     with os_errors_told(f"cannot read {root}"):
         parts = _parts(root, [*ours, work, root / METADATA, root / _INDEX])
         if not parts or len(parts) > 2 * STUDENTS_MAX:
             raise LocalError(f"{root.name} has {len(parts)} submissions: name the right download")
-        found = [_copied(each, work.resolve() / f"s{at}") for at, each in enumerate(parts)]
+        found = [
+            _taken(each, command[0], work.resolve() / f"s{at}") for at, each in enumerate(parts)
+        ]
         needed = needed_by(command, [file for each in found for file in each.files])
         for each in found:
             each.problem = each.problem or _prepare(each, needed, command)
@@ -130,14 +136,21 @@ def _parts(root: Path, ours: Collection[Path]) -> list[list[Path]]:
     return list(parts.values())
 
 
-def _copied(parts: Sequence[Path], top: Path) -> Submission:
+def _taken(parts: Sequence[Path], program: str, top: Path) -> Submission:
     first, name = parts[0], as_valid(parts[0].name)
     label = label_of(name)
-    submission = Submission(label.prefix if parts[1:] and label.file else name, label, top)
+    submission = Submission(
+        label.prefix if parts[1:] and label.file else name, label, top, first.resolve()
+    )
     if not (label.system or first.is_dir() or ARCHIVE.search(name) or SOURCE.search(name)):
         submission.problem = "is a file: move it into the folder of its student"
         submission.is_stray = True
         return submission
+    if len(parts) == 1 and first.is_dir():
+        files = files_in(submission.origin)
+        if not _needs_copy(submission, files, program):
+            submission.top, submission.files = submission.origin, files
+            return submission
     copier = Copier(copies.SUBMISSION_MAX)
     try:
         for path in parts:
@@ -150,6 +163,19 @@ def _copied(parts: Sequence[Path], top: Path) -> Submission:
     else:
         _unpack_all(submission, copier)
     return submission
+
+
+def _needs_copy(submission: Submission, files: Sequence[Path], program: str) -> bool:
+    """A copy also finds the reason if the folder or one of its files cannot be read."""
+    is_canvas = submission.label.system is System.CANVAS
+    if not files or (has_folder(program) and not find_program(program, submission.origin)):
+        return True
+    return any(
+        ARCHIVE.search(each.name)
+        or (is_canvas and _COPY_NUMBER.search(each.stem))
+        or not os.access(each, os.R_OK)
+        for each in files
+    )
 
 
 def _unpack_all(submission: Submission, copier: Copier) -> None:
@@ -186,7 +212,8 @@ def _prepare(submission: Submission, needed: str, command: Sequence[str]) -> str
         # The file keeps its name: it may import the starter.
         word = os.path.join(os.curdir, choice.file.relative_to(choice.folder))  # noqa: PTH118
     if choice.file and needed == command[0]:
-        made_executable(choice.file)  # An upload loses the permission.
+        if top != submission.origin:
+            made_executable(choice.file)  # An upload loses the permission.
         if not find_program(str(choice.file)):
             return f"has a file {needed} that is not executable: {HOW_EXECUTABLE}"
     choice.notes += closed
@@ -194,8 +221,17 @@ def _prepare(submission: Submission, needed: str, command: Sequence[str]) -> str
     if submission.label.system is System.CANVAS:
         _restore_names(choice, [each for each in files if each.parent == top == choice.folder])
     submission.choice = choice
-    submission.command = tuple(word if each == needed else each for each in command)
+    submission.command = tuple(
+        word if each == needed else _outside(submission, each) for each in command
+    )
     return ""
+
+
+def _outside(submission: Submission, word: str) -> str:
+    """In a copy, `../run.sh` still means the lecturer's file beside the submission."""
+    if submission.top == submission.origin or Path(word).parts[:1] != (os.pardir,):
+        return word
+    return os.path.normpath(submission.origin / word)
 
 
 def _restore_names(choice: Choice, files: Sequence[Path]) -> None:

@@ -109,7 +109,7 @@ def check(
     command. The exit code is 0 if nothing is wrong, 1 if something is, and 3 if the check cannot
     tell. This is no sandbox: the program runs with your rights.
 
-    With --submissions, the command runs in a copy of each student's files.
+    With --submissions, the command runs in the folder of each student.
 
     Example: nonsuch check gossip -- python3 miner.py
     """
@@ -134,7 +134,7 @@ def check(
             raise LocalError(f"--submissions needs a command: add one, such as {example}")
         _list(order)
         return 0
-    _check_program(command, is_class=submissions is not None)
+    _check_program(command[0], is_class=submissions is not None)
     if submissions is not None:
         chosen = Chosen(tuple(name_column or ()), id_column, mail_column)
         verdict, stopped_by = check_class(
@@ -179,14 +179,12 @@ def _useless(submissions: Path | None, students: Path | None, out: Path | None) 
     return useless | dict.fromkeys(("html", "gradescope", "junit"), "a class needs --out FOLDER")
 
 
-def _check_program(command: Sequence[str], *, is_class: bool) -> None:
-    """For a class, a path such as `./miner` is sought later, in the copy of each submission."""
-    for word in command:
-        if is_class and Path(word).parts[:1] == ("..",):
+def _check_program(word: str, *, is_class: bool) -> None:
+    """For a class, a path such as `./miner` is sought later, in each submission."""
+    if is_class and programs.has_folder(word) and not Path(word).is_absolute():
+        if ".." in Path(word).parts:
             raise LocalError(f"{word[:80]} is outside the submissions: give its whole path")
-    word = command[0]
-    is_own = is_class and programs.has_folder(word) and not Path(word).is_absolute()
-    if not is_own and not programs.find_program(word):
+    elif not programs.find_program(word):
         raise LocalError(f"cannot find the program '{word[:80]}', or it is not executable")
 
 

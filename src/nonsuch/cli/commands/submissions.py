@@ -103,9 +103,9 @@ class _Files:
         self._waiting: dict[Path, bytes] = {}
         """What could not be written, because its file is open in another program."""
         with os_errors_told(f"cannot write to {out}"):
-            if students and any(
-                e.exists() and e.samefile(students) for e in (self._table, self._grades)
-            ):
+            if students and self._grades.exists() and self._grades.samefile(students):
+                self._grades = self._grades.with_stem(f"{self._grades.stem}-new")
+            if students and self._table.exists() and self._table.samefile(students):
                 raise LocalError(f"--out {out} would overwrite {students}: name another folder")
             self._reports.mkdir(parents=True, exist_ok=True)
 
