@@ -3,11 +3,14 @@
 import asyncio
 import json
 import sys
+from datetime import UTC, datetime
 from pathlib import Path
 
 import pytest
 
 from nonsuch import Target
+from nonsuch.checking import Wrong
+from nonsuch.networks.race.check.entries import Race, check_times
 from tests.checking.checks import CROWD, assert_named, checked, python, told
 from tests.ports import free_ports
 
@@ -15,41 +18,117 @@ EASY = Target.from_zero_digits(2)
 EXAMPLE = Path(__file__).parents[2] / "examples" / "race" / "distributed_pow_server.py"
 
 HABITS = {
-    **dict.fromkeys(("right", "writes-slowly", "barrier", "reads-to-end")),
+    **dict.fromkeys(("barrier", "reads-to-end", "writes-slowly", "solution")),
+    "endless": ("wrong", "ledger", "is already valid"),
     "two-nodes": ("wrong", "ledger", "does not listen on TCP port"),
     "no-ledger": ("wrong", "ledger", "No entry with the transaction"),
     "lines": ("wrong", "ledger", "not one JSON array"),
     "no-time": ("wrong", "ledger", "lacks 1 key of the task: time_taken."),
-    "unstripped": ("wrong", "ledger", "Remove the white space"),
+    "unstripped": ("advice", "ledger", "keeps the line feed"),
+    "no-reply": ("advice", "ledger", "does not answer its client"),
+    "hashes-nothing": ("wrong", "ledger", "not that of your nonce"),
+    "constant-times": ("wrong", "ledger", "start_time is the same in each race"),
+    "whole-seconds": ("wrong", "ledger", "start_time counts whole seconds"),
+    "many-zeros": ("wrong", "ledger", "but 2 are enough"),
     "odd-nonce": ("wrong", "ledger", "The task writes a whole number"),
     "few-zeros": ("wrong", "ledger", "begins with 1 zero,"),
     "off-by-one": ("wrong", "ledger", "the nonce is one less"),
     "nonce-first": ("wrong", "ledger", "the order is the nonce and the transaction"),
-    "hashes-line-end": ("wrong", "ledger", "keeps its line end"),
-    "wins-once": ("wrong", "again", "A second transaction gets no entry"),
-    "overwrites": ("wrong", "again", "has replaced the first"),
+    "hashes-line-end": ("wrong", "ledger", "differ by a line feed"),
+    "wins-once": ("wrong", "again", "Transaction 2 gets no entry"),
+    "overwrites": ("wrong", "again", "Entry 2 has replaced an earlier one"),
+    "keeps-three": ("wrong", "again", "Entry 4 has replaced an earlier one"),
     "forgets": ("advice", "again", "drops the entries of its earlier runs"),
     "all-win": ("wrong", "late-node", "entries. Only the first node wins"),
     "late-wins": ("wrong", "late-node", "entries. Only the first node wins"),
+    "only-node1": ("wrong", "late-node", "Node 2 writes no entry"),
+    "not-node3": ("wrong", "late-node", "Node 3 writes no entry"),
+    "one-name": ("cannot tell", "late-node", '"Node1" wins all 12 races'),
     "decodes": ("advice", "garbage", "not UTF-8"),
 }
+
+ONE_STEP = {"no-reply", "whole-seconds", "many-zeros", "keeps-three", "not-node3", "one-name"}
+"""To save time, these get only the step of their finding. A similar habit gets all steps."""
 
 
 def race(habit, folder, port="{port}", /, **options):
     folder.mkdir(exist_ok=True)
     command = python("race.py", habit, str(port))
-    return checked("race", command, folder=folder, target=EASY, patience=0.3, **options)
+    if habit == "solution":
+        command = python("../solutions/race.py", port)
+    patience = 0.1 if habit == "endless" else 0.3  # It computes for the whole time.
+    return checked("race", command, folder=folder, target=EASY, patience=patience, **options)
 
 
 @CROWD
 async def test_each_mistake_is_named(tmp_path):
-    turns = asyncio.Semaphore(8)  # More would hold the checker up on a busy machine.
+    turns = asyncio.Semaphore(12)  # More would hold the checker up on a busy machine.
 
     async def report(habit):
         async with turns:
-            return habit, await race(habit, tmp_path / habit)
+            only = HABITS[habit][1:2] if habit in ONE_STEP else ()
+            return habit, await race(habit, tmp_path / habit, only=only)
 
-    assert_named(dict(await asyncio.gather(*map(report, HABITS))), HABITS)
+    reports = dict(await asyncio.gather(*map(report, HABITS)))
+    assert_named(reports, HABITS)
+    points = {"solution": 7, "unstripped": 7, "nonce-first": 4, "hashes-nothing": 0}
+    assert {habit: reports[habit].points for habit in points} == points
+
+
+def written(form):
+    return lambda at: datetime.fromtimestamp(at, UTC).strftime(form)
+
+
+USUAL = written("%Y-%m-%d %H:%M:%S.%f")
+
+
+def timed(clock=USUAL, taken=float, start=0, end=1):
+    """Five races; the first passes midnight. `start` and `end` are parts of a search's time."""
+    for number, seconds in enumerate((0.2103, 0.0004, 0.0941, 0.6129, 0.1307)):
+        sent = 1_800_057_599.9 + 1.137 * number
+        entry = {"nonce": int(seconds * 400_000), "time_taken": taken(seconds)}
+        entry["start_time"], entry["end_time"] = (clock(sent + p * seconds) for p in (start, end))
+        yield Race("text", [entry], sent, seconds + 0.05)
+
+
+@pytest.mark.parametrize(
+    "habit",
+    [
+        {"clock": lambda at: USUAL(at).replace(" ", "T")[:-3] + "Z"},
+        {"clock": lambda at: USUAL(at + 5.75 * 3600) + "+05:45"},
+        {"clock": written("%I:%M:%S,%f %p")},
+        {"clock": float},
+        {"clock": lambda at: int(at * 1000)},
+        {"clock": lambda at: USUAL(at // 0.015625 * 0.015625)},
+        {"taken": "{:.4f} seconds".format},
+        {"taken": "0:00:{:09.6f}".format},
+        {"taken": lambda seconds: seconds / 3},
+    ],
+)
+def test_true_times_count_in_each_form(habit):
+    check_times(list(timed(**habit)))
+
+
+@pytest.mark.parametrize(
+    ("habit", "words"),
+    [
+        ({"clock": int}, "whole seconds"),
+        ({"clock": written("%H:%M:%S.000000")}, "whole seconds"),
+        ({"clock": lambda _: "2025-01-01 12:07:00"}, "the same in each race"),
+        ({"clock": lambda _: None}, "start_time is null"),
+        ({"clock": written("%H:%m:%S.%f")}, "not the time of day"),
+        ({"start": 1, "end": 0}, "before your start_time"),
+        ({"start": 1}, "is 0.000000 s after"),
+        ({"taken": round}, "time_taken is 0,"),
+        ({"taken": lambda _: 0.1}, "time_taken is 0.1,"),
+        ({"taken": lambda seconds: -seconds}, "time_taken is -0.2103,"),
+        ({"taken": lambda seconds: 1000 * seconds}, "time_taken is 210.3,"),
+        ({"taken": lambda _: float("nan")}, "Write a number of seconds"),
+    ],
+)
+def test_false_times_are_named(habit, words):
+    with pytest.raises(Wrong, match=words):
+        check_times(list(timed(**habit)))
 
 
 async def test_our_example_passes(tmp_path):
@@ -66,7 +145,7 @@ async def test_fixed_ports_serve_each_step_and_an_earlier_ledger_stays(tmp_path)
     report = await race("right", tmp_path, port, port=port, only=("again",))
     assert [each.verdict for each in report.steps] == ["right"] * 2, told(report)
     entries = json.loads(ledger.read_text())
-    assert (entries[:2], len(entries)) == (earlier, 5)
+    assert (entries[:2], len(entries)) == (earlier, 9)
 
 
 @pytest.mark.parametrize("content", [b'[{"node": "No', b"\xff\xfd", b"[" * 100_000, b"{}"], ids=len)

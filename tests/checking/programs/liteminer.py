@@ -89,31 +89,55 @@ def connected():
 
 
 def hashed(text, nonce):
-    digest = hashlib.sha256(f"{text}{'' if habit == 'no-blank' else ' '}{nonce}".encode()).digest()
+    blank = {"no-blank": "", "own-hash": " and "}.get(habit, " ")
+    text = text.strip() if habit == "strips" else text
+    nonce -= 2**64 * (habit == "signed-nonce" and nonce >= 2**63)
+    digest = hashlib.sha256(f"{text}{blank}{nonce}".encode()).digest()
     return int.from_bytes(digest[:8], "little" if habit == "little-endian" else "big")
+
+
+def searched(pool, request, best):
+    beats = 0
+    pause = 0 if habit == "beats-always" else 0.25
+    first = request["Lower"] + {"skips-lower": 1, "before-lower": -1}.get(habit, 0)
+    stop = request["Upper"] + {"skips-last": -1, "upper": 1, "no-end": 2**60}.get(habit, 0)
+    for nonce in range(first, stop, 10**6 if habit == "no-end" else 1):
+        if nonce == {"skips-second": first + 1, "skips-zero": 0}.get(habit):
+            continue
+        value = hashed(request["Data"], nonce)
+        best = min(best, (-value if habit == "highest" else value, nonce))
+        if nonce - first > 2000:
+            time.sleep(pause)  # The endless interval must cost the tests no processor time.
+        is_due = nonce - first > 2000 or not pause
+        if is_due and beats < {"no-beat": 0, "one-beat": 1}.get(habit, 99):
+            count = {"constant-count": 1000, "counts-nonce": nonce}.get(habit, nonce - first)
+            pool.send(STATUS, NumProcessed=count)
+            beats += 1
+    return best
 
 
 def miner():
     pool = connected()
     pool.send(CLIENT if habit == "client-hello" else MINER)
     best = None
-    for request in pool.messages():
-        text, beaten, beats = request["Data"], time.time(), 0
+    for number, request in enumerate(pool.messages()):
         if habit != "keeps-best" or best is None:
             best = (2**63 if habit == "signed" else 2**64, 0)
-        first = request["Lower"] + (habit == "skips-lower")
-        for nonce in range(first, request["Upper"] + {"skips-last": -1, "upper": 1}.get(habit, 0)):
-            value = hashed(text, nonce)
-            best = min(best, (-value if habit == "highest" else value, nonce))
-            if nonce - first > 2000:
-                time.sleep(0.05)  # The endless interval must cost the tests no processor time.
-            if time.time() - beaten > 0.3 and beats < {"no-beat": 0, "one-beat": 1}.get(habit, 999):
-                pool.send(STATUS, NumProcessed=nonce - first)
-                beaten, beats = time.time(), beats + 1
-        nonce = best[1] + (habit == "next-nonce")
-        pool.send(PROOF, Data=text * (habit != "no-text"), Nonce=nonce, Hash=abs(best[0]))
+        if habit in ("hashes-nothing", "guesses"):
+            pool.send(STATUS)
+            pool.send(STATUS)
+            best = number, request["Lower"] + number * (habit == "guesses")
+        else:
+            best = searched(pool, request, best)
+        text, nonce = request["Data"] * (habit != "no-text"), best[1] + (habit == "next-nonce")
+        for _ in range(1 + (habit == "answers-twice")):
+            pool.send(PROOF, Data=text, Nonce=nonce, Hash=abs(best[0]))
         if habit == "answers-once":
             return
+        if habit == "last-beat":
+            pool.send(STATUS)
+        while habit == "beats-idle" and not select.select([pool], [], [], 0.2)[0]:
+            pool.send(STATUS)
     while habit == "spins":
         pass
 

@@ -7,6 +7,7 @@ import socket
 import sys
 import threading
 import time
+from datetime import UTC, datetime, timedelta, timezone
 from pathlib import Path
 
 habit, first_port = sys.argv[1], int(sys.argv[2])
@@ -15,10 +16,13 @@ lock, barrier, won, own = threading.Lock(), threading.Barrier(3), set(), []
 
 
 def proof_of_work(text):
+    if habit == "hashes-nothing":
+        return 0, "0" * 64
     for nonce in itertools.count():
         data = f"{nonce}{text}" if habit == "nonce-first" else f"{text}{nonce}"
         digits = hashlib.sha256(data.encode()).hexdigest()
-        if digits.startswith("0" if habit == "few-zeros" else "00"):
+        zeros = {"few-zeros": "0", "many-zeros": "000", "endless": "OO"}.get(habit, "00")
+        if digits.startswith(zeros):
             return nonce + (habit == "off-by-one"), digits
     return None
 
@@ -30,9 +34,10 @@ def record(entry):
         return
     own.append(entry)
     entries = [*(json.loads(LEDGER.read_text()) if LEDGER.exists() else []), entry]
-    text = json.dumps({"overwrites": [entry], "forgets": own}.get(habit, entries), indent=4)
+    kept = {"overwrites": [entry], "forgets": own, "keeps-three": entries[-3:]}
+    text = json.dumps(kept.get(habit, entries), indent=4)
     with LEDGER.open("w") as file:
-        if habit == "writes-slowly":
+        if habit == "writes-slowly" and len(own) == 1:
             file.write(text[:-20])
             file.flush()
             time.sleep(0.4)
@@ -40,13 +45,27 @@ def record(entry):
         file.write(text)
 
 
+def now():
+    moment = datetime.now(timezone(timedelta(hours=5, minutes=45)))
+    if habit == "constant-times":
+        moment = datetime(2025, 2, 13, 19, 16, 7, 45130, UTC)
+    return moment.strftime("%Y-%m-%d %H:%M:%S" + ".%f" * (habit != "whole-seconds"))
+
+
 def search(name, text):
+    if (habit == "only-node1" and name != "Node1") or (habit == "not-node3" and name == "Node3"):
+        return
+    name = "Node1" if habit == "one-name" else name
     if habit == "barrier":
         barrier.wait()
-    began = time.strftime("%Y-%m-%d %H:%M:%S.000000")
+    start_time, began = now(), time.perf_counter()
     nonce, digits = proof_of_work(text + "\n" * (habit == "hashes-line-end"))
     entry = {"node": name, "transaction_data": text, "nonce": nonce, "hash": digits}
-    entry |= {"time_taken": 0.1, "start_time": began, "end_time": began}
+    entry |= {
+        "time_taken": time.perf_counter() - began,
+        "start_time": start_time,
+        "end_time": now(),
+    }
     if habit == "no-time":
         del entry["time_taken"]
     if habit == "odd-nonce":
@@ -70,7 +89,7 @@ def serve(number):
         if habit == "late-wins":
             won.clear()
         threading.Thread(target=search, args=(f"Node{number + 1}", text)).start()
-        client.sendall(b"Transaction received. Processing POW...")
+        client.sendall(b"Transaction received. Processing POW..." * (habit != "no-reply"))
         client.close()
 
 

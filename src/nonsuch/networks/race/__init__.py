@@ -24,5 +24,5 @@ NETWORK = Network(
     picture=".web.picture:RacePart",
     records={"race node": ".records"},
     view="web/page",
-    roles={"race": ".check:RaceRole"},
+    roles={"race": ".check.role:RaceRole"},
 )

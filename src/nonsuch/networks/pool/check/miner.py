@@ -3,15 +3,8 @@
 from __future__ import annotations
 
 from nonsuch.checking import Advice, CannotTell, Role, Trial, Wrong, step
-from nonsuch.networks.pool.check.talk import (
-    SILENCE_SECONDS,
-    TEXT,
-    WINNER,
-    Talk,
-    called,
-    hash_of,
-    hashes,
-)
+from nonsuch.networks.pool.check.heartbeats import beats_of_search, check_beats, check_rest
+from nonsuch.networks.pool.check.talk import TEXT, WINNER, Talk, called, hash_of, hashes
 from nonsuch.networks.pool.liteminer.gob import Kind, Message
 from nonsuch.networks.pool.mistakes import mistake_in_claim
 from nonsuch.work.presets import liteminer
@@ -19,12 +12,39 @@ from nonsuch.work.presets import liteminer
 INTERVALS = (
     (TEXT, range(7000, 9000)),
     ("crème brûlée", range(5000, 7000)),
-    ("fig", range(2**40, 2**40 + 2000)),
+    (" Fig, 100% ripe " * 20, range(2**40, 2**40 + 2000)),
+    (TEXT, range(7000, 9000)),
 )
-"""The first one has the lowest hash of all, which shows if a miner remembers it."""
+"""The first one has the lowest hash of all, which shows if a miner remembers it. It comes again,
+since a search finds the same nonce again and a guess does not."""
 
 HIGH = "cherry", 3
 """A text and a nonce whose hash is above 2**63."""
+
+COUNT = 53
+"""A prime, so a miner that divides such an interval among threads has a remainder."""
+
+EDGES = (
+    (TEXT, range(WINNER, WINNER + COUNT), "skips the nonce Lower"),
+    (TEXT, range(WINNER - 1, WINNER - 1 + COUNT), "skips the nonce Lower + 1"),
+    (TEXT, range(WINNER + 1 - COUNT, WINNER + 1), "skips the nonce Upper - 1"),
+    (TEXT, range(WINNER + 1, WINNER + 1 + COUNT), "does not begin at Lower"),
+    (TEXT, range(WINNER - 1 - COUNT, WINNER - 1), "does not end at Upper - 1"),
+    (TEXT, range(WINNER, WINNER + 1), "fails if the interval has only one nonce"),
+    (HIGH[0], range(HIGH[1], HIGH[1] + 1), "fails if the lowest hash is above 2**63"),
+    (TEXT, range(3), "skips the nonce 0"),
+    (TEXT, range(128, 129), "fails at 128, the first number that has two bytes in a message"),
+    ("", range(1, 1 + COUNT), "fails if Data is empty"),
+    # With the highest Upper, a miner that also hashes Upper would never end.
+    (TEXT, range(2**64 - 2 - COUNT, 2**64 - 2), "fails if the nonces need all 64 bits"),
+)
+"""Requests, and what a miner does that has passed the earlier ones and fails this one."""
+
+EXCESS_MAX = 100
+"""A miner that counts more hashes for each nonce of its interval has left the interval."""
+
+REPEAT_SECONDS = 0.25
+"""Time for a second answer. TCP may delay a short message by 0.2 s."""
 
 
 class Miner(Role):
@@ -35,19 +55,37 @@ class Miner(Role):
 
     def __init__(self) -> None:
         self._results: list[Message] = []
+        self._repeats = False
 
     @step("The miner connects and sends MinerHello")
     async def hello(self, trial: Trial) -> None:
         """The pool knows a miner by its first message."""
         await _started(trial)
 
-    @step("Each MineRequest gets a ProofOfWork with its text", hello, weight=2)
+    @step("Each MineRequest gets one ProofOfWork with its text", hello, weight=2)
     async def answers(self, trial: Trial) -> None:
-        """Three requests on one connection."""
+        """Several requests on one connection. A false result counts, but an invented one not."""
         pool = await _started(trial)
-        self._results = [await _result(trial, pool, *INTERVALS[0])]
+        replies = [await _all_results(trial, pool, *INTERVALS[0])]
         later = "Your miner answers the first MineRequest, but not each later one."
-        self._results += [await _result(trial, pool, *each, later) for each in INTERVALS[1:]]
+        replies += [await _all_results(trial, pool, *each, later) for each in INTERVALS[1:]]
+        self._results = [each[-1] for each in replies]
+        self._repeats = any(len(each) > 1 for each in replies)
+        if self._repeats:
+            # An answer that comes after the next request would mislead the later steps.
+            texts = [{result.data for result in each} for each in replies]
+            is_in_step = texts == [{text} for text, _ in INTERVALS]
+            raise Wrong(
+                "Your miner sends more than one ProofOfWork for a MineRequest. Send only one,"
+                " after the whole search.",
+                came="\n".join(map(str, max(replies, key=len)[:2])),
+                goes_on=is_in_step and _show_hashing(self._results),
+            )
+        if not _show_hashing(self._results):
+            raise Wrong(
+                "The Nonce and Hash of your ProofOfWork are not the result of a search. Hash each"
+                " nonce of the interval, and send the one with the lowest hash."
+            )
         for (text, nonces), result in zip(INTERVALS, self._results, strict=True):
             if result.data != text:
                 raise Wrong(
@@ -66,44 +104,25 @@ class Miner(Role):
 
     @step("Every nonce from Lower to Upper - 1 counts", lowest, weight=2)
     async def edges(self, trial: Trial) -> None:
-        """The same winner at each edge, and just outside."""
+        """The same winner at each edge and just outside, and then the edges of the numbers."""
         pool = await _started(trial)
-
-        async def nonce(lower: int, upper: int, text: str = TEXT) -> int:
-            return (await _result(trial, pool, text, range(lower, upper))).nonce
-
-        if await nonce(WINNER, WINNER + 50) != WINNER:
-            raise Wrong(f"Your miner skips the nonce Lower. Here {WINNER} has the lowest hash.")
-        if await nonce(WINNER - 50, WINNER + 1) != WINNER:
-            raise Wrong(f"Your miner skips the nonce Upper - 1. Here {WINNER} has the lowest hash.")
-        if await nonce(HIGH[1], HIGH[1] + 1, HIGH[0]) not in (HIGH[1], HIGH[1] + 1):
-            raise Wrong(
-                "Your miner misses the only nonce of this interval, whose hash is above 2**63."
-                " Begin with the hash of Lower as the lowest so far."
-            )
-        if await nonce(WINNER - 50, WINNER) == WINNER:
+        for text, nonces, mistake in EDGES:
+            result = await self._answer(trial, pool, text, nonces)
+            best, with_upper = _best(text, nonces), _best(text, range(nonces[0], nonces.stop + 1))
+            if result.nonce not in (best, with_upper):
+                raise Wrong(f"Your miner {mistake}. Here {best} has the lowest hash.")
+            if result.hash != (right := hash_of(text, result.nonce)):
+                raise Wrong(f"Here your nonce is right, but its Hash must be {right}.")
+        if (await self._answer(trial, pool, TEXT, range(WINNER - COUNT, WINNER))).nonce == WINNER:
             raise Advice("Your miner also hashes Upper, which belongs to the next interval.")
 
     @step("While it mines, it sends a StatusUpdate every second", answers, weight=2)
     async def heartbeat(self, trial: Trial) -> None:
-        """An interval that no miner finishes."""
+        """A short search, a rest, and a search that no miner finishes."""
         pool = await _started(trial)
-        pool.say(Kind.MINE_REQUEST, TEXT, upper=2**50)
-        for which in ("no", "only one"):
-            beat = await trial.wait(
-                lambda: pool.next(Kind.STATUS_UPDATE, Kind.PROOF_OF_WORK), SILENCE_SECONDS
-            )
-            if beat is None and trial.program.is_alive:
-                raise Wrong(
-                    f"Your miner sends {which} StatusUpdate in {SILENCE_SECONDS:g} s of mining, so"
-                    " a pool takes it for dead. The task asks for one every second.",
-                    came="nothing" if which == "no" else None,
-                )
-            if beat is None or beat.type == Kind.PROOF_OF_WORK:
-                raise Wrong(
-                    "Your miner does not keep mining an interval of 2**50 nonces. Hash one nonce"
-                    " after the other, and keep only the best."
-                )
+        await self._answer(trial, pool, *INTERVALS[0])
+        await check_rest(trial, pool)
+        check_beats(await beats_of_search(trial, pool))
 
     @step("Without a pool, it leaves the processor alone", hello, advice=True)
     async def pool_gone(self, trial: Trial) -> None:
@@ -114,6 +133,12 @@ class Miner(Role):
                 "Your miner keeps a processor busy after the pool has closed the connection."
                 " A loop probably runs without waiting, or goes on reading after the end."
             )
+
+    async def _answer(self, trial: Trial, pool: Talk, text: str, nonces: range) -> Message:
+        """The result of a request; the last one if `answers` has seen several."""
+        if self._repeats:
+            return (await _all_results(trial, pool, text, nonces))[-1]
+        return await _result(trial, pool, text, nonces)
 
 
 async def _started(trial: Trial) -> Talk:
@@ -126,13 +151,55 @@ async def _started(trial: Trial) -> Talk:
 async def _result(trial: Trial, pool: Talk, text: str, nonces: range, missing: str = "") -> Message:
     pool.say(Kind.MINE_REQUEST, text, lower=nonces.start, upper=nonces.stop)
     missing = missing or "Your miner does not answer a MineRequest with a ProofOfWork."
-    logged = trial.log.count
+    counts: list[int] = []
+
+    def result() -> Message | None:
+        while message := pool.next(Kind.PROOF_OF_WORK, Kind.STATUS_UPDATE):
+            if message.type == Kind.PROOF_OF_WORK:
+                return message
+            counts.append(message.processed)
+        return None
+
     try:
-        return await trial.expect(lambda: pool.next(Kind.PROOF_OF_WORK), missing, searches=True)
-    except Wrong:
-        if trial.program.is_alive and not pool.link.is_closed and trial.log.count > logged + 1:
-            raise CannotTell(f"{missing} It still reports, so it may only be slow.") from None
-        raise
+        return await trial.expect(result, missing, searches=True)
+    except (Wrong, CannotTell):
+        if len(counts) < 2 or not trial.program.is_alive or pool.link.is_closed:
+            raise
+    # A difference, since some miners count from Lower, or from their first request.
+    if (hashed := counts[-1] - counts[1]) > EXCESS_MAX * len(nonces):
+        raise Wrong(
+            f"Your miner counts {hashed:,} hashes for an interval of {len(nonces):,} nonces, and"
+            " does not answer. Begin at Lower, and stop before Upper."
+        )
+    raise CannotTell(f"{missing} It still reports, so it may only be slow.")
+
+
+async def _all_results(
+    trial: Trial, pool: Talk, text: str, nonces: range, missing: str = ""
+) -> list[Message]:
+    first = await _result(trial, pool, text, nonces, missing)
+    await trial.pause(REPEAT_SECONDS)
+    return [first, *iter(lambda: pool.next(Kind.PROOF_OF_WORK), None)]
+
+
+def _best(text: str, nonces: range) -> int:
+    return min(nonces, key=hashes(text, nonces).__getitem__)
+
+
+def _show_hashing(results: list[Message]) -> bool:
+    """Whether the results for `INTERVALS` come from hashes, even from false ones."""
+    places = set()
+    for (text, nonces), result in zip(INTERVALS, results, strict=True):
+        if (
+            result.nonce == _best(text, nonces)
+            or result.hash in hashes(text, nonces).values()
+            or mistake_in_claim(liteminer(text), result.nonce, result.hash)
+        ):
+            return True
+        if result.nonce in nonces:
+            places.add(result.nonce - nonces.start)
+    # An unknown hash function has its winners at different places, and finds them again.
+    return len(places) > 1 and results[0].nonce == results[-1].nonce
 
 
 def _request(text: str, nonces: range) -> str:
@@ -151,7 +218,7 @@ def _fault(text: str, nonces: range, result: Message) -> str:
             return f"Your Hash fits your nonce only {mistake}"
         return f"Your Hash is not that of your nonce {result.nonce}, which has the hash {right}."
     inner = hashes(text, nonces[1:-1])
-    best = min(inner, key=inner.__getitem__)
+    best = _best(text, nonces[1:-1])
     if right >= max(inner.values()):
         return "Your nonce has the highest hash of the interval. The task asks for the lowest."
     if right > inner[best]:

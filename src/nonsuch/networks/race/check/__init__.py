@@ -1,0 +1,1 @@
+"""The role `race` of `nonsuch check`."""
