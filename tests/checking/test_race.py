@@ -17,8 +17,11 @@ from tests.ports import free_ports
 EASY = Target.from_zero_digits(2)
 EXAMPLE = Path(__file__).parents[2] / "examples" / "race" / "distributed_pow_server.py"
 
-HABITS = {
+HABITS = {  # The slowest come first.
     **dict.fromkeys(("barrier", "reads-to-end", "writes-slowly", "solution")),
+    "only-node1": ("wrong", "late-node", "Node 2 writes no entry"),
+    "not-node3": ("wrong", "late-node", "Node 3 writes no entry"),
+    "one-name": ("cannot tell", "late-node", '"Node1" wins all 12 races'),
     "endless": ("wrong", "ledger", "is already valid"),
     "two-nodes": ("wrong", "ledger", "does not listen on TCP port"),
     "no-ledger": ("wrong", "ledger", "No entry with the transaction"),
@@ -41,9 +44,6 @@ HABITS = {
     "forgets": ("advice", "again", "drops the entries of its earlier runs"),
     "all-win": ("wrong", "late-node", "entries. Only the first node wins"),
     "late-wins": ("wrong", "late-node", "entries. Only the first node wins"),
-    "only-node1": ("wrong", "late-node", "Node 2 writes no entry"),
-    "not-node3": ("wrong", "late-node", "Node 3 writes no entry"),
-    "one-name": ("cannot tell", "late-node", '"Node1" wins all 12 races'),
     "decodes": ("advice", "garbage", "not UTF-8"),
 }
 
@@ -62,7 +62,7 @@ def race(habit, folder, port="{port}", /, **options):
 
 @CROWD
 async def test_each_mistake_is_named(tmp_path):
-    turns = asyncio.Semaphore(12)  # More would hold the checker up on a busy machine.
+    turns = asyncio.Semaphore(20)  # More would hold the checker up on a busy machine.
 
     async def report(habit):
         async with turns:
@@ -134,7 +134,9 @@ def test_false_times_are_named(habit, words):
 async def test_our_example_passes(tmp_path):
     # The example is `nonsuch race`. Its four processes start slowly, so it gets one step.
     example = sys.executable, str(EXAMPLE), "--port", "{port}", "--difficulty", "1"
-    ours = await checked("race", example, folder=tmp_path, target=EASY, only=("ledger",))
+    ours = await checked(
+        "race", example, folder=tmp_path, target=EASY, only=("ledger",), patience=0.4
+    )
     assert (ours.verdict, told(ours)) == ("right", "")
 
 
