@@ -4,6 +4,7 @@ import asyncio
 import os
 import shutil
 import signal
+import socket
 import sys
 import time
 from dataclasses import replace
@@ -15,6 +16,7 @@ import pytest
 from nonsuch import LocalError, Target, registry
 from nonsuch.checking import Advice, Role, Wrong, step
 from nonsuch.checking.running import Order, check
+from nonsuch.checking.trial import Setup, Trial
 from nonsuch.cli.commands.check import role_named
 from tests.checking.checks import CROWD, assert_named, python
 from tests.checking.echoes import Echo, Fixed
@@ -173,6 +175,18 @@ async def test_a_failure_of_psutil_ends_the_step_at_once(monkeypatch):
     monkeypatch.setattr(psutil.Process, "cpu_times", lambda _: answers.pop())
     report = await check(order("hangs"))
     assert_named({0: report}, {0: ("cannot tell", "answers", "The checker has failed: IndexError")})
+
+
+async def test_a_step_that_is_cancelled_does_not_spoil_the_next_listener(tmp_path):
+    first, second = (Trial(Setup((), tmp_path, Target(1), range(0), 1)) for _ in range(2))
+    listening = asyncio.create_task(first.listen("pool"))
+    await asyncio.sleep(0)
+    listening.cancel()
+    await asyncio.wait([listening])
+    await first.close()
+    with socket.create_connection(("127.0.0.1", (await second.listen("pool")).port)):
+        await asyncio.wait_for(second.log.changed.wait(), 10)
+        await second.close()
 
 
 @IPV6

@@ -191,9 +191,12 @@ class Trial:
             address = HOST_IPV6, listener.port
             sockets.append(keep(bound(socket.AF_INET6, socket.SOCK_STREAM, address, *options)))
         self._opened.callback(listener.close)
+        loop = asyncio.get_running_loop()
         for own in sockets:
-            server = await asyncio.get_running_loop().create_server(listener.accept, sock=own)
+            # If the step is cancelled at the server's start, the loop must forget the socket.
+            server = await loop.create_server(listener.accept, sock=own, start_serving=False)
             self._opened.callback(server.close)
+            await server.start_serving()
         return listener
 
     async def called(
