@@ -145,8 +145,8 @@ def test_moodle_s_download_goes_back_as_its_worksheet(tmp_path):
     }
     groups = {
         "Blue_412": {"hw.zip": zipped({"Echo (1).py": echo, "habit": "lower"})},
-        "Red_7": {"echo.py": echo, "old/echo.py": ""},
-        "Lab - 4_8": {"echo.py": echo, "habit": "lower", "new/echo.py": ""},
+        "Red_7": {"echo.py": echo, "old/echo.py": "1"},
+        "Lab - 4_8": {"echo.py": echo, "habit": "lower", "new/echo.py": "1"},
         "Grey_9": {"plot.py": ""},
     }
     files = {f"{g}_assignsubmission_file/{n}": groups[g][n] for g in groups for n in groups[g]}

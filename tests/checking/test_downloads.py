@@ -63,6 +63,9 @@ CHOICES = {
     "pool_miner.py or a.rar": {MINER: STARTER, "a.rar": b"Rar!"},
     "pool_miner.py or hw3.py": {MINER: STARTER + b"begun", "hw3.py": STARTER + b"finished"},
     "m/pool_miner.py": {f"m/{MINER}": b"import pool_miner_io", "m/pool_miner_io.py": b"2"},
+    "work.py": {"work.py": b"1", "test_hash.py": b"2", "hash_test.py": b"3"},
+    "latest.py": {MINER: b"", "latest.py": b"1"},
+    "pool_miner.py.txt": {"pool_miner.py.txt": b"1", "pool_miner.txt": b"2"},
     "a.py or b.py": {"a.py": b"1", "b.py": b"2"},
     "has a.zip, which is not a complete zip or tar archive": {"a.zip": b""},
     "has no pool_miner.py": {"report.pdf": b""},
@@ -179,6 +182,17 @@ def test_a_link_to_another_student_is_no_work(tmp_path):
     (tmp_path / "week" / "b").mkdir(parents=True)
     (tmp_path / "week" / "b" / MINER).symlink_to(f"../a/{MINER}")
     assert chosen(tmp_path, {f"a/{MINER}": b"1"}, is_zip=False) == {"a": MINER, "b": "is empty"}
+
+
+def test_zero_points_are_no_mark_if_a_script_may_have_missed_the_program(tmp_path):
+    files = dict.fromkeys([f"a/{MINER}", f"b/hw/{MINER}", "b/README.md", "run.sh"], b"1")
+    found = found_in(tmp_path, files, "sh", "../run.sh", is_zip=False)
+    assert {each.name: each.choice.needs_points for each in found} == {"a": False, "b": True}
+
+
+def test_a_script_beside_the_submissions_is_no_submission(tmp_path):
+    found = found_in(tmp_path, {f"a/{MINER}": b"1", "clone.sh": b"1"})
+    assert [each.name for each in found if not each.is_stray] == ["a"]
 
 
 def test_a_command_without_a_file_runs_inside_a_wrapper(tmp_path):

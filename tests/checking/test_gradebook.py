@@ -5,7 +5,7 @@ import html
 import pytest
 
 from nonsuch import LocalError
-from nonsuch.text.lists.gradebook import Grade, Gradebook
+from nonsuch.text.lists.gradebook import Grade, Gradebook, gradebook_bytes
 from nonsuch.text.lists.reading import read_list
 from tests.checking import course_systems as systems
 from tests.cli import test_contest_gradebook as contest
@@ -51,6 +51,12 @@ def test_moodle_imports_grades_with_a_decimal_point(tmp_path):
     assert contest.moodle(data, "ID number", "idnumber") == [("anna", 1.5)]
 
 
+def test_an_assignment_of_moodle_is_found_by_its_name(tmp_path):
+    export = "Name,Assignment: Miner (Real),Assignment: Miner (Letter)\nAnna Berg,-,-\n"
+    header, _ = systems.rows_of(handed_back(tmp_path, export))
+    assert header[1:] == ["Assignment: Miner (Real)"]
+
+
 CANVAS = """\
 LastName,FirstName,ID,SIS User ID,SIS Login ID,Section,Miner (71),Quiz (72),Quiz (73),Final Score
 ,,,,,,Manual Posting,,,
@@ -59,6 +65,11 @@ Berg,Anna,501,1001,aberg,A,,1.00,,10
 Kay,Tom,502,1002,tkay,A,EX,,,0
 Okoro,Ben,503,1003,bokoro,A,9.00,,,0
 """
+
+
+def test_canvas_takes_a_contest_s_file_with_names_in_two_columns():
+    data = gradebook_bytes([CANVAS.split(",")[:7]])
+    assert systems.import_into_canvas(data, {}) == {71: {}}
 
 
 def test_canvas_gets_one_assignment_and_keeps_its_other_marks(tmp_path):

@@ -94,6 +94,25 @@ def test_the_list_of_a_course_system_fits_its_folders(tmp_path, form, name, row)
     assert owners(root, [name], FORMS / f"{form}.csv") == {name: [row]}
 
 
+def test_a_student_may_have_the_name_of_the_task(tmp_path):
+    expected = {"berg-ann": [3], "berg-svdl": [5], "berg-wli1": [6]}
+    assert owners(tmp_path, expected) == expected
+
+
+def test_a_middle_name_may_be_missing_if_only_one_student_fits(tmp_path):
+    (students := tmp_path / "list.csv").write_text(
+        "Name\nAnna Marie Berg\nJan P. de Wit\nJose Gil Ruiz\nJose Ruiz Paz\n"
+        "Wei Li\nWei Li\nWei M. Li\n"
+    )
+    expected = {
+        "berganna_501_77001_miner.py": [2],
+        "Jan de Wit_412_assignsubmission_file": [3],
+        "ruizjose_502_77002_miner.py": "fits no student of the list",
+        "liwei_503_77003_miner.py": "fits Wei Li (row 6) and Wei Li (row 7)",
+    }
+    assert owners(tmp_path, expected, students) == expected
+
+
 def test_gradescope_names_the_students_in_its_own_file(tmp_path):
     (tmp_path / "submission_metadata.yml").write_text(
         "---\n"

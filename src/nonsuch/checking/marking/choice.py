@@ -32,6 +32,7 @@ _NAMED = re.compile(rf"\w[\w/-]*\.({_STARTED})")
 """Such a word is a file even if no submission has it: a typo must not give a whole class 0."""
 
 SOURCE = re.compile(rf"\.({_STARTED}|c|cc|cpp|cs|kt|rs|ipynb)(\.txt)?$", re.IGNORECASE)
+_TEST = re.compile(r"^test|[_.-]tests?$", re.IGNORECASE)
 _DOCUMENTS = {".pdf", ".doc", ".docx", ".odt", ".md", ".html", ".png", ".jpg"}
 _LIBRARIES = {"node_modules", "site-packages", "venv"}
 
@@ -111,12 +112,14 @@ def choose_file(top: Path, files: Sequence[Path], needed: str) -> Choice | None:
     kind = [
         each
         for each in files
-        if each.suffix.lower() in endings and _ends_with(each.parent.relative_to(top), above)
+        if _ending(each) in endings and _ends_with(each.parent.relative_to(top), above)
     ]
     starters = [each for each in kind if _is_starter(each)]
     own = [each for each in kind if each not in starters]
+    own = [each for each in own if each.stat().st_size] or own
     similar = [each for each in own if is_similar(each, needed)]
-    found = similar or [each for each in own if SOURCE.search(each.name)] or starters
+    others = [each for each in own if SOURCE.search(each.name) and not _TEST.search(each.stem)]
+    found = similar or others or starters
     if not found:
         return None
     file = min(found, key=lambda each: each.name not in names)
@@ -129,6 +132,12 @@ def choose_file(top: Path, files: Sequence[Path], needed: str) -> Choice | None:
         choice.notes.append(f"is checked with {shown(file, top)}")
     choice.rivals += (shown(each, top) for each in rivals)
     return choice
+
+
+def _ending(file: Path) -> str:
+    """`.py` for `miner.py.txt` too: some editors and browsers add `.txt`."""
+    found = SOURCE.search(file.name)
+    return (f".{found[1]}" if found else file.suffix).lower()
 
 
 def _rivals(file: Path, candidates: set[Path], own: Sequence[Path]) -> Iterator[Path]:
@@ -150,7 +159,7 @@ def _rivals(file: Path, candidates: set[Path], own: Sequence[Path]) -> Iterator[
 
 def choose_folder(top: Path, files: Sequence[Path], command: Sequence[str]) -> Choice | None:
     """For a command such as `make`: go down while a folder has only one other in it."""
-    folder = top
+    folder, inside = top, set[Path]()
     work = [each for each in files if not ARCHIVE.search(each.name)]
     if all(each.suffix.lower() in _DOCUMENTS for each in work):
         return None
@@ -172,7 +181,11 @@ def choose_folder(top: Path, files: Sequence[Path], command: Sequence[str]) -> C
         if folder in each.parents and UNPACKED not in str(each.relative_to(folder))
     }
     rivals = [shown(each, top) for each in sources if has_starter or sources[each] not in used]
-    return Choice(folder, rivals=rivals, notes=["has the unchanged starter"] * has_starter)
+    choice = Choice(folder, rivals=rivals, notes=["has the unchanged starter"] * has_starter)
+    if all(e.name not in command if e.is_dir() else e.suffix.lower() in _DOCUMENTS for e in inside):
+        choice.needs_points = True
+        choice.notes.append("has its program only in subfolders: if it gets no mark, move it up")
+    return choice
 
 
 def _own_sources(files: Sequence[Path]) -> list[Path]:

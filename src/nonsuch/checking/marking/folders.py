@@ -97,7 +97,10 @@ def submissions_in(
 ) -> list[Submission]:
     """The submissions by name, without `ours`. Copies go to `work`. Raises `LocalError`."""
     with os_errors_told(f"cannot read {root}"):
-        parts = _parts(root, [*ours, work, root / METADATA, root / _INDEX])
+        # The lecturer's own script may lie beside the submissions, also as `../run.sh`.
+        named = (root / "student" / each for each in command)
+        scripts = (each for each in named if SOURCE.search(each.name))
+        parts = _parts(root, [*ours, *scripts, work, root / METADATA, root / _INDEX])
         if not parts or len(parts) > 2 * STUDENTS_MAX:
             raise LocalError(f"{root.name} has {len(parts)} submissions: name the right download")
         found = [
@@ -106,6 +109,8 @@ def submissions_in(
         needed = needed_by(command, [file for each in found for file in each.files])
         for each in found:
             each.problem = each.problem or _prepare(each, needed, command)
+            if not (each.choice or each.label.system) and SOURCE.search(each.name):
+                each.is_stray = each.origin.is_file()
     if not any(_has_program(each, needed) for each in found):
         problem = found[0].problem or f"has no {needed}: correct the command"
         raise LocalError(f"no submission can be checked; {found[0].name} {problem}")

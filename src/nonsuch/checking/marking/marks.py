@@ -90,8 +90,8 @@ class Marking:
             yield from choice.notes
             if rivals := ", ".join([*dict.fromkeys(choice.rivals)][:RIVALS_SHOWN_MAX]):
                 yield (
-                    f"has {rivals} beside {submission.file}, and gets no mark unless it has"
-                    " all points: keep one of them"
+                    f"has {rivals} beside {submission.file}, so only full marks count: keep one"
+                    " of them"
                 )
         if doubt and not submission.is_stray:
             advice = (

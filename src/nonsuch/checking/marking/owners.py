@@ -15,6 +15,7 @@ import re
 import unicodedata
 from collections import Counter, defaultdict
 from collections.abc import Iterator, Sequence
+from itertools import combinations
 from pathlib import Path
 from typing import NamedTuple
 
@@ -88,6 +89,7 @@ class Owners:
             return {key for text in texts for key in _spellings(text)}
 
         self._matcher = Matcher(listed.students, keys)
+        self._by_short_name = Matcher(listed.students, _short_names)
         names = [each.label.who for each in submissions if not each.is_stray]
         counts = Counter(word for name in names for word in set(map(plain, _words(name))))
         shared = {
@@ -96,6 +98,8 @@ class Owners:
         self._of_task = {word for word in shared - by_word.keys() if counts[word] > 2}
         """Words of most folders, such as a year. They are no student's, even if an ID is equal."""
         self._harmless = {*_USUAL, *shared, *map(plain, _words(root.resolve().name))} - {*by_word}
+        # All repositories may begin with `pool-`, although a student is called Pool.
+        self._harmless |= {word for word in shared if counts[word] == len(names) > 2}
 
     def of(self, submission: Submission) -> Owned:
         """The students of a submission."""
@@ -110,7 +114,14 @@ class Owners:
         if label.number and label.system is self._system and self._numbers:
             return self._group(label) or self._numbered(label)
         owned = self._named(label.who, is_user=not label.system)
-        return owned if owned.students else self._group(label) or owned
+        return owned if owned.students else self._group(label) or self._shortened(label) or owned
+
+    def _shortened(self, label: Label) -> Owned | None:
+        """A school's list has middle names, which its course system leaves out."""
+        found = self._by_short_name.like(_spellings(label.who))
+        if not label.system or len(found) != 1 or self._covered(_words(label.who)):
+            return None
+        return Owned(found, f"counts for {_listed(found)}, whose name is longer")
 
     def _identified(self, who: Identity) -> Owned:
         like = self._matcher.like(key for each in who.keys for key in _spellings(each))
@@ -232,6 +243,14 @@ def _texts(student: Entry) -> Iterator[str]:
     yield from (*student.identity.ids, student.identity.mail)
     parts = student.identity.name.split()
     yield from ("".join(parts[first:] + parts[:first]) for first in range(len(parts)))
+
+
+def _short_names(student: Entry) -> Iterator[str]:
+    """The first name before or after later words: any of them may be the last name."""
+    first, *rest = student.identity.name.split()
+    for start, end in combinations(range(len(rest) + 1), 2):
+        last = "".join(rest[start:end])
+        yield from _spellings(first + last) | _spellings(last + first)
 
 
 def _group_keys(name: str) -> list[str]:

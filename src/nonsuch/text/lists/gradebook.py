@@ -23,8 +23,8 @@ GRADEBOOK = "gradebook.csv"
 
 _POINTS_POSSIBLE = "Points Possible"
 _POINTS_GRADE = " Points Grade"
-_ADDED = re.compile(rf" \(\d+\)$|{_POINTS_GRADE}( <.*>)?$")
-"""What Canvas and Brightspace add to the name of an assignment."""
+_ADDED = re.compile(rf"^Assignment: (?=.*\(Real\)$)| \((Real|\d+)\)$|{_POINTS_GRADE}( <.*>)?$")
+"""What Moodle, Canvas and Brightspace add to the name of an assignment."""
 
 _EXCUSED = "EX"
 _LIKE_FORMULA = re.compile(r"(?<=[,;|])\s*[-=+@][-=+@\s]*")
@@ -42,7 +42,9 @@ def gradebook_bytes(rows: Iterable[Sequence[str]]) -> bytes:
 
     Canvas knows no tabs, and Moodle takes no decimal comma for a new grade item.
     """
-    return table_bytes(",", rows)
+    data = table_bytes(",", rows)
+    bare = data.removeprefix(codecs.BOM_UTF8)  # Canvas compares the header `LastName` exactly.
+    return bare if bare.startswith(b"LastName,FirstName,ID,") else data
 
 
 class Grade(NamedTuple):
@@ -82,8 +84,8 @@ class Gradebook:
         points = f"{self._points_max:g} points"
         if self._place is None:
             yield (
-                f'It has a new assignment "{self._title}" with {points}; --assignment names'
-                " another one, or a column of the list."
+                f'It has a new assignment "{self._title}" with {points}. To fill an assignment of'
+                " your list, add --assignment with its name."
             )
             return
         if self._maximum:
@@ -121,7 +123,6 @@ class Gradebook:
         rows = plain_rows([titles[at] for at in places], title, marks)
         if self._system is System.BRIGHTSPACE:
             rows = [(*row, "#" if at else END_OF_LINE) for at, row in enumerate(rows)]
-        # Canvas compares the header `LastName` exactly.
         return gradebook_bytes(rows).removeprefix(codecs.BOM_UTF8 if self._system else b"")
 
     def _worksheet_rows(self, grades: Mapping[Entry, Grade]) -> Iterator[Sequence[str]]:
