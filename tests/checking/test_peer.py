@@ -99,6 +99,7 @@ EDGES = [
         "last-only": ("wrong", "false-chain", "Do you check only the last one?"),
         "only-cc": ("wrong", "close", "does not print the server's answer"),
     },
+    {"no-up": ("wrong", "proof", "exactly `No reward`")},
     {"three-zeros": ("wrong", "proof", "only if its hash begins with 000")},
     {
         "mines-once": ("wrong", "block", "The next five transactions get into a block only after"),

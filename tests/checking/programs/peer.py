@@ -127,6 +127,8 @@ def answer(request):
             return "accepted" if has("small-a") else "Accepted"
         case "gp":
             return chain[0 if has("first-proof") else -1]["proof"]
+        case "up" if has("no-up"):
+            return "Rejected"
         case "up":
             proof = int(request[3:])
             if not proves(chain[-1]["proof"], proof):

@@ -12,8 +12,11 @@ from nonsuch.networks.peer.check.reading import SENDER, Chain, new_content
 from nonsuch.networks.peer.original import proves
 from nonsuch.system.clock import monotonic
 
-GAP_SECONDS_MAX = 9.5
-"""Time between two heartbeats. Besides its 5 s, a peer may wait 2 s for the end of each answer."""
+GAP_SECONDS, GAP_REAL_SECONDS = 8.0, 9.6
+"""Time between two heartbeats by the program's clock, which is a little slow, and in real time.
+Besides its 5 s, a peer may wait 2 s for the end of each answer."""
+
+LOOK_SECONDS = 0.05
 
 FLOOD_SECONDS, FLOOD_HEARTBEATS_SECOND = 0.3, 50
 """A loop without a pause sends more in this time. A published peer sends two in a second."""
@@ -30,7 +33,7 @@ async def check_heartbeats(trial: Trial, peer: Running) -> None:
         await trial.pause(FLOOD_SECONDS)
         if (rate := (first.heartbeats - count) / (monotonic() - began)) > FLOOD_HEARTBEATS_SECOND:
             raise Wrong(f"{_RULE} You send {rate:.0f} in a second. Let the loop sleep.")
-        is_timely = await _beats(trial, first, GAP_SECONDS_MAX - FLOOD_SECONDS)
+        is_timely = await _beats(trial, first, GAP_SECONDS)
         await trial.wait(lambda: _fewest(peer) > 1, HEARTBEAT_SECONDS)
     if _fewest(peer) <= 1:
         counts = " and ".join(f"{each.name} gets {each.heartbeats}" for each in peer.neighbours)
@@ -39,11 +42,9 @@ async def check_heartbeats(trial: Trial, peer: Running) -> None:
             came=f"{sum(each.heartbeats for each in peer.neighbours)} times hb",
             goes_on=any(each.heartbeats > 1 for each in peer.neighbours),
         )
-    if not is_timely:  # The first gap may be a part of the start.
-        is_alive = await _beats(trial, first, HEARTBEAT_SECONDS)
-        if not (is_alive and await _beats(trial, first, GAP_SECONDS_MAX)):
-            text = f"{_RULE} Yours are about 10 s apart, or more. Sleep once for all neighbours."
-            raise Wrong(text, goes_on=True)
+    if not is_timely and await _is_late(trial, first):  # The first gap may be a part of the start.
+        text = f"{_RULE} Yours are about 10 s apart, or more. Sleep once for all neighbours."
+        raise Wrong(text, goes_on=True)
 
 
 def _fewest(peer: Running) -> int:
@@ -55,13 +56,19 @@ def _ended(trial: Trial) -> str:
 
 
 async def _beats(trial: Trial, neighbour: Neighbour, seconds: float) -> bool:
-    """Whether a further heartbeat comes. Even with little patience, it waits for a whole gap."""
-    count, program = neighbour.heartbeats, trial.program
-    end = program.clock + GAP_SECONDS_MAX - FLOOD_SECONDS
-    while not await trial.wait(lambda: neighbour.heartbeats > count, seconds):
-        if program.clock >= end or not program.is_alive:
-            return False
-    return True
+    """Whether the neighbour gets a further heartbeat in this time."""
+    count = neighbour.heartbeats
+    return bool(await trial.wait(lambda: neighbour.heartbeats > count, seconds))
+
+
+async def _is_late(trial: Trial, neighbour: Neighbour) -> bool:
+    """Whether the gap after the next heartbeat is too long by both clocks."""
+    await _beats(trial, neighbour, HEARTBEAT_SECONDS)
+    count, end = neighbour.heartbeats, monotonic() + GAP_REAL_SECONDS
+    await _beats(trial, neighbour, GAP_SECONDS)
+    while neighbour.heartbeats == count and trial.program.is_alive and monotonic() < end:
+        await trial.pause(LOOK_SECONDS)
+    return neighbour.heartbeats == count
 
 
 async def check_absence(trial: Trial, peer: Running) -> None:
@@ -138,14 +145,14 @@ async def check_broadcasts(trial: Trial, peer: Running) -> None:
     if content in (await peer.client.ask("hb")).text:
         return
     trial.type(f"tx {SENDER} {new_content()}")  # The task's client may be the one that broadcasts.
-    if not await trial.wait(lambda: neighbour.hears_transactions, GAP_SECONDS_MAX):
+    if not await trial.wait(lambda: neighbour.hears_transactions, GAP_SECONDS):
         raise Wrong(
             "Your neighbours do not get new transactions. The task broadcasts them.",
             sent="",
             came="",
         )
     await peer.grow(len(neighbour.chain.blocks) + 1)
-    if not await trial.wait(lambda: neighbour.hears_blocks, GAP_SECONDS_MAX):
+    if not await trial.wait(lambda: neighbour.hears_blocks, GAP_SECONDS):
         raise Wrong(
             "Your neighbours get a new block only with `hb`. The task broadcasts it.",
             sent="",

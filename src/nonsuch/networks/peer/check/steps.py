@@ -187,18 +187,19 @@ class Peer(Role):
         if reward.text != said.text and not reward.text.startswith(("Reward", "No ")):
             text = "The task answers a valid proof with exactly `Reward`."
             raise wording(text, sent=f"up|{right}", came=str(reward), goes_on=True)
-        if reward.text != "Reward" and await _last_proof(trial, peer) == last:
+        if is_refused := reward.text != "Reward" and await _last_proof(trial, peer) == last:
             await _check_formula(peer, last)
+        if said.text != "No reward" and not (self._pickles and said.text == "No Reward"):
+            kind = Advice if said.text == "No Reward" else wording
+            text = "The task answers an invalid proof with exactly `No reward`."
+            raise kind(text, sent=f"up|{false}", came=str(said), goes_on=True)
+        if is_refused:
             raise Advice(
                 f"The valid proof {right} does not get `Reward`. The task rewards each valid proof,"
                 " also if your own miner has found it first.",
                 sent=f"up|{right}",
                 came=str(reward),
             )
-        if said.text != "No reward" and not (self._pickles and said.text == "No Reward"):
-            kind = Advice if said.text == "No Reward" else wording
-            text = "The task answers an invalid proof with exactly `No reward`."
-            raise kind(text, sent=f"up|{false}", came=str(said), goes_on=True)
 
     @step("Eight clients are served at the same time", speaks)
     async def clients(self, trial: Trial) -> None:
