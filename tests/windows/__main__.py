@@ -13,14 +13,17 @@ lacks Wine or micromamba.
 from __future__ import annotations
 
 import argparse
+import contextlib
 import os
 import signal
 import subprocess
 import sys
+import time
 
 import pytest
 
 import dev
+from nonsuch.system.sockets import reserved
 from tests.windows import wine
 
 MIXED = "tests/windows/test_mixed.py"
@@ -45,6 +48,15 @@ def under_wine(python: wine.Python, arguments: list[str]) -> int:
     return process.wait()
 
 
+def reserved_pool_port() -> contextlib.AbstractContextManager:
+    """Keep Linux's tests from the port of a killed pool: they cannot see Wine's reservation."""
+    for _ in range(600):
+        with contextlib.suppress(OSError):
+            return reserved("127.0.0.1", 7270)
+        time.sleep(0.1)
+    return contextlib.nullcontext()  # Another program has the port for good.
+
+
 def run_tests(python: wine.Python, arguments: list[str], *, is_short: bool) -> int:
     """Run both parts, even if the first one fails."""
     named = [each for each in arguments if each.startswith("tests")]
@@ -57,7 +69,8 @@ def run_tests(python: wine.Python, arguments: list[str], *, is_short: bool) -> i
     if pytest.ExitCode.INTERRUPTED in codes:
         raise KeyboardInterrupt
     if others:
-        codes.append(under_wine(python, [f"--ignore={MIXED}", *options, *others]))
+        with reserved_pool_port():
+            codes.append(under_wine(python, [f"--ignore={MIXED}", *options, *others]))
     # `-k` may choose tests of only one part.
     ran = [code for code in codes if code != pytest.ExitCode.NO_TESTS_COLLECTED]
     return 0 if ran and not any(ran) else 1
