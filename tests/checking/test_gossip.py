@@ -73,6 +73,7 @@ def miner(habits, target="{target}"):
 
 
 @CROWD
+@pytest.mark.timeout(300)
 async def test_each_mistake_is_named_and_nothing_else():
     expected = {each: [FURTHER[one] for one in each.split(",")] for each in TOGETHER} | HABITS
     commands = {each: miner(each) for each in expected}

@@ -57,6 +57,7 @@ MINERS = {
     "skips-zero": ("wrong", "edges", "skips the nonce 0"),
     "before-lower": ("wrong", "edges", "does not begin at Lower"),
     "signed-nonce": ("wrong", "edges", "need all 64 bits"),
+    "batches": ("wrong", "edges", "fails in a long search"),
     "skips-last": ("wrong", "edges", "skips the nonce Upper - 1"),
     "signed": ("wrong", "edges", "above 2**63"),
     "upper": ("advice", "edges", "also hashes Upper"),
@@ -64,7 +65,7 @@ MINERS = {
     "one-beat": ("wrong", "heartbeat", "sends only one StatusUpdate"),
     "beats-always": ("wrong", "heartbeat", "more than 5 StatusUpdates in a second"),
     "beats-idle": ("wrong", "heartbeat", "without work"),
-    "constant-count": ("wrong", "heartbeat", "NumProcessed is 1000 in 8"),
+    "constant-count": ("wrong", "heartbeat", "NumProcessed is 1000 in "),
     "counts-nonce": ("advice", "heartbeat", "values of NumProcessed are 1099511"),
     "spins": ("advice", "pool-gone", "keeps a processor busy"),
 }
@@ -83,6 +84,7 @@ def habits(role, expected, patience):
     return all_checked(role, commands, at_once=6, patience=patience)
 
 
+@pytest.mark.timeout(300)
 async def test_each_habit_gets_its_own_finding():
     # All these programs mostly wait, so they run together.
     pools, miners, clients = await asyncio.gather(

@@ -61,8 +61,9 @@ def race(habit, folder, port="{port}", /, **options):
 
 
 @CROWD
+@pytest.mark.timeout(300)
 async def test_each_mistake_is_named(tmp_path):
-    turns = asyncio.Semaphore(20)  # More would hold the checker up on a busy machine.
+    turns = asyncio.Semaphore(12)  # More would hold the checker up on a busy machine.
 
     async def report(habit):
         async with turns:
@@ -119,6 +120,7 @@ def test_true_times_count_in_each_form(habit):
         ({"clock": written("%H:%m:%S.%f")}, "not the time of day"),
         ({"start": 1, "end": 0}, "before your start_time"),
         ({"start": 1}, "is 0.000000 s after"),
+        ({"start": 1, "taken": lambda _: 6e-6}, "time_taken is 6e-06,"),
         ({"taken": round}, "time_taken is 0,"),
         ({"taken": lambda _: 0.1}, "time_taken is 0.1,"),
         ({"taken": lambda seconds: -seconds}, "time_taken is -0.2103,"),

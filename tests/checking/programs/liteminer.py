@@ -106,9 +106,11 @@ def searched(pool, request, best):
             continue
         value = hashed(request["Data"], nonce)
         best = min(best, (-value if habit == "highest" else value, nonce))
-        if nonce - first > 2000:
+        if habit == "batches" and nonce - first == 100_000:
+            best = value, nonce
+        if is_endless := nonce - first > 2000 and stop - first > 10**6:
             time.sleep(pause)  # The endless interval must cost the tests no processor time.
-        is_due = nonce - first > 2000 or not pause
+        is_due = is_endless or not pause
         if is_due and beats < {"no-beat": 0, "one-beat": 1}.get(habit, 99):
             count = {"constant-count": 1000, "counts-nonce": nonce}.get(habit, nonce - first)
             pool.send(STATUS, NumProcessed=count)

@@ -218,7 +218,10 @@ class GossipMiner(Role):
     @step("It builds on the blocks of other miners", work, links, weight=3)
     async def follows(self, trial: Trial) -> None:
         """A block of the miner among ours makes a second branch. A frozen miner finds none."""
-        complaint = "Your miner does not build on the last block that another miner has sent."
+        complaint = (
+            "Your miner does not build on the last block that another miner has sent."
+            " Does it read all datagrams at least once a second?"
+        )
         choice = Choice("32 blocks", complaint, branch("main"), branch("main"))
         try:
             await self._chooses(trial, choice)
@@ -241,7 +244,10 @@ class GossipMiner(Role):
     async def longest(self, trial: Trial) -> None:
         """All later steps need this: a block of the miner among ours makes a second branch."""
         main = branch("main")
-        complaint = "Your miner stays on the branch that came first. The longest one counts."
+        complaint = (
+            "Your miner stays on the branch that came first, or reads its datagrams too rarely."
+            " The longest branch counts."
+        )
         sent = "2 blocks, then a branch of 32"
         await self._chooses(trial, Choice(sent, complaint, main, (*branch("side"), *main)))
         complaint = "Your miner stays on its own branch if a longer one comes while it mines."

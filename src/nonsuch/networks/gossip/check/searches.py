@@ -7,7 +7,7 @@ from collections.abc import Iterator, Sequence
 
 from nonsuch.checking import CannotTell, Trial, Wrong
 from nonsuch.checking.links import shown
-from nonsuch.checking.trial import COMPUTING_SECONDS
+from nonsuch.checking.trial import CALM_SECONDS, COMPUTING_SECONDS
 from nonsuch.networks.gossip.check.peers import READ_SECONDS, Peers, decoded
 from nonsuch.networks.gossip.check.prepared import EASIEST, GENESIS, HARDEST, branch
 from nonsuch.networks.gossip.messages import Block
@@ -23,8 +23,8 @@ BLOCKS_FEW, BLOCKS_MANY = 12, 200
 STRAY_BLOCKS = 3
 """Later blocks on a shorter branch that prove a mistake. One or two may have been under way."""
 
-SEARCH_SECONDS = 0.05
-"""A miner that has used this processor time since it got a block is in its search."""
+SEARCH_SECONDS = 0.3
+"""A miner that has used this processor time since it got a block is in its search, also in Java."""
 
 VAIN_SECONDS = 8.0
 """A miner in Python finds a block of 2**235 in this time, and any miner one of 2**250."""
@@ -83,7 +83,7 @@ async def waits(
     end = trial.program.clock + (READ_SECONDS if peers.target >= QUICK else VAIN_SECONDS)
     is_calm = False
     while not (is_calm or peers.received) and trial.program.clock < end:
-        is_calm = await trial.calms(SEARCH_SECONDS)
+        is_calm = await trial.calms(CALM_SECONDS)
     if datagram := next(early(), None):
         sent = None if false else "nothing"
         raise Wrong(complaint, sent=sent, came=shown(datagram), goes_on=True)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import itertools
 from typing import NamedTuple
 
-from nonsuch.checking import Advice, Trial, Wrong
+from nonsuch.checking import Advice, CannotTell, Trial, Wrong
 from nonsuch.networks.pool.check.talk import SILENCE_SECONDS, TEXT, Talk
 from nonsuch.networks.pool.liteminer.gob import Kind, Message
 from nonsuch.system.clock import monotonic
@@ -16,7 +16,7 @@ ENDLESS = range(2**40, 2**40 + 2**50)
 REST_SECONDS = 2.5
 """Time without work, in which a timer of one second fires twice."""
 
-BEATS_MIN = 3
+BEATS_MIN, BEATS_MAX = 3, 90
 BEATS_SECOND_MAX = 5
 
 EQUAL_COUNTS_MAX = 8
@@ -67,7 +67,7 @@ def check_beats(beats: list[Beat]) -> None:
 
 async def beats_of_search(trial: Trial, pool: Talk) -> list[Beat]:
     """Give a miner an endless interval. Raises `Wrong` if it is silent, or sends too often."""
-    began = monotonic()
+    began, clock = monotonic(), trial.program.clock
     pool.say(Kind.MINE_REQUEST, TEXT, lower=ENDLESS.start, upper=ENDLESS.stop)
     beats: list[Beat] = []
     while not _are_enough(beats):
@@ -78,6 +78,12 @@ async def beats_of_search(trial: Trial, pool: Talk) -> list[Beat]:
                 f"Your miner sends more than {BEATS_SECOND_MAX} StatusUpdates in a second. Note"
                 " the time of each, and send the next one when a second has passed."
             )
+    # On a busy machine, a batch takes more heartbeats. So wait as long by the miner's own clock.
+    end = clock + beats[-1].at - beats[0].at
+    while len({each.processed for each in beats}) == 1 and trial.program.clock < end:
+        if len(beats) == BEATS_MAX:
+            raise CannotTell("This machine is too busy to see whether NumProcessed changes.")
+        beats.append(await _next_beat(trial, pool, len(beats)))
     return beats
 
 

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import contextlib
+
 from nonsuch.checking import Advice, CannotTell, Role, Trial, Wrong, step
 from nonsuch.networks.pool.check.heartbeats import beats_of_search, check_beats, check_rest
 from nonsuch.networks.pool.check.talk import TEXT, WINNER, Talk, called, hash_of, hashes
@@ -39,6 +41,9 @@ EDGES = (
     (TEXT, range(2**64 - 2 - COUNT, 2**64 - 2), "fails if the nonces need all 64 bits"),
 )
 """Requests, and what a miner does that has passed the earlier ones and fails this one."""
+
+LONG = "melon", range(125_000), 63746
+"""A text, more nonces than a usual batch has, and their winner."""
 
 EXCESS_MAX = 100
 """A miner that counts more hashes for each nonce of its interval has left the interval."""
@@ -113,7 +118,12 @@ class Miner(Role):
                 raise Wrong(f"Your miner {mistake}. Here {best} has the lowest hash.")
             if result.hash != (right := hash_of(text, result.nonce)):
                 raise Wrong(f"Here your nonce is right, but its Hash must be {right}.")
-        if (await self._answer(trial, pool, TEXT, range(WINNER - COUNT, WINNER))).nonce == WINNER:
+        before_winner = await self._answer(trial, pool, TEXT, range(WINNER - COUNT, WINNER))
+        text, nonces, best = LONG
+        with contextlib.suppress(CannotTell):  # A slow miner keeps its points.
+            if (await self._answer(trial, pool, text, nonces)).nonce != best:
+                raise Wrong(f"Your miner fails in a long search. Here {best} has the lowest hash.")
+        if before_winner.nonce == WINNER:
             raise Advice("Your miner also hashes Upper, which belongs to the next interval.")
 
     @step("While it mines, it sends a StatusUpdate every second", answers, weight=2)

@@ -30,6 +30,9 @@ TICKS_SECONDS = 0.032
 LONG_NONCE_MIN = 20_000
 """A search up to a smaller nonce may be too short for a program's clock."""
 
+COUNTED_NONCE_MAX, HASHES_SECOND_MAX = 500_000, 2e9
+"""A search for a smaller nonce has begun at 0, and no processor does it faster."""
+
 _TIME_OF_DAY = re.compile(r"(?<!\d)\d\d?:(\d\d?):(\d\d?)(?:[.,:](\d+))?(?!\d)")
 _NUMBER = re.compile(r"(?i)(-?\d{1,20}(?:[.,]\d+)?(?:e[-+]?\d\d?)?) ?(?:s|secs?|seconds)?")
 _USUAL_TIME = re.compile(r"\d{4}-\d\d-\d\d[ T]\d\d:\d\d")
@@ -78,8 +81,12 @@ class _Times(NamedTuple):
         return 0 <= self.taken <= self.race.seconds + TICKS_SECONDS
 
     @property
+    def nonce(self) -> int:
+        return nonce if isinstance(nonce := self.race.entry["nonce"], int) else 0
+
+    @property
     def is_long(self) -> bool:
-        return isinstance(nonce := self.race.entry["nonce"], int) and nonce >= LONG_NONCE_MIN
+        return self.nonce >= LONG_NONCE_MIN
 
 
 def as_json(value: object) -> str:
@@ -130,6 +137,7 @@ def advise_on_form(first: Race) -> None:
         raise Advice(
             "Your transaction keeps the line feed that `echo` adds. Remove it, so that a text has"
             " the same hash with every client.",
+            sent=rf"{first.text}\n",
             came=as_json(first.entry),
         )
     if not _USUAL_TIME.match(str(first.entry["start_time"])):
@@ -228,6 +236,9 @@ def _with_false_duration(times: list[_Times]) -> list[_Times]:
     impossible = [each for each in times if not each.has_possible_duration]
     if 2 * len(impossible) > len(times):
         return impossible
+    counted = [each for each in times if each.is_long and each.nonce < COUNTED_NONCE_MAX]
+    if len(counted) > 1 and all(0 < e.taken < e.nonce / HASHES_SECOND_MAX for e in counted):
+        return counted
     long = [each for each in times if each.is_long and each.taken > TICKS_SECONDS]
     if len(long) > 1 and all(each.span < each.taken / 100 for each in long):
         return long
