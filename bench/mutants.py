@@ -101,6 +101,7 @@ async def _first_loss(role: str, settings: dict, code: str) -> Result | None:
             (sys.executable, "-S", "program.py", *settings.get("arguments", ())),
             Path(folder),
             target=Target(2 ** settings["target_bits"]) if "target_bits" in settings else None,
+            weights=settings.get("weights", {}),
             patience=settings.get("patience", 1),
         )
         try:

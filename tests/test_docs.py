@@ -36,7 +36,7 @@ ARCHITECTURE = (ROOT / "ARCHITECTURE.md").read_text(encoding="utf-8")
 PACKAGE = ROOT / "src" / "nonsuch"
 
 PROGRAMS = ("nonsuch ", "python3 dev.py run ")
-DEV_OPTIONS = {"--without-llvmlite", "--lowest-versions", "--fix", "--all", "--macos"}
+DEV_OPTIONS = {"--without-llvmlite", "--lowest-versions", "--fix", "--all", "--macos", "--mutants"}
 """Options of dev.py, which the documents may name too."""
 
 

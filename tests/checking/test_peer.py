@@ -99,6 +99,7 @@ EDGES = [
         "last-only": ("wrong", "false-chain", "Do you check only the last one?"),
         "only-cc": ("wrong", "close", "does not print the server's answer"),
     },
+    {"sends-block": ("advice", "broadcast", "does not add this block to its chain")},
     {"no-up": ("wrong", "proof", "exactly `No reward`")},
     {"three-zeros": ("wrong", "proof", "only if its hash begins with 000")},
     {
@@ -131,6 +132,7 @@ async def assert_found(habits, mistakes, only=()):
 
 
 @CROWD
+@pytest.mark.timeout(300)
 async def test_each_mistake_is_named_and_nothing_else():
     right, *_, paired = await asyncio.gather(*(assert_found(*each) for each in ALL_STEPS.items()))
     assert {each.verdict for each in right.steps} == {"right"}
@@ -138,6 +140,7 @@ async def test_each_mistake_is_named_and_nothing_else():
 
 
 @CROWD
+@pytest.mark.timeout(300)
 async def test_a_mistake_at_an_edge_or_one_that_stops_later_steps_gives_one_message():
     await asyncio.gather(
         *(assert_found((), each, tuple(step for _, step, _ in each.values())) for each in EDGES),

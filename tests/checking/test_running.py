@@ -133,6 +133,8 @@ async def test_advice_and_a_failure_of_the_checker_are_not_wrong():
         ("equal", "skipped", 0),
     ]
     assert (report.verdict, report.points_max) == ("cannot tell", 2)
+    strict = await check(order(role=Odd, only=("beyond",), weights={"beyond": 3}))
+    assert (strict.verdict, strict.points, strict.points_max) == ("wrong", 1, 4)
 
 
 @pytest.mark.parametrize(
@@ -271,7 +273,7 @@ def test_the_arguments_of_the_task_follow_a_command_without_placeholders():
     ("habit", "options", "words"),
     [
         ("", {"only": ("x",)}, "--only: there is no step 'x'; use answers, capitals, is-short"),
-        ("", {"weights": {"is-short": 1}}, "is advice, and has no points"),
+        ("", {"weights": {"x": 1}}, "--weights: there is no step 'x'"),
         ("", {"target": Target(5)}, "--target is of no use here"),
         ("", {"port": 5000}, "--port is of no use here"),
         ("{peers}", {}, "the role echo has no {peers}; it fills {address}, {port}"),

@@ -54,8 +54,7 @@ class Order:
         for name in self.only:
             role.named(name, "--only")
         for name in self.weights:
-            if not role.named(name, "--weights").is_required:
-                raise LocalError(f"--weights: the step {name} is advice, and has no points")
+            role.named(name, "--weights")
         known = self._of_role | ({"{target}"} if role.usual_target else set())
         if unknown := (self._own - known) & _FILLED:
             raise LocalError(
@@ -103,6 +102,10 @@ class Order:
     def applies(self, step: Step) -> bool:
         """Whether the command has the placeholder that a step needs, if it needs one."""
         return step.only_with in ("", *self._own)
+
+    def requires(self, step: Step) -> bool:
+        """Whether a step can be wrong. One for advice can if `weights` gives it points."""
+        return step.is_required or bool(self.weights.get(step.name))
 
     def weight(self, step: Step) -> float:
         """The points of a step."""
@@ -181,7 +184,7 @@ class _Run:
             step=step.name,
             verdict=Verdict.SKIPPED,
             claim=step.claim,
-            is_required=step.is_required,
+            is_required=self._order.requires(step),
             points_max=self._order.weight(step),
         )
         causes = [self._blocked_by[each] for each in step.needs if each in self._blocked_by]
@@ -210,7 +213,9 @@ class _Run:
             finally:
                 await trial.close()
             faults = filter(None, map(fault_of_machine, trial.programs))
-            if isinstance(finding, Wrong | CannotTell) and (fault := next(faults, "")):
+            # If later steps go on, the program works: it may only lack an optional module.
+            has_failed = isinstance(finding, Wrong | CannotTell) and not finding.goes_on
+            if has_failed and (fault := next(faults, "")):
                 return CannotTell(fault)
             was_held_up = any(each.was_held_up for each in trial.programs)
             if finding is None or isinstance(finding, CannotTell) or not was_held_up:
@@ -248,7 +253,7 @@ class _Run:
         is_passed = isinstance(finding, Advice)
         if not (is_passed or finding.goes_on):
             self._blocked_by[step] = f"The step {step.name} must pass first."
-        is_advice = finding.verdict is Verdict.WRONG and not step.is_required
+        is_advice = finding.verdict is Verdict.WRONG and not result.is_required
         output = trial.program.output if trial.programs else ""
         typed = self._order.typed or f"nonsuch check {self._order.name}"
         return replace(

@@ -84,7 +84,7 @@ def mine_pool():
         return
     count = len(pool) if has("whole-pool") else 5
     add_block(pool[:count], next_proof + has("proof-plus-one"))
-    broadcast("nb")
+    broadcast(f"nb|{chain[-1]}" if has("sends-block") else "nb")
     if has("ten-blocks") and len(chain) > 10:
         os._exit(0)
     if not has("keeps-pool"):

@@ -204,7 +204,9 @@ def _weight(item: str) -> tuple[str, float]:
 def _list(order: Order) -> None:
     width = max(len(each.name) for each in order.steps) + 2
     for step in order.steps:
-        points = f"{order.weights.get(step.name, step.weight):g}" if step.is_required else "advice"
+        points = (
+            f"{order.weights.get(step.name, step.weight):g}" if order.requires(step) else "advice"
+        )
         condition = f" (only with {step.only_with})" if step.only_with else ""
         output.print(f"{points:8}{step.name:{width}}{step.claim}{condition}")
     words = " ".join(["COMMAND", *order.role.arguments])

@@ -145,7 +145,7 @@ def _way_of(block: Block) -> int | None:
 
 
 def _hashes(block: Block) -> list[str]:
-    """The task's hash, for each usual way to write the transactions and the joined text."""
+    """The task's hash for each usual way to write its parts, and that of the whole block."""
     previous, entries, proof = (block[name] for name in HASHED)
     texts = list(map(str, block.entries))
     lists = [
@@ -154,7 +154,10 @@ def _hashes(block: Block) -> list[str]:
         *(f"[{gap.join(texts)}]" for gap in (",", ", ")),
         *(json.dumps(entries, default=str, separators=each) for each in (None, (",", ":"))),
     ]
-    return [way(f"{previous}{each}{proof}") for each in lists for way in (_sha256, json_hash)]
+    hashes = [way(f"{previous}{each}{proof}") for each in lists for way in (_sha256, json_hash)]
+    rest = {key: each for key, each in block.fields.items() if key != block.key("currentHash")}
+    wholes = (json.dumps(rest, default=str, sort_keys=each) for each in (True, False))
+    return [*hashes, *map(_sha256, wholes)]
 
 
 def _sha256(text: str) -> str:

@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 import contextlib
+import re
 
 from nonsuch.checking import Advice, CannotTell, Trial, Wrong
 from nonsuch.checking.links import shown
 from nonsuch.networks.peer.check.blocks import repeated
 from nonsuch.networks.peer.check.network import HEARTBEAT_SECONDS, Neighbour, Running
-from nonsuch.networks.peer.check.reading import SENDER, Chain, new_content
+from nonsuch.networks.peer.check.reading import SENDER, Chain, Said, new_content
 from nonsuch.networks.peer.original import proves
 from nonsuch.system.clock import monotonic
 
@@ -137,24 +138,40 @@ async def check_fork(peer: Running, longer: Chain) -> None:
             )
 
 
-async def check_broadcasts(trial: Trial, peer: Running) -> None:
-    """A message in any form counts, and so does a pool in the answer to `hb`."""
-    content, neighbour = new_content(), peer.neighbours[0]
-    await trial.wait(lambda: neighbour.heartbeats, HEARTBEAT_SECONDS)
+async def check_broadcasts(trial: Trial, peer: Running, shared: Chain) -> tuple[Said, Chain] | None:
+    """A message in any form counts, and so does a pool in the answer to `hb`.
+
+    Returns the message for the block after `shared`, and the new chain; None if the peer's way to
+    pass on a block is not one message that has a block in it.
+    """
+    content, others = new_content(), peer.neighbours
+    has_shared = await peer.adopts(shared)
     await peer.accepts(content)
     if content in (await peer.client.ask("hb")).text:
-        return
+        return None
     trial.type(f"tx {SENDER} {new_content()}")  # The task's client may be the one that broadcasts.
-    if not await trial.wait(lambda: neighbour.hears_transactions, GAP_SECONDS):
-        raise Wrong(
-            "Your neighbours do not get new transactions. The task broadcasts them.",
-            sent="",
-            came="",
-        )
-    await peer.grow(len(neighbour.chain.blocks) + 1)
-    if not await trial.wait(lambda: neighbour.hears_blocks, GAP_SECONDS):
-        raise Wrong(
-            "Your neighbours get a new block only with `hb`. The task broadcasts it.",
-            sent="",
-            came="",
-        )
+    if not await trial.wait(lambda: all(e.hears_transactions for e in others), GAP_SECONDS):
+        text = "Your neighbours do not get new transactions. The task broadcasts them to all."
+        raise Wrong(text, sent="", came="")
+    chain = await peer.grow(len(shared.blocks) + 1)
+    if not await trial.wait(lambda: all(each.news for each in others), GAP_SECONDS):
+        text = "Your neighbours get a new block only with `hb`. The task broadcasts it to all."
+        raise Wrong(text, sent="", came="")
+    await trial.pause(FLOOD_SECONDS)
+    said, *more = others[0].news
+    # A peer may ignore a message that has its own ID.
+    is_block = SENDER in said.text and not more and not re.search(r"\bA\b", said.text)
+    return (said, chain) if has_shared and is_block else None
+
+
+async def check_receipt(peer: Running, shared: Chain, said: Said, longer: Chain) -> None:
+    """The task has no message for a block, so a second run gets that of the first."""
+    if await peer.adopts(shared):
+        await peer.another("neighbour B").tell(said.value)
+        new = longer.blocks[len(shared.blocks)].contents
+        if not (await peer.watch(lambda now: now.holding(new), GAP_SECONDS)).holding(new):
+            raise Wrong(
+                "Your peer gets the message that your own program broadcasts for the next block,"
+                " but does not add this block to its chain.",
+                sent=str(said),
+            )

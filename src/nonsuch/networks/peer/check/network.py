@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import functools
+from collections import deque
 from collections.abc import Callable, Sequence
 
 from nonsuch.checking import CannotTell, Link, Trial, Wrong
@@ -54,7 +55,7 @@ _next_proof = functools.lru_cache(next_proof)
 class Neighbour:
     """A neighbour that shows a `chain`. It counts the `heartbeats` that it has answered.
 
-    It notes whether it `hears_transactions`, and whether it `hears_blocks` or other news. It
+    It notes whether it `hears_transactions`, and keeps the last `news`, such as blocks. It
     `may_confuse` the peer if it has guessed an answer on a connection that is also used for `hb`.
     """
 
@@ -62,7 +63,8 @@ class Neighbour:
         self.name = name
         self.chain = chain
         self.heartbeats = self.port = 0
-        self.hears_transactions = self.hears_blocks = self.may_confuse = False
+        self.hears_transactions = self.may_confuse = False
+        self.news: deque[Said] = deque(maxlen=2)
         self._dialect = dialect
 
     def accept(self, link: Link) -> None:
@@ -79,8 +81,10 @@ class Neighbour:
             printed = Chain(chain.blocks, (str,)) if PICKLE_WRAPPER in chain.form else chain
             answers = {"hb": chain.answer, "pb": printed.answer, "gp": chain.blocks[-1].proof}
             self.hears_transactions |= SENDER in said.text
-            kinds.add(kind if kind in (*answers, "tx") else "news")
-            self.hears_blocks |= "news" in kinds
+            if kind not in (*answers, "tx"):
+                kind = "news"
+                self.news.append(said)
+            kinds.add(kind)
             self.may_confuse |= kinds >= {"hb", "news"}
             # The task lets each program choose its message for a new block.
             _send(link, answers.get(kind, "Accepted"), self._dialect)
@@ -107,7 +111,7 @@ class Client:
             self._link = await self._trial.connect(self._name, self._port, self._messages.feed)
         return self._link
 
-    async def tell(self, request: str) -> Link:
+    async def tell(self, request: object) -> Link:
         """Send a request."""
         link = await self.link()
         link.messages.clear()

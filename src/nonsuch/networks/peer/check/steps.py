@@ -402,10 +402,13 @@ class Peer(Role):
         peer = await self._started(trial, *(each.chain for each in offers))
         await peer.watch_heartbeats(see)
 
-    @step("Neighbours are told of a new transaction and a new block", longer, advice=True)
+    @step("New transactions and blocks are broadcast, and taken", shorter, advice=True)
     async def broadcast(self, trial: Trial) -> None:
-        """The task has no message for a block, and peers may pass on all news with `hb`."""
-        await neighbours.check_broadcasts(trial, await self._started(trial, self._first))
+        """Advice, because a peer that works beside published ones must not broadcast."""
+        shared = self._sample
+        peer = await self._started(trial, shared)
+        if sent := await neighbours.check_broadcasts(trial, peer, shared):
+            await neighbours.check_receipt(await self._started(trial, shared), shared, *sent)
 
     async def _made(self, trial: Trial, length: int) -> Chain:
         """The answer to `hb` of a peer that has made this many blocks."""
@@ -491,8 +494,8 @@ async def _first_answer(peer: Running) -> Said | None:
 def _advise_on_wrapper(chain: Chain, request: str) -> None:
     if chain.is_wrapped:
         raise Advice(
-            f"Your answer to `{request}` has the chain inside another value. The task asks for only"
-            " the list of blocks, so other programs may not understand you.",
+            f"Your answer to `{request}` has the chain inside another value. Other programs may"
+            " understand only the list of blocks.",
             sent=request,
             came=shown(chain.answer),
         )
