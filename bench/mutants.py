@@ -15,7 +15,7 @@ import sys
 import tempfile
 import tomllib
 from collections import Counter
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from pathlib import Path
 from typing import NamedTuple
 
@@ -123,10 +123,14 @@ async def _measure(role: str, count: int, seed: int, matching: Sequence[str]) ->
         key=lambda each: hashlib.sha256(f"{seed} {each.change}".encode()).digest(),
     )
     waiting, counts = iter(mutants[:count]), Counter[str]()
+    undecided: list[Mutant] = []
 
-    async def work() -> None:
-        for change, mutated in waiting:
+    async def work(sample: Iterable[Mutant]) -> None:
+        for change, mutated in sample:
             loss = await _first_loss(role, settings, mutated)
+            if loss and loss.verdict is Verdict.CANNOT_TELL and sample is waiting:
+                undecided.append(Mutant(change, mutated))
+                continue
             why = f"{loss.step}, {loss.verdict}: {loss.text} " if loss else ""
             if loss and loss.verdict is Verdict.WRONG:
                 outcome = "crashes" if '  File "' in loss.output else "wrong"
@@ -137,7 +141,8 @@ async def _measure(role: str, count: int, seed: int, matching: Sequence[str]) ->
             counts[outcome] += 1
             print(f"{outcome:10}{change}\n{'':14}{why}", flush=True)
 
-    await asyncio.gather(*(work() for _ in range(settings["at_once"])))
+    await asyncio.gather(*(work(waiting) for _ in range(settings["at_once"])))
+    await work(undecided)  # One at a time: another mutant may have kept the machine busy.
     lost = counts["crashes"] + counts["wrong"]
     return (
         f"{role}: {counts.total()} of {len(mutants)} mutants:"
