@@ -7,6 +7,7 @@ import random
 import socket
 import sys
 
+import psutil
 import pytest
 
 from nonsuch.live import udp
@@ -63,6 +64,18 @@ def test_a_listener_shares_its_port_with_no_other(monkeypatch, kind, option):
         ours(kind, first)
         with pytest.raises(OSError, match="cannot bind"):
             theirs(kind, second, option)
+
+
+@WINDOWS
+def test_a_node_starts_if_the_system_gives_no_list_of_its_sockets(monkeypatch):
+    def failing(_protocol):
+        raise RuntimeError("GetExtendedTcpTable failed")  # psutil/arch/windows/socks.c
+
+    table = model.ports(monkeypatch)
+    monkeypatch.setattr(psutil, "net_connections", failing)
+    assert ours(socket.SOCK_STREAM, HOST) in table.sockets
+    with pytest.raises(OSError, match="address already in use"):
+        ours(socket.SOCK_STREAM, HOST)
 
 
 @WINDOWS

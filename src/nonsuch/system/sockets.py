@@ -115,7 +115,10 @@ def check_unshared(host: str, port: int, kind: int) -> None:
     """Raise `OSError` if the system would let a listener at this address share its port."""
     if sys.platform == "win32" and port:
         protocol = "tcp" if kind == socket.SOCK_STREAM else "udp"
-        others = [other for other, number in listeners(protocol) if number == port]
+        try:
+            others = [other for other, number in listeners(protocol) if number == port]
+        except RuntimeError:
+            return  # A node must start without the list; `bind` still refuses the same address.
         if others and not set(_ANY).isdisjoint([host, *others]):
             raise _error(errno.EADDRINUSE)
     if sys.platform == "darwin" and port and kind == socket.SOCK_STREAM:
@@ -149,7 +152,10 @@ def _is_beside_airplay(host: str, port: int) -> bool:
 
 
 def listeners(protocol: str) -> list[tuple[str, int]]:
-    """On Windows: the address of each listener of this machine, for "tcp", "udp" or "inet"."""
+    """On Windows: the address of each listener of this machine, for "tcp", "udp" or "inet".
+
+    Raises `RuntimeError` if the system gives no list, as Wine does while the list grows.
+    """
     import psutil
 
     states = psutil.CONN_LISTEN, psutil.CONN_NONE
