@@ -91,6 +91,7 @@ def main() -> int:
     try:
         with dev.only_one_at_a_time(dev.Environment(wine.FOLDER)), wine.server():
             python.ensure()
+            wine.use_own_network()
             os.environ.update(python.variables)
             return run_tests(python, arguments, is_short=chosen.short)
     except dev.StepFailed as failure:

@@ -62,6 +62,18 @@ IDLE_SECONDS = 60
 ASK_PERSONALITY, ADDR_NO_RANDOMIZE = 0xFFFF_FFFF, 0x4_0000
 """From personality(2)."""
 
+CLONE_NEWNET = 0x4000_0000
+"""From unshare(2)."""
+
+OWN_NETWORK = """\
+link set lo up
+link add name eth0 type veth peer name cable
+link set cable up
+link set eth0 up
+address add 10.0.0.1/24 dev eth0
+"""
+"""Commands of `ip`. Without the driver veth only the first one works, and that is enough."""
+
 
 def lacking() -> str:
     """What this machine needs before it can run Windows programs; empty if it has all."""
@@ -103,6 +115,17 @@ def _use_fixed_addresses() -> None:
     personality = ctypes.CDLL(None).personality
     personality.argtypes = [ctypes.c_ulong]
     personality(personality(ASK_PERSONALITY) | ADDR_NO_RANDOMIZE)
+
+
+def use_own_network() -> None:
+    """Move this process and Wine into a network namespace, if this user may make one.
+
+    Wine lists all sockets of Linux. While other tests open connections, one list can take 25 s and
+    then fail. Those tests also choose from the same ports.
+    """
+    if shutil.which("ip") and ctypes.CDLL(None).unshare(CLONE_NEWNET) == 0:
+        subprocess.run(["ip", "-batch", "-"], input=OWN_NETWORK, text=True, check=False)
+        restart_server()
 
 
 def restart_server() -> None:
