@@ -48,6 +48,12 @@ def test_a_service_is_known_by_its_first_bytes(beginning: bytes, found: Service 
     assert services.recognised(beginning) == found
 
 
+def test_a_ledger_server_keeps_the_sign_that_earlier_releases_know() -> None:
+    sign = "a keeper of a race listens here: why"
+    assert services.refusal(services.KEEPER, b"\x00", "why") == sign
+    assert services.recognised(sign.encode()) == services.KEEPER
+
+
 def test_a_coordinator_is_known_by_its_header() -> None:
     core = Coordinator(CoordinatorSettings(), random.Random(1), 1_700_000_000.0)
     core.handle(Started(), 0.0)
@@ -93,7 +99,7 @@ def test_a_person_reads_what_is_there_and_what_to_do() -> None:
         "host:8000 is a web server; a pool listens on 7270"
     )
     assert wrong("host:1", services.POOL, services.PEER) == "host:1 is a pool, not a peer"
-    assert "call it with --tls" in wrong("host:1", services.TLS, services.POOL)
+    assert "connect with --tls" in wrong("host:1", services.TLS, services.POOL)
     assert wrong("host:1", services.TLS, services.COORDINATOR) == (
         "host:1 is a server that speaks TLS; a coordinator listens on 3000"
     )

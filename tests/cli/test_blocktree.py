@@ -30,7 +30,7 @@ def test_a_chain_is_a_line_newest_first() -> None:
     text = draw_tree(grown((b"a", 3, None)), lambda _: False, 20).plain.splitlines()
     assert [line.split()[:2] for line in text[:3]] == [["2", "●"], ["1", "●"], ["0", "●"]]
     assert text[0].endswith("a 2")
-    assert text[-1] == "3 blocks, 0 beside the chain, 0 without a parent"
+    assert text[-1] == "3 blocks, 0 stale, 0 without a parent"
 
 
 def test_a_long_text_is_cut() -> None:
@@ -48,7 +48,7 @@ def test_side_branches_run_beside_the_chain_and_end_where_they_left_it() -> None
     picture = ["● ○", "●─╯ ○", "●   ○", "●───╯", "●", "●"]
     assert [line[10:15].rstrip() for line in text[:6]] == picture
     assert text[1].endswith("own 1 *")
-    assert "3 beside the chain" in text[-1]
+    assert "3 stale" in text[-1]
 
 
 def test_only_the_newest_rows_are_drawn_and_nothing_of_a_stranger_can_move_the_cursor() -> None:

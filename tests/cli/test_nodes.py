@@ -47,7 +47,7 @@ def test_a_node_of_a_race_uses_the_words_of_the_exercise(fact: object, line: str
 
 @pytest.mark.parametrize("fact", [facts.KeeperReached("a:1", 1), facts.NodeJoined("B", "b:2", 1)])
 def test_with_a_keeper_a_node_says_that_arrival_decides(fact: object) -> None:
-    assert "the claim that reaches the keeper first wins" in racenode._line("Node1", fact)
+    assert "the claim that reaches the ledger server first wins" in racenode._line("Node1", fact)
 
 
 def test_each_line_of_a_race_names_its_node() -> None:
@@ -64,7 +64,7 @@ def test_a_race_ends_if_a_node_cannot_begin(capsys: pytest.CaptureFixture[str]) 
     assert (nodes.code, nodes._over.is_set()) == (0, False)
     nodes._died("Node2", 2)
     assert (nodes.code, nodes._over.is_set()) == (2, True)
-    assert capsys.readouterr().out.endswith("Node2 has ended with status 2\n")
+    assert capsys.readouterr().out.endswith("Node2 has exited with status 2\n")
 
 
 @pytest.mark.parametrize(("verbose", "heights"), [(False, "048"), (True, "012345678")])

@@ -48,7 +48,7 @@ def told(*heard: object, after: float = HELD_SECONDS) -> list[str]:
         ),
         (
             facts.BlockMatured(*BLOCK),
-            "Block 958,000 of bc1qw508…v8f3t4·garage is buried under 100 blocks: its reward can be"
+            "Block 958,000 of bc1qw508…v8f3t4·garage has 100 confirmations: its reward can be"
             " spent.",
         ),
     ],

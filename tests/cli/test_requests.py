@@ -67,14 +67,17 @@ def test_the_same_words_in_a_dialect() -> None:
     ("answer", "text"),
     [
         (dialect.HeartbeatAnswer(None, (BLOCK,), False), "1 block"),
-        (dialect.HeartbeatAnswer((("tx", "now"),) * 2, None, False), "chain not shown · 2 waiting"),
+        (
+            dialect.HeartbeatAnswer((("tx", "now"),) * 2, None, False),
+            "chain not shown · 2 in the mempool",
+        ),
         (
             dialect.HeartbeatAnswer((("tx", "now"),) * 5, (BLOCK,) * 2, False),
-            "2 blocks · 5 or more waiting",
+            "2 blocks · 5 or more in the mempool",
         ),
         (
             dialect.HeartbeatAnswer((("tx", "now"),) * 7, (BLOCK,) * 2, False),
-            "2 blocks · 7 waiting",
+            "2 blocks · 7 in the mempool",
         ),
         (dialect.Verdict(True), "Accepted"),
         (dialect.Reward(False), "No reward"),
@@ -104,8 +107,8 @@ def test_an_answer_in_a_dialect_claims_no_more_than_is_known(
         (messages.Chain(1, 0, ()), "1 block"),
         (
             messages.Template(0, 3, b"", 0x207FFFFF, 17),
-            "the last proof is 17; there is nothing to mine, because fewer than five transactions"
-            " wait",
+            "the last proof is 17; there is nothing to mine until the mempool has five"
+            " transactions",
         ),
         (
             messages.Template(4, 3, b"\xab\xcd", 0x207FFFFF, 17),

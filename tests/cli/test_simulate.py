@@ -38,9 +38,9 @@ def test_failing_seeds_are_named(run: Run, monkeypatch: pytest.MonkeyPatch) -> N
     answer = run(*words, "--seeds", "4")
     assert answer.code == 1
     assert answer.facts == {
-        "seeds": "4 played, 2 broken",
+        "seeds": "4 simulated, 2 failed",
         "events": "2,000 in 1.0 virtual hours",
-        "broken": "4, 6",
+        "failed": "4, 6",
     }
     assert answer.errors.startswith("nonsuch: seed 4: AssertionError: two winners\nrepeat it\n")
     report = json.loads(run(*words, "--seeds", "4", "--json").output)

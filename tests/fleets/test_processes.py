@@ -118,4 +118,4 @@ async def test_the_nodes_of_a_race_get_their_ports_before_the_keeper(tmp_path: P
     remark = fleet.remarks[-1]
     await fleet.close()
     assert sorted(names, key=host.port) == ["Node1", "Node2", "Node3", "keeper"]
-    assert "the claim that reaches the keeper first wins" in remark
+    assert "the claim that reaches the ledger server first wins" in remark

@@ -245,7 +245,7 @@ async def test_every_error_of_the_system_comes_with_what_to_check(
 
 @pytest.mark.parametrize(
     ("words", "sentence"),
-    [(WEB_PAGE, "is a web server; a pool listens on 7270"), (TLS_ALERT, "call it with --tls")],
+    [(WEB_PAGE, "is a web server; a pool listens on 7270"), (TLS_ALERT, "connect with --tls")],
     ids=["web", "TLS"],
 )
 async def test_a_node_that_needs_one_server_ends_if_another_service_answers(
@@ -308,7 +308,7 @@ async def test_a_server_that_was_right_once_is_called_again_whatever_answers() -
 async def test_a_server_without_tls_is_told_from_one_that_is_away() -> None:
     async with serving(saying(b"\x00\x00\x00\x17" + bytes(23), behind=b"\x03")) as port:
         node = Node(Greeter(), dial=Address(HOST, port, pool_wire, ssl.create_default_context()))
-        with pytest.raises(LocalError, match="does not speak TLS: call it without --tls"):
+        with pytest.raises(LocalError, match="does not speak TLS: connect without --tls"):
             await node.run()
 
 

@@ -247,7 +247,7 @@ async def test_a_browser_is_told_which_service_has_the_port() -> None:
         page = await reader.read()
         writer.close()
     assert page.startswith(b"HTTP/1.0 400 Bad Request\r\n")
-    assert page.endswith(b"\r\n\r\na pool listens here: this caller speaks HTTP\n")
+    assert page.endswith(b"\r\n\r\na pool listens here: this client speaks HTTP\n")
 
 
 async def answer_of(core, wire, request: bytes) -> bytes:

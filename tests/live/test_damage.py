@@ -117,7 +117,7 @@ def test_a_node_can_go_on_from_what_was_committed_before_the_damage(path):
     assert aside.read_bytes() == before
     assert contents(path) == tuple(map(decode_record, mended.records))
     assert contents(path)[0] == states[0]
-    with pytest.raises(LocalError, match="nothing to mend"):
+    with pytest.raises(LocalError, match="nothing to repair"):
         mend(path)
 
 
@@ -215,7 +215,7 @@ def test_a_disk_without_room_for_a_new_file_keeps_the_old_one(path, monkeypatch,
         patched.setattr(journalfile, "write", fail)
         journal.commit([Persist("life", Life(life), replaces=True) for life in range(100)])
     lock = f".{path.name}.lock" if sys.platform == "win32" else None
-    assert f"cannot write the journal {path} anew: the disk is full" in caplog.text
+    assert f"cannot rewrite the journal {path}: the disk is full" in caplog.text
     assert journal.read() == (*expected[1:], Life(99))
     assert [each for each in path.parent.iterdir() if each.name != lock] == [path]
     size = path.stat().st_size

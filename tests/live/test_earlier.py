@@ -236,7 +236,7 @@ def test_a_damaged_database_is_refused_and_left_as_it_is(old, damage, why):
 
 
 def test_a_whole_journal_is_not_mended(old, expected):
-    with pytest.raises(LocalError, match="is not damaged: there is nothing to mend"):
+    with pytest.raises(LocalError, match="is not damaged: there is nothing to repair"):
         mend(old)
     assert contents(old) == expected
 

@@ -887,7 +887,9 @@ def test_what_is_no_ledger_is_refused_with_its_place_and_left_alone(
             attempt()
         assert f"the ledger {path} is damaged: line " in str(refusal.value)
         assert why in str(refusal.value)
-        assert "restore a copy, mend it or move it away (nothing was changed)" in str(refusal.value)
+        assert "restore a copy, repair it or move it away (nothing was changed)" in str(
+            refusal.value
+        )
     assert path.read_bytes() == garbage
 
 

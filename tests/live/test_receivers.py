@@ -126,7 +126,7 @@ async def test_a_command_gets_the_text_as_one_argument(tmp_path: Path) -> None:
 
 async def test_a_command_that_fails_is_tried_again() -> None:
     receiver = CommandReceiver([sys.executable, "-c", "raise SystemExit(3)"])
-    assert await receiver.take("x") == Answer("it ends with the status 3")
+    assert await receiver.take("x") == Answer("it exits with status 3")
     assert "cannot be started" in (await CommandReceiver(["/no/such/program"]).take("x")).why
 
 

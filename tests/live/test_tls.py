@@ -410,7 +410,7 @@ async def test_a_caller_without_tls_is_told_and_so_are_people_once(
                 peer.send(words)
                 assert await peer.hear_exactly(len(TLS_ALERT)) == TLS_ALERT
     (told,) = [record.getMessage() for record in caplog.records if record.name == "nonsuch"]
-    assert told.startswith(f"refused {HOST}, which calls without TLS")
+    assert told.startswith(f"refused {HOST}, which connects without TLS")
 
 
 async def test_what_comes_right_behind_a_handshake_is_heard(certificate: tuple[Path, Path]) -> None:

@@ -85,7 +85,7 @@ def test_a_pool_waits_for_its_node_and_then_speaks_tls_with_miners(network: Netw
     again.wait_for("block won", worker="alice")
     plain = run_here("bitcoin", "miner", *user, "--threads", "1")
     assert plain.code == 2
-    assert "speaks TLS: call it with --tls or --tls-ca" in plain.errors
+    assert "speaks TLS: connect with --tls or --tls-ca" in plain.errors
     again.signal(signal.SIGTERM)
     assert again.wait() == 0
 

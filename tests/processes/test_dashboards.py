@@ -280,7 +280,7 @@ def test_a_coordinator_shows_its_agents_by_their_hosts(network: Network, browse:
     [
         (("pool", "--control"), "--control is for the dashboard: add --dashboard"),
         (("pool", "--dashboard", "70000"), "--dashboard must lie between 0 and 65535"),
-        (("pool", "--dashboard", "--control", "--upstream", "1"), "a relay takes no jobs"),
+        (("pool", "--dashboard", "--control", "--upstream", "1"), "a relay accepts no jobs"),
         (("coordinator", "--token-file", os.devnull), "--token-file is for the dashboard"),
     ],
 )

@@ -161,7 +161,10 @@ def test_people_ask_a_peer_that_speaks_a_dialect(network: Network, dialect: Dial
         return asked.wait(), asked.output
 
     assert ask("tx", "abcd1234", "it's 5 o'clock") == (0, "Accepted\n")
-    assert ask("hb") == (0, "1 block · 1 waiting\n" if dialect.name == "pickle" else "1 block\n")
+    assert ask("hb") == (
+        0,
+        "1 block · 1 in the mempool\n" if dialect.name == "pickle" else "1 block\n",
+    )
     assert ask("tx", "abcd1234", "a|b") == (1, f"Rejected: {NO_BAR}\n")
     assert ask("cc") == (0, "the peer has stopped\n")
     assert ours.wait() == 0
@@ -172,7 +175,7 @@ def test_ask_sees_the_pool_that_a_published_neighbour_may_not_see(network: Netwo
     server = OtherServer(lambda: dialect.heartbeat(dialect.chain(1)), dialect.written("hb"))
     start(network, dialect, port, server.port).first("transaction accepted")
     asked = network.start("ask", str(port), "hb", "--dialect", "pickle")
-    assert (asked.wait(), asked.output) == (0, "1 block · 1 waiting\n")
+    assert (asked.wait(), asked.output) == (0, "1 block · 1 in the mempool\n")
     server.close()
 
 

@@ -74,7 +74,7 @@ def test_its_command_and_its_names_are_in_the_help(installed):
 def test_its_miners_agree_after_crashes(installed):
     seeds = ("--seeds", "40", "--processes", "2")
     done = nonsuch("simulate", "--network", "tiny", *seeds, sites=[installed])
-    assert "40 played, 0 broken" in done.stdout, done.stderr
+    assert "40 simulated, 0 failed" in done.stdout, done.stderr
 
 
 def test_its_role_checks_its_miner(installed):
@@ -163,7 +163,7 @@ def test_broken_plug_ins_are_named_and_stop_no_other_command(installed, tmp_path
         (["half"], "has no attribute 'missing'"),
         (["simulate", "--network", "half"], "its class must define draw_fault, play"),
         (["up", "--network", "half", "--sim"], "its class must be based on SimulatedFleet"),
-        (["up", "--network", "half"], "the network 'half' has no fleet of processes"),
+        (["up", "--network", "half"], "the network 'half' has no real processes"),
     ],
 )
 def test_a_broken_part_is_named_when_it_is_needed(tmp_path, command, why):

@@ -268,8 +268,8 @@ def test_a_pool_that_is_not_there_is_said_so_at_once(network: Network) -> None:
 def test_clients_report_a_pool_that_does_not_answer(network: Network) -> None:
     job = ("hello", "--upto", "9")
     clients = {
-        ("submit", *job): "may have the job or not, which says: nonsuch status",
-        ("submit", *job, "--detach"): "may have the job or not",
+        ("submit", *job): "may have the job; to find out: nonsuch status",
+        ("submit", *job, "--detach"): "may have the job",
         ("status",): "has not answered",
         ("status", "a job", "--wait"): "has not answered",
         ("cancel", "a job"): "has not said that it withdrew a job",

@@ -220,7 +220,7 @@ def test_send_names_each_address_without_a_node_and_serves_the_others(network: N
     assert (answer.code, answer.output) == (2, f"localhost:{node}  {RECEIVED.decode()}\n")
     missing, wrong = answer.errors.splitlines()
     assert f"no node answers at 127.0.0.1:{closed} (connection refused): start the" in missing
-    assert f"127.0.0.1:{keeper} is a keeper of a race, not a node of a race" in wrong
+    assert f"127.0.0.1:{keeper} is a ledger server, not a node of a race" in wrong
     started.wait_for("race won")
 
 

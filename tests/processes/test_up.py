@@ -575,9 +575,9 @@ def test_a_node_that_dies_later_has_a_line_in_the_terminal(up: Start) -> None:
     pool.see_until(lambda now: now.nodes["miner-2"].state == "up")
     (number,) = (each for each in pool.children if "miner-2" in arguments_of(each))
     controls.kill(number)
-    line = pool.wait_for_line(lambda line: "ended by itself" in line)
+    line = pool.wait_for_line(lambda line: "exited unexpectedly" in line)
     why = f"exit status {controls.KILLED}" if controls.WINDOWS else "killed by SIGKILL"
-    assert line == f"miner-2 ended by itself: {why}"
+    assert line == f"miner-2 exited unexpectedly: {why}"
     pool.see_told("miner-2 ended by itself")
     pool.stop()
 
@@ -588,8 +588,8 @@ def test_a_signal_without_a_name_is_told_by_its_number(up: Start) -> None:
     pool.see_until(lambda now: now.nodes["miner-2"].state == "up")
     (number,) = (each for each in pool.children if "miner-2" in arguments_of(each))
     os.kill(number, signal.SIGRTMIN + 1)
-    line = pool.wait_for_line(lambda line: "ended by itself" in line)
-    assert line == f"miner-2 ended by itself: killed by signal {signal.SIGRTMIN + 1}"
+    line = pool.wait_for_line(lambda line: "exited unexpectedly" in line)
+    assert line == f"miner-2 exited unexpectedly: killed by signal {signal.SIGRTMIN + 1}"
     pool.stop()
 
 
@@ -604,7 +604,7 @@ def test_a_command_fails_if_all_its_nodes_have_died(
         command.wait_for_line(lambda line: '"node started"' in line)
     first, last = command.children
     controls.kill(first)
-    command.wait_for_line(lambda line: "process ended" in line or "has ended with" in line)
+    command.wait_for_line(lambda line: "process ended" in line or "has exited with" in line)
     assert command.process.poll() is None
     controls.kill(last)
     command.wait_for_line(lambda line: line.startswith("nonsuch: all nodes have ended"))

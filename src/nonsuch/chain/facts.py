@@ -1,4 +1,4 @@
-"""What any node of a chain may report. The dashboard draws its tree of blocks from these facts.
+"""The log events of any blockchain node. The dashboard draws its tree of blocks from them.
 
 A network may have its own classes with the same names and more fields. Blocks are named in hex.
 """

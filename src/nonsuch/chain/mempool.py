@@ -1,13 +1,13 @@
-"""Transactions that wait for a block, first come, first served.
+"""The mempool: transactions that wait for a block, first come, first served.
 
-A transaction is anything with a key and a size; its ledger gives it a meaning. It leaves the pool
-when a block of the best chain includes it. If that block is disconnected, the transaction returns
-to the front, since it has waited longest.
+A transaction is anything with a key and a size; its ledger gives it a meaning. It leaves the
+mempool when a block of the best chain includes it. If that block is disconnected, the transaction
+returns to the front, since it has waited longest.
 
 **Bounds.** When `count_max` or `bytes_max` is reached, new transactions are refused. Transactions
-pay no fees, so there is no reason to prefer a new one. Transactions that a reorganization brings
+pay no fees, so there is no reason to prefer a new one. Transactions that a reorganisation brings
 back may exceed both bounds: they were accepted once, must not be lost, and are in memory already,
-in blocks that took work. Nothing is added until the pool has shrunk.
+in blocks that took work. Nothing is added until the mempool has shrunk.
 """
 
 from __future__ import annotations
@@ -25,13 +25,13 @@ T = TypeVar("T")
 
 
 class TransactionRefused(RemoteError):
-    """A transaction was not taken. It costs the peer nothing: it cannot know what waits here."""
+    """A transaction was refused. It costs the peer nothing: it cannot know our mempool."""
 
     cost: ClassVar[int] = 0
 
 
 class TransactionKnown(TransactionRefused):
-    """The transaction waits here already."""
+    """The transaction is already in the mempool."""
 
 
 class MempoolFull(TransactionRefused):
@@ -83,9 +83,11 @@ class Mempool(Generic[K, T]):
         """Add a new transaction at the end. Raises `TransactionKnown` or `MempoolFull`."""
         size = whole_number(size, "size")
         if key in self._held:
-            raise TransactionKnown("the transaction waits already")
+            raise TransactionKnown("the transaction is already in the mempool")
         if len(self._held) >= self._count_max:
-            raise MempoolFull(f"{len(self._held)} transactions wait; there is no room for more")
+            raise MempoolFull(
+                f"{len(self._held)} transactions are in the mempool; there is no room for more"
+            )
         if self.bytes + size > self._bytes_max:
             raise MempoolFull(
                 f"{self.bytes} of {self._bytes_max} bytes are taken;"
@@ -105,7 +107,7 @@ class Mempool(Generic[K, T]):
         """Put (key, transaction, size) of disconnected blocks to the front, in this order.
 
         A transaction that is here already keeps its place. Returns how many were added. This takes
-        O(n), which is acceptable because reorganizations are rare.
+        O(n), which is acceptable because reorganisations are rare.
         """
         returned: dict[K, _Held[T]] = {}
         for key, transaction, size in items:

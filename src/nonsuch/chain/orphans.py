@@ -1,4 +1,4 @@
-"""Blocks that wait for their parents.
+"""Orphan blocks, which wait for their parents.
 
 Datagrams can arrive in the wrong order or get lost. A block that comes before its parent waits here
 for up to a minute, so that it need not be sent again. `missing` says which parents to ask for.

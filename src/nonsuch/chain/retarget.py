@@ -1,4 +1,4 @@
-"""Rules for the target of the next block, which keep blocks coming at a steady pace.
+"""Difficulty adjustment: rules for the next target, which keep blocks coming at a steady pace.
 
 A rule gives the target of the block at `height` on a branch. It may only ask for ancestors by their
 height, and asks a few times at most. So it works on any branch, and costs a few look-ups. There are

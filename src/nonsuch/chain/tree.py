@@ -1,8 +1,9 @@
 """The tree of blocks, and its best chain.
 
 Every valid block whose ancestors lead to the root is kept, since any branch may become the best.
-The best chain is the one that took the most work, not the longest one. Of equal branches, the one
-seen first stays. With `prefer`, a new block wins a tie: miners use this for their own blocks.
+As in Bitcoin, the longest-chain rule counts work, not blocks: the best chain has the most work. Of
+equal branches, the one seen first stays. With `prefer`, a new block wins a tie: miners use this for
+their own blocks.
 
 The *root* is an id that no block has. The first block of a chain, its genesis, names it as its
 parent. Two genesis blocks are siblings like any others, and the work behind them decides.

@@ -1,4 +1,4 @@
-"""The rules that blocks must keep: each has one error class and one function.
+"""The consensus rules for blocks: each has one error class and one function.
 
 Rules that all ledgers share are here; the errors of a single ledger derive from `InvalidBlock` in
 that ledger's module. Each rule is checked as early as possible: size and work before a block may

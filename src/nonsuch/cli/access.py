@@ -56,7 +56,7 @@ def check_exposure(
         _check_name(host, resolve)
         raise LocalError(
             f"other machines can reach {host}: give a token (--token-file, or NONSUCH_TOKEN in the"
-            f" environment), or say {switch} to let all in"
+            f" environment), or add {switch} to let everyone in"
         )
 
 
@@ -116,7 +116,9 @@ def chosen_token(key: str | None, token_file: Path | None, variable: str = TOKEN
     if not key:
         return read_token(token_file, variable)
     if token_file is not None:
-        raise LocalError("--token-file and a key are two ways to get in: type only one of them")
+        raise LocalError(
+            "--token-file and a key are two ways to authenticate: type only one of them"
+        )
     check_text(key, "the key")
     return key[:TOKEN_CHARACTERS_MAX]
 

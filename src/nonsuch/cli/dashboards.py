@@ -203,7 +203,7 @@ class Dashboards:
             self._say(f"           {content}")
         if served.has_public or (self._access.is_open and self._access.token):
             query = f"token={self._access.token}" if self._access.token else CONTROL
-            has = "full names, and buttons" if served.has_public else "buttons that direct it"
+            has = "full names, and buttons" if served.has_public else "buttons that control it"
             self._say(f"control    {url}?{query}")
             self._say(f"           this link has {has}: keep the link for yourself")
         if served.has_mining and not is_loopback(self._access.host):

@@ -243,12 +243,12 @@ Control = Annotated[bool, flag("Dashboard that can also give this node work", "-
 Json = Annotated[bool, flag("One JSON object instead of text", "--json")]
 NameColumns = Annotated[
     list[str] | None,
-    option("COLUMN", "Header or number of the names; once for each part", usual="guessed"),
+    option("COLUMN", "Name column, by header or number; can be repeated", usual="guessed"),
 ]
 IdColumn = Annotated[
-    str | None, option("COLUMN", "Header or number of the IDs, or 'none'", usual="guessed")
+    str | None, option("COLUMN", "ID column, by header or number, or 'none'", usual="guessed")
 ]
 MailColumn = Annotated[
     str | None,
-    option("COLUMN", "Header or number of the mail addresses, or 'none'", usual="guessed"),
+    option("COLUMN", "E-mail column, by header or number, or 'none'", usual="guessed"),
 ]

@@ -147,10 +147,10 @@ class CommandReceiver:
         try:
             status = await asyncio.to_thread(process.wait, ANSWER_SECONDS)
         except subprocess.TimeoutExpired:
-            return Answer(f"it has not ended after {ANSWER_SECONDS:.0f} s")
+            return Answer(f"it has not exited after {ANSWER_SECONDS:.0f} s")
         finally:
             _kill(group, process)
-        return Answer(f"it ends with the status {status}" if status else "")
+        return Answer(f"it exits with status {status}" if status else "")
 
 
 def _kill(group: Group, process: subprocess.Popen[bytes]) -> None:

@@ -23,6 +23,12 @@ class Service(NamedTuple):
     greets: bool = False
     has_tls: bool = False
     if_typed: str = ""
+    name_in_protocol: str = ""
+
+    @property
+    def sign(self) -> str:
+        """The first words of its refusals. Clients of all releases recognise it by them."""
+        return f"{self.name_in_protocol or self.name} listens here"
 
 
 _NO_TEXT = "it does not read plain text"
@@ -31,7 +37,14 @@ _FOR_KEEPER = f"{_NO_TEXT}; send a transaction to the port of a node"
 _FOR_PEER = f"{_NO_TEXT}; start it with --dialect text, or use nonsuch ask"
 
 POOL = Service("a pool", 7270, greets=True, has_tls=True, if_typed=_FOR_POOL)
-KEEPER = Service("a keeper of a race", 5010, greets=True, has_tls=True, if_typed=_FOR_KEEPER)
+KEEPER = Service(
+    "a ledger server",
+    5010,
+    greets=True,
+    has_tls=True,
+    if_typed=_FOR_KEEPER,
+    name_in_protocol="a keeper of a race",
+)
 PEER = Service("a peer", greets=True, if_typed=_FOR_PEER)
 COORDINATOR = Service("a coordinator", 3000, greets=True)
 RACE_NODE = Service("a node of a race")
@@ -45,13 +58,8 @@ OTHER = Service("another service of Nonsuch")
 BEGINNING_BYTES = 512
 """Bytes at the beginning of a server's output to look at."""
 
-_LISTENS = " listens here"
-
 _SIGNS = (
-    *(
-        (re.escape(f"{each.name}{_LISTENS}".encode()), each)
-        for each in (POOL, KEEPER, PEER, STRATUM, CONTEST)
-    ),
+    *((re.escape(each.sign.encode()), each) for each in (POOL, KEEPER, PEER, STRATUM, CONTEST)),
     (rb"\A(HTTP/|<!doctype|<html)", WEB),
     (rb"\A\x15\x03[\x00-\x04]\x00\x02", TLS),
     (rb"\ASSH-", Service("an SSH server")),
@@ -64,10 +72,10 @@ _SERVERS = tuple((re.compile(sign, re.DOTALL | re.IGNORECASE), each) for sign, e
 
 _WEB_REQUEST = re.compile(rb"[A-Z]{3,7} [^\r\n]* HTTP/1\.[01]\r?\n")
 _CALLERS = (
-    (_WEB_REQUEST, "this caller speaks HTTP"),
-    (re.compile(rb"\x16\x03[\x00-\x04]"), "this caller speaks TLS, and this port does not"),
-    (re.compile(rb".\xff\x81\x03\x01\x01", re.DOTALL), "this caller speaks LiteMiner's wire"),
-    (re.compile(rb"\x80[\x04\x05]\x95"), "this caller needs a peer with --dialect pickle"),
+    (_WEB_REQUEST, "this client speaks HTTP"),
+    (re.compile(rb"\x16\x03[\x00-\x04]"), "this client speaks TLS, and this port does not"),
+    (re.compile(rb".\xff\x81\x03\x01\x01", re.DOTALL), "this client speaks LiteMiner's protocol"),
+    (re.compile(rb"\x80[\x04\x05]\x95"), "this client needs a peer with --dialect pickle"),
 )
 _TYPED = re.compile(rb"[\t\n\r -~][^\x00-\x08\x0e-\x1f]*")
 """Text in UTF-8 or a similar encoding. A frame, a pickle and TLS begin with other bytes."""
@@ -76,7 +84,7 @@ QUESTION = b"HEAD /\xff HTTP/1.0\r\n\r\n"
 """A request that web servers answer. It is not valid UTF-8, so race nodes do not take it as a
 transaction."""
 
-_OTHER_NAME = "call the machine by a name in its certificate, or make one that has this name"
+_OTHER_NAME = "connect to the machine by a name in its certificate, or make one that has this name"
 _CERTIFICATE_ADVICE = {
     9: "check the clocks of both machines",  # not yet valid
     10: "make a new one, or check this machine's clock",  # expired
@@ -98,14 +106,14 @@ def recognised(beginning: bytes) -> Service | None:
 def wrong_service(place: str, found: Service, wanted: Service) -> str:
     """The message for a person if another service than the expected one answers at `place`."""
     if found is TLS and wanted.has_tls:
-        return f"{place} speaks TLS: call it with --tls or --tls-ca (a relay: --upstream-tls)"
+        return f"{place} speaks TLS: connect with --tls or --tls-ca (a relay: --upstream-tls)"
     usual = f"; {wanted.name} listens on {wanted.port}" if wanted.port else ""
     return f"{place} is {found.name}{usual or f', not {wanted.name}'}"
 
 
 def wrong_tls(place: str) -> str:
     """The message for a person who used TLS with a service that does not support it."""
-    return f"{place} does not speak TLS: call it without --tls and --tls-ca"
+    return f"{place} does not speak TLS: connect without --tls and --tls-ca"
 
 
 def wrong_certificate(place: str, why: str, code: int = 0) -> str:
@@ -121,7 +129,7 @@ def refusal(service: Service, beginning: bytes, reason: str) -> str:
     """The answer to a caller whose first bytes are invalid: which service this is, and why."""
     callers = (name for sign, name in _CALLERS if sign.match(beginning))
     advice = service.if_typed if is_typed(service, beginning) else reason
-    return f"{service.name}{_LISTENS}: {next(callers, advice)}"
+    return f"{service.sign}: {next(callers, advice)}"
 
 
 def is_typed(service: Service, beginning: bytes) -> bool:

@@ -233,7 +233,7 @@ def main() -> None:
         try_the_form(port, form.target)
         compare(form, options.seconds, options.device, options.price)
         if options.serve:
-            print(f"\nOpen http://{HOST}:{port}/ in a browser. Ctrl-C ends the form.", flush=True)
+            print(f"\nOpen http://{HOST}:{port}/ in a browser. Ctrl-C stops the form.", flush=True)
             while True:
                 time.sleep(60)  # On Windows, Ctrl-C ends a sleep, but not the wait for a thread.
 

@@ -1,4 +1,4 @@
-"""A miner that lies: ./liar.py [SEED] [POOL]
+"""A miner that cheats: ./liar.py [SEED] [POOL]
 
 It searches for a pool like any miner, but hides half of its shares, like a miner that searches only
 half of each shard. POOL is typed as for `nonsuch miner`, and so is its key or token: KEY@HOST, or

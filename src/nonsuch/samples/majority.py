@@ -1,4 +1,4 @@
-"""An attacker with many processors: ./majority.py [TIMES]
+"""A 51 % attack: ./majority.py [TIMES]
 
 There are three honest miners and Mallory. She disconnects, mines alone for ten minutes, and
 connects again. The clocks are virtual; the miners are those of `nonsuch gossip`.
@@ -25,7 +25,7 @@ TIMES = int(sys.argv[1]) if len(sys.argv) > 1 else 10
 
 
 def lost(percent: int, seed: int) -> int:
-    """How many blocks leave alice's chain when Mallory, with this part of all, comes back."""
+    """How many blocks leave alice's chain when Mallory, with this hash rate, reconnects."""
     world = World(seed)
     for name in NAMES:
         part = percent if name == "mallory" else (100 - percent) / len(HONEST)
@@ -55,6 +55,6 @@ for percent in (10, 30, 45, 50, 55, 70):
     depths = [lost(percent, seed) for seed in range(TIMES)]
     won = [depth for depth in depths if depth > 2]  # chance alone gives up to two
     print(
-        f"Mallory has {percent} %: {len(won)} times of {TIMES} history is hers,"
+        f"Mallory has {percent} %: {len(won)} times of {TIMES} she rewrites history,"
         f" {max(depths)} blocks deep"
     )

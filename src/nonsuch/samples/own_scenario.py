@@ -23,7 +23,7 @@ MINERS = [f"miner-{number}" for number in range(5)]
 
 
 def play(seed: int) -> str:
-    """Play one seed and describe its result. Raises `AssertionError` if the answer is wrong."""
+    """Simulate one seed and describe its result. Raises `AssertionError` if the answer is wrong."""
     world = World(seed, HOSTILE)
 
     # The machines. A function makes the core at each start, so a restart begins with a new one.

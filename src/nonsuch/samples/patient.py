@@ -1,4 +1,4 @@
-"""A selfish miner that never shows a block early.
+"""A selfish miner that never publishes a block early.
 
 nonsuch study patient.py
 """
@@ -18,5 +18,5 @@ class Patient(Strategy):
         lead = self.view.height(self.tip) - self.view.height(block)
         if lead < 0:
             self.tip = block
-        elif lead <= 1:  # The others are close: show all.
+        elif lead <= 1:  # The others are close: publish all.
             self.view.send([self.tip])

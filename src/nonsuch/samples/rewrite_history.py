@@ -63,7 +63,7 @@ def rewrite_committed() -> None:
         good += Target.from_bits(header.bits).admits(changed.header(header.nonce).rank)
         again, tried = mined(parent, "Eve", number)
         parent, hashes = again.id, hashes + tried
-    print(f"committed rule: {good} of 10 old proofs are good for new words;")
+    print(f"committed rule: {good} of 10 old proofs are valid for new transactions;")
     print(f"                10 new proofs took {hashes:,} hashes")
 
 

@@ -281,7 +281,7 @@ def compiled(layout: Layout, backend: Backend, processor: native.Processor) -> n
 
 
 class Calibration(msgspec.Struct, frozen=True):
-    """Hashes a second of one thread, by back end, on one kind of hash."""
+    """Hashes per second of one thread, by back end, on one kind of hash."""
 
     rates: dict[str, float]
 

@@ -24,7 +24,7 @@ class Outcome:
     `hashes` is how many hashes that took. `stopped` is true if the search was halted before it
     reached its goal. `shares` are those that `Shares` asks for, ascending; if the search was
     stopped, they lie in `covered` too. `ended_early` is true if the proof ended the search, so that
-    nonces behind it do not count.
+    nonces after it do not count.
     """
 
     proof: Proof | None

@@ -13,7 +13,7 @@ import weakref
 
 
 class Halt:
-    """Set once, from any thread or a signal handler; never cleared. True when set."""
+    """A flag that stops a search. Any thread or signal handler may set it; it then stays true."""
 
     def __init__(self, parent: Halt | None = None) -> None:
         self._word = ctypes.c_uint32(0)

@@ -18,7 +18,7 @@ from nonsuch.work.target import Target
 
 @dataclass(frozen=True, slots=True)
 class Progress:
-    """A search from outside: nonces hashed so far, of how many, seconds so far, the best proof."""
+    """The state of a search: nonces hashed, their total, the seconds so far, and the best proof."""
 
     hashes: int
     total: int

@@ -250,7 +250,7 @@ def taken_advice(port: int) -> str:
     if sys.platform == "darwin" and port in AIRPLAY_PORTS:
         return " by AirPlay; choose another port, or turn off AirPlay Receiver in System Settings"
     reserves = ", or reserved by Windows" if sys.platform == "win32" else ""
-    return f"{reserves}; choose another port, or end the program that listens there"
+    return f"{reserves}; choose another port, or stop the process that listens there"
 
 
 # Connections.

@@ -28,7 +28,7 @@ class Lowest:
 
 @dataclass(frozen=True, slots=True)
 class Shares:
-    """Find every nonce whose rank `limit` admits; end behind the first that `until` admits.
+    """Find every nonce whose rank `limit` admits; stop after the first that `until` admits.
 
     Choose a limit that few nonces meet, since all of them are kept. With `until` None the
     whole range is searched. The first nonce that `until` admits is found whether or not it meets

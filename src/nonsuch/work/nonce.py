@@ -135,7 +135,7 @@ class Decimal:
         return (b"%d" % _nonce(nonce, self.count)).zfill(self.width)
 
     def encode_all(self, nonces: Sequence[int]) -> list[bytes]:
-        """`encode` of each, which must ascend, in a third of the time."""
+        """Encode many ascending nonces, three times as fast as `encode`."""
         nonces = _nonces(nonces, self.count)
         if _is_long_run(nonces):
             return _counted(self, nonces)
@@ -180,7 +180,7 @@ class Hex:
         return self._form % _nonce(nonce, self.count)
 
     def encode_all(self, nonces: Sequence[int]) -> list[bytes]:
-        """`encode` of each, which must ascend, in a third of the time."""
+        """Encode many ascending nonces, three times as fast as `encode`."""
         nonces = _nonces(nonces, self.count)
         if _is_long_run(nonces):
             return _counted(self, nonces)
@@ -238,7 +238,7 @@ class Alphabet:
         return digits.written(nonce - digits.zero(width), width)
 
     def encode_all(self, nonces: Sequence[int]) -> list[bytes]:
-        """`encode` of each, which must ascend; of a range, in much less time."""
+        """Encode many ascending nonces. For a range, this is much faster than `encode`."""
         nonces = _nonces(nonces, self.count)
         if isinstance(nonces, range) and nonces.step == 1:
             return _counted(self, nonces)
@@ -353,7 +353,7 @@ class Raw:
         return _nonce(nonce, self.count).to_bytes(self.size, self.order)
 
     def encode_all(self, nonces: Sequence[int]) -> list[bytes]:
-        """`encode` of each, which must ascend, in a third of the time."""
+        """Encode many ascending nonces, three times as fast as `encode`."""
         size, order = self.size, self.order
         return [nonce.to_bytes(size, order) for nonce in _nonces(nonces, self.count)]
 
@@ -383,7 +383,7 @@ class SquareDifference:
         return b"%d" % (nonce * nonce - self.previous * self.previous)
 
     def encode_all(self, nonces: Sequence[int]) -> list[bytes]:
-        """`encode` of each, which must ascend, in a third of the time."""
+        """Encode many ascending nonces, three times as fast as `encode`."""
         square = self.previous * self.previous
         return [b"%d" % (nonce * nonce - square) for nonce in _nonces(nonces, self.count)]
 
@@ -431,7 +431,7 @@ class Versions:
         return self.FIELD.encode(version) + self.middle + self.FIELD.encode(own)
 
     def encode_all(self, nonces: Sequence[int]) -> list[bytes]:
-        """`encode` of each, which must ascend, in a third of the time."""
+        """Encode many ascending nonces, three times as fast as `encode`."""
         nonces = _nonces(nonces, self.count)
         prefixes, count = self.prefixes, VERSION_COUNT
         return [prefixes[n % count] + (n // count).to_bytes(4, "little") for n in nonces]

@@ -87,7 +87,7 @@ def race(transaction: bytes | str) -> Puzzle:
 def gossip(data: bytes | str, parent: bytes = bytes(PARENT_SIZE)) -> Puzzle:
     """Data of any length, the parent's 32-byte hash (zeros for genesis), eight nonce bytes.
 
-    Raises `LocalError` where the parent is not 32 bytes.
+    Raises `LocalError` if the parent is not 32 bytes.
     """
     parent = _binary(parent, "a parent hash")
     if len(parent) != PARENT_SIZE:
@@ -261,14 +261,14 @@ _ALL = (
     ),
     Preset(
         "coordinator",
-        "108-byte header hashed twice; the target stands in the header",
+        "108-byte header hashed twice; the target is in the header",
         coordinator,
         _coordinator_target,
         nonce_of=_header_nonce,
     ),
     Preset(
         "bitcoin",
-        "80-byte block header hashed twice; the target stands in its bits",
+        "80-byte block header hashed twice; the target is in its bits",
         bitcoin,
         headers.target_of,
         takes_blocks=True,

@@ -31,7 +31,7 @@ from nonsuch.errors import whole_number
 class RangeSet:
     """A mutable set of integers, made from ranges and given back as ranges, ascending.
 
-    Every method that takes a range takes `start, stop` and raises `ValueError` where start is above
+    Every method that takes a range takes `start, stop` and raises `ValueError` if start is above
     stop. An empty range (start equal to stop) adds and removes nothing, has no gaps, is covered.
     """
 
@@ -77,7 +77,7 @@ class RangeSet:
         """Remove the lowest numbers, at most `count` and only from one range; return them.
 
         None when the set is empty. This is how a shard is cut from the free nonces. O(log n).
-        Raises `ValueError` where `count` is below 1.
+        Raises `ValueError` if `count` is below 1.
         """
         count = whole_number(count, "count", may_round=True)
         if count < 1:

@@ -291,7 +291,7 @@ def test_a_miner_that_has_spoken_stratum_v1_does_not_begin_with_a_key() -> None:
 def test_a_browser_is_told_that_a_stratum_pool_listens() -> None:
     request = b"GET / HTTP/1.1\r\nHost: here\r\n\r\n"
     reason = services.refusal(PoolWire.service, request, "not a Stratum message")
-    assert reason == "a Stratum pool listens here: this caller speaks HTTP"
+    assert reason == "a Stratum pool listens here: this client speaks HTTP"
     assert services.recognised(services.web_answer(request, reason)) == PoolWire.service
 
 

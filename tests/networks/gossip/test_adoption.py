@@ -102,7 +102,7 @@ def test_people_see_the_chain_from_its_first_known_block_on() -> None:
     assert [line.split()[0] for line in picture.splitlines()[:-1]] == [
         str(height) for height in range(15, 4, -1)
     ]
-    assert "16 blocks, 5 beside the chain" in picture
+    assert "16 blocks, 5 stale" in picture
     assert len([*ChainView().new(tree)]) == 11
 
 

@@ -347,7 +347,9 @@ def test_a_flood_fills_the_pool_and_no_more() -> None:
             passed_on += len(message.transactions)
     assert desk.statistics().waiting == passed_on == 100
     (verdict,) = sent(desk.submits(10**9), LOCAL)
-    assert verdict == messages.Verdict(False, "100 transactions wait; there is no room for more")
+    assert verdict == messages.Verdict(
+        False, "100 transactions are in the mempool; there is no room for more"
+    )
 
 
 def test_pools_are_reconciled_by_what_is_missing() -> None:

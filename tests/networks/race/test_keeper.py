@@ -230,7 +230,7 @@ def test_a_keeper_that_does_not_answer_is_called_anew() -> None:
 @pytest.mark.parametrize(
     ("theirs", "ours", "reason"),
     [
-        ({"token": "secret"}, {}, "this keeper wants a token"),
+        ({"token": "secret"}, {}, "this ledger server wants a token"),
         ({"token": "secret"}, {"token": "guess"}, "the token is wrong"),
         ({"difficulty": 2}, {}, "the difficulty is 2 here, not 1"),
     ],
@@ -411,7 +411,7 @@ def test_a_node_whose_questions_cannot_wait_is_sent_away_and_comes_back() -> Non
     away.settle()
     (refused,) = first.told(facts.KeeperRefused)
     assert refused == facts.KeeperRefused(
-        "the keeper cannot use its ledger now; try again later", final=False
+        "the ledger server cannot use its file now; try again later", final=False
     )
     assert away.keeper.closed[link] == refused.reason
     assert away.keeper.asked == deque()

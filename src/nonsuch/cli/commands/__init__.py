@@ -47,7 +47,7 @@ _GENERAL = {
     },
     "Classes and experiments": {
         "check": Command(
-            ".check:check", "Name the mistakes of your program", epilog=".check:names"
+            ".check:check", "Find mistakes in your miner, pool or peer", epilog=".check:names"
         ),
         "simulate": Command(
             ".simulate:simulate", "Test a network in virtual time", epilog=".simulate:names"
@@ -63,15 +63,15 @@ _GENERAL = {
         "replay": Command(".replay:replay", "Show a recording in a browser"),
         "journal": Command(
             ".journal:journal",
-            "Copy, restore or mend a journal",
+            "Back up, restore or repair a journal",
             {
                 "backup": Command(".journal:back_up_journal", "Copy a journal"),
                 "restore": Command(".journal:restore_journal", "Replace a journal by a copy"),
-                "mend": Command(".journal:mend_journal", "Drop what follows damage in a journal"),
+                "mend": Command(".journal:mend_journal", "Repair a damaged journal"),
             },
         ),
         "token": Command(".token:token", "Write a new token into a file"),
-        "files": Command(".files:files", "Write a script or unit of the documentation"),
+        "files": Command(".files:files", "Write a sample script or configuration file"),
     },
 }
 """The commands that belong to no network, under the headings of the help."""

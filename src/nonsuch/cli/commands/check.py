@@ -74,7 +74,7 @@ def check(
         int | None, options.port("Fixed port of the program", usual="the task's")
     ] = None,
     patience: Annotated[
-        float, option("FACTOR", "Factor for all times that the check waits", least=0.1, most=100)
+        float, option("FACTOR", "Factor for all timeouts of the check", least=0.1, most=100)
     ] = 1.0,
     time_limit: Annotated[
         float, option("SECONDS", "Time limit for one program", least=1)
@@ -103,11 +103,11 @@ def check(
     ] = None,
     json: options.Json = False,
 ) -> int:
-    """Each step starts the program anew, with the arguments of its task.
+    """Each step restarts the program, with the arguments of its task.
 
     For other arguments, write {address}, {port}, {peers}, {genesis}, {config} or {target} in the
     command. The exit code is 0 if nothing is wrong, 1 if something is, and 3 if the check cannot
-    tell. This is no sandbox: the program runs with your rights.
+    tell. This is not a sandbox: the program runs with your rights.
 
     With --submissions, the command runs in the folder of each student.
 

@@ -111,7 +111,7 @@ def learn(
     alias: Aliases = None,
     token_file: options.OwnTokenFile = None,
 ) -> int:
-    """Pages about proof of work: why, a hash, a nonce, a chain, and peers that agree on one chain.
+    """The lesson explains proof of work: hashes, nonces, a blockchain, and consensus among peers.
 
     It needs no network and no previous knowledge. The dashboards of other commands have it too.
     With --host 0.0.0.0, a class opens it on its own devices: the page has a QR code. Ctrl-C stops

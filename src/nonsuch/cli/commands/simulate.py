@@ -66,11 +66,11 @@ def simulate(
 ) -> int:
     """Each seed is a network that runs for about a minute of virtual time.
 
-    Machines crash, connections break, and some nodes lie. The nodes run the same code as the other
-    commands. At the end the answers of a pool must be those of a plain search, a race must have one
-    winner, a Stratum pool must not have lost a share or a block, and the nodes of the other
-    networks must agree on one chain. The exit code is 1 if a seed fails. The failing seeds are
-    printed, and fail again in the same way.
+    Machines crash, connections break, and some nodes cheat. The nodes run the same code as the
+    other commands. At the end the answers of a pool must be those of a plain search, a race must
+    have one winner, a Stratum pool must not have lost a share or a block, and the nodes of the
+    other networks must reach consensus on one blockchain. The exit code is 1 if a seed fails. The
+    failing seeds are printed, and fail again in the same way.
 
     Example: nonsuch simulate --network pool --seeds 1000
     """
@@ -95,10 +95,10 @@ def simulate(
         report = {"seeds": seeds, "broken": sorted(broken), "events": events, "seconds": virtual}
         print_json(msgspec.json.encode(report).decode())
     else:
-        output.print(f"seeds    {format_count(seeds)} played, {len(broken)} broken")
+        output.print(f"seeds    {format_count(seeds)} simulated, {len(broken)} failed")
         output.print(f"events   {format_count(events)} in {virtual / 3600:.1f} virtual hours")
         if broken:
-            output.print(f"broken   {', '.join(map(str, sorted(broken)))}")
+            output.print(f"failed   {', '.join(map(str, sorted(broken)))}")
     return EXIT_BROKEN if broken else 0
 
 

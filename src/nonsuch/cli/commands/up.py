@@ -57,7 +57,7 @@ DEMO_NODES = 2
 SEED_BITS = 32
 NODES_SHOWN = 20
 
-READ_ONLY = "it only shows the network; --control lets it change it too"
+READ_ONLY = "it only shows the network; --control adds buttons that change it"
 
 REAL = "only a simulation (--sim) uses it"
 SIMULATED = {
@@ -113,7 +113,7 @@ def up(
     ] = 10.0,
     seed: Annotated[int | None, option("N", "Seed of the simulation", usual="random")] = None,
     own_node: Annotated[
-        Path | None, option("FILE", "Python file whose class Node changes a simulated member")
+        Path | None, option("FILE", "Python file whose class Node changes a simulated node")
     ] = None,
     port: DashboardPort = None,
     host: Host = "127.0.0.1",
@@ -129,7 +129,7 @@ def up(
 
     Open the address of the dashboard, which the command prints, in a browser. Ctrl-C stops all
     processes, and removes their files unless --data names a folder for them. With --demo there is
-    no dashboard, and the command ends by itself after some seconds.
+    no dashboard, and the command exits after about ten seconds.
 
     Example: nonsuch up --network race --control
     """
@@ -209,7 +209,7 @@ def _fleet(name: str, *, sim: bool, demo: bool) -> type[Controlled]:
     if demo and not (place := network.demo):
         raise LocalError(f"the network {name!r} has no demonstration: remove --demo or --network")
     if not place:
-        what = "simulation" if sim else "fleet of processes"
+        what = "simulation" if sim else "real processes"
         raise LocalError(f"the network {name!r} has no {what}: see nonsuch up --help")
     with importing():
         kind = network.load_class(place, base)
@@ -236,7 +236,7 @@ def _deaths(say: Say) -> Hear:
     def tell(observation: Observation) -> None:
         if observation.fact == ended:
             fact = msgspec.convert(observation.values, ProcessEnded)
-            say(f"{fact.name} ended by itself: {fact.why}")
+            say(f"{fact.name} exited unexpectedly: {fact.why}")
 
     return tell
 

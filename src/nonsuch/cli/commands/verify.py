@@ -56,9 +56,9 @@ def verify(
 
     Without a target option, the target of the preset counts, if it has one. The exit code is 0 if
     both checks pass, and 1 if one fails; then the command names the cause, if it finds one. A whole
-    header, block, event or stamp needs no --nonce: the command takes its own, and compares the hash
-    with the id in its JSON. Of a Hashcash stamp, alone or in a mail, it checks only the work: not
-    the date, the resource, or whether the stamp was used before.
+    header, block, event or stamp contains its nonce, and needs no --nonce. If its JSON has an id,
+    the hash must equal that id. For a Hashcash stamp, alone or in a mail, the command checks only
+    the work: not the date, the resource, or whether the stamp was used before.
 
     Example: nonsuch verify "Your transaction data" --nonce 154 --zeros 2
     """

@@ -106,7 +106,7 @@ def _read(source: Path, folder: Path, *, mends: bool = False) -> tuple[str, list
         except Unreadable as error:
             raise LocalError(f"cannot use {source}: {error}") from None
     if mends and damage is None:
-        raise LocalError(f"the journal {source} is not damaged: there is nothing to mend")
+        raise LocalError(f"the journal {source} is not damaged: there is nothing to repair")
     return reader.owner, entries_of(reader.kept())
 
 

@@ -180,7 +180,7 @@ class JournalFile:
             if old.closed:
                 raise  # It was replaced, and a loss of power could bring it back.
             self._anew_bytes_min = 2 * self._end  # It is whole, and grows until the next try.
-            _log.warning(f"cannot write the journal {self._path} anew: {why_not(error)}")
+            _log.warning(f"cannot rewrite the journal {self._path}: {why_not(error)}")
 
     def _write_anew(self, kept: list[Kept], there: Version | None) -> Path | None:
         """Replace the file at the path, whose version is `there`. An interruption changes nothing.

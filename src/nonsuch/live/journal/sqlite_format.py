@@ -100,7 +100,9 @@ def merged(
             with contextlib.closing(sqlite3.connect(new)) as database:
                 found = _read(database)
             if is_whole and mends:
-                raise LocalError(f"the journal {journal} is not damaged: there is nothing to mend")
+                raise LocalError(
+                    f"the journal {journal} is not damaged: there is nothing to repair"
+                )
             if not found.entries and not log_of(journal).exists():
                 _log.warning(
                     f"the journal {journal} has no records. If it had some, they are in"

@@ -1,4 +1,4 @@
-"""Outgoing calls: an address, its wire, and the choice among the IP addresses of a host name.
+"""Outgoing connections: an address, its protocol, and the choice among a host's IP addresses.
 
 All IP addresses of a name are tried in parallel, each a quarter of a second after the one before,
 and the first that answers is used (RFC 8305, "happy eyeballs"). So an address that does not answer
@@ -29,7 +29,8 @@ AGAIN_SECONDS = 1.0
 """How long all addresses may be silent before they are tried again."""
 
 ATTEMPTS_MAX = 32
-"""Attempts in one call. A call ends after ten seconds (`connections.DIAL_SECONDS`)."""
+"""Attempts for one connection. Connecting times out after ten seconds
+(`connections.DIAL_SECONDS`)."""
 
 ANSWER_BYTES = 2**16
 """How much to read of a server's answer to `services.QUESTION`."""

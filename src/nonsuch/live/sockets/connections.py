@@ -30,12 +30,12 @@ KEEP_ALIVE_SECONDS = 15
 ends after twice this time."""
 
 SERVER_KEEP_ALIVE_SECONDS = 4
-"""The same for a server that this node has called. If this machine gets another address, nothing
-comes any more, and many protocols have no message by which a miner could notice. It would search
-for nothing. A pool's miner waits as long for an answer (`networks.pool.silence`)."""
+"""The same for a server that this node has connected to. If this machine gets another address,
+nothing comes any more, and many protocols have no message by which a miner could notice. It would
+search for nothing. A pool's miner waits as long for an answer (`networks.pool.silence`)."""
 
 GUARDED_BYTES = 5
-"""After so few bytes, the head of a record, a TLS server knows that its caller does not speak TLS
+"""After so few bytes, the head of a record, a TLS server knows that its client does not speak TLS
 (RFC 8446, section 5.1). In our frames they are the length and the kind, and no part of a token."""
 
 GUARDED_SECONDS = 0.25

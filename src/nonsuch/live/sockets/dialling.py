@@ -1,4 +1,4 @@
-"""Calls to other services, and the check that the right service answers.
+"""Connections to other services, and the check that the right service answers.
 
 The first bytes of a server show which service it is (`protocols/services.py`). If another service
 answers at the first contact, a node that needs the right one ends with an error; any other node

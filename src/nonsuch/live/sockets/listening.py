@@ -50,14 +50,15 @@ BACKLOG = 4096
 
 HANDSHAKES_MAX = 256
 """TLS handshakes at once: 75 MB, because asyncio's loop holds 295 KB for each. An honest handshake
-takes two round trips. If a caller comes while this limit is reached, the oldest handshake is closed
-if it has lasted for `HANDSHAKE_SECONDS`; otherwise the new caller is closed, and may try again."""
+takes two round trips. If a client connects while this limit is reached, the oldest handshake is
+closed if it has lasted for `HANDSHAKE_SECONDS`; otherwise the new client is disconnected, and may
+try again."""
 
 HANDSHAKE_SECONDS = 1.0
-"""How long a handshake may last while other callers wait for its place."""
+"""How long a handshake may last while other clients wait for its place."""
 
 HOSTS_TOLD_MAX = 100
-"""How many hosts that call without TLS are named in the log."""
+"""How many hosts that connect without TLS are named in the log."""
 
 T = TypeVar("T")
 
@@ -217,7 +218,7 @@ class Listeners:
         if host not in self._hosts_told and len(self._hosts_told) < HOSTS_TOLD_MAX:
             self._hosts_told.add(host)
             advice = "switch TLS on there (--tls or --tls-ca)"
-            _log.warning(f"refused {host}, which calls without TLS: {advice}")
+            _log.warning(f"refused {host}, which connects without TLS: {advice}")
 
 
 async def opened(coming: Callable[[], asyncio.Protocol], host: str, port: int) -> asyncio.Server:
@@ -281,7 +282,7 @@ async def when_free(port: int, listen: Callable[[], Awaitable[T]]) -> T:
         if not told:
             told = True
             _log.warning(
-                f"port {port}: the program that used it has ended, and the system frees the port"
+                f"port {port}: the process that used it has exited, and the system frees the port"
                 " within a minute; waiting"
             )
         await asyncio.sleep(LOOK_SECONDS)

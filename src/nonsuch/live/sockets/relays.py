@@ -1,4 +1,4 @@
-"""Links between nodes of one machine that can be cut and mended, and can lose datagrams.
+"""Links between nodes of one machine that can be cut and repaired, and can lose datagrams.
 
 Each node is told the address of a relay instead of its neighbour's, and the relay passes everything
 on. So a partition needs no special rights, and the nodes are the usual programs.

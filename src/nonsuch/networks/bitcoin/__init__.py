@@ -10,9 +10,9 @@ Read first:
 from nonsuch.registry import Command, Network
 
 _BELOW = {
-    "pool": Command(".cli.pool:pool", "Run a pool in front of your own node"),
+    "pool": Command(".cli.pool:pool", "Run a pool with your own Bitcoin node"),
     "miner": Command(".cli.miner:miner", "Search nonces for any Stratum pool"),
-    "node": Command(".cli.bitcoin:node", "Run a Bitcoin node for tests"),
+    "node": Command(".cli.bitcoin:node", "Run a Bitcoin node on regtest"),
     "doctor": Command(".cli.access:doctor", "Check a Bitcoin node for a pool"),
     "audit": Command(".cli.audit:audit", "Check what shared blocks have paid"),
 }

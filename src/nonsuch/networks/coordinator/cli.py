@@ -45,7 +45,7 @@ from nonsuch.text.words import format_count, format_duration, format_rate, plura
 from nonsuch.web.reports import NodeSeen, NodesSeen
 
 COORDINATOR_PORT = services.COORDINATOR.port
-"""The default port of a coordinator, which published agents use too."""
+"""The default port of a coordinator, which third-party agents use too."""
 
 AGENTS_OWN_MAX = 100
 """The most agents that `--agents` starts; each is a process."""
@@ -93,9 +93,9 @@ def coordinator(
     verbose: Annotated[bool, options.verbose("every block")] = False,
     json: options.JsonLines = False,
 ) -> int:
-    """Each solved header becomes the next block of the chain; the first valid answer wins.
+    """Each solved header becomes the next block of a blockchain; the first valid answer wins.
 
-    Published agents only solve the default target, and need --retarget none. With another rule,
+    Third-party agents only solve the default target, and need --retarget none. With another rule,
     --target is the easiest target. The chain is on disk before an agent hears of a block, so it
     survives a crash. Ctrl-C stops the coordinator.
 

@@ -25,7 +25,7 @@ from nonsuch.work.puzzle import Puzzle, sha256d
 from nonsuch.work.target import Target
 
 VERSION = 4
-"""The version that stock agents write into their answers, whatever header they were sent."""
+"""The version that third-party agents write into their answers, whatever header they were sent."""
 
 STOCK_TARGET = Target(2**241 - 1)
 """The target that they write: `0001` and thirty times `ff`, some 32,768 expected hashes."""

@@ -37,7 +37,8 @@ class CoordinatorSettings(Settings, frozen=True):
     """The coordinator's name, which the roots of its headers commit to."""
 
     target: Annotated[
-        Target, Setting("Highest valid hash of a block", "NUMBER", "the target of published agents")
+        Target,
+        Setting("Highest valid hash of a block", "NUMBER", "the target of third-party agents"),
     ] = STOCK_TARGET
     """The highest hash of a valid block. If the target changes, it never gets easier than this."""
 
@@ -50,16 +51,18 @@ class CoordinatorSettings(Settings, frozen=True):
     """How often all agents get a new header if no block is found."""
 
     retarget: Annotated[
-        RetargetName, Setting(f"Rule by which targets change: {', '.join(RETARGETS)}", "RULE")
+        RetargetName, Setting(f"Difficulty adjustment rule: {', '.join(RETARGETS)}", "RULE")
     ] = "none"
     """The rule by which the target changes."""
 
     spacing_seconds: Annotated[
-        int, Setting("Seconds between blocks that --retarget aims at", "S")
+        int, Setting("Block interval in seconds that --retarget aims at", "S")
     ] = 15
     """The intended time between two blocks if the target changes."""
 
-    period_blocks: Annotated[int, Setting("Blocks between two changes by Bitcoin's rule")] = 2016
+    period_blocks: Annotated[int, Setting("Blocks between two adjustments by Bitcoin's rule")] = (
+        2016
+    )
     """After how many blocks Bitcoin's rule changes the target. Bitcoin's value."""
 
     half_life_seconds: Annotated[int, Setting("Half-life of aserti in seconds", "S")] = 288 * 15
@@ -75,7 +78,7 @@ class CoordinatorSettings(Settings, frozen=True):
     """After its first byte, a header must be complete within this time."""
 
     error_budget: Annotated[int, COUNT] = 1000
-    """What an agent's errors may cost before it is disconnected. An hour forgives as much."""
+    """What an agent's errors may cost before it is disconnected. It refills in an hour."""
 
     def __post_init__(self) -> None:
         super().__post_init__()

@@ -48,7 +48,7 @@ class CoordinatorStatistics(msgspec.Struct, frozen=True):
     accepted: Annotated[int, Counter("Answers that became blocks")]
     stale: Annotated[int, Counter("Answers with enough work that came after another agent's")]
     errors: Annotated[int, Counter("Invalid answers")]
-    dropped: Annotated[int, Counter("Connections ended by the coordinator")]
+    dropped: Annotated[int, Counter("Connections closed by the coordinator")]
     agents_described: tuple[SessionStatistics, ...]
 
 

@@ -12,7 +12,7 @@ from nonsuch.registry import Command, Network
 
 NETWORK = Network(
     __name__,
-    {"gossip": Command(".cli.gossip:gossip", "Run a miner that sends its blocks by UDP")},
+    {"gossip": Command(".cli.gossip:gossip", "Run a miner that broadcasts blocks over UDP")},
     section="Other networks",
     plan=".plan:PLAN",
     processes=".fleets.processes:Processes",

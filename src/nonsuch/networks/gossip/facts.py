@@ -47,7 +47,7 @@ class BeginningMissing(reporting.Fact, frozen=True):
 
 
 class MiningPaused(reporting.Fact, frozen=True):
-    """The miner waits until it can continue on the branch of published miners."""
+    """The miner waits until it can continue on the branch of third-party miners."""
 
     reason: str
 

@@ -1,12 +1,13 @@
-"""What a miner does if it may have missed blocks of published miners (`published.py`).
+"""What a miner does if it may have missed blocks of third-party miners (`published.py`).
 
 They send each block once, and answer no questions, so only their own blocks show where they are. If
 one of these is lost, all later ones lack a known parent: there is a *gap*. The same happens to a
 miner that starts after the genesis. The miner then withholds its blocks, pauses, and finally adopts
 their branch. If all peers run this program, nothing is withheld and the miner never pauses.
 
-**Withholding.** A block that does not become the tip of a published miner ends its search until the
-next block. If all published miners get it, no next block comes. So they get no blocks of ours:
+**Withholding.** A block that does not become the tip of a third-party miner ends its search until
+the next block. If all third-party miners get it, no next block comes. So they get no blocks of
+ours:
 
 * **After a start.** They may have found any number of blocks while this miner was away. This ends
   when a block of theirs joins our tree, or when they are silent for so long that none is searching.
@@ -32,7 +33,7 @@ branch without its beginning (`BlockTree.adopt`) if all of this holds:
 **Attacks.** An attacker can open a gap with blocks on a parent that does not exist. Nodes of our
 kind still get all blocks, and each block of another miner on our chain ends a pause. If several of
 ours mine, all would pause together and adopt the attacker's branch. So those that were not away
-pause only if published miners have made most of the blocks since their start.
+pause only if third-party miners have made most of the blocks since their start.
 
 The blocks of such a branch may be old ones, which an attacker has kept secret, on a
 parent that does not exist. While any honest miner reaches us, its blocks join our chain, and the
@@ -65,23 +66,23 @@ UNSURE_BLOCKS = 3
 """A peer that has sent fewer blocks, all of them new, may still run this program."""
 
 CONFIRMED_BLOCKS = 6
-"""A run of as many blocks counts as final. Users of Bitcoin wait for six blocks as well."""
+"""Confirmations after which a block counts as final. Users of Bitcoin also wait for six."""
 
 PUBLISHED_HASH_RATE = 400_000
 """Hashes a second of a slow miner in Python. It is silent if it has not sent a block in the time
 for `QUIET_BLOCKS`: about a minute with the homework's target."""
 
 LISTENING_SECONDS = 5.0
-"""The pause after a start. Nodes of our kind are called after one second, and know us by our echoes
-after four."""
+"""The pause after a start. We connect to other Nonsuch miners after one second, and they know us by
+our echoes after four."""
 
 PAUSE_SECONDS_MAX, HELPED_SECONDS = 600.0, 60.0
 """Longest pause for one gap, and the same after a start if another of ours does not pause: while
 that one builds on our chain, no branch is adopted."""
 
 LEAD_BLOCKS = 32
-"""If our only miner has made this many more blocks than the published ones, it does not pause: they
-would need too long to do as much work, which an adoption requires."""
+"""If our only miner has made this many more blocks than the third-party ones, it does not pause:
+they would need too long to do as much work, which an adoption requires."""
 
 ADOPTED_SECONDS = 30.0
 """Time after the first block of a branch until it can be accepted without its beginning."""
@@ -108,7 +109,7 @@ QUESTION_SECONDS = 10.0
 
 
 class _Gap(msgspec.Struct):
-    """A branch of published miners that lacks a block. `blocks` includes the lost ones.
+    """A branch of third-party miners that lacks a block. `blocks` includes the lost ones.
 
     It forks at `height` or below; None if the miner was away. Its `latest` block came at `at`.
     """
@@ -201,7 +202,7 @@ class Gaps:
             self._end()
 
     def known(self, peer: Peer) -> None:
-        """Note a known block. If it comes from a published miner, a relayed copy was faster."""
+        """Note a known block. If it comes from a third-party miner, a relayed copy was faster."""
         # After a start, it may be the first echo of a node of our kind that was away too.
         if not peer.repeats and not self._was_away:
             self._end()
@@ -255,7 +256,7 @@ class Gaps:
         return self._listens and self._was_away and self._tree.tip is not None
 
     def _gives_way(self) -> bool:
-        """Whether the miner pauses because the branch of published miners is to be adopted."""
+        """Whether the miner pauses because the branch of third-party miners is to be adopted."""
         gap = self._gap
         if gap is None or self._tree.tip is None or not self._adopts:
             return False

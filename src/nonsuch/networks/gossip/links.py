@@ -6,7 +6,7 @@ datagram of a peer calls it, over TCP at the same host and port. Both then send 
 through this connection too. The caller ends it when the peer's datagrams arrive again.
 
 A miner also calls each peer that has not repeated a block yet (`relay.py`). If it sends a block
-over the connection, it runs this program, and is then sent old blocks in datagrams too. Published
+over the connection, it runs this program, and is then sent old blocks in datagrams too. Third-party
 miners cannot be called.
 
 **Why a connection.** A miner could also answer the address that an unknown datagram comes from. But
@@ -46,8 +46,8 @@ PEERS_MAX = 1024
 """Configured peers."""
 
 CALLS_MAX = 8
-"""Peers that are called at once. One that answers is enough to get the chain; more of them make it
-harder for liars to hide it."""
+"""Outgoing connections at once. One that answers is enough to get the chain; more of them make it
+harder for attackers to hide it."""
 
 CALLERS_MAX = 128
 CALLERS_PER_HOST_MAX = 16
@@ -57,14 +57,14 @@ LOOK_SECONDS = 1.0
 """Time between two checks of who is silent."""
 
 SILENT_SECONDS = 5.0
-"""A peer is called after this time without a datagram. A program like this one sends one each
+"""The miner connects to a peer after this time without a datagram. A Nonsuch miner sends one each
 second."""
 
 QUIET_SECONDS = 10.0
 """A connection ends after this time without a block."""
 
 PAUSE_SECONDS_MAX = 30.0
-"""Longest pause between two calls to the same peer."""
+"""Longest pause between two attempts to connect to the same peer."""
 
 
 class _Configured(msgspec.Struct, eq=False):
@@ -183,9 +183,9 @@ class Links:
         """Why there is no room for a caller; empty if there is."""
         hosts = [host_of(each.peer.address) for each in self._links.values() if each.called is None]
         if len(hosts) >= CALLERS_MAX:
-            return f"limit reached ({CALLERS_MAX} callers)"
+            return f"limit reached ({CALLERS_MAX} incoming connections)"
         if hosts.count(host_of(address)) >= CALLERS_PER_HOST_MAX:
-            return f"limit reached ({CALLERS_PER_HOST_MAX} callers from one host)"
+            return f"limit reached ({CALLERS_PER_HOST_MAX} incoming connections from one host)"
         return ""
 
     def disconnected(self, event: Disconnected) -> None:

@@ -1,4 +1,4 @@
-"""Which blocks are sent to *published miners*: the programs that students wrote for the homework.
+"""Which blocks are sent to third-party miners, such as students' published homework solutions.
 
 They follow none of the rules of `relay.py`. They send each of their own blocks once, to all others.
 At every valid block that they receive they end their search, even if they know the block, and they
@@ -10,8 +10,8 @@ another one finds a block. Therefore a peer that does not repeat gets only:
   block begins another search. They replace lost datagrams: these programs cannot ask for a missing
   block, and drop all that follow it. They also show other nodes of our kind that we repeat.
 * **An answer**, if they have built on a branch with less work than ours. That work is lost anyway.
-* **Our tip**, after each minute without a block of ours, if no published miner has sent a block for
-  ten minutes. Such a miner may have started, and waits for its first block.
+* **Our tip**, after each minute without a block of ours, if no third-party miner has sent a block
+  for ten minutes. Such a miner may have started, and waits for its first block.
 
 Some of these programs send from a temporary port. So a peer that has never sent anything may be one
 of them, and a stranger's block may come from any peer.
@@ -36,14 +36,14 @@ REMINDED_EVERY, REMINDED_BLOCKS = 4, 64
 64 are sent."""
 
 UNCONFIRMED_BLOCKS = 3
-"""Blocks that go before each block of ours, at most, if no published miner has built on them."""
+"""Blocks that go before each block of ours, at most, if no third-party miner has built on them."""
 
 UNCONFIRMED_RATE, UNCONFIRMED_BURST = 5.0, 10
-"""How often in a second that is done. A published miner does not search while they come."""
+"""How often in a second that is done. A third-party miner does not search while they come."""
 
 GREETED_SECONDS = 60.0
 PUBLISHED_SECONDS = 600.0
-"""How often a peer that has sent nothing gets our tip, and how long no published miner may have
+"""How often a peer that has sent nothing gets our tip, and how long no third-party miner may have
 sent a block before that."""
 
 PACE_SECONDS, LAST_PACE_SECONDS = 0.003, 0.008
@@ -85,11 +85,11 @@ class MixedRelay(Relay):
             self._later(0.0, self.release)  # The other peers join in the same moment.
 
     def others(self) -> list[Peer]:
-        """The peers that may be published miners."""
+        """The peers that may be third-party miners."""
         return [peer for peer in self.peers.values() if not peer.repeats]
 
     def heard(self, peer: Peer, block: Block) -> None:
-        """Also note how much of our tree a published miner has."""
+        """Also note how much of our tree a third-party miner has."""
         super().heard(peer, block)
         if peer.repeats:
             return
@@ -100,7 +100,7 @@ class MixedRelay(Relay):
                 self._stranger_built = block.id
 
     def relay(self, entry: Entry[Block], sender: Peer) -> None:
-        """Also send a block of our own to published miners."""
+        """Also send a block of our own to third-party miners."""
         if entry is self._tree.tip:
             self._is_tip_relayed = sender.repeats and not sender.connected
         if sender.number == LOCAL:
@@ -108,7 +108,7 @@ class MixedRelay(Relay):
         super().relay(entry, sender)
 
     def answer(self, peer: Peer, entry: Entry[Block], *, lags: bool = False) -> None:
-        """Also answer a published miner if it `lags`: it has built on a branch with less work.
+        """Also answer a third-party miner if it `lags`: it has built on a branch with less work.
 
         It must get our blocks only once: if a peer of our kind has sent us the tip, that peer
         answers.
@@ -120,7 +120,7 @@ class MixedRelay(Relay):
             self._tell_slowly([each for each in self._among(peer) if not each.repeats], blocks)
 
     def _introduce(self) -> None:
-        """Send our tip to peers that have never sent a block, if no published miner is heard."""
+        """Send our tip to peers that have never sent a block, if no third-party miner is heard."""
         self._later(GREETED_SECONDS, self._introduce)
         if self._core.now >= self._published_at + PUBLISHED_SECONDS:
             silent = [each for each in self.others() if not (each.said or self.withholds(each))]
@@ -149,7 +149,7 @@ class MixedRelay(Relay):
             lacking = [peer for peer in ready if has[peer] < each.height]
             self._queue(lacking, each.block)
             if reminded and each is old[0] and each.parent is not None:
-                # Not first: a published miner that starts now takes the first one for the genesis.
+                # Not first: a third-party miner that starts takes the first one for the genesis.
                 self._queue([peer for peer in lacking if not peer.said], self._first())
         self._tell_slowly(ready, [entry.block])
         if len(ready) == len(others):
@@ -170,7 +170,7 @@ class MixedRelay(Relay):
         return min((self._reminders & -self._reminders) * grown, REMINDED_BLOCKS)
 
     def _unconfirmed(self, entry: Entry[Block]) -> int:
-        """The number of old blocks that are due because no published miner has built on them."""
+        """The number of old blocks that are due because no third-party miner has built on them."""
         most = UNCONFIRMED_BLOCKS if self._unconfirmed_budget.spend(self._core.now) else 0
         if self._withheld:
             most = min(entry.height - self._withheld + REMINDED_BLOCKS, PACED_MAX - 2)

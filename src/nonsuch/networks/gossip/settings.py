@@ -22,10 +22,12 @@ class GossipSettings(Settings, frozen=True):
     name: Annotated[
         str,
         Setting(
-            "First word of counted payloads", "NAME", "the address, or the host's name for 0.0.0.0"
+            "First word of the payloads of 'counter'",
+            "NAME",
+            "the address, or the host's name for 0.0.0.0",
         ),
     ] = "miner"
-    """The beginning of its counted payloads."""
+    """The first word of the numbered payloads that this miner generates."""
 
     target: Annotated[
         Target, Setting("Highest valid hash, the same for all miners", "NUMBER", '"2**235"')
@@ -38,14 +40,14 @@ class GossipSettings(Settings, frozen=True):
     genesis_data: bytes = b"genesis"
     """The data of a genesis block that this miner makes."""
 
-    genesis_hash: Annotated[bytes | None, Setting("Hash of the only valid first block", "HEX")] = (
-        None
-    )
+    genesis_hash: Annotated[
+        bytes | None, Setting("Hash of the only valid genesis block", "HEX")
+    ] = None
     """Id of the only genesis block to accept. If None, the genesis with most work behind it
     wins."""
 
     counts: bool = True
-    """If no payload waits, mine a counted one. If False, wait for the next payload."""
+    """If no payload waits, generate a numbered one. If False, wait for the next payload."""
 
     mines: Annotated[bool, Setting("Mine, or only relay blocks")] = True
     """If False, the miner searches nothing; it only stores and relays blocks."""
@@ -64,12 +66,12 @@ class GossipSettings(Settings, frozen=True):
     others."""
 
     uniform: bool = False
-    """All peers run this program, so they get repeated blocks from the start. Published miners of
+    """All peers run this program, so they get repeated blocks from the start. Third-party miners of
     the homework would stop mining."""
 
     calls: bool = False
-    """Call peers over TCP if no datagram of them arrives. The driver must know how to dial each
-    peer by its address."""
+    """Connect to peers over TCP if no datagram from them arrives. The driver must know how to dial
+    each peer by its address."""
 
     def __post_init__(self) -> None:
         super().__post_init__()

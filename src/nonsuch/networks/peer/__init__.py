@@ -14,7 +14,7 @@ from nonsuch.registry import Command, Network
 NETWORK = Network(
     __name__,
     {
-        "peer": Command(".cli.peer:peer", "Run a peer with a chain of transactions"),
+        "peer": Command(".cli.peer:peer", "Run a peer with a blockchain of transactions"),
         "ask": Command(".cli.peer:ask", "Send a request to a peer"),
     },
     section="Other networks",

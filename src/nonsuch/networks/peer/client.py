@@ -5,10 +5,10 @@ That does no harm, because a transaction contains the time at which its client m
 the same transaction. In a dialect the client repeats the request only on a new connection, because
 answers there do not say which request they belong to.
 
-In a dialect the last request on a connection is `gp`. A published peer that speaks `pickle` repeats
-the last request for ever after its client has disconnected; repeating a transaction would do harm.
-In `pickle` the client also sends `gp` before `hb`: our peers may hide their pool from a caller that
-begins with `hb` (`dialects/peer.py`).
+In a dialect the last request on a connection is `gp`. A third-party peer that speaks `pickle`
+repeats the last request for ever after its client has disconnected; repeating a transaction would
+do harm. In `pickle` the client also sends `gp` before `hb`: our peers may hide their pool from a
+caller that begins with `hb` (`dialects/peer.py`).
 
 `cc` has no answer there, and a peer on another machine only ends the connection. So the client
 connects again: if the peer refuses that, it has stopped.

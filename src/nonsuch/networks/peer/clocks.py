@@ -30,11 +30,12 @@ from nonsuch.networks.peer.ledger import Ledger
 from nonsuch.networks.peer.links import Session, State
 
 FAR_SECONDS = AHEAD_SECONDS_MAX / 4
-"""Clocks that differ by more are reported. At twice this time, peers can stop to mine on the blocks
+"""Clocks that differ by more are reported. At twice this time, peers can stop mining on the blocks
 of another; at four times this time, they refuse them."""
 
 COMPARE_SECONDS = 1.0
-"""Time from a strange clock to the comparison of all: other peers may be about to connect."""
+"""Wait before all clocks are compared with a wrong one: other peers may be about to
+connect."""
 
 THIS_PEER = "this peer"
 OR_ELSE = "or blocks are refused"

@@ -1,4 +1,4 @@
-"""The chain and the waiting transactions: what peers agree on, without their messages.
+"""The blockchain and the mempool: what peers agree on, without their messages.
 
 **Each transaction is in one place.** On any branch a transaction is in at most one block. An index
 tells which blocks of the tree may contain it, and a block that repeats a transaction of its branch
@@ -57,7 +57,7 @@ CORRECTED_SECONDS = 60.0
 """A clock that is set back by less than this makes no difference."""
 
 WAITING_BYTES_MAX = 2**22
-"""Most bytes of waiting transactions: five thousand of the longest take half of it."""
+"""Most bytes in the mempool: five thousand of the longest transactions take half of it."""
 
 
 class TransactionConfirmed(TransactionRefused):

@@ -44,10 +44,10 @@ TRANSACTIONS_MAX = 256
 """Transactions in one message: 80 KB if all have the greatest length."""
 
 KNOWN_MAX = 20_000
-"""Waiting transactions that one request can name; a pool holds 5000 by default."""
+"""Transactions that one request can name; a mempool holds 5000 by default."""
 
 SHORT_KEY_BYTES = 8
-"""Bytes of a key that identify a waiting transaction."""
+"""Bytes of a key that identify a transaction in the mempool."""
 
 CHAIN_BLOCKS_MAX = BLOCKS_MAX
 
@@ -111,7 +111,7 @@ class Refused(_Message, frozen=True, tag="refused"):
 
 
 class Heartbeat(_Message, frozen=True, tag="beat"):
-    """My best chain, a digest of the keys of my waiting transactions, and my clock.
+    """My best chain, a digest of the keys in my mempool, and my clock.
 
     The clock is in Unix seconds; 0 in heartbeats of earlier versions.
     """
@@ -155,13 +155,13 @@ class AnnounceBlock(_Message, frozen=True, tag="block"):
 
 
 class AskTransactions(_Message, frozen=True, tag="transactions?"):
-    """Send me your waiting transactions, except these: the beginnings of their keys, joined."""
+    """Send me your mempool, except the transactions whose short keys are joined here."""
 
     known: Annotated[bytes, Meta(max_length=KNOWN_MAX * SHORT_KEY_BYTES)]
 
 
 class Transactions(_Message, frozen=True, tag="transactions"):
-    """Transactions that wait for a block."""
+    """Transactions from my mempool."""
 
     transactions: Annotated[tuple[Transaction, ...], Meta(max_length=TRANSACTIONS_MAX)]
 
@@ -254,7 +254,7 @@ class Status(_Message, frozen=True, tag="status"):
 
 
 class Stopped(_Message, frozen=True, tag="stopped"):
-    """The peer stops; if there is a reason, it does not."""
+    """The peer stops, unless `reason` says why it refuses to."""
 
     reason: Reason = ""
 

@@ -15,12 +15,12 @@ neighbours for their whole chains (`dialects/peer.py`). Of two with the same len
 last block has the earlier timestamp wins, compared as text. If these are equal too, our peers take
 the smaller last hash.
 
-**Blocks of published peers** are accepted as those peers make them. They may mine a transaction
+**Blocks of third-party peers** are accepted as those peers make them. They may mine a transaction
 again that is already in the chain, so a chain may contain it twice; our peers never do that. In
 `text` they put all waiting transactions into one block, five or more, and hardly check their form.
 
 **Links.** A block names its parent by the parent's `current_hash`, as our blocks and those of
-published `pickle` peers do, or by `whole_hash`, as those of published `text` peers do. Both are
+third-party `pickle` peers do, or by `whole_hash`, as those of third-party `text` peers do. Both are
 valid in both dialects, because one chain may have blocks of several programs.
 
 Source: COMP3221's second assignment, and programs that were written for it.
@@ -48,7 +48,7 @@ GENESIS_HASHES = {
 }
 """The parent's hash that our first block names in each dialect.
 
-Published programs name another one there, even within a dialect.
+Third-party programs name another one there, even within a dialect.
 """
 
 GENESIS_INDEX = 1
@@ -58,7 +58,7 @@ PROOFS_MAX = 2**16
 e**-256."""
 
 _ANY_TRANSACTION = re.compile(r"tx\|[A-Za-z0-9]+\|.*", re.DOTALL)
-"""What a published `text` peer accepts as a transaction."""
+"""What a third-party `text` peer accepts as a transaction."""
 
 
 class WrongLink(InvalidBlock):

@@ -18,7 +18,7 @@ from nonsuch.networks.peer.dialects.records import chain_text, json_chain_text
 from nonsuch.networks.peer.dialects.text import TEXT
 
 WAITING_BYTES_MAX = 2**19
-"""Bytes of an answer that are reserved for a pool of a thousand transactions."""
+"""Bytes of an answer that are reserved for a mempool of a thousand transactions."""
 
 CHAIN_BYTES_MAX = ANSWER_BYTES_MAX - WAITING_BYTES_MAX
 """A longer chain would not fit into one answer, so it is never made."""

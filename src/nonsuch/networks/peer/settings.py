@@ -15,7 +15,7 @@ NEIGHBOURS_MAX = 64
 """Most neighbours that can be configured."""
 
 WORK_MAX = 2**63
-"""Most expected hashes for a block, so that the work of any chain fits the wire's 32 bytes."""
+"""Most expected hashes for a block, so that the work of any chain fits a message's 32 bytes."""
 
 PEER_TARGET = Target.from_work(2**22)
 
@@ -47,11 +47,11 @@ class PeerSettings(Settings, frozen=True):
     ] = PEER_TARGET
     """The highest hash of a valid block, rounded to what Bitcoin's compact bits can express."""
 
-    mines: Annotated[bool, Setting("Mine waiting transactions")] = True
-    """Whether the peer searches for a block when five transactions wait."""
+    mines: Annotated[bool, Setting("Mine the transactions of the mempool")] = True
+    """Whether the peer searches for a block when its mempool has five transactions."""
 
     heartbeat_seconds: Annotated[
-        float, SECONDS.saying("Seconds between two reports to neighbours")
+        float, SECONDS.saying("Seconds between two heartbeats to neighbours")
     ] = 5.0
     """How often the peer sends its state to other peers."""
 
@@ -71,7 +71,7 @@ class PeerSettings(Settings, frozen=True):
     """Connections at once; the peer refuses further ones."""
 
     waiting_max: Annotated[int, COUNT] = 5000
-    """Transactions that may wait at once; the peer refuses further ones."""
+    """Transactions in the mempool; the peer refuses further ones."""
 
     error_budget: Annotated[int, COUNT] = 1000
     """What errors may cost a connection before it is ended. This much is forgiven in an hour."""

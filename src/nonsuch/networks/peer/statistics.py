@@ -21,7 +21,7 @@ class Standing(msgspec.Struct, frozen=True):
     """Blocks in the tree, side branches included."""
 
     waiting: int
-    """Transactions that wait for a block."""
+    """Transactions from my mempool."""
 
     reorgs: int
     """How often another branch became the best chain."""

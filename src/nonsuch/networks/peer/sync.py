@@ -36,7 +36,7 @@ LAPSE_COST = 100
 """What a lapse costs: after ten within an hour the connection is ended."""
 
 ASK_AGAIN_SECONDS = 1.0
-"""Shortest time between two requests to a peer for its waiting transactions."""
+"""Shortest time between two requests to a peer for its mempool."""
 
 UNASKED_COST = 10
 """What an unexpected message costs. It may be a late answer to an earlier request."""

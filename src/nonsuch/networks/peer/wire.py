@@ -1,4 +1,4 @@
-"""The peer's own wire: the frames of `protocols/frames.py`, with a limit for the length of a frame.
+"""The peer's own protocol: the frames of `protocols/frames.py`, with a limit for their length.
 
 The end that was called may send long answers. The end that has called may only send short messages;
 after a peer's hello it may send long ones too, but a client never needs to.

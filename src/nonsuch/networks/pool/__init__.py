@@ -24,7 +24,7 @@ NETWORK = Network(
             epilog="nonsuch.cli.options:preset_table",
         ),
         "status": _STATUS,
-        "cancel": Command(".cli.status:cancel", "Withdraw a job from a pool"),
+        "cancel": Command(".cli.status:cancel", "Cancel a job at a pool"),
     },
     section="Pool",
     plan=".plan:PLAN",

@@ -41,10 +41,11 @@ from nonsuch.work.puzzle import Puzzle
 from nonsuch.work.shares import SHARES_MAX, expected_shares, limit_of_bits
 
 BEAT_SECONDS = 1.0
-"""How often a miner with work sends one, until the pool says otherwise. LiteMiner's value."""
+"""How often a busy miner sends a heartbeat, until the pool says otherwise. LiteMiner's
+value."""
 
 BEAT_SECONDS_MIN = 0.02
-"""Shortest interval between beats that a miner accepts from a pool."""
+"""Shortest interval between heartbeats that a miner accepts from a pool."""
 
 LIFE_BITS = 63
 """Random bits by which a pool knows a miner that connects again. No other miner can guess them."""

@@ -77,14 +77,18 @@ class PoolSettings(Settings, frozen=True):
     """A peer must say hello within this time after it has connected."""
 
     idle_seconds: Annotated[float, SECONDS] = 60.0
-    """A connection without messages is closed after this time: four beats of an idle miner that is
-    of an earlier version."""
+    """A connection without messages is closed after this time: four heartbeats of an idle miner of
+    an earlier version."""
 
-    audit_fraction: Annotated[float, PART.saying("Part of all shards to search again")] = 0.01
-    """The part of all shards that is searched again."""
+    audit_fraction: Annotated[
+        float, PART.saying("Fraction of shards that are audited (searched again)")
+    ] = 0.01
+    """The fraction of all shards that is audited (searched again)."""
 
-    blind_audit_fraction: Annotated[float, PART.saying("The same part for LiteMiner miners")] = 0.05
-    """The same for miners whose wire cannot carry evidence."""
+    blind_audit_fraction: Annotated[
+        float, PART.saying("The same fraction for LiteMiner miners")
+    ] = 0.05
+    """The same for miners whose protocol cannot carry shares."""
 
     connections_max: Annotated[int, COUNT.saying("Maximum number of connections")] = 20_000
     """Connections at once; the pool refuses further ones."""
@@ -102,7 +106,7 @@ class PoolSettings(Settings, frozen=True):
     """What a peer's errors may cost before it is disconnected. This much is forgiven in an hour."""
 
     refuses_jobs: str = ""
-    """Why this pool takes no jobs from clients; empty if it does."""
+    """The reason why this pool refuses jobs from clients; empty if it accepts them."""
 
     watched: bool = False
     """Report every lease and its result, for a dashboard. Otherwise only the miners report them."""
@@ -111,7 +115,7 @@ class PoolSettings(Settings, frozen=True):
     """Memory for one hash; the pool refuses a job that needs more."""
 
     hash_seconds_max: Seconds = HashLimits().seconds_max
-    """The same for the time of one hash, as its parameters let expect it."""
+    """The same for the time of one hash, estimated from its parameters."""
 
     @property
     def hash_limits(self) -> HashLimits:

@@ -20,7 +20,7 @@ doubles its pauses. The pool keeps the connection, gives the miner no work, and 
 from __future__ import annotations
 
 BEATS_A_LEASE = 3
-"""Beats of a miner in `lease_seconds`: two may be late before it counts as silent."""
+"""Heartbeats of a miner in `lease_seconds`: two may be late before it counts as silent."""
 
 ANSWER_SECONDS = 5.0
 """How often a pool sends something to each miner that wants answers. For ten thousand idle miners,
@@ -30,20 +30,21 @@ ANSWER_SECONDS_MIN = 1.0
 """The shortest such time that a miner accepts from a pool."""
 
 IDLE_BEAT_SECONDS = 15.0
-"""How often a miner without work sends a beat if its pool promises no answers."""
+"""How often a miner without work sends a heartbeat if its pool promises no answers."""
 
 IDLE_BEAT_PART = 0.8
-"""The part of `answer_seconds` after which an idle miner beats, so that the answer is in time."""
+"""The part of `answer_seconds` after which an idle miner sends a heartbeat, so that the answer is
+in time."""
 
 ANSWER_PAUSE_PART = 0.7
-"""For this part of `answer_seconds`, no beat needs an answer. A miner with shards of two seconds
-gets leases more often, and so no answers at all."""
+"""For this part of `answer_seconds`, no heartbeat needs an answer. A miner with shards of two
+seconds gets leases more often, and so no answers at all."""
 
 LATE_SECONDS = 3.0
 """How late a message may be: the other end may be busy, and TCP repeats lost packets."""
 
 DELAY_SECONDS_MAX = 10.0
-"""The longest round trip of a slow line to which both ends adapt."""
+"""The longest round-trip time to which both ends adapt."""
 
 
 def answers_within(lease_seconds: float) -> float:

@@ -91,7 +91,7 @@ class PoolStatistics(msgspec.Struct, frozen=True, kw_only=True):
         int, Gauge("Shards that all miners can search at once, without silent miners")
     ] = 0
     workers: Annotated[int, Gauge("Workers of all miners, without the miners' own threads")] = 0
-    rate: Annotated[float, Gauge("Hashes a second of the miners at the fastest hash function")]
+    rate: Annotated[float, Gauge("Hashes per second of the miners at the fastest hash function")]
     leases: Annotated[int, Gauge("Leases held by miners")]
     jobs: Annotated[int, Gauge("Jobs running or waiting")]
     jobs_accepted: Annotated[int, Counter("Jobs accepted")]
@@ -107,14 +107,14 @@ class PoolStatistics(msgspec.Struct, frozen=True, kw_only=True):
     audits_waiting: Annotated[int, Gauge("Shards that wait for an audit")]
     cheats: Annotated[int, Counter("Miners caught cheating")]
     errors: Annotated[int, Counter("Protocol errors of peers")]
-    dropped: Annotated[int, Counter("Connections ended by the pool")]
+    dropped: Annotated[int, Counter("Connections closed by the pool")]
     jobs_described: tuple[JobStatistics, ...]
     miners_described: tuple[MinerStatistics, ...]
     is_relay: Annotated[bool, Gauge("1 if this pool is a relay, else 0")] = False
-    upstream_reached: Annotated[bool, Gauge("1 if a relay hears the pool above it, else 0")] = False
-    miners_silent: Annotated[
-        int, Gauge("Miners connected that the pool has not heard for too long")
-    ] = 0
+    upstream_reached: Annotated[bool, Gauge("1 if a relay reaches its upstream pool, else 0")] = (
+        False
+    )
+    miners_silent: Annotated[int, Gauge("Connected miners whose heartbeats have timed out")] = 0
     upstream_silent_seconds: float = 0.0
     results_unchecked: Annotated[int, Gauge("Results whose slow hashes are not yet checked")] = 0
     jobs_set_aside: Annotated[int, Gauge("Jobs of the journal that this pool cannot continue")] = 0

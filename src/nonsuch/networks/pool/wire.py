@@ -1,4 +1,4 @@
-"""The pool's own wire: the frames of `protocols/frames.py`, with a limit for the length of a frame.
+"""The pool's own protocol: the frames of `protocols/frames.py`, with a limit for their length.
 
 A miner's messages are small; only a client's carry a puzzle. Before its hello a peer may send at
 most `HELLO_BYTES_MAX`, so a thousand unknown peers that each announce a long frame cost four
@@ -21,7 +21,7 @@ MINER_BYTES_MAX = 8192
 
 BEAT_BYTES = 32
 NUMBER_BYTES = 9
-"""Longest beat without leases, and what each lease in it adds."""
+"""Longest heartbeat without leases, and what each lease in it adds."""
 
 FRAME_BYTES_MAX = 3 * MESSAGE_BYTES_MAX
 """A prefix and a suffix of the greatest length, and room for the other fields."""

@@ -9,7 +9,7 @@ from nonsuch.registry import Command, Network
 _BELOW = {
     "send": Command(".cli.send:send", "Send a transaction to all nodes"),
     "node": Command(".cli.node:node", "Run one node of a race"),
-    "keeper": Command(".cli.node:keeper", "Share a ledger with other machines"),
+    "keeper": Command(".cli.node:keeper", "Run a ledger server for nodes on other machines"),
     "ledger": Command(".cli.ledger:ledger", "Show a ledger and the wins of each node"),
 }
 

@@ -8,7 +8,9 @@ from __future__ import annotations
 from nonsuch import reporting
 from nonsuch.networks.race.ledger import Entry
 
-ARRIVAL_DECIDES = "the claim that reaches the keeper first wins, also if its end time is later"
+ARRIVAL_DECIDES = (
+    "the claim that reaches the ledger server first wins, even if its end time is later"
+)
 
 # Of a node.
 
@@ -125,7 +127,7 @@ class Renamed(reporting.Fact, frozen=True):
 class KeeperRefused(reporting.Fact, frozen=True):
     """The keeper refused this node; if `final`, it will refuse it again."""
 
-    sentence = reporting.Sentence(" was refused by the ledger's keeper: {reason}.", "bad")
+    sentence = reporting.Sentence(" was refused by the ledger server: {reason}.", "bad")
 
     reason: str
     final: bool

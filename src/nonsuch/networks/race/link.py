@@ -20,7 +20,7 @@ KEEPER = "keeper"
 """The keeper's address, as the driver knows it."""
 
 WELCOME_SECONDS = 10.0
-"""A keeper must answer a hello within this time."""
+"""A ledger server must answer a hello within this time."""
 
 
 class State(BaseCore):

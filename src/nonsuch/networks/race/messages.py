@@ -35,7 +35,7 @@ TRANSACTION_BYTES_MAX = 65_536
 """Most bytes that a client may send, including white space around its transaction."""
 
 RACES_MAX = 16
-"""Undecided races that one node may have entered or claimed at a keeper."""
+"""Undecided races that one node may have entered or claimed at a ledger server."""
 
 MARK_BYTES = 8
 
@@ -100,7 +100,7 @@ class Hello(_Message, frozen=True, tag="hello"):
     """The first message of a node. All nodes of a ledger have the same difficulty.
 
     `person` is a random text that a person keeps: so two people may give their nodes one name.
-    `known_as` is that of the last `Welcome`: the keeper may have been restarted since then.
+    `known_as` is that of the last `Welcome`: the ledger server may have been restarted since then.
     """
 
     name: Name
@@ -113,14 +113,14 @@ class Hello(_Message, frozen=True, tag="hello"):
 
 
 class Welcome(_Message, frozen=True, tag="welcome"):
-    """The keeper accepts the node. `known_as` is its name in the ledger, if that is another one."""
+    """The ledger server accepts the node. `known_as` is its name there, if that differs."""
 
     name: Name = ""
     known_as: Name = ""
 
 
 class Refused(_Message, frozen=True, tag="refused"):
-    """The keeper refuses the node for this reason, and then ends the connection.
+    """The ledger server refuses the node for this reason, and then closes the connection.
 
     If `final`, the same hello would be refused again.
     """

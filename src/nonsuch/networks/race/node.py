@@ -40,7 +40,7 @@ from nonsuch.node import (
 from nonsuch.reporting import Counter, Gauge
 
 ANSWER_SECONDS = 15.0
-"""If a keeper does not answer within this time, the node connects again."""
+"""If a ledger server does not answer within this time, the node connects again."""
 
 
 class RaceStatistics(msgspec.Struct, frozen=True):
@@ -68,7 +68,7 @@ class RaceStatistics(msgspec.Struct, frozen=True):
     hashes: int
     """Hashes of all searches that have found their nonce."""
 
-    rate: Annotated[float, Gauge("Hashes a second of one search")]
+    rate: Annotated[float, Gauge("Hashes per second of one search")]
     reached: bool
     """Whether the node is connected to the ledger."""
 
@@ -107,7 +107,8 @@ class RaceNode(State):
         self.end()
 
     def settle(self) -> None:
-        """Begin searches and send claims. A keeper must answer the first open question in time."""
+        """Begin searches and send claims. The server must answer the first open question in
+        time."""
         self.races.settle()
         if self.ledger in (None, LOCAL):
             return

@@ -41,8 +41,8 @@ SEARCHES_MAX = 3
 CLAIMS_MAX = 6
 """Claims under way at once: with the longest texts, half of what a driver may keep unsent.
 
-A race may be lost while its claim is on the way, and the keeper then still counts it. So twice this
-number, plus the searches, must not exceed a node's `RACES_MAX`.
+A race may be lost while its claim is on the way, and the ledger server then still counts it. So
+twice this number, plus the searches, must not exceed a node's `RACES_MAX`.
 """
 
 

@@ -28,7 +28,7 @@ from nonsuch.node import LOCAL
 Answers = list[Answer | Told]
 
 QUESTIONS_BYTES_MAX = 2**26
-"""Most bytes that a keeper's waiting questions may take: a thousand of the longest texts."""
+"""Most bytes that a ledger server's waiting requests may take: a thousand of the longest texts."""
 
 QUESTION_BYTES = 2**12
 """What a question counts in addition to its text: more than its marks and its other fields need."""

@@ -1,4 +1,4 @@
-"""The settings of a node and a keeper: frozen records, from the command line or a test."""
+"""The settings of a node and a ledger server: frozen records, from the command line or a test."""
 
 from __future__ import annotations
 
@@ -54,10 +54,11 @@ class RaceSettings(_Settings, frozen=True):
     """Whether to finish the search after another node has won, to compare times."""
 
     has_keeper: bool = False
-    """Whether a keeper serves the ledger; otherwise it is a file on this machine."""
+    """Whether the ledger is on a ledger server; otherwise it is a file on this machine."""
 
     person: str = ""
-    """The random text by which a keeper knows this node's person; see `messages.Hello`."""
+    """The random text by which a ledger server knows this node's user; see
+    `messages.Hello`."""
 
     zone: tzinfo | None = None
     """The time zone of the times in the ledger; None is the machine's own."""
@@ -85,13 +86,13 @@ class KeeperSettings(_Settings, frozen=True):
     """The settings of a keeper. Times are in seconds."""
 
     name: str = "keeper"
-    """The keeper's name, as its nodes see it."""
+    """The ledger server's name, as its nodes see it."""
 
     hello_seconds: Annotated[float, SECONDS] = 5.0
     """A node must say hello within this time after it has connected."""
 
     connections_max: Annotated[int, COUNT] = 256
-    """Nodes at once; the keeper refuses further ones."""
+    """Nodes at once; the ledger server refuses further ones."""
 
     error_budget: Annotated[int, COUNT] = 1000
     """What a node's errors may cost before it is disconnected. This much is forgiven in an hour."""

@@ -1,4 +1,4 @@
-"""The two wires of a race: bare text for clients, frames between a node and a keeper.
+"""The two protocols of a race: plain text for clients, frames between a node and a ledger server.
 
 Bare text does not mark its end. The wire reports each piece as it arrives, and the end of input.
 The node decides where a transaction ends, because that depends on time.

@@ -35,7 +35,7 @@ NEEDED = (
 )
 """The methods of JSON-RPC without which a pool wins no block."""
 
-_MISSED = "the pool does not find a block that a kill has kept from its journal"
+_MISSED = "after a crash, the pool cannot recover a block that its journal lacks"
 
 USEFUL = {
     "waitforblockheight": "the pool hears of a new block up to a second later",

@@ -1,4 +1,4 @@
-"""Transactions that callers have sent, until a block has them.
+"""The mempool: transactions that clients have sent, until a block has them.
 
 The consensus code inside this process judges whole blocks. So each new transaction is tried in a
 block for the next height. Bitcoin Core's further conditions, such as a lowest fee, do not apply.
@@ -19,7 +19,7 @@ WEIGHT_MAX = 1_600_000
 """Half of a block may be payments of `payments.Purse`, and the coinbase needs some room too."""
 
 GONE_MAX = 1000
-"""Transactions that blocks have taken. They wait again if the chain loses these blocks."""
+"""Transactions that blocks have taken. They return to the mempool after a reorganisation."""
 
 MISSING = "bad-txns-inputs-missingorspent"
 KNOWN = "Transaction outputs already in utxo set"

@@ -1,4 +1,4 @@
-"""Several Bitcoin nodes that a pool uses as one: the first of them that works.
+"""A Bitcoin node and its fallback nodes: a pool uses the first of them that works.
 
 If the node in use fails, the pool asks the next one at once. It returns to an earlier one when that
 works again. A node must have the same chain and not be behind, or miners would search old blocks.

@@ -37,7 +37,8 @@ CookieFile = Annotated[
     Path | None, option("PATH", "Cookie file of the node, instead of a password")
 ]
 NodeUrls = Annotated[
-    list[str], option("URL", "Bitcoin node: http://USER@HOST:PORT; a second one is a spare")
+    list[str],
+    option("URL", "Bitcoin node: http://USER@HOST:PORT; a second one is the fallback node"),
 ]
 CookieFiles = Annotated[
     list[Path] | None, option("PATH", "Cookie file of the node, instead of a password")
@@ -130,11 +131,12 @@ def doctor(
     cookie: CookieFile = None,
     password_file: PasswordFile = None,
 ) -> int:
-    """The node judges a block that pays --address, built as the pool builds it.
+    """The node validates a block that pays --address, built as the pool builds it.
 
-    It also judges the largest block of a pool with --share. The blocks are not mined, and no other
-    node gets them. Each line that begins with `problem` names something that would stop a pool, and
-    what to do. The exit code is then 1. A `warning` names a smaller fault or a skipped check.
+    It also validates the largest block of a pool with --share. The blocks are not mined, and no
+    other node gets them. Each line that begins with `problem` names something that would stop a
+    pool, and what to do. The exit code is then 1. A `warning` names a smaller fault or a skipped
+    check.
 
     Example: nonsuch bitcoin doctor --node http://127.0.0.1:8332 --cookie .cookie --address ADDRESS
     """

@@ -44,8 +44,8 @@ def audit(
 ) -> int:
     """Check that each block of a pool with --share has paid what its journal says.
 
-    The node gives the blocks. For each address, a line has its part of the work, and what it was
-    paid. The pool can keep running. The exit code is 1 if a block has a problem.
+    The command reads the blocks from the node. For each address, it prints the fraction of the work
+    and the payment. The pool can keep running. The exit code is 1 if a block has a problem.
 
     Example: nonsuch bitcoin audit --node http://127.0.0.1:8332 --cookie .cookie
     """

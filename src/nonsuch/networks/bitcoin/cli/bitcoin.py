@@ -50,7 +50,7 @@ AGAIN_SECONDS_MAX = 60.0
 """The pause before that miner starts again after its end. It doubles while the miner ends within
 the longer time."""
 
-TITLE = "Bitcoin pool with a chain for tests"
+TITLE = "Bitcoin pool on regtest"
 """The title of the dashboard."""
 
 _HEADLESS_USELESS = dict.fromkeys(("dashboard", "token_file"), "--headless has no dashboard")
@@ -84,7 +84,7 @@ def bitcoin(
     host: options.Host = "127.0.0.1",
     port: MinerPort = services.STRATUM.port,
     miner: Annotated[
-        bool, flag("Miner here until another one connects", "--miner/--no-miner")
+        bool, flag("Built-in miner, which pauses while another is connected", "--miner/--no-miner")
     ] = True,
     block_seconds: float = SETTINGS.block_seconds,
     data: ChainFolder = None,
@@ -97,10 +97,10 @@ def bitcoin(
 ) -> int:
     """Any miner that speaks Stratum can connect and find blocks.
 
-    The blocks belong to a chain for tests (regtest), which is part of this program. Its coins have
-    no value, and Bitcoin Core's code judges each block. A small miner searches here until another
-    one connects. A dashboard shows the miners and their blocks. Stratum V2 needs the extra
-    `stratum2`. Ctrl-C stops everything.
+    The blocks belong to a private test blockchain (regtest) inside this process. Its coins have
+    no value, and Bitcoin Core's consensus code validates each block. A small miner searches here
+    until another one connects. A dashboard shows the miners and their blocks. Stratum V2 needs the
+    extra `stratum2`. Ctrl-C stops everything.
 
     Example: nonsuch bitcoin --host 0.0.0.0
     """
@@ -222,7 +222,7 @@ def node(
         Path | None,
         option(
             "FILE",
-            "File for the user and password of callers",
+            "File for the user and password of RPC clients",
             usual="one for each port, in the user's state folder",
         ),
     ] = None,
@@ -230,8 +230,9 @@ def node(
 ) -> int:
     """The node has a regtest chain, where every second hash makes a block.
 
-    Mining software calls it as it calls Bitcoin Core, whose code judges the blocks. The node
-    listens on this machine only. The cookie file has a new password after each start.
+    Mining software uses it through JSON-RPC, like Bitcoin Core, whose consensus code validates the
+    blocks. The node listens on this machine only. The cookie file has a new password after each
+    start.
 
     Example: nonsuch bitcoin node --data chain --transactions 100
     """

@@ -158,7 +158,7 @@ def _of_block(fact: _Block) -> str:
         case facts.BlockWon():
             return f"{by} is accepted: it is in the best chain."
         case facts.BlockMatured():
-            return f"{by} is buried under 100 blocks: its reward can be spent."
+            return f"{by} has 100 confirmations: its reward can be spent."
         case facts.BlockLost():
             return f"{by} is stale: {fact.why.rstrip('.')}."
         case facts.BlockRefused():

@@ -32,9 +32,11 @@ STOP_SECONDS = 3.0
 
 Urls = Annotated[
     list[str] | None,
-    option("URL", "Web address that gets news as JSON", usual=f"the variable {URL_VARIABLE}"),
+    option("URL", "Webhook that gets notifications as JSON", usual=f"the variable {URL_VARIABLE}"),
 ]
-Commands = Annotated[list[str] | None, option("COMMAND", "Command that gets news as an argument")]
+Commands = Annotated[
+    list[str] | None, option("COMMAND", "Command that gets each notification as an argument")
+]
 
 
 class NoticeFailed(Fact, frozen=True):
@@ -78,7 +80,9 @@ class Notifying:
         The first text shows that the address works.
         """
         if self._senders:
-            self._put(f"The pool on {socket.gethostname()} has started, and tells its news here.")
+            self._put(
+                f"The pool on {socket.gethostname()} has started, and sends its notifications here."
+            )
             self._notices.hear(NodeReached(), _now())  # The pool may have waited for it.
             await self.send(STOP_SECONDS)
 

@@ -68,7 +68,7 @@ def pool(
     address: str = SETTINGS.address,
     tag: str = SETTINGS.tag,
     share: Annotated[
-        bool, options.flag("Blocks that pay all miners for their work", "--share")
+        bool, options.flag("Rewards shared among all miners by their work (PPLNS)", "--share")
     ] = False,
     share_window: float = SETTINGS.share_window,
     cookie: CookieFiles = None,
@@ -101,8 +101,9 @@ def pool(
     `stratum2`, the same port speaks Stratum V2, and the pool prints its key. Found blocks and the
     shares of each worker are on disk before the pool answers.
 
-    With --share, each block pays each address in proportion to its part of the last work of the
-    pool: of 1e18 hashes, or --share-window. `nonsuch bitcoin audit` checks what was paid.
+    With --share, each block pays all addresses in proportion to their recent work (PPLNS). The
+    pool's last 1e18 hashes count, unless --share-window sets another number. `nonsuch bitcoin
+    audit` checks what was paid.
 
     Example: nonsuch bitcoin pool --node http://127.0.0.1:8332 --cookie .cookie --address ADDRESS
     """

@@ -37,8 +37,8 @@ ANSWER_SECONDS = 30.0
 """How long a pool may take to answer the first messages."""
 
 SILENCE_SECONDS = 120.0
-"""A pool that sends nothing for this long is called again. minerd waits as long, so pools send a
-job at least once a minute."""
+"""The miner reconnects if its pool sends nothing for this long. minerd waits as long, so pools send
+a job at least once a minute."""
 
 RETRY_SECONDS_MIN = 0.5
 RETRY_SECONDS_MAX = 30.0

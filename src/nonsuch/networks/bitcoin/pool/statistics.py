@@ -96,7 +96,7 @@ class PoolStatistics(msgspec.Struct, frozen=True, kw_only=True):
 
     connections: Annotated[int, Gauge("Open connections")]
     miners: Annotated[int, Gauge("Miners connected")]
-    rate: Annotated[float, Gauge("Hashes a second of all miners, estimated from their shares")]
+    rate: Annotated[float, Gauge("Hashes per second of all miners, estimated from their shares")]
     shares: Annotated[int, Counter("Shares accepted")]
     refused: Annotated[dict[str, int], Counter("Shares refused, by cause")]
     """The causes are stale, duplicate, low_difficulty and other."""
@@ -107,7 +107,7 @@ class PoolStatistics(msgspec.Struct, frozen=True, kw_only=True):
 
     blocks_in_chain: Annotated[int, Gauge("Blocks found that are in the best chain")] = 0
 
-    dropped: Annotated[int, Counter("Connections ended by the pool")]
+    dropped: Annotated[int, Counter("Connections closed by the pool")]
     workers: Annotated[int, Gauge("Workers whose shares are counted")]
     miners_described: tuple[MinerStatistics, ...]
     workers_described: tuple[WorkerStatistics, ...]
@@ -141,7 +141,7 @@ class MeasuredPool(PoolStatistics, frozen=True, kw_only=True):
 
     worker_hashes_per_second: Annotated[
         dict[tuple[str, ...], float],
-        Gauge("Hashes a second of a worker in the last 5m, 1h, 1d or 1w", (*_WORKER, "window")),
+        Gauge("Hashes per second of a worker in the last 5m, 1h, 1d or 1w", (*_WORKER, "window")),
     ]
     worker_shares: Annotated[
         dict[tuple[str, ...], float], Counter("Shares of a worker, also before a restart", _WORKER)

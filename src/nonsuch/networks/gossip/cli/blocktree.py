@@ -104,4 +104,4 @@ def _described(entry: Entry[Block], is_own: Callable[[Block], bool], *, is_tip: 
 def _summary(tree: BlockTree[Block]) -> str:
     side = len(tree) - (tree.height + 1 - tree.lowest)
     blocks, orphans = plural(len(tree), "block"), len(tree.orphans)
-    return f"{blocks}, {side:,} beside the chain, {orphans} without a parent"
+    return f"{blocks}, {side:,} stale, {orphans} without a parent"

@@ -97,7 +97,7 @@ def gossip(
     verbose: Annotated[bool, options.verbose("every block")] = False,
     json: options.JsonLines = False,
 ) -> int:
-    """The miner mines on the longest chain, and checks every block that it receives.
+    """The miner builds a blockchain by the longest-chain rule, and validates every block.
 
     Exactly one miner of a network is started with the word 'genesis'; it makes the first block. A
     payload file gives one block for each of its lines, and '-' means standard input. Blocks travel

@@ -1,1 +1,1 @@
-"""Gossip miners in virtual time: with faults, cheats, and models of published miners."""
+"""Gossip miners in virtual time: with faults, cheats, and models of third-party miners."""

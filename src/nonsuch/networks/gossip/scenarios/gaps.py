@@ -1,4 +1,4 @@
-"""Our miners beside published ones, with one gap in what they hear of each other.
+"""Our miners beside third-party ones, with one gap in what they hear of each other.
 
 The seed says what happens after how many blocks, from 0 to 19:
 
@@ -8,7 +8,7 @@ The seed says what happens after how many blocks, from 0 to 19:
     one        one of ours leaves, and returns with its store
 
 So each 80 seeds have all cases. The seed also draws the miners, and ours may be ten times as slow
-or as fast as the published ones. `mixed.py` judges every moment. In the end all must have
+or as fast as the third-party ones. `mixed.py` judges every moment. In the end all must have
 the same chain, and ours must have new blocks in it.
 """
 
@@ -31,10 +31,10 @@ GAPS = ("lost", "store", "empty", "one")
 FIRST_BLOCKS = 20
 
 BLOCK_SECONDS = 4.0
-"""Time in which the published miners together find a block, as with the homework's target."""
+"""Time in which the third-party miners together find a block, as with the homework's target."""
 
 SPEEDS = (0.1, 0.5, 1.0, 2.0, 10.0)
-"""The speed of all of ours, if that of the published miners is 1."""
+"""The speed of all of ours, if that of the third-party miners is 1."""
 
 SLOWEST_SECONDS = 3000.0
 """Longest time to wait for a block of the slowest miner."""
@@ -42,7 +42,7 @@ SLOWEST_SECONDS = 3000.0
 AWAY_SECONDS = (0.5, 5.0, 30.0, 120.0)
 
 WATCHED_BLOCKS = 10
-"""Blocks of published miners that follow each gap, at least."""
+"""Blocks of third-party miners that follow each gap, at least."""
 
 
 class Story(BaseStory, frozen=True):

@@ -1,8 +1,8 @@
-"""Our miners in a network of published ones, with random faults for a minute.
+"""Our miners in a network of third-party ones, with random faults for a minute.
 
 A seed draws the miners of both kinds and their speeds, which of them makes the genesis, and the
 faults. The others start late. Datagrams are lost, and both kinds crash, freeze and are cut off; a
-published miner that crashes has lost its chain. Then all faults end, and these must hold:
+third-party miner that crashes has lost its chain. Then all faults end, and these must hold:
 
 * all miners end on one chain, and each searches for its next block;
 * from then on, each miner's share of the blocks fits its share of the speed;
@@ -10,23 +10,23 @@ published miner that crashes has lost its chain. Then all faults end, and these 
   miner that continues without the beginning of a branch cannot know whether this has its latest
   payloads. Then it mines them again.
 
-A published miner stands still for good if it has missed a block that none of ours has. Its owner
+A third-party miner stands still for good if it has missed a block that none of ours has. Its owner
 must start it again, and so does this scenario.
 
-**At every moment** after all have joined, `Mixed` judges what ours do to published miners. It
+**At every moment** after all have joined, `Mixed` judges what ours do to third-party miners. It
 pauses from the first fault that ours cannot notice until all agree again: lost datagrams, a cut
-line, a fault of a published miner.
+line, a fault of a third-party miner.
 
-A published miner that is alone never stands still. So ours break a rule if
+A third-party miner that is alone never stands still. So ours break a rule if
 
-* a block that they send leaves a published miner without a search at two checks in a row,
+* a block that they send leaves a third-party miner without a search at two checks in a row,
   which is certain after `STILL_SECONDS`;
-* a branch that they send replaces more than `REPLACED_MAX` blocks of published miners.
+* a branch that they send replaces more than `REPLACED_MAX` blocks of third-party miners.
 
 These cases are excepted, since this wire has no way to ask a miner where it is:
 
-* Ours may find a block just when a published miner has found one of the same height, or when that
-  one was lost. Published miners stop each other in the same way.
+* Ours may find a block just when a third-party miner has found one of the same height, or when that
+  one was lost. Third-party miners stop each other in the same way.
 * Two of ours may find blocks at almost the same time, and the older block may arrive last.
 * One of ours may be killed or frozen in the milliseconds between old blocks and its new one.
 * If several of ours have all lost a block, they cannot tell the branch behind it from an attack. If
@@ -69,7 +69,7 @@ FOUND_SECONDS = 300.0
 """Longest time until all have a chain, and after the faults until all have the same one."""
 
 STUCK_SECONDS = 60.0
-"""Time after the faults until published miners that still lack blocks are started again."""
+"""Time after the faults until third-party miners that still lack blocks are started again."""
 
 FAIR_BLOCKS = 200
 """Blocks by which the shares are compared with the speeds."""
@@ -110,8 +110,8 @@ class Made(NamedTuple):
 class Story(BaseStory, frozen=True):
     """The result of a successful run.
 
-    `shares` has the last blocks of each miner, and `chance` is the share of the published miners in
-    the speed. `adopted` counts branches that ours have accepted without a beginning.
+    `shares` has the last blocks of each miner, and `chance` is the share of the third-party miners
+    in the speed. `adopted` counts branches that ours have accepted without a beginning.
     """
 
     adopted: int
@@ -212,7 +212,7 @@ class Mixed(Scenario[S]):
     def _taken(
         self, name: str, sender: str, read: PublishedBlock, before: bytes, stopped: bool
     ) -> None:
-        """A published miner has read a block. Its tip was `before`; its search has `stopped`."""
+        """A third-party miner has read a block. Its tip was `before`; its search has `stopped`."""
         miner, now = self.world.core_of(name, Published), self.world.seconds
         block = read.hash()
         # Our miner's report of its block may still wait for the disk.
@@ -256,7 +256,7 @@ class Mixed(Scenario[S]):
         left = {*self._branch(before)} - {*self._branch(tip)} if tip != before else set()
         replaced = sum(self._blocks[each].miner not in self._ours for each in left)
         if replaced > REPLACED_MAX and not (self._lost and len(self._ours) > 1):
-            raise Broken(f"ours have replaced {replaced} blocks of published miners at {name}")
+            raise Broken(f"ours have replaced {replaced} blocks of third-party miners at {name}")
 
 
 class Play(Mixed[Story]):
@@ -318,7 +318,8 @@ class Play(Mixed[Story]):
         fault()
 
     def _settle(self) -> None:
-        """Wait until all have one chain. Start published miners again that stand still for good."""
+        """Wait until all have one chain. Restart third-party miners that stand still for
+        good."""
         world = self.world
         if world.run_until(self._agree, STUCK_SECONDS):
             return

@@ -48,7 +48,7 @@ class PublishedBlock(NamedTuple):
 
 
 class Published(BaseCore):
-    """A published miner that knows the parent's field as `field`, one of `FIELDS`.
+    """A third-party miner that knows the parent's field as `field`, one of `FIELDS`.
 
     With `begins` it makes the genesis. `hear` gets each block that it has made. For each valid
     block that it has read, `taken` gets the sender, the block, the tip before it, and whether the

@@ -106,13 +106,13 @@ def peer(
     verbose: Annotated[bool, options.verbose("every transaction and connection")] = False,
     json: options.JsonLines = False,
 ) -> int:
-    """The peer takes requests from its own prompt and from `nonsuch ask`.
+    """The peer accepts requests from its own prompt and from `nonsuch ask`.
 
-    It shares transactions and blocks with its neighbours, and mines a block when five transactions
-    wait. The first line of CONFIG is the number of neighbours; each further line is 'ID PORT' or
-    'ID HOST:PORT'. With the dialects pickle and text, proofs follow the rule of the original
-    assignment. They do not depend on the content of a block, so anyone can rewrite the chain.
-    Ctrl-C or the request cc stops the peer.
+    It shares transactions and blocks with its neighbours, and mines a block when its mempool has
+    five transactions. The first line of CONFIG is the number of neighbours; each further line is
+    'ID PORT' or 'ID HOST:PORT'. With the dialects pickle and text, proofs follow the rule of the
+    original assignment. They do not depend on the content of a block, so anyone can rewrite the
+    chain. Ctrl-C or the request cc stops the peer.
 
     Example: nonsuch peer A 6000 a.txt
     """
@@ -172,7 +172,7 @@ class _Transactions(Fleet):
         from nonsuch.networks.peer.submitting import submit_transaction
 
         await submit_transaction(SENDER, text, *self._place)
-        return f"The peer took the transaction. A block has {BLOCK_TRANSACTIONS}."
+        return f"The peer accepted the transaction. A block has {BLOCK_TRANSACTIONS}."
 
 
 def _known(core: Peer | DialectPeer, chain: ChainView, name: str) -> Iterator[object]:
@@ -201,8 +201,8 @@ def ask(
     offers a proof for it, and "cc" stops the peer. In the dialects it is "up NONCE".
 
     A transaction is sent again until the peer answers, but gets into the chain only once. If the
-    peer cannot be reached, the command tries for 30 seconds. The exit code is 1 if the answer is
-    no.
+    peer cannot be reached, the command tries for 30 seconds. The exit code is 1 if the peer refuses
+    the request.
 
     Example: nonsuch ask 6000 tx abcd1234 "a first transaction"
     """
@@ -300,7 +300,7 @@ class _Speech:
         rng, origin = new_rng(), origin_seconds()
         if self.is_ours:
             return Peer(settings, rng, origin)
-        # Published programs write and compare local times, also after summer time has begun.
+        # Third-party programs write and compare local times, also after summer time has begun.
         return DialectPeer(self._dialect, settings, rng, origin, zone=None)
 
     def journal(self, option: str | None, name: str, port: int) -> Journal | None:

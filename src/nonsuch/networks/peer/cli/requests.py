@@ -161,7 +161,11 @@ def _dialect_text(answer: dialect.Answer) -> str:
 
 def _waiting_text(shown: int) -> str:
     """A peer shows other peers at most one block's transactions, and its own user all."""
-    return f"{shown} or more waiting" if shown == BLOCK_TRANSACTIONS else f"{shown} waiting"
+    return (
+        f"{shown} or more in the mempool"
+        if shown == BLOCK_TRANSACTIONS
+        else f"{shown} in the mempool"
+    )
 
 
 def _original_text(block: dialect.Block) -> str:
@@ -176,7 +180,7 @@ def _with_reason(text: str, reason: str) -> str:
 def _template_text(template: messages.Template) -> str:
     last = f"the last proof is {template.proof}"
     if not template.number:
-        return f"{last}; there is nothing to mine, because fewer than five transactions wait"
+        return f"{last}; there is nothing to mine until the mempool has five transactions"
     return (
         f"{last}; template {template.number}, for height {template.height}:"
         f" SHA-256 of {template.prefix.hex()} and eight bytes of nonce, big-endian,"
@@ -219,7 +223,7 @@ def _time_text(microseconds: int, precision: str = "microseconds") -> str:
 
 def _status_text(now: PeerStatistics) -> str:
     return (
-        f"height {format_count(now.height)} · {now.tip[:16]}… · {now.waiting} waiting ·"
+        f"height {format_count(now.height)} · {now.tip[:16]}… · {now.waiting} in the mempool ·"
         f" {now.neighbours_reached} of {now.neighbours} neighbours · {now.mined} mined here ·"
         f" up {format_duration(now.seconds)}"
     )

@@ -1,8 +1,8 @@
 """The dates in blocks and pools of a dialect, which do harm if a clock is wrong.
 
-Published `pickle` peers never compare clocks. But they forget each waiting transaction with a date
-before that of their last block, and mine again one whose block has an earlier date. So the date of
-our block must lie
+Third-party `pickle` peers never compare clocks. But they forget each waiting transaction with a
+date before that of their last block, and mine again one whose block has an earlier date. So the
+date of our block must lie
 
 * after the dates of its own transactions, as neighbours have seen them;
 * before those of all transactions that a neighbour accepts from now on, by the clock there.
@@ -11,7 +11,7 @@ our block must lie
 time since then. If our clock is ahead of that, it may be wrong, or that network was idle: then our
 dates follow the neighbours. They are early at most by the time for which it was idle.
 
-Published `text` peers do not look at dates, so in that dialect our dates are those of our clock.
+Third-party `text` peers do not look at dates, so in that dialect our dates are those of our clock.
 
 **Warnings.** A date in the future shows that a clock is wrong. So does a new transaction at a
 published neighbour with a date long before the last heartbeat.
@@ -101,7 +101,7 @@ class Dates:
         text, date = entry
         if is_new:
             self.heard(session, date, session.pool_at)
-        if not (session.nonsuch and self.is_alone):  # Only published peers go by these dates.
+        if not (session.nonsuch and self.is_alone):  # Only third-party peers go by these dates.
             self._seen[text] = max(date, self._seen.get(text, ""))
 
     def heard_pool(self, session: Session, waiting: Container[str]) -> None:

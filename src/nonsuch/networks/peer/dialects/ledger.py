@@ -119,7 +119,8 @@ class DialectLedger:
     def rescue(self, blocks: Iterable[Block], address: str) -> list[str]:
         """Let the transactions of a neighbour's worse chain wait. Returns the new ones.
 
-        The neighbour will replace that chain by ours, and a published peer forgets what was in it.
+        The neighbour will replace that chain by ours, and a third-party peer forgets what was in
+        it.
         """
         return [
             entry[0]

@@ -40,14 +40,14 @@ BLOCKS_MAX = 4096
 """Longest chain that is accepted from a peer, in blocks: some 20,000 transactions."""
 
 POOL_MAX = 1024
-"""Most waiting transactions that are accepted from a peer at once."""
+"""Most mempool transactions that are accepted from a peer at once."""
 
 BLOCK_TRANSACTIONS_MAX = 128
-"""Most transactions in a block that is received. Our blocks have five. A published `text` peer puts
-all its waiting transactions into one block, at most 100."""
+"""Most transactions in a block that is received. Our blocks have five. A third-party `text` peer
+puts its whole mempool into one block, at most 100."""
 
 TEXT_CHARACTERS_MAX = 1024
-"""Longest hash, timestamp or transaction. Published peers read this many bytes of a request."""
+"""Longest hash, timestamp or transaction. Third-party peers read this many bytes of a request."""
 
 NUMBER_MAX = 2**64 - 1
 """The greatest proof, and more than the greatest index of a block."""
@@ -120,9 +120,9 @@ Request = (
 class Block(msgspec.Struct, frozen=True, omit_defaults=True, rename="camel"):
     """A block. `index` is 1 for the genesis; `timestamp` is `YYYY-MM-DD HH:MM:SS.ffffff`.
 
-    `transactions` are `tx|sender|content`. In `pickle`, a published peer adds to each the time at
+    `transactions` are `tx|sender|content`. In `pickle`, a third-party peer adds to each the time at
     which it arrived: these are the `times`; our blocks have none. An empty `current_hash` is sent
-    as None: a published `text` peer gives its genesis no hash.
+    as None: a third-party `text` peer gives its genesis no hash.
     """
 
     index: Number
@@ -166,7 +166,7 @@ class Chain(msgspec.Struct, frozen=True):
 class HeartbeatAnswer(msgspec.Struct, frozen=True):
     """The waiting transactions, or None if they are not shown; and the chain or None.
 
-    A published `pickle` peer that receives a `flag` of True may forget all its waiting
+    A third-party `pickle` peer that receives a `flag` of True may forget all its waiting
     transactions. It sends True after each block that it has mined; our peers always send False.
     `nonsuch` says that one of our peers has sent this: only they recognise the mark.
     """

@@ -6,12 +6,12 @@ checked all of it, and it takes transactions that wait at a neighbour. These dia
 announcements, and a neighbour is only asked again after it has answered. When five transactions
 wait, the peer makes a block with a client's proof, or searches for one (`proofs.py`).
 
-**Published peers** need special care:
+**Third-party peers** need special care:
 
 * One that speaks `pickle` shows its chain only with every tenth heartbeat. So this peer asks a
   neighbour for its chain (`pb`) if it has not shown it for a while.
 * Such a peer replaces its own waiting transactions by ours if it has fewer, and mines them even if
-  they are in its chain by then. So if a neighbour is a published peer, a caller that begins with
+  they are in its chain by then. So if a neighbour is a third-party peer, a caller that begins with
   `hb`, as those do, is shown none, unless only others can make blocks. No caller is shown more than
   five, because such a peer mines when it has exactly five.
 * It forgets transactions that are older than its last block: see `dates.py`.
@@ -94,7 +94,7 @@ class DialectPeer(BasePeer):
         self._published = PublishedPeers(self)
         self._ledger = DialectLedger(dialect, self)
         self._proofs = Proofs(self)
-        self._alone: str | None = None  # The last block, if no published peer has seen it.
+        self._alone: str | None = None  # The last block, if no third-party peer has seen it.
         self._user = Session(LOCAL, "local", 0.0)
 
     @property
@@ -267,7 +267,7 @@ class DialectPeer(BasePeer):
             return messages.Verdict(True, KNOWN)
         accepted = self._ledger.add((request.text, self._dates.written()), address)
         self.counts["refused"] += not accepted
-        return messages.Verdict(accepted, "" if accepted else "too many transactions wait")
+        return messages.Verdict(accepted, "" if accepted else "the mempool is full")
 
     def _postpone(self, session: Session) -> bool:
         """Whether neighbours must be read before this caller sees the chain."""
@@ -281,7 +281,7 @@ class DialectPeer(BasePeer):
         """What waits, and the chain if this connection has not been sent it yet.
 
         Our own user sees all that waits, and others what fits into a block. A caller that may be a
-        published peer sees nothing, unless only others can make blocks.
+        third-party peer sees nothing, unless only others can make blocks.
         """
         tip = self.chain.tip.current_hash
         # The text dialect cannot say that the chain is unchanged.

@@ -1,8 +1,8 @@
 """The proof of the next block in a dialect: one that a client has offered, or our own search.
 
-A proof does not depend on its block, so a published miner program searches at once after each block
-and offers each proof once. Usually fewer than five transactions wait then. So the proof is kept, on
-disk too, and the block is made when the fifth transaction comes.
+A proof does not depend on its block, so a third-party miner program searches at once after each
+block and offers each proof once. Usually fewer than five transactions wait then. So the proof is
+kept, on disk too, and the block is made when the fifth transaction comes.
 
 There is one next block, so only the first proof is rewarded. It stays valid while the last block
 has the same proof; a block of another peer ends it, and the miner programs search for the next.

@@ -1,15 +1,15 @@
-"""How each transaction gets into the chain once, although neighbours may be published peers.
+"""How each transaction gets into the chain once, although neighbours may be third-party peers.
 
-**Not twice.** A published peer mines everything that it gets, even if the transaction is in the
+**Not twice.** A third-party peer mines everything that it gets, even if the transaction is in the
 chain by then. So it gets none while this peer can make blocks. Otherwise, in `text`, it gets those
-that a user has given to this peer, as published peers do it, and does not pass them on. In `pickle`
-a heartbeat shows what waits. One of our own peers gets all that wait: it knows which of them it
-has, or are in the chain. A mark in its heartbeats identifies it.
+that a user has given to this peer, as third-party peers do it, and does not pass them on. In
+`pickle` a heartbeat shows what waits. One of our own peers gets all that wait: it knows which of
+them it has, or are in the chain. A mark in its heartbeats identifies it.
 
-**Which transactions came from a user?** A published peer that sends us a transaction disconnects
+**Which transactions came from a user?** A third-party peer that sends us a transaction disconnects
 after the answer. `nonsuch ask` sends `gp` before it disconnects (`client.py` says why).
 
-**Not lost.** A published peer asks for our chain with a heartbeat, replaces its own if ours is
+**Not lost.** A third-party peer asks for our chain with a heartbeat, replaces its own if ours is
 longer, and forgets what was in it. So this peer first reads the chains of all neighbours that are
 not known to have its last block; what only they have waits here then. Meanwhile the heartbeat has
 no answer, for a second at most. Our own peers lose nothing when they replace a chain, so they are
@@ -66,7 +66,7 @@ class PublishedPeers:
         self._typed.update(texts)
 
     def met(self, neighbour: str) -> None:
-        """A neighbour has connected. A published peer forgets everything when it restarts."""
+        """A neighbour has connected. A third-party peer forgets everything when it restarts."""
         self.names.add(neighbour)
         self._told.pop(neighbour, None)
 

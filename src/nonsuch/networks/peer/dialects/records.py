@@ -6,7 +6,7 @@ checked. So this file has a small reader for the values that occur: lists, tuple
 keys, texts, whole numbers and None. It limits how many values it makes and how deep they nest. It
 also reads such a list in JSON.
 
-Published `text` peers read the list with a JSON parser or as a Python literal. Some first replace
+Third-party `text` peers read the list with a JSON parser or as a Python literal. Some first replace
 each single quote by a double one and each `None` by `null`. So `json_chain_text` writes a list that
 means the same to all of them.
 """
@@ -146,7 +146,7 @@ def chain_of_text(text: str) -> tuple[Block, ...]:
 def heartbeat_of(value: object) -> HeartbeatAnswer:
     """The answer in a tuple of pool, chain or None, and flag.
 
-    Our own peers write a list, which published programs read in the same way, and may hide what
+    Our own peers write a list, which third-party programs read in the same way, and may hide what
     waits.
 
     Raises `RemoteProtocolError` if the tuple is invalid.

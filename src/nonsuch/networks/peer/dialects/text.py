@@ -56,7 +56,7 @@ _DIGITS = re.compile(rb"[0-9]*")
 _DIGITS_MAX = len(str(messages.NUMBER_MAX))
 
 _MARK = b"[ "
-"""Our peers begin a heartbeat's list like this. All published programs ignore the blank."""
+"""Our peers begin a heartbeat's list like this. All third-party programs ignore the blank."""
 
 _VERDICTS = {b"Accepted": True, b"Rejected": False}
 _REWARDS = {b"Reward": True, b"No reward": False, b"No Reward": False}

@@ -1,4 +1,4 @@
-"""What the wires of all dialects share: a buffer, the order of answers, and how errors are raised.
+"""What all dialects share: a buffer, the order of answers, and how errors are raised.
 
 Any bytes, however they are split, give messages, a wait for more, or RemoteProtocolError. Between
 two calls a wire only keeps the beginning of one message, up to the limit for that message.

@@ -1,1 +1,1 @@
-"""Peers in virtual time: with faults, liars, and models of published programs."""
+"""Peers in virtual time: with faults, liars, and models of third-party programs."""

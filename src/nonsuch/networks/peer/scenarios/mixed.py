@@ -1,7 +1,7 @@
-"""Our peers in a network of published programs, with random faults for a minute.
+"""Our peers in a network of third-party programs, with random faults for a minute.
 
-The published programs begin, and ours join late. Connections break, and both sides crash; what a
-published program knew is lost then. Clocks may be hours wrong. Then all faults end, transactions
+The third-party programs begin, and ours join late. Connections break, and both sides crash; what a
+third-party program knew is lost then. Clocks may be hours wrong. Then all faults end, transactions
 keep coming for a while, and these must hold:
 
 * all peers end on one chain;
@@ -79,8 +79,8 @@ STEPS = 100
 ROUND_SECONDS = 12.0
 ROUNDS_MAX = 30
 """After the faults, five transactions come in each round until all peers agree. The rounds get
-longer: published `pickle` peers show their chain only now and then, so a block may need a minute to
-pass three of them, and blocks at both ends would keep two branches equal."""
+longer: third-party `pickle` peers show their chain only now and then, so a block may need a minute
+to pass three of them, and blocks at both ends would keep two branches equal."""
 
 WIRES: Mapping[str, Wires] = {
     TEXT: (TextClientWire, TextServerWire),
@@ -166,7 +166,7 @@ class Play(Scenario[Story]):
             world.at(rng.uniform(0, self.trouble_seconds), partial(self._send, client))
 
     def _clock(self) -> Callable[[], float]:
-        """A clock for a published program."""
+        """A clock for a third-party program."""
         ahead_seconds = self.rng.choice(WRONG_SECONDS)
         return lambda: ORIGIN_SECONDS + ahead_seconds + self.world.seconds
 

@@ -1,7 +1,7 @@
-"""Models of published programs of the peer network, with their faults.
+"""Models of third-party programs of the peer network, with their faults.
 
 They were written from what these programs send and do. They share no code with our own peers: they
-read and write bytes with `json`, `pickle` and Python's literals. A published program reads one
+read and write bytes with `json`, `pickle` and Python's literals. A third-party program reads one
 request with each segment, never compares clocks, keeps nothing on disk, and checks no chain.
 
 * `PublishedPeer` speaks `text`. A miner program searches for it.
@@ -60,7 +60,7 @@ class Block(TypedDict):
 
 @functools.cache
 def next_proof(previous: int) -> int:
-    """The number that every published miner finds after `previous`, counting up from 0."""
+    """The number that every third-party miner finds after `previous`, counting up from 0."""
     return next(number for number in itertools.count() if _proves(previous, number))
 
 
@@ -81,7 +81,7 @@ def _replaced_json(text: str) -> object:
 
 
 class Program(NamedTuple):
-    """What differs between published `text` programs."""
+    """What differs between third-party `text` programs."""
 
     previous_hash: str
     """What its first block names as the hash of its parent."""
@@ -208,7 +208,7 @@ class _Peer(_Caller):
 
 
 class PublishedPeer(_Peer):
-    """A published peer that speaks `text`."""
+    """A third-party peer that speaks `text`."""
 
     beat_seconds = BEAT_SECONDS
 
@@ -282,7 +282,7 @@ class PublishedPeer(_Peer):
 
 
 class PublishedPicklePeer(_Peer):
-    """A published peer that speaks `pickle`.
+    """A third-party peer that speaks `pickle`.
 
     It copies the pool of a neighbour that has more transactions, and forgets what is older than its
     last block. Of two chains of one length it takes the one whose last block has the earlier date.

@@ -110,14 +110,14 @@ def pool(
     verbose: Verbose = False,
     json: options.JsonLines = False,
 ) -> int:
-    """The pool takes jobs from clients, and shares them out among its miners.
+    """The pool accepts jobs from clients, and divides them among its miners.
 
     Miners can join, leave or crash at any time: every job gets its exact answer. The pool checks
     each result, and has a part of the shards searched again by another miner. Accepted jobs are in
-    the journal, and continue when the pool starts again. Ctrl-C stops it.
+    the journal, and continue after a restart. Ctrl-C stops it.
 
-    With --upstream the pool is a relay. It takes no jobs from clients and keeps no journal: to the
-    pool above it is one large miner, and it shares that work out among its own miners.
+    With --upstream the pool is a relay. It accepts no jobs from clients and keeps no journal. It
+    connects to the upstream pool as one large miner, and divides that work among its own miners.
 
     --dashboard shows the miners and jobs in a browser; with --control, the page can submit jobs.
 
@@ -207,7 +207,7 @@ def _upstream(
 def _check_relay(journal: str | None, liteminer: int | None, *, control: bool) -> None:
     if control:
         raise LocalError(
-            "a relay takes no jobs, because they come from the pool above it: leave --control or"
+            "a relay accepts no jobs, because they come from the pool above it: leave --control or"
             " --upstream out"
         )
     if journal not in (None, "off"):

@@ -192,7 +192,7 @@ def _left_behind(asked: Asked, wish: Submit, access: Access, *, liteminer: bool)
     command = _status_command(wish, access)
     if asked.progress is None:
         silent = f"stopped; the pool at {access.place} has not answered"
-        return f"{silent}, and may have the job or not, which says: {command}"
+        return f"{silent}, but may have the job; to find out: {command}"
     return f"job {wish.job} goes on; to get the answer: {command} --wait"
 
 

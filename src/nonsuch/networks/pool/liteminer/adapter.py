@@ -9,7 +9,7 @@ from nonsuch.work.presets import liteminer
 from nonsuch.work.puzzle import Puzzle
 
 PUZZLE_VERSION = 0
-"""The `puzzle_version` of LiteMiner's miners, and of the jobs that their wire can express."""
+"""The `puzzle_version` of LiteMiner's miners, and of the jobs that their protocol can express."""
 
 
 def adapt_peer(peer: Peer) -> Peer:

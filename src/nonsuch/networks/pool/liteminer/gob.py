@@ -1,4 +1,4 @@
-"""The wire of the pool network: LiteMiner's one message, in the encoding of Go's `encoding/gob`.
+"""LiteMiner's protocol: its one message, in the encoding of Go's `encoding/gob`.
 
 Each direction of a connection is one gob stream and nothing else: no header, no other framing. The
 stream is a sequence of *messages*, each a length and that many bytes. There are two kinds:

@@ -1,4 +1,4 @@
-"""The LiteMiner wire in terms of our own messages, for a pool, a miner and a client.
+"""LiteMiner's protocol in terms of our own messages, for a pool, a miner and a client.
 
 LiteMiner is a course project of which several Go programs exist. `gob` reads and writes their
 bytes; this file translates the messages:

@@ -49,7 +49,7 @@ SHARDS_AN_AUDIT_MAX = 3
 """An audit should start, and then finish, within this many shard times."""
 
 OWN_RATE = 1.5e6
-"""What the pool is taken to hash in a second until it has done an audit: the rate of `hashlib`."""
+"""The pool's assumed hash rate until it has done an audit: the rate of `hashlib`."""
 
 WORTH_SHARES = 16
 """With a slow function a shard has few shares or none, and an audit that finds none says nothing.
@@ -60,7 +60,7 @@ LAST_AUDIT_PART = 0.25
 this makes pieces only of those of much faster miners."""
 
 RATE_PART_MIN = 1e-6
-"""Below this part of the pool's rate, auditors count as absent: it is a floating-point rest."""
+"""Below this part of the pool's rate, auditors count as absent: it is a rounding error."""
 
 
 class Verdict(NamedTuple):

@@ -63,7 +63,7 @@ SMALL_PART = 0.4
 """A shard is small if it should take less than this part of a shard time."""
 
 ROUND_TRIPS = 2.0
-"""A shard takes at least this many round trips of its miner's line."""
+"""A shard takes at least this many round trips to its miner."""
 
 FIRST_CREDIT = 0.5
 """A job's credit at the first visit, in shard times. With 1, a shard that is a little too short
@@ -199,7 +199,7 @@ class Dispatcher:
         return _rounded(max(1, int(min(wanted, part, COUNT_MAX))))
 
     def _everyone(self, job: Job, speed: Speed) -> float:
-        """Hashes a second of all miners for this kind of puzzle, estimated from this miner's."""
+        """Hashes per second of all miners for this kind of puzzle, estimated from this miner's."""
         rate, counted = self._roster.crew(job.function).rate, speed.by_function.get(job.function)
         return rate * (speed.pace(job) / counted) if counted else rate
 

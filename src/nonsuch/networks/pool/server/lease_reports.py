@@ -26,11 +26,11 @@ from nonsuch.work.templates import characters_of, form_of
 
 LEASES_A_SECOND_MAX = 1_000
 LEASES_AT_ONCE_MAX = 4_000
-"""Leases that are reported one by one, in a second and at once. With their results they take the
-picture some 4 % of a processor. At the start of a job, all miners get leases at the same time."""
+"""Leases that are reported one by one, in a second and at once. With their results they cost the
+dashboard some 4 % of a processor. At the start of a job, all miners get leases at the same time."""
 
 OUTLINE_SECONDS = 2.0
-"""Time between two outlines of a job. Each may change thousands of rows of the picture."""
+"""Time between two outlines of a job. Each may change thousands of rows of the dashboard."""
 
 PARTS_MAX = 500
 """Parts of a job in an outline: gaps that are shorter than such a part are left out."""

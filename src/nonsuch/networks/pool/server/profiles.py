@@ -41,7 +41,7 @@ MEASURE_SECONDS_MIN = 0.05
 """Shortest time over which a miner with many slots is measured: its results arrive in groups."""
 
 DELAY_FALL_SECONDS = 0.5
-"""How much the estimate of a round trip falls with one measurement: a slow line varies much."""
+"""How much the estimate of a round trip falls with one measurement: a high latency varies a lot."""
 
 MinerState = Literal["ready", "overdue", "silent", "gone"]
 """A miner is *overdue* if it has lost all its leases because it finished none in time, until its

@@ -31,7 +31,7 @@ from nonsuch.protocols.tokens import Right
 from nonsuch.text.addresses import host_of
 
 WORDS_MAX = 512
-"""Messages other than results that a peer may send a second, and at once. One beat a second is
+"""Messages other than results that a peer may send a second, and at once. One heartbeat a second is
 usual, but messages that were delayed arrive together, a cluster reports each of its workers, and a
 client may have hundreds of jobs."""
 

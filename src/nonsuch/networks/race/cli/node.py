@@ -90,11 +90,9 @@ def node(
     name: Annotated[str, argument("NAME", "Name of this node in the ledger")],
     port: Annotated[int, options.port_argument("Port for clients")],
     ledger: LedgerName = "ledger.json",
-    keeper: Annotated[
-        str | None, option("HOST:PORT", "Keeper of a ledger on another machine")
-    ] = None,
+    keeper: Annotated[str | None, option("HOST:PORT", "Ledger server on another machine")] = None,
     keep: Annotated[
-        str | None, option("[HOST:]PORT", "Address where this node shares its ledger with others")
+        str | None, option("[HOST:]PORT", "Address where this node also acts as ledger server")
     ] = None,
     keep_insecure: Annotated[
         bool, flag("Access to --keep from other machines without a token", "--keep-insecure")
@@ -105,7 +103,7 @@ def node(
     host: options.Host = "127.0.0.1",
     insecure: Insecure = False,
     journal: Annotated[
-        str | None, options.journal("waiting transactions", "one for each node and ledger")
+        str | None, options.journal("unfinished races", "one for each node and ledger")
     ] = None,
     token_file: options.TokenFile = None,
     key: options.Key = None,
@@ -117,10 +115,10 @@ def node(
     metrics: options.Metrics = None,
     json: options.JsonLines = False,
 ) -> int:
-    """The node takes transactions at PORT, and searches a nonce for each.
+    """The node accepts transactions at PORT, and searches for a nonce for each.
 
     Accepted transactions are in the journal: after a crash the node continues with them. Nodes on
-    other machines use --keeper to reach the ledger. Its keeper is a node with --keep, or the
+    other machines use --keeper to connect to a ledger server, which is a node with --keep, or the
     command `nonsuch race keeper`. Ctrl-C stops the node.
 
     Example: nonsuch race node Node1 5000
@@ -129,7 +127,7 @@ def node(
     check_strangers(host, "clients", insecure=insecure)
     if keeper is not None and keep is not None:
         raise LocalError(
-            "a node cannot share a ledger that it gets from a keeper: use --keeper or --keep"
+            "a node cannot share a ledger that it gets from a ledger server: use --keeper or --keep"
         )
     if keeper is None and (tls or tls_ca is not None):
         raise LocalError("--tls and --tls-ca need --keeper HOST:PORT")
@@ -187,7 +185,7 @@ def node(
             journal=kept,
             engine=engine,
             local=local,
-        ).run(refused=f"the keeper at {keeper} refused this node")
+        ).run(refused=f"the ledger server at {keeper} refused this node")
 
 
 @joined(_KEEPER)
@@ -216,7 +214,7 @@ def keeper(
     check_exposure(host, settings.token, insecure=insecure)
     listener = _keeper_listener(Place(host, port), server_tls(tls_cert, tls_key))
     core = Keeper(settings)
-    title = f"Race keeper on {socket.gethostname()}"
+    title = f"Ledger server on {socket.gethostname()}"
     page = Page("race", settings.name, "keeper", title, host, settings.token, json=json)
     watching = Watching(dashboard, page, log)
     metered = serve_metrics(metrics, lambda _now: core.statistics(), log)
@@ -283,11 +281,11 @@ _LINES: Mapping[type, str] = {
     # The exercise does not have these.
     facts.TransactionRefused: "{node} refused a transaction: {reason}",
     facts.LedgerReplaced: "{node} found a replaced ledger, and uses the new one",
-    facts.KeeperReached: "{node} reached the ledger's keeper at {address}; {rule}",
+    facts.KeeperReached: "{node} reached the ledger server at {address}; {rule}",
     facts.NodeJoined: "{node} keeps the ledger for {name}; {rule}",
     facts.Renamed: "{node} is called {name} in the ledger, because another node has its name",
-    facts.KeeperLost: "{node} cannot use the ledger's keeper: {why}",
-    facts.KeeperRefused: "{node} cannot use the ledger's keeper: {reason}",
+    facts.KeeperLost: "{node} cannot use the ledger server: {why}",
+    facts.KeeperRefused: "{node} cannot use the ledger server: {reason}",
     LedgerUnusable: "{node} waits for the ledger: {reason}",
 }
 """What a node prints about a fact, in the words of the exercise. `{text}` is its field `text`."""

@@ -48,7 +48,7 @@ def race(
     """The nodes are called Node1, Node2 and so on. Each runs in its own process.
 
     `nonsuch race send TEXT` gives them a transaction. The node that finds the nonce first writes it
-    into the ledger. Ctrl-C stops all nodes. If they all end without it, the exit code is 2.
+    into the ledger. Ctrl-C stops all nodes. If they all exit by themselves, the exit code is 2.
 
     Example: nonsuch race --ledger ledger.json
     """
@@ -100,7 +100,7 @@ class _Nodes:
             output.print(printable(line))
 
     def _died(self, name: str, status: int) -> None:
-        self._hear(name, f"{name} has ended with status {status}")
+        self._hear(name, f"{name} has exited with status {status}")
         self._left -= 1
         if status == EXIT_BAD_INPUT:
             self.code = EXIT_BAD_INPUT

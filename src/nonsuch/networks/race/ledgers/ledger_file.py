@@ -216,6 +216,6 @@ class LedgerFile(ABC):
 
     def _damaged(self, why: str) -> LedgerDamaged:
         return LedgerDamaged(
-            f"the ledger {self.path} is damaged: {why}; restore a copy, mend it or move it"
+            f"the ledger {self.path} is damaged: {why}; restore a copy, repair it or move it"
             " away (nothing was changed)"
         )
