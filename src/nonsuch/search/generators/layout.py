@@ -144,9 +144,7 @@ LONG_ROW_NONCES = 4_096
 def positional(puzzle: Puzzle) -> Digits:
     """How a puzzle writes its nonces. Raises `KernelUnavailable` unless they have digits."""
     if (digits := digits_of(puzzle.nonce)) is None:
-        raise KernelUnavailable(
-            f"a {type(puzzle.nonce).__name__} nonce has no digits that a kernel could walk"
-        )
+        raise KernelUnavailable(f"no code is generated for a {type(puzzle.nonce).__name__} nonce")
     return digits
 
 
