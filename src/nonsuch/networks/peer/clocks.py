@@ -34,8 +34,7 @@ FAR_SECONDS = AHEAD_SECONDS_MAX / 4
 of another; at four times this time, they refuse them."""
 
 COMPARE_SECONDS = 1.0
-"""Wait before all clocks are compared with a wrong one: other peers may be about to
-connect."""
+"""Delay from noticing a wrong clock to comparing all clocks: more peers may connect soon."""
 
 THIS_PEER = "this peer"
 OR_ELSE = "or blocks are refused"

@@ -41,8 +41,7 @@ from nonsuch.work.puzzle import Puzzle
 from nonsuch.work.shares import SHARES_MAX, expected_shares, limit_of_bits
 
 BEAT_SECONDS = 1.0
-"""How often a busy miner sends a heartbeat, until the pool says otherwise. LiteMiner's
-value."""
+"""How often a busy miner sends a heartbeat, unless the pool sets it. LiteMiner's value."""
 
 BEAT_SECONDS_MIN = 0.02
 """Shortest interval between heartbeats that a miner accepts from a pool."""

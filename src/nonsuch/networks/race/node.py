@@ -107,8 +107,7 @@ class RaceNode(State):
         self.end()
 
     def settle(self) -> None:
-        """Begin searches and send claims. The server must answer the first open question in
-        time."""
+        """Begin searches and send claims. The first open question must be answered in time."""
         self.races.settle()
         if self.ledger in (None, LOCAL):
             return

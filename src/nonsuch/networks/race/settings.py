@@ -57,8 +57,7 @@ class RaceSettings(_Settings, frozen=True):
     """Whether the ledger is on a ledger server; otherwise it is a file on this machine."""
 
     person: str = ""
-    """The random text by which a ledger server knows this node's user; see
-    `messages.Hello`."""
+    """The random text that identifies this node's user; see `messages.Hello`."""
 
     zone: tzinfo | None = None
     """The time zone of the times in the ledger; None is the machine's own."""

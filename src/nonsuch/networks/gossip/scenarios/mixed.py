@@ -318,7 +318,7 @@ class Play(Mixed[Story]):
         fault()
 
     def _settle(self) -> None:
-        """Wait until all have one chain. Restart third-party miners that stand still for
+        """Wait for consensus. Restart third-party miners that stand still for
         good."""
         world = self.world
         if world.run_until(self._agree, STUCK_SECONDS):
