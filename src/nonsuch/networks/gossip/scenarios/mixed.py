@@ -318,8 +318,7 @@ class Play(Mixed[Story]):
         fault()
 
     def _settle(self) -> None:
-        """Wait for consensus. Restart third-party miners that stand still for
-        good."""
+        """Wait for consensus. Restart third-party miners that are stuck."""
         world = self.world
         if world.run_until(self._agree, STUCK_SECONDS):
             return
