@@ -2,6 +2,7 @@
 
 import copy
 import itertools
+import math
 import re
 import signal
 from concurrent.futures import ThreadPoolExecutor
@@ -15,6 +16,7 @@ from hypothesis import strategies as st
 import nonsuch
 from nonsuch import LocalError, Simulation, registry
 from nonsuch.fleets import stepped
+from nonsuch.study import theory
 from nonsuch.system.signals import handle
 from nonsuch.web.pictures import chain
 from nonsuch.web.pictures.tree import BOX_HEIGHT, BOX_WIDTH, tree_svg
@@ -151,14 +153,105 @@ def test_the_delay_the_rate_and_losses_are_those_asked_for():
     deaf.lose(1)
     for each in (quick, slow, deaf):
         each.run(20)
-    assert quick.blocks()[0]["t90"] < 0.3 <= slow.blocks()[0]["t90"]
+    assert [each.blocks()[0]["t90"] for each in (quick, slow)] == pytest.approx([0.01, 3], abs=0.01)
     assert deaf.blocks()[0]["seen"] == 1
     assert sum(each["rate"] for each in quick.nodes()) == pytest.approx(10)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("name", "delay"), [("gossip", 2), ("gossip", 0.5), ("peer", 1)])
+def test_as_many_blocks_are_stale_as_the_theory_of_the_study_says(name, delay):
+    network = Simulation(name, rate=4 * [20], interval=1, delay=delay)
+    network.run(400)
+    settled = [each for each in network.blocks() if 20 < each["at"] < 370]
+    assert len(settled) == pytest.approx(350, abs=3 * math.sqrt(350))
+    assert {round(each["t50"], 1) for each in settled} == {delay}
+    stale = sum(not each["best"] for each in settled) / len(settled)
+    assert stale == pytest.approx(theory.stale(4, delay), abs=0.05)
+
+
+@pytest.mark.parametrize(("rates", "losers"), [([30, 10, 0], {2, 3}), ([10, 30, 0], {1})])
+def test_the_side_with_more_hash_rate_replaces_the_other_branch(rates, losers):
+    network = Simulation(rate=rates, interval=2, delay=0.01)
+    network.run(5), network.cut("node-1"), network.run(60), network.heal(), network.run(5)
+    deep = {each["node"] for each in network.facts("reorganised") if each["left"] > 2}
+    assert deep == {f"node-{number}" for number in losers}
+    assert network.nodes()[2]["mined"] == 0
+    network.add()
+    assert [each["rate"] for each in network.nodes()] == [*rates, 40 / 3]
+
+
+def test_a_cut_before_the_genesis_block_has_spread_gets_a_warning():
+    network = Simulation(rate=[1, 99])
+    network.cut("node-1")
+    with pytest.warns(UserWarning, match="cannot mine until it gets the genesis block"):
+        network.run(1)
+
+
+@pytest.mark.parametrize("name", ["coordinator", "contest"])
+def test_a_hub_follows_the_interval(name):
+    network = Simulation(name, rate=[16, 16], interval=1)
+    network.run(40)
+    assert 20 < sum(each["kept"] for each in network.nodes()) < 60
+
+
+@pytest.mark.parametrize(
+    ("name", "delay", "event"),
+    [("peer", 20, "block accepted"), ("pool", 4, "best improved"), ("race", 4, "race won")],
+)
+def test_nodes_wait_for_slow_messages(name, delay, event):
+    network = Simulation(name, nodes=2, delay=delay, traffic=name != "race")
+    network.run(30)
+    if name == "race":
+        network.transact("a")
+    network.run(10 * delay)
+    assert network.facts(event)
+
+
+def test_a_delay_beyond_the_timeouts_and_a_late_refusal_get_warnings():
+    with pytest.warns(UserWarning, match="can time out: choose at most 4 s"):
+        race = Simulation("race", nodes=1, delay=6, traffic=False)
+    race.transact("a")
+    with pytest.warns(UserWarning, match="Node1 refused a transaction"):
+        race.run(30)
+
+
+def test_transactions_of_one_moment_all_count_and_a_race_counts_its_proofs():
+    race, peer = (Simulation(name, rate=[900, 9], traffic=False) for name in ("race", "peer"))
+    for network in (race, peer):
+        for _ in range(5):
+            network.transact("Ada pays Bob")
+        network.run(30)
+    assert [(row["mined"], row["kept"], row["share"]) for row in race.nodes()[1:]] == [
+        (5, 5, 1),
+        (0, 0, 0),
+    ]
+    assert len(peer.facts("transaction accepted")) == 2 * 5
+
+
+@pytest.mark.slow
+def test_the_largest_network_has_a_row_for_each_node():
+    assert len(Simulation("bitcoin", nodes=1000).nodes()) == 1002
 
 
 @pytest.mark.parametrize(
     ("act", "message"),
     [
+        (lambda _: Simulation("peer").transact("x" * 100), "refused the transaction: "),
+        (lambda _: Simulation("race").transact(" "), "The transaction is empty"),
+        (lambda _: Simulation("race").transact("x" * 10**6), "The transaction is longer than"),
+        (lambda _: Simulation(nodes=10**5000), "nodes, not a number of 16610 bits"),
+        (lambda _: Simulation(seed=10**5000), "the seed may have at most 4096 bits"),
+        (lambda _: Simulation(delay=1e308), "the delay must be a number of at most"),
+        (lambda _: Simulation(rate=1e12), "a total rate of 5e+12 is too high"),
+        (lambda _: Simulation(rate=[0.51, 0.49]), "write numbers such as [51, 49]"),
+        (lambda _: Simulation(rate=[5, -1]), "each rate must be a number of at least 0, not -1"),
+        (lambda _: Simulation(rate=itertools.count()), "must have 1 to 1,000 rates"),
+        (lambda _: Simulation(rate={1: 5}), "a list in the order of the nodes"),
+        (lambda _: Simulation(rate=[5, 5], nodes=3), "nodes is 3, but the rates are for 2"),
+        (lambda _: Simulation(interval=0.1), "raise the average rate to 100"),
+        (lambda _: Simulation("pool", interval=5), "has no blocks: leave out the interval"),
+        (lambda network: network.run(10**400), "at most 1e+100, not a number of 1329 bits"),
         (lambda _: Simulation("chain"), "there is no network 'chain': choose from pool, race"),
         (lambda _: Simulation("study"), "'study' has no simulation: choose from pool, race"),
         (lambda _: Simulation(nodes=2.5), "nodes must be a whole number, not 2.5"),
@@ -174,7 +267,7 @@ def test_the_delay_the_rate_and_losses_are_those_asked_for():
         (lambda network: network.kill("node-9"), "the nodes are node-1, node-2, node-3"),
         (lambda network: network.kill(2), "a node's name must be a str, not 2"),
         (lambda network: network.submit("a", 1), "cannot take jobs"),
-        (lambda network: network.facts("mined"), "no fact 'mined'; so far there are 'block a"),
+        (lambda network: network.facts("mined"), "no log event 'mined'; so far there are 'block"),
         (lambda network: network.picture(5), "heights such as range(10, 30), not 5"),
         (lambda network: network.picture(range(90, 99)), "the heights are 0 to"),
     ],
@@ -196,7 +289,7 @@ def test_rows_that_were_dropped_are_not_dropped_in_silence(monkeypatch):
     monkeypatch.setattr(chain, "BLOCKS_MAX", 2)
     network = Simulation("peer", nodes=2)
     network.run(60)
-    with pytest.warns(UserWarning, match="only the newest 5 facts"):
+    with pytest.warns(UserWarning, match="only the newest 5 log events"):
         assert len(network.facts()) == 5
     with pytest.warns(UserWarning, match="only its newest 2 rows"):
         assert len(network.blocks()) == 2

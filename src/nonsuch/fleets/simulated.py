@@ -14,19 +14,20 @@ from __future__ import annotations
 import asyncio
 import math
 from abc import abstractmethod
-from collections.abc import Callable, Iterable
+from collections import deque
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
 from typing import ClassVar
 
 from nonsuch import registry
-from nonsuch.errors import LocalError
+from nonsuch.errors import LocalError, shown
 from nonsuch.fleets.controlled import Controlled, Meanwhile, refusals_ignored
 from nonsuch.fleets.message_counts import Passed
 from nonsuch.fleets.own import OwnNode
 from nonsuch.fleets.payments import Payment, payment
-from nonsuch.node import Connected, Core, Disconnected, Event, Received
+from nonsuch.node import DEADLINE_SECONDS_MAX, Connected, Core, Disconnected, Event, Received
 from nonsuch.scenarios.plans import Member, Members
 from nonsuch.sim.network import LAN, Conditions
 from nonsuch.sim.world import Ranks, Told, World
@@ -52,6 +53,12 @@ RATE_MAX = 1000.0
 
 HASHES = 50_000.0
 """Hashes in one real second, all machines together. They are computed by one thread."""
+
+HASHES_MAX = 1e8
+"""Hashes in one virtual second, all machines together. They take minutes of real time."""
+
+BLOCK_HASHES_MIN = 10
+"""Hashes of an average machine per block. A new block interrupts a hash, which then costs 5 %."""
 
 SLICE_SECONDS = 0.02
 """Real time of a slice: browsers wait no longer than this."""
@@ -82,6 +89,9 @@ next block comes."""
 BUSY_NODES = 20
 """With more nodes than this, each sends its heartbeats less often."""
 
+TIMEOUT_DELAYS = 4
+"""A timeout allows at least two round trips."""
+
 CLIENT = "client"
 """The name that people see for all clients."""
 
@@ -94,6 +104,9 @@ OWN_MEMBER = 2
 
 SPARE_MIN = 4
 """Members that can be added to a small network of datagrams."""
+
+WARNINGS_MAX = 10
+"""The newest warnings that are kept until the user sees them."""
 
 LOSS_MAX = 0.999
 """Largest loss: the simulator's network needs a probability below 1."""
@@ -144,13 +157,21 @@ class SimulatedFleet(Controlled):
 
     A network's own class has a `plan` and the method `core`. In it, `world` is the simulation,
     `liars` has the names of the members that should lie, and `target` is a target with which all
-    members together find a block as often as the plan says. They do `hashes` hashes a second.
-    If given, `rate` is the hash rate of an average member, and `delay` the mean delay of messages.
+    members together find a block every `interval` seconds. They do `hashes` hashes a second.
+    `rate`, `delay` and `interval` are those of `nonsuch.Simulation`, which also shows the
+    `warnings` that a fleet adds.
 
-    Raises `LocalError` if `nodes` or `speed` is out of range.
+    Raises `LocalError` if a number is out of range.
     """
 
     nodes_max = NODES_MAX
+    hashes_max: ClassVar = HASHES_MAX
+
+    delay_seconds_max: ClassVar = math.inf
+    """The longest delay that the timeouts of the cores allow."""
+
+    usual_rate: ClassVar = 0.0
+    """The hash rate of an average machine, if the network's target does not follow the rates."""
 
     rate_spread: ClassVar = 0.8
     """Standard deviation of the logarithm of hash rates. Of a hundred machines, the fastest has
@@ -166,8 +187,9 @@ class SimulatedFleet(Controlled):
         control: bool = False,
         traffic: bool = True,
         hear: Callable[[Observation], None] | None = None,
-        rate: float | None = None,
+        rate: float | Sequence[float] | None = None,
         delay: float | None = None,
+        interval: float | None = None,
     ) -> None:
         plan = self.plan
         if not SPEED_MIN <= speed <= SPEED_MAX:
@@ -175,20 +197,22 @@ class SimulatedFleet(Controlled):
                 f"the speed must be between {SPEED_MIN:g} and {SPEED_MAX:g}, not {speed:g}"
             )
         if not 1 <= nodes <= NODES_MAX:
-            raise LocalError(f"a simulation can have 1 to {NODES_MAX:,} nodes, not {nodes}")
+            raise LocalError(f"a simulation can have 1 to {NODES_MAX:,} nodes, not {shown(nodes)}")
+        self.interval = interval or plan.block.virtual
         about = About(
             plan.network,
             virtual=True,
             speed=speed,
             control=control,
             liar=plan.role if plan.lie else "",
-            block_seconds=plan.block.virtual,
-            traffic_seconds=plan.traffic.virtual if traffic else 0.0,
+            block_seconds=self.interval,
+            traffic_seconds=self._traffic_seconds(interval) if traffic else 0.0,
         )
         self.nodes = nodes
         conditions = WAN if plan.mesh else LAN
         if delay is not None:
-            conditions = Conditions(delay_seconds_min=delay / 10, delay_seconds_mean=delay)
+            # Not random: of the copies that nodes repeat and relay, the fastest would win.
+            conditions = Conditions(delay_seconds_min=delay, delay_seconds_mean=delay)
         self.world = _World(seed, conditions, self.hear, self.less_often(ADVANCED_SECONDS))
         coming = Members(plan, nodes, self.world.rng, spare=max(SPARE_MIN, nodes // 10))
         super().__init__(
@@ -200,15 +224,49 @@ class SimulatedFleet(Controlled):
             hear=hear,
         )
         self._seed = seed
+        self._delay = delay or 0.0
         self._speed = speed
-        self.hashes = min(nodes * RATE_MAX, HASHES / speed) if rate is None else nodes * rate
-        self.target = Target.from_work(max(2, int(self.hashes * plan.block.virtual)))
+        self._rates = rate if isinstance(rate, Sequence) else None
+        self.hashes = self._hashes(rate)
+        self.warnings = deque[str](maxlen=WARNINGS_MAX)
+        self._check_pace(interval)
+        self.target = Target.from_work(max(2, int(self.hashes * self.interval)))
         self._scale = 1.0
         self._own: OwnNode | None = None
         self._clients: dict[str, Callable[[], Core]] = {}
         self._describe(title=self._title(nodes))
         self._known: set[str] = set()
         self._step = min(1.0, speed * SLICE_SECONDS)
+
+    def _traffic_seconds(self, interval: float | None) -> float:
+        """The time between two jobs or transactions, if the user has chosen this block interval."""
+        return self.plan.traffic.virtual
+
+    def _hashes(self, rate: float | Sequence[float] | None) -> float:
+        """The hash rate of all members together."""
+        if rate is None:
+            return self.nodes * self.usual_rate or min(self.nodes * RATE_MAX, HASHES / self._speed)
+        return math.fsum(rate) if isinstance(rate, Sequence) else self.nodes * rate
+
+    def _check_pace(self, interval: float | None) -> None:
+        """Refuse what cannot be simulated, and warn of a delay that is too long for the cores."""
+        if interval and not self.plan.block.virtual:
+            raise LocalError(f"{self.kind} has no blocks: leave out the interval")
+        if interval and self.hashes * interval < self.nodes * BLOCK_HASHES_MIN:
+            raise LocalError(
+                f"with an interval of {interval:g} s, a node does fewer than {BLOCK_HASHES_MIN}"
+                f" hashes per block: raise the average rate to {BLOCK_HASHES_MIN / interval:g}"
+            )
+        if self.hashes > self.hashes_max and (self.interval or self._about.traffic_seconds):
+            raise LocalError(
+                f"a simulation computes every hash, so a total rate of {self.hashes:g} is too"
+                " high: use small rates in the same proportion, such as 51 and 49"
+            )
+        if self._delay > self.delay_seconds_max:
+            self.warnings.append(
+                f"with a delay of {self._delay:g} s, nodes of {self.kind} can time out:"
+                f" choose at most {self.delay_seconds_max:g} s, unless you want to see that"
+            )
 
     @staticmethod
     def of(name: str) -> type[SimulatedFleet]:
@@ -236,19 +294,29 @@ class SimulatedFleet(Controlled):
         """An interval: `seconds` in a small network, and more in a large one, to limit messages."""
         return seconds * max(1.0, self.nodes / BUSY_NODES)
 
+    def _timeout(self, seconds: float) -> float:
+        """A timeout: `seconds`, or more if the user has chosen a long delay."""
+        return min(max(seconds, TIMEOUT_DELAYS * self._delay), DEADLINE_SECONDS_MAX)
+
     def hear(self, told: Told) -> None:
         """Called for each fact that a core reports."""
         name = CLIENT if told.node in self._clients else told.node
         self.observe(observed_fact(told.fact, name, told.seconds))
 
     def start_client(self, name: str, dials: str, factory: Callable[[], Core]) -> None:
-        """Start a client that calls the node `dials`, on the machine of this name."""
+        """Start a client that connects to the node `dials`, on the machine of this name."""
         known = name in self._clients
         self._clients[name] = factory
         if known:
             self.world.restart(name, keep_disk=False)
         else:
             self.world.add(name, lambda: self._clients[name](), dials=dials)
+
+    def _free_client(self, prefix: str, count: int) -> str | None:
+        """The first of `count` machines for clients on which no client runs."""
+        names = (f"{prefix}-{number}" for number in range(count))
+        free = (name for name in names if name not in self._clients or not self.world.is_up(name))
+        return next(free, None)
 
     def keep_reporting(
         self, name: str, core: Core, seconds: float, facts: Callable[[float], Iterable[object]]
@@ -286,7 +354,7 @@ class SimulatedFleet(Controlled):
     async def _start(self, meanwhile: Meanwhile) -> None:
         await meanwhile()
         self.prepare()
-        rates = [self._draw_rate() for _ in range(self.nodes)]
+        rates = self._rates or [self._draw_rate() for _ in range(self.nodes)]
         self._scale = self.hashes / math.fsum(rates)  # `sum` rounds in another way since 3.12.
         members = [self._coming.next()._replace(rate=rate * self._scale) for rate in rates]
         for member in (*self.plan.first, *members):
@@ -295,6 +363,8 @@ class SimulatedFleet(Controlled):
             self._give_work()
 
     def _draw_rate(self) -> float:
+        if self._rates:
+            return self.hashes / self.nodes
         return self.world.rng.lognormvariate(0.0, self.rate_spread)
 
     async def run(self) -> None:

@@ -10,20 +10,23 @@ import math
 import numbers
 import warnings
 from collections import deque
-from collections.abc import Coroutine, Sequence
+from collections.abc import Coroutine, Iterable, Mapping, Sequence
+from itertools import islice
 from pathlib import Path
-from typing import NoReturn, TypeVar
+from typing import NoReturn, TypeVar, cast
 
 import msgspec
 
-from nonsuch.errors import LocalError, check_text, shown, whole_number
-from nonsuch.fleets.simulated import SimulatedFleet
+from nonsuch.errors import LocalError, check_text, plain_number, shown, whole_number
+from nonsuch.fleets.simulated import NODES_MAX, SimulatedFleet
 from nonsuch.system.signals import interrupt_postponed
 from nonsuch.text.drawing import Drawing
 from nonsuch.text.rows import Rows, markup
 from nonsuch.text.words import format_duration
 from nonsuch.web.actions import UPTO_MAX
 from nonsuch.web.observations import Observation
+
+NODES = 5
 
 RATE = 20.0
 """Hashes a second of an average node. With fewer, one hash takes long beside a message's delay."""
@@ -37,6 +40,14 @@ SLICE_SECONDS = 1.0
 FACTS_MAX = 500_000
 """The newest facts that are kept: some hundred megabytes. Five gossip miners need five weeks."""
 
+AMOUNT_MAX = 1e100
+"""The largest time or rate. The product of two is still a float."""
+
+INTERVAL_SECONDS_MIN, INTERVAL_SECONDS_MAX = 0.1, 3600.0
+
+SEED_BITS_MAX = 4096
+"""A seed is part of titles and of a genesis block."""
+
 NODE_COLUMNS = (
     *("name", "role", "state", "lies", "rate", "height", "tip"),
     *("mined", "kept", "share", "share_expected"),
@@ -49,10 +60,15 @@ T = TypeVar("T")
 class Simulation:
     """A network of `nodes` miners or peers in virtual time. The same seed gives the same events.
 
-    `network` is a name that `nonsuch up` knows. An average node does `rate` real hashes in a
-    virtual second, and a message takes `delay` seconds on average. With `traffic`, the network
-    gives itself jobs or transactions. A notebook shows a simulation as its `picture`.
+    - `network` is a name that `nonsuch up` knows.
+    - `rate` is a list with the hash rate of each node, in real hashes per virtual second. One
+      number is the average of random, unequal rates. By default, five nodes have an average of 20.
+    - `interval` is the mean time in seconds in which all nodes together find a block.
+    - `delay` is the time in seconds that each message takes over one link, as in a study. By
+      default it is short and random, as in `nonsuch up --sim`.
+    - With `traffic`, the network gives itself jobs or transactions.
 
+    A notebook shows a simulation as its `picture`.
     Each action returns a sentence about it, or raises a `LocalError`.
 
     >>> import nonsuch
@@ -67,27 +83,35 @@ class Simulation:
         self,
         network: str = "gossip",
         *,
-        nodes: int = 5,
+        nodes: int | None = None,
         seed: int = 1,
-        rate: float = RATE,
+        rate: float | Iterable[float] | None = None,
+        interval: float | None = None,
         delay: float | None = None,
         traffic: bool = True,
     ) -> None:
         self._facts = deque[Observation](maxlen=FACTS_MAX)
-        self._fleet = SimulatedFleet.of(_text(network, "the network's name"))(
-            whole_number(nodes, "nodes"),
-            seed=whole_number(seed, "the seed"),
+        kind = SimulatedFleet.of(_text(network, "the network's name"))
+        rates = kind.usual_rate or RATE if rate is None else _rates(rate)
+        # A fleet of another package may have an `__init__` without this parameter.
+        chosen = {} if interval is None else {"interval": _interval(interval)}
+        self._fleet = kind(
+            _count(nodes, rates),
+            seed=_seed(seed),
+            control=False,
             speed=SPEED,
             recordings=Path(),
             traffic=traffic,
             hear=self._facts.append,
-            rate=_amount(rate, "the rate", least=1),
+            rate=rates,
             delay=None if delay is None else _amount(delay, "the delay"),
+            **chosen,
         )
         self._picture = self._fleet.feed.picture
         self._fleet.feed.close()  # It would set timers in a notebook's event loop.
         _done(self._fleet.start())
-        self.run(0)
+        self._advance(0)
+        self._warn()
 
     @property
     def seconds(self) -> float:
@@ -101,11 +125,19 @@ class Simulation:
         """
         until = round(self.seconds + _amount(seconds, "the time"), 6)
         while True:
-            with interrupt_postponed():  # Otherwise a core could be left with half an event.
-                self._fleet.advance(min(until, self.seconds + SLICE_SECONDS))
-                self._picture.take()  # It remembers its changes until then.
+            self._advance(min(until, self.seconds + SLICE_SECONDS))
             if self.seconds >= until:
+                self._warn()
                 return self.summary()
+
+    def _advance(self, until: float) -> None:
+        with interrupt_postponed():  # Otherwise a core could be left with half an event.
+            self._fleet.advance(until)
+            self._picture.take()  # It remembers its changes until then.
+
+    def _warn(self) -> None:
+        while self._fleet.warnings:
+            warnings.warn(self._fleet.warnings.popleft(), stacklevel=3)
 
     # Actions.
 
@@ -130,7 +162,7 @@ class Simulation:
         return _done(self._fleet.cut(_text(name, "a node's name")))
 
     def mend(self, name: str) -> str:
-        """Undo `cut`."""
+        """Reconnect a node after `cut`."""
         return _done(self._fleet.mend(_text(name, "a node's name")))
 
     def lie(self, name: str) -> str:
@@ -139,7 +171,7 @@ class Simulation:
 
     def lose(self, share: float) -> str:
         """Lose this share of all messages from now on, from 0 to 1. Only datagrams get lost."""
-        return _done(self._fleet.lose(_amount(share, "the share of lost messages")))
+        return _done(self._fleet.lose(_amount(share, "the share of lost messages", most=1)))
 
     def heal(self) -> str:
         """Restore all links, and lose no more messages."""
@@ -157,7 +189,10 @@ class Simulation:
         return _done(self._fleet.submit(_text(text, "the text"), last))
 
     def transact(self, text: str) -> str:
-        """Send a transaction to a peer, or to every node of a race."""
+        """Send a transaction to a peer, or to every node of a race.
+
+        An invalid one raises `LocalError`. If a node refuses it later, `run` warns.
+        """
         return _done(self._fleet.transact(_text(text, "the text")))
 
     # What has happened.
@@ -182,23 +217,25 @@ class Simulation:
         return Drawing(svg) if svg else None
 
     def facts(self, kind: str | None = None) -> Rows[object]:
-        """All that the nodes have reported, or the facts of one kind, such as `"block mined"`.
+        """The log events of all nodes, or those of one kind, such as `"block mined"`.
 
-        A row has the time `at`, the `node`, the kind as `fact`, and the fact's own fields. Facts
+        A row has the time `at`, the `node`, the kind as `fact`, and the event's own fields. Events
         about your actions have the node `""`.
         """
+        kind = None if kind is None else _text(kind, "the kind of event")
         found = [each for each in self._facts if kind in (None, each.fact)]
         if kind is not None and not found and not self._picture.knows(kind):
             kinds = ", ".join(sorted({repr(each.fact) for each in self._facts}))
-            raise LocalError(f"there is no fact {kind!r:.80}; so far there are {kinds}")
+            raise LocalError(f"there is no log event {_shown(kind)}; so far there are {kinds}")
         if self._picture.observations > len(self._facts):
-            warnings.warn(f"only the newest {len(self._facts):,} facts are kept", stacklevel=2)
+            warnings.warn(f"only the newest {len(self._facts):,} log events are kept", stacklevel=2)
         return Rows(map(_row_of, found))
 
     def nodes(self) -> Rows[object]:
         """A row for each node. It has `mined` blocks, of which the best chain has `kept` some.
 
-        These are its `share` of that chain; its hash rate lets it expect `share_expected`.
+        These are its `share` of that chain; its hash rate lets it expect `share_expected`. In a
+        race, `mined` counts a node's proofs, and `kept` its wins.
         """
         return self._rows("nodes", NODE_COLUMNS)
 
@@ -211,18 +248,18 @@ class Simulation:
 
     def table(self, name: str) -> Rows[object]:
         """A table of the dashboard, such as a pool's `"jobs"`, or `"told"` with its sentences."""
-        return self._rows(name)
+        return self._rows(_text(name, "a table's name"))
 
     def _rows(self, name: str, columns: Sequence[str] = ()) -> Rows[object]:
         self._picture.part.settle()
         tables = {each.name: each for each in self._picture.tables}
         if name not in tables:
             raise LocalError(
-                f"{self._fleet.kind} has no table {name!r:.80}: give table() one of"
+                f"{self._fleet.kind} has no table {_shown(name)}: give table() one of"
                 f" {', '.join(map(repr, tables))}"
             )
         table = tables[name]
-        if 1 < table.rows_max <= len(table.rows) and name != "nodes":
+        if 1 < table.rows_max <= len(table.rows):
             told = f"the table {name!r} keeps only its newest {table.rows_max:,} rows: see facts()"
             warnings.warn(told, stacklevel=3)
         rows = map(msgspec.to_builtins, table.rows.values())
@@ -266,17 +303,60 @@ def _done(action: Coroutine[object, None, T]) -> T:
     raise LocalError("this network's action waits for an event loop: use `nonsuch up --sim`")
 
 
-def _amount(value: object, what: str, least: float = 0) -> float:
+def _shown(value: object) -> str:
+    return shown(value) if isinstance(value, int) else f"{value!r:.80}"
+
+
+def _amount(value: object, what: str, least: float = 0, most: float = AMOUNT_MAX) -> float:
     """A caller's number as a plain `float`."""
-    number = float(value) if isinstance(value, numbers.Real) else math.nan
-    if not least <= number < math.inf:
-        raise LocalError(f"{what} must be a number of at least {least:g}, not {value!r:.60}")
-    return number
+    number = cast("float", plain_number(value)) if isinstance(value, numbers.Real) else math.nan
+    if not least <= number <= most:
+        limit = f"most {most:g}" if number > most else f"least {least:g}"
+        raise LocalError(f"{what} must be a number of at {limit}, not {_shown(value)}")
+    return float(number)
+
+
+def _interval(value: object) -> float:
+    return _amount(value, "the interval", INTERVAL_SECONDS_MIN, INTERVAL_SECONDS_MAX)
+
+
+def _seed(value: object) -> int:
+    seed = whole_number(value, "the seed")
+    if seed.bit_length() > SEED_BITS_MAX:
+        raise LocalError(f"the seed may have at most {SEED_BITS_MAX} bits, but is {shown(seed)}")
+    return seed
+
+
+def _rates(value: object) -> float | list[float]:
+    """A caller's average hash rate, or the rate of each node."""
+    if isinstance(value, Mapping | set):
+        raise LocalError(f"the rates must be a list in the order of the nodes, not {_shown(value)}")
+    is_one = isinstance(value, str | bytes) or getattr(value, "ndim", None) == 0
+    if is_one or not isinstance(value, Iterable):
+        return _amount(value, "the rate", least=1)
+    rates = [_amount(each, "each rate") for each in islice(value, NODES_MAX + 1)]
+    if not 1 <= len(rates) <= NODES_MAX:
+        raise LocalError(f"the list must have 1 to {NODES_MAX:,} rates, one for each node")
+    if math.fsum(rates) < len(rates):
+        raise LocalError(
+            f"the rates are hashes per second, and their average must be at least 1:"
+            f" in place of {_shown(rates)}, write numbers such as [51, 49]"
+        )
+    return rates
+
+
+def _count(nodes: object, rates: float | list[float]) -> int:
+    """The number of nodes, which a list of rates gives too."""
+    usual = len(rates) if isinstance(rates, list) else NODES
+    count = usual if nodes is None else whole_number(nodes, "nodes")
+    if isinstance(rates, list) and count != usual:
+        raise LocalError(f"nodes is {shown(count)}, but the rates are for {usual}: leave out nodes")
+    return count
 
 
 def _text(value: object, what: str) -> str:
     """A caller's text as a plain `str`: msgspec refuses that of NumPy."""
     if not isinstance(value, str):
-        raise LocalError(f"{what} must be a str, not {value!r:.60}")
+        raise LocalError(f"{what} must be a str, not {_shown(value)}")
     check_text(value, what)
     return str(value)

@@ -74,9 +74,6 @@ HEARD_SECONDS = 5.0
 SILENT_ECHOES = 3
 """A peer that was silent for this many echoes may have no chain, and also gets the genesis."""
 
-STEP_SECONDS = 0.25
-"""For this long after an answer, a block before the answer's last one is not answered."""
-
 ANSWER_RATE, ANSWER_BURST = 2.0**20, 4 * BATCH_BYTES
 """Bytes a second that one peer is sent because it seems to lack them: some five thousand blocks.
 
@@ -128,6 +125,7 @@ class Relay:
         self._tree = tree
         self._uniform = settings.uniform
         self._echo_seconds = self._pause = settings.echo_seconds
+        self._answer_seconds = settings.answer_seconds
         self._budget = Budget(RELAY_RATE, RELAY_BURST)
         self.peers: dict[int, Peer] = {}
         self.strangers = Peer(STRANGER, "strangers", answers=Budget(STRANGER_RATE, STRANGER_BURST))
@@ -302,7 +300,7 @@ class Relay:
             return []
         fork = entry if tree.on_best(entry) else tree.fork(entry)
         height = -1 if fork is None else fork.height
-        if height < peer.answered_to and now < peer.answered_at + STEP_SECONDS:
+        if height < peer.answered_to and now < peer.answered_at + self._answer_seconds:
             return []  # What follows is on its way: this is the same question again, or an echo.
         blocks = _bounded(tree.successors(entry.block.id, BATCH_BLOCKS))
         if not peer.answers.spend(now, _bytes(blocks)):

@@ -73,6 +73,10 @@ class GossipSettings(Settings, frozen=True):
     """Connect to peers over TCP if no datagram from them arrives. The driver must know how to dial
     each peer by its address."""
 
+    answer_seconds: Annotated[float, SECONDS] = 0.25
+    """For this long after an answer, a block before the answer's last one is not answered: the
+    answer may still be on its way."""
+
     def __post_init__(self) -> None:
         super().__post_init__()
         if self.genesis_hash is not None and len(self.genesis_hash) != PARENT_SIZE:

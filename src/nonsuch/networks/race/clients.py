@@ -165,15 +165,11 @@ class Clients:
             self._turn_away(client, protocol)
             return
         try:
-            text = decode_text(bytes(client.data), "The transaction").strip()
+            text = transaction_of(bytes(client.data))
         except LocalError as error:
             self._refuse(client, str(error))
             return
-        if not text:
-            self._refuse(client, "The transaction is empty.")
-        elif len(text.encode()) > TRANSACTION_BYTES_MAX:  # It was shorter in UTF-16.
-            self._refuse(client, _TOO_LONG)
-        elif self._races.history.known or len(self._held) >= HELD_MAX:
+        if self._races.history.known or len(self._held) >= HELD_MAX:
             self._take(client, text)
         else:
             client.done = True
@@ -222,6 +218,16 @@ class Clients:
         for client in self._clients.values():
             assert client.done or self._node.planned_at(client) < math.inf, "never checked"
             assert len(client.data) <= TRANSACTION_BYTES_MAX
+
+
+def transaction_of(data: bytes) -> str:
+    """The text that a client has sent. Raises `LocalError` if it is not a valid transaction."""
+    text = decode_text(data, "The transaction").strip()
+    if not text:
+        raise LocalError("The transaction is empty.")
+    if len(text.encode()) > TRANSACTION_BYTES_MAX:  # It may have been shorter in UTF-16.
+        raise LocalError(_TOO_LONG)
+    return text
 
 
 def protocol_of(beginning: bytes | bytearray) -> str:

@@ -37,6 +37,8 @@ LOOKS = 10.0
 class Simulated(BitcoinFleet, SimulatedFleet):
     """Each node is a simulated machine. The Bitcoin `node` is that of the scenarios."""
 
+    delay_seconds_max = 14.0  # A round trip must be shorter than a miner's `ANSWER_SECONDS`.
+
     def prepare(self) -> None:
         """See `SimulatedFleet`."""
         both = {PLAN.source, PLAN.hub}
@@ -67,7 +69,7 @@ class Simulated(BitcoinFleet, SimulatedFleet):
             difficulty=difficulty,
             difficulty_min=max(DIFFICULTY_MIN, difficulty / DIFFICULTY_SPREAD),
             share_seconds=share_seconds,
-            block_seconds=PLAN.block.virtual,
+            block_seconds=self.interval,
             idle_seconds=IDLE_SHARES * share_seconds,
         )
 

@@ -22,5 +22,5 @@ class Simulated(SimulatedFleet):
         rng = self.world.new_rng()
         if member.role == "agent":
             return Cheat("lazy", rng) if member.name in self.liars else Agent(AgentSettings(), rng)
-        settings = CoordinatorSettings(target=self.target, block_seconds=3 * PLAN.block.virtual)
+        settings = CoordinatorSettings(target=self.target, block_seconds=3 * self.interval)
         return Coordinator(settings, rng, ORIGIN_SECONDS)

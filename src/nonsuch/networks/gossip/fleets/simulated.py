@@ -32,6 +32,7 @@ class Simulated(SimulatedFleet):
             genesis=member.name == FIRST,
             genesis_data=f"genesis of seed {self.world.seed}".encode(),
             echo_seconds=self.less_often(1.0),
+            answer_seconds=max(GossipSettings().answer_seconds, self._delay),
             uniform=True,
         )
         return Miner(settings)
@@ -46,3 +47,14 @@ class Simulated(SimulatedFleet):
         if isinstance(told.fact, GenesisSeen) and told.node == FIRST:
             self.world.set_hash_rate(FIRST, self._members[FIRST].rate or 0.0)
         super().hear(told)
+
+    def _do_isolate(self, alone: set[str]) -> None:
+        """Warn if the network is divided before it has begun: an attacker would always win."""
+        super()._do_isolate(alone)
+        rows = self.feed.picture.board.nodes.rows
+        apart = self.running if FIRST in alone else alone
+        if any(not rows[name].tip for name in apart):
+            self.warnings.append(
+                f"a node cannot mine until it gets the genesis block from {FIRST}, and this cut"
+                " prevents that: call run() first, until all nodes have the block"
+            )

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import random
 from functools import cached_property, partial
-from typing import TYPE_CHECKING
 
 from nonsuch.errors import LocalError
 from nonsuch.fleets.payments import payment
@@ -18,9 +17,6 @@ from nonsuch.networks.pool.settings import PoolSettings
 from nonsuch.node import Core
 from nonsuch.scenarios.plans import Member
 
-if TYPE_CHECKING:
-    pass
-
 CLIENTS_MAX = 16
 """Jobs that may run at the same time in a simulation."""
 
@@ -31,6 +27,8 @@ JOB_PAUSE = 1.5
 class Simulated(PoolFleet, SimulatedFleet):
     """Each node is a simulated machine."""
 
+    delay_seconds_max = 4.0  # With more, the pool falls behind the fleet's own jobs.
+
     def core(self, member: Member) -> Core:
         """See `SimulatedFleet`."""
         rng = self.world.new_rng()
@@ -39,7 +37,8 @@ class Simulated(PoolFleet, SimulatedFleet):
             return sleeping(honest, self.world.new_rng()) if member.name in self.liars else honest
         settings = PoolSettings(
             shard_seconds=self.less_often(2.0),
-            lease_seconds=self.less_often(3.0),
+            lease_seconds=self._timeout(self.less_often(3.0)),
+            hello_seconds=self._timeout(PoolSettings().hello_seconds),
             idle_seconds=self.less_often(60.0),
             audit_fraction=AUDIT_FRACTION,
         )
@@ -57,9 +56,7 @@ class Simulated(PoolFleet, SimulatedFleet):
 
     def _submit(self, job: Submit) -> None:
         """Submit a job from a client's machine. It is used again when the job is over."""
-        names = (f"{CLIENT}-{number}" for number in range(CLIENTS_MAX))
-        free = (name for name in names if name not in self._clients or not self.world.is_up(name))
-        name = next(free, None)
+        name = self._free_client(CLIENT, CLIENTS_MAX)
         if name is None:
             raise LocalError(f"{CLIENTS_MAX} jobs are running: wait until one ends")
         client = partial(Client, Hello("client"), job, patient=True)

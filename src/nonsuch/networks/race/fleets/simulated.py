@@ -3,9 +3,13 @@
 from __future__ import annotations
 
 import datetime
+import math
 
+from nonsuch.errors import LocalError
 from nonsuch.fleets.payments import Payment
 from nonsuch.fleets.simulated import CLIENT, SimulatedFleet
+from nonsuch.networks.race.clients import transaction_of
+from nonsuch.networks.race.facts import TransactionRefused
 from nonsuch.networks.race.fleets import RACE_SECONDS_MAX, RaceFleet
 from nonsuch.networks.race.keeper import Keeper
 from nonsuch.networks.race.link import KEEPER
@@ -16,11 +20,15 @@ from nonsuch.networks.race.scenarios.ledger import LedgerFile, Owner
 from nonsuch.networks.race.settings import KeeperSettings, RaceSettings, race_target
 from nonsuch.node import Core
 from nonsuch.scenarios.plans import Member
+from nonsuch.sim.world import Told
 from nonsuch.text.words import plural
 
 SIMULATED_DIFFICULTY = 1
 SIMULATED_SECONDS = 4.0
 """Mean time in which a simulated node finds a proof: 256 hashes."""
+
+CLIENTS_MAX = 1_000
+"""Transactions on their way to one node: as many as may wait there."""
 
 KEEPER_CONNECTIONS_MAX = 2_000
 """Twice the largest number of nodes, since a node may call again before its old connection ends."""
@@ -31,9 +39,11 @@ class Simulated(RaceFleet, SimulatedFleet):
 
     rate_spread = 0.05  # Otherwise the fastest machine would always win.
 
-    def prepare(self) -> None:
-        """All nodes search the same nonces, which are hashed once: each can have the whole rate."""
-        self.hashes = self.nodes * race_target(SIMULATED_DIFFICULTY).work / SIMULATED_SECONDS
+    # All nodes search the same few nonces, which are hashed once: each can have any rate.
+    usual_rate = race_target(SIMULATED_DIFFICULTY).work / SIMULATED_SECONDS
+    hashes_max = math.inf
+
+    delay_seconds_max = 4.0  # A round trip must be shorter than `WELCOME_SECONDS`.
 
     def local(self, member: Member) -> Owner | None:
         """See `SimulatedFleet`."""
@@ -43,7 +53,12 @@ class Simulated(RaceFleet, SimulatedFleet):
         """See `SimulatedFleet`."""
         level = SIMULATED_DIFFICULTY
         if member.role == "keeper":
-            return Keeper(KeeperSettings(difficulty=level, connections_max=KEEPER_CONNECTIONS_MAX))
+            hello = self._timeout(KeeperSettings().hello_seconds)
+            return Keeper(
+                KeeperSettings(
+                    difficulty=level, hello_seconds=hello, connections_max=KEEPER_CONNECTIONS_MAX
+                )
+            )
         # Its ledger entries have the same times as the dashboard.
         settings = RaceSettings(
             name=member.name, difficulty=level, has_keeper=True, zone=datetime.UTC
@@ -52,10 +67,23 @@ class Simulated(RaceFleet, SimulatedFleet):
 
     def send(self, payment: Payment) -> str:
         """Send it to all nodes, each from its own client."""
+        transaction_of(payment.text.encode())
         receivers = self.receivers()
         pieces = [(0.0, Fragment(payment.text.encode())), (0.0, End())]
-        for name in receivers:
-            self.start_client(f"{CLIENT}-{name}", name, lambda: Client(pieces))
+        clients = {name: self._client_of(name) for name in receivers}
+        for name, client in clients.items():
+            self.start_client(client, name, lambda: Client(pieces))
         self._raced_until = self._clock() + RACE_SECONDS_MAX
         were = "was" if len(receivers) == 1 else "were"
         return f"{plural(len(receivers), 'node')} {were} given the text."
+
+    def _client_of(self, node: str) -> str:
+        if client := self._free_client(f"{CLIENT}-{node}", CLIENTS_MAX):
+            return client
+        raise LocalError(f"{CLIENTS_MAX:,} transactions are on their way: let some time pass")
+
+    def hear(self, told: Told) -> None:
+        """A transaction needs time to reach a node, so `send` cannot report all refusals."""
+        if isinstance(told.fact, TransactionRefused):
+            self.warnings.append(f"{told.node} refused a transaction: {told.fact.reason}")
+        super().hear(told)

@@ -92,7 +92,7 @@ class RacePart(Part):
 
     def _keeper_lost(self, now: Observation, fact: facts.KeeperLost) -> None:
         self._board.set_linked(now.node, now.at, linked=False)
-        after = f" lost the ledger's keeper: {fact.why}."
+        after = f" lost the ledger server: {fact.why}."
         self._board.tell_of(now, after, "fault", weight=Weight.ROUTINE)
 
     # Facts of the keeper.
@@ -102,13 +102,13 @@ class RacePart(Part):
         self._board.node(fact.name, "race")
         self._board.set_linked(fact.name, now.at, linked=True)
         self._board.set_state(fact.name, "up", now.at)
-        after = f" joined the ledger's keeper, which has {plural(fact.nodes, 'node')} now."
-        self._board.tell_of(now, after, of=fact.name, again=Again(" joined the ledger's keeper"))
+        after = f" joined the ledger server, which has {plural(fact.nodes, 'node')} now."
+        self._board.tell_of(now, after, of=fact.name, again=Again(" joined the ledger server"))
 
     def _node_left(self, now: Observation, fact: facts.NodeLeft) -> None:
         if not fact.others:
             self._board.set_state(fact.name, "left", now.at)
-        self._board.tell_of(now, f" left the ledger's keeper: {fact.why}.", "bad", of=fact.name)
+        self._board.tell_of(now, f" left the ledger server: {fact.why}.", "bad", of=fact.name)
 
     def _entry_written(self, now: Observation, fact: facts.EntryWritten) -> None:
         self._board.is_role(now.node, "keeper")
@@ -146,6 +146,7 @@ class RacePart(Part):
             lane.state = "searching"
 
     def _pow_completed(self, now: Observation, fact: facts.PowCompleted) -> None:
+        self._board.node(now.node).mined += 1
         race = self._race(now, fact.text, fact.number)
         if now.node not in race.lanes and len(race.lanes) >= LANES_MAX:
             # This node may win, so it takes the lane of one that has found nothing.
@@ -169,7 +170,11 @@ class RacePart(Part):
         self._count_win(now.node)
 
     def _count_win(self, name: str) -> None:
-        self._board.node(name).kept += 1
+        winner = self._board.node(name)
+        winner.kept += 1
+        winner.mined = max(winner.mined, winner.kept)  # The keeper hears only of winning proofs.
+        nodes = self._board.of_role("race")
+        self._board.share_out(nodes, sum(each.kept for each in nodes))
 
     def _lost(self, now: Observation, fact: facts.RaceLost) -> None:
         self._lane(now, fact.text, fact.number).state = "lost"
