@@ -280,7 +280,7 @@ def test_the_table_of_messages_has_each_tag_with_its_fields_in_order(network: st
 
 
 TERMS = """hash nonce target difficulty node miner pool job shard lease share audit journal block
-chain stale fork branch transaction peer"""
+chain stale fork branch transaction peer blockchain consensus mempool heartbeat confirmation"""
 
 
 @pytest.mark.parametrize("word", TERMS.split())

@@ -23,7 +23,7 @@ BUILD_SECONDS_MAX = 300
 """Sphinx takes a quarter of a minute, and a whole one on a busy machine."""
 
 NOTEBOOKS = {
-    "1-chain": "From a hash to a chain",
+    "1-chain": "From a hash to a blockchain",
     "2-forks": "A network and its forks",
     "3-attack": "Invent an attack",
 }

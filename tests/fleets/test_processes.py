@@ -50,7 +50,7 @@ async def test_a_transaction_that_reaches_no_node_is_refused_with_the_reason(
     host = LocalHost(tmp_path, free_port(), threads=1, control=False, rng=random.Random(1))
     fleet = served("race")(1, host, recordings=tmp_path, traffic=False)
     await fleet.start()
-    with pytest.raises(LocalError, match=r"no node took the transaction: .*connection refused"):
+    with pytest.raises(LocalError, match=r"no node accepted the transaction: .*connection refused"):
         await fleet.transact("a text")
     await fleet.close()
 
@@ -78,7 +78,7 @@ async def test_a_transaction_waits_for_nodes_that_have_just_started(tmp_path: Pa
     await fleet.start()
     given = asyncio.ensure_future(fleet.transact("a text"))
     async with await fleet.listen("Node1"), await fleet.listen("Node2"):
-        assert await given == "Node1, Node2 took the transaction."
+        assert await given == "Node1, Node2 accepted the transaction."
     await fleet.close()
 
 

@@ -113,9 +113,9 @@ async def test_a_lying_miner_is_caught_and_stays_away_for_a_while(tmp_path: Path
     pool.pass_time(20)
     again = [told for told in pool.told if "miner-2 was caught" in told.text]
     assert again == [caught]
-    with pytest.raises(LocalError, match="lies already"):
+    with pytest.raises(LocalError, match="cheats already"):
         await pool.fleet.lie("miner-2")
-    with pytest.raises(Unsupported, match="pool cannot lie"):
+    with pytest.raises(Unsupported, match="pool cannot cheat"):
         await pool.fleet.lie("pool")
     await pool.fleet.restart("miner-2")
     assert not pool.node("miner-2").lies
@@ -293,7 +293,7 @@ async def test_a_race_has_one_winner_each_time_and_a_ledger_that_survives(tmp_pa
     assert await race.fleet.add("race") == "Node4 was started."
     race.pass_time(120)
     assert len(race.table("ledger")) > ledger + 4
-    with pytest.raises(Unsupported, match="Node1 cannot lie"):
+    with pytest.raises(Unsupported, match="Node1 cannot cheat"):
         await race.fleet.lie("Node1")
     for name in ("Node1", "Node3", "Node4"):
         await race.fleet.kill(name)
@@ -355,7 +355,7 @@ async def test_a_bitcoin_pool_outlives_its_node_and_loses_blocks_to_a_longer_bra
     pool.pass_until("miner-2 sent a share that does not count: difficulty")
     pool.pass_time(10)
     assert pool.bitcoin().refused
-    with pytest.raises(Unsupported, match="bitcoin-node cannot lie"):
+    with pytest.raises(Unsupported, match="bitcoin-node cannot cheat"):
         await pool.fleet.lie("bitcoin-node")
     with pytest.raises(Unsupported, match="a simulated pool cannot reorganise a chain"):
         await (await watched("pool", 1, tmp_path)).fleet.reorganise()

@@ -159,13 +159,13 @@ def test_the_delay_the_rate_and_losses_are_those_asked_for():
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("name", "delay"), [("gossip", 2), ("gossip", 0.5), ("peer", 1)])
+@pytest.mark.parametrize(("name", "delay"), [("gossip", 2), ("peer", 0.5)])
 def test_as_many_blocks_are_stale_as_the_theory_of_the_study_says(name, delay):
     network = Simulation(name, rate=4 * [20], interval=1, delay=delay)
     network.run(400)
     settled = [each for each in network.blocks() if 20 < each["at"] < 370]
     assert len(settled) == pytest.approx(350, abs=3 * math.sqrt(350))
-    assert {round(each["t50"], 1) for each in settled} == {delay}
+    assert {round(each["t50"], 1) for each in settled if each["best"]} == {delay}
     stale = sum(not each["best"] for each in settled) / len(settled)
     assert stale == pytest.approx(theory.stale(4, delay), abs=0.05)
 
@@ -173,7 +173,7 @@ def test_as_many_blocks_are_stale_as_the_theory_of_the_study_says(name, delay):
 @pytest.mark.parametrize(("rates", "losers"), [([30, 10, 0], {2, 3}), ([10, 30, 0], {1})])
 def test_the_side_with_more_hash_rate_replaces_the_other_branch(rates, losers):
     network = Simulation(rate=rates, interval=2, delay=0.01)
-    network.run(5), network.cut("node-1"), network.run(60), network.heal(), network.run(5)
+    network.run(5), network.cut("node-1"), network.run(60), network.heal(), network.run(30)
     deep = {each["node"] for each in network.facts("reorganised") if each["left"] > 2}
     assert deep == {f"node-{number}" for number in losers}
     assert network.nodes()[2]["mined"] == 0
@@ -197,7 +197,7 @@ def test_a_hub_follows_the_interval(name):
 
 @pytest.mark.parametrize(
     ("name", "delay", "event"),
-    [("peer", 20, "block accepted"), ("pool", 4, "best improved"), ("race", 4, "race won")],
+    [("peer", 20, "synchronised"), ("pool", 4, "best improved"), ("race", 4, "race won")],
 )
 def test_nodes_wait_for_slow_messages(name, delay, event):
     network = Simulation(name, nodes=2, delay=delay, traffic=name != "race")

@@ -70,7 +70,7 @@ def test_it_does_not_wait_for_a_pool_that_has_died(demo, tmp_path) -> None:
     children = demo.children
     controls.kill(next(each for each in children if "pool" in controls.arguments_of(each)))
     assert ended(demo, children, tmp_path) == 2
-    assert any("pool ended by itself" in line for line in demo.lines)
+    assert any("pool exited unexpectedly" in line for line in demo.lines)
 
 
 @pytest.mark.parametrize(

@@ -438,7 +438,7 @@ def test_a_race_from_the_page_whose_nodes_can_be_cut_off(up: Start) -> None:
     race = up("--network", "race", "--nodes", "2", "--control", "--no-traffic")
     race.see_until(all_up)
     race.do("nodes/Node1/cut")
-    assert "Node2 took the transaction" in race.do("transactions", {"text": "Alice pays Bob 5"})
+    assert "Node2 accepted the transaction" in race.do("transactions", {"text": "Alice pays Bob 5"})
     race.see_told("Node2 won the race for 'Alice pays Bob 5'")
     assert race.see().nodes["Node1"].state == "cut"
     race.do("nodes/Node1/mend")
@@ -448,7 +448,7 @@ def test_a_race_from_the_page_whose_nodes_can_be_cut_off(up: Start) -> None:
 def test_peers_take_a_transaction_from_the_page(up: Start) -> None:
     peers = up("--network", "peer", "--nodes", "2", "--control", "--no-traffic")
     peers.see_told("found a neighbour")
-    assert "took the transaction" in peers.do("transactions", {"text": "Alice pays Bob 5"})
+    assert "accepted the transaction" in peers.do("transactions", {"text": "Alice pays Bob 5"})
     status, answer = peers.ask("POST", "/api/transactions", {"text": "a bar | is not allowed"})
     assert (status, b"may not have a bar" in answer) == (400, True)
     peers.stop()
@@ -607,7 +607,7 @@ def test_a_command_fails_if_all_its_nodes_have_died(
     command.wait_for_line(lambda line: "process ended" in line or "has exited with" in line)
     assert command.process.poll() is None
     controls.kill(last)
-    command.wait_for_line(lambda line: line.startswith("nonsuch: all nodes have ended"))
+    command.wait_for_line(lambda line: line.startswith("nonsuch: all nodes have exited"))
     assert command.process.wait(HAPPENS_SECONDS) == 2
 
 

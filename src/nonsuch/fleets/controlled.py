@@ -255,26 +255,26 @@ class Controlled(Fleet, ABC):
             self._lives[name] = "up"
             self.tell(fleet.ProcessThawed(name))
             self._repeat_cut(name)
-        return f"{name} goes on."
+        return f"{name} was resumed."
 
     async def restart(self, name: str) -> str:
         """See `Fleet`."""
         async with self._acting:
             self._life(name)
             await self._begin(name, lies=False, again=True)
-        return f"{name} was started again."
+        return f"{name} was restarted."
 
     async def lie(self, name: str) -> str:
         """See `Fleet`."""
         async with self._acting:
             self._life(name)
             if name in self.liars:
-                raise LocalError(f"{name} lies already; restart it, and it is honest again")
+                raise LocalError(f"{name} cheats already; restart it, and it is honest again")
             if self._members[name].role != self._about.liar:
-                raise Unsupported(f"{name} cannot lie: {self._who_can_lie()}")
+                raise Unsupported(f"{name} cannot cheat: {self._who_can_lie()}")
             await self._begin(name, lies=True, again=True)
             self.tell(fleet.LiesTold(name, self.plan.lie))
-        return f"{name} was started again, and lies: {self.plan.lie}."
+        return f"{name} was restarted, and cheats: {self.plan.lie}."
 
     def _who_can_lie(self) -> str:
         liar = self._about.liar
@@ -387,7 +387,7 @@ class Controlled(Fleet, ABC):
     def _check_awake(self, name: str) -> None:
         """Raise `LocalError` if a node is dead or frozen: its links make no difference then."""
         if self._living(name) == "frozen":
-            raise LocalError(f"{name} is frozen: thaw it first")
+            raise LocalError(f"{name} is frozen: resume (thaw) it first")
 
     async def record(self, *, on: bool) -> str:
         """See `Fleet`."""

@@ -373,7 +373,7 @@ class ProcessFleet(Controlled):
 
     def _failure(self) -> LocalError:
         if self._has_ended() and not self._is_useless():
-            return LocalError("all nodes have ended; the lines above say why")
+            return LocalError("all nodes have exited; the lines above say why")
         for member in self.plan.first:
             if member.name in self._failed_starts:
                 return LocalError(f"{member.name} cannot start: {self._failed_starts[member.name]}")

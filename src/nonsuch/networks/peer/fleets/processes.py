@@ -35,5 +35,5 @@ class Processes(ProcessFleet):
         try:
             await submit_transaction(*payment, HOST, self.host.port(name))
         except LocalError as error:
-            raise LocalError(f"{name} did not take the transaction: {error}") from None
-        return f"{name} took the transaction."
+            raise LocalError(f"{name} did not accept the transaction: {error}") from None
+        return f"{name} accepted the transaction."

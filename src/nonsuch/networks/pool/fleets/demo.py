@@ -104,7 +104,7 @@ class Demo(Processes):
         """Raise `LocalError` if this is the end of a process or of the job."""
         if _is_one_of(seen, ProcessEnded):
             ended = msgspec.convert(seen.values, ProcessEnded)
-            raise LocalError(f"{ended.name} ended by itself: {ended.why}")
+            raise LocalError(f"{ended.name} exited unexpectedly: {ended.why}")
         if _is_one_of(seen, facts.Answered, facts.SubmitRefused):
             raise LocalError(
                 "the job has ended too early: stop other miners and clients that connect to"

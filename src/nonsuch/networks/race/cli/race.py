@@ -91,7 +91,7 @@ class _Nodes:
         finally:
             await processes.close()
         if not self.code:
-            raise LocalError("all nodes have ended; the lines above say why")
+            raise LocalError("all nodes have exited; the lines above say why")
 
     def _hear(self, name: str, line: str) -> None:
         if self._json:

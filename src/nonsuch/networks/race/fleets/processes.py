@@ -72,5 +72,5 @@ class Processes(RaceFleet, ProcessFleet):
         took = [name for name, reply in zip(receivers, replies, strict=True) if reply == ACCEPTED]
         if not took:
             self._raced_until = 0.0
-            raise LocalError(f"no node took the transaction: {replies[0]}")
-        return f"{', '.join(sorted(took))} took the transaction."
+            raise LocalError(f"no node accepted the transaction: {replies[0]}")
+        return f"{', '.join(sorted(took))} accepted the transaction."
