@@ -397,9 +397,9 @@ async def test_what_is_dead_or_frozen_is_neither_cut_nor_mended(tmp_path: Path) 
         await gossip.fleet.mend("node-1")
     with pytest.raises(LocalError, match="node-4 is not running: restart it first"):
         await gossip.fleet.cut("node-4")
-    with pytest.raises(LocalError, match="node-2 is frozen: thaw it first"):
+    with pytest.raises(LocalError, match="node-2 is frozen: resume"):
         await gossip.fleet.mend("node-2")
-    with pytest.raises(LocalError, match="node-5 is frozen: thaw it first"):
+    with pytest.raises(LocalError, match="node-5 is frozen: resume"):
         await gossip.fleet.cut("node-5")
     assert gossip.fleet.feed.picture.board.sentences.count == told
     await gossip.fleet.heal()
