@@ -121,7 +121,7 @@ def test_the_table_has_the_list_s_own_columns_and_no_mark_that_is_not_sure(tmp_p
         *[["", "", "", *right]] * 3,
     ]
     assert [row[8] for row in rows[-3:]] == ["'=who; $(x)", "Okoro Ben", "okoro_ben"]
-    assert "=who; $(x) fits no student of the list" in errors
+    assert "=who; $(x) matches no student of the list" in errors
     assert "okoro_ben is one of 2 submissions of Ben Okoro" in errors
     assert "Tom Kay.zip, which is not a complete zip or tar archive" in errors
     marks, reports = json.loads(output), tmp_path / "out" / "reports"

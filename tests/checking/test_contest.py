@@ -6,14 +6,14 @@ from tests.checking.checks import CROWD, NONSUCH, all_checked, assert_named, pyt
 from tests.cli.conftest import run_here
 
 HABITS = {
-    "no-end": ("wrong", "hello", r"Its last line has no end: send \n"),
-    "bare": ("wrong", "blocks", "write BLOCK and a blank before your block"),
+    "no-end": ("wrong", "hello", r"Its last line has no newline: send \n"),
+    "bare": ("wrong", "blocks", "write BLOCK and a space before your block"),
     "hash": ("wrong", "blocks", "send the text that you have hashed, not its hash"),
     "digits": ("wrong", "blocks", "looks for BITS zeros in hex"),
     "code": ("wrong", "name", "your secret code as their name"),
     "anna": ("advice", "name", "the name anna, not example"),
-    "line-end": ("wrong", "work", "your program hashes a line end too"),
-    "blanks": ("wrong", "work", "your program leaves out a blank"),
+    "line-end": ("wrong", "work", "your program hashes a newline too"),
+    "blanks": ("wrong", "work", "your program leaves out a space"),
     "twice": ("wrong", "work", "your program hashes twice"),
     "next": ("wrong", "work", "sends the nonce after the one that it has hashed"),
     "little": ("wrong", "work", "at the beginning of the hash, not at its end"),
@@ -27,7 +27,7 @@ HABITS = {
     "pieces": ("wrong", "lines", "a line that comes in two pieces"),
     "restarts": ("wrong", "fast", "sends the same share again"),
     "task": ("advice", "pause", "after the lines NO pause and TASK"),
-    "once": ("advice", "reconnect", "does not connect again"),
+    "once": ("advice", "reconnect", "does not reconnect"),
 }
 
 

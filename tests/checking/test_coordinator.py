@@ -51,7 +51,7 @@ COORDINATORS = {
     "unchecked": ("wrong", "false", "above the target"),
     "any-hash": ("wrong", "false", "above the target"),
     "few-zeros": ("wrong", "false", "above the target"),
-    "crashes": ("wrong", "false", "has ended with code 1"),
+    "crashes": ("wrong", "false", "has exited with code 1"),
     "any-parent": ("advice", "parent", "not in its chain"),
 }
 

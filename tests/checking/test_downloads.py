@@ -151,8 +151,8 @@ def test_an_archive_beyond_a_limit_costs_only_its_own_mark(tmp_path, monkeypatch
     assert [each.rpartition("which ")[2] for each in chosen(tmp_path, files).values()] == [
         "has more than 1 MiB",
         "has more than 20 files",
-        "has more than 40 folders inside each other",
-        "lies inside 3 other archives",
+        "has more than 40 levels of nested folders",
+        "is nested in 3 other archives",
         "e.py",
         "is a file",
     ]

@@ -29,7 +29,7 @@ POOLS = {
     "keeps-best": ("wrong", "second-job", "That was the answer to the first job"),
     "loses": ("wrong", "crash", "The interval with the lowest hash is lost"),
     "no-timer": ("wrong", "hang", "silent for 3 s, your pool gives the client no answer"),
-    "no-newcomer": ("wrong", "newcomer", "a new one has come, your pool gives the client no"),
+    "no-newcomer": ("wrong", "newcomer", "a new one has joined, your pool gives the client no"),
     "trusts": ("advice", "liar", "It trusts the miner's Hash"),
 }
 

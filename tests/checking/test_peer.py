@@ -51,7 +51,7 @@ ALL_STEPS = {
         "one-neighbour": ("wrong", "heartbeat", "C gets 0"),
         "small-buffer": ("wrong", "long", "Do you call `recv` only once?"),
         "trusts": ("wrong", "false-chain", "which is invalid after 100"),
-        "stays": ("wrong", "close", "Do some of its threads run on?"),
+        "stays": ("wrong", "close", "Are some of its threads still running?"),
     },
     ("one-request", "late"): {
         "no-bar-crashes": ("wrong", "rules", "no second bar must get `Rejected`"),
@@ -63,7 +63,7 @@ ALL_STEPS = {
     ("pickle", "datetime"): {
         "hashes-time": ("advice", "block", "cannot compute your `currentHash`"),
         "pair": ("advice", "heartbeat", "has the chain inside another value"),
-        "any-hash": ("advice", "false-chain", "with a false `currentHash`"),
+        "any-hash": ("advice", "false-chain", "with an invalid `currentHash`"),
     },
 }
 """By the legal habits of a program, its mistakes and what the check says about each."""
@@ -93,7 +93,7 @@ EDGES = [
         "long-sender": ("wrong", "rules", "the sender abcd12345 must get `Rejected`"),
         "x-hashes": ("wrong", "block", "`currentHash` is 'x', which is not a hash"),
         "object": ("advice", "heartbeat", "has the chain inside another value"),
-        "spends-again": ("wrong", "longer", "Delete that chain's transactions from your pool"),
+        "spends-again": ("wrong", "longer", "Delete that chain's transactions from your mempool"),
         "no-fork": ("wrong", "long", "has made 11 blocks, and keeps them"),
         "last-neighbour": ("wrong", "shorter", "If only B has a longer chain"),
         "last-only": ("wrong", "false-chain", "Do you check only the last one?"),

@@ -41,9 +41,9 @@ async def test_each_habit_gets_one_verdict():
         "dozes": None,
         "lower": ("wrong", "capitals", "The letters are small."),
         "hangs": ("wrong", "answers", "No answer comes."),
-        "crashes": ("wrong", "answers", "Your program has ended with code 1."),
+        "crashes": ("wrong", "answers", "Your program has exited with code 1."),
         "shouts": ("wrong", "answers", "sends more than 16,777,216 bytes"),
-        "floods": ("cannot tell", "answers", "The time limit of 3 s is over."),
+        "floods": ("cannot tell", "answers", "The time limit of 3 s has expired."),
     }
     flood = order("floods", seconds_max=3, patience=9)
     orders = [flood if each == "floods" else order(each) for each in expected]
@@ -199,7 +199,7 @@ async def test_a_server_that_refuses_ipv4_is_reached():
 async def test_a_program_that_still_computes_is_not_called_wrong():
     (result, *_) = (await check(order("computes", patience=0.1))).steps
     assert result.verdict == "cannot tell"
-    assert "It still computes" in result.text
+    assert "It is still computing" in result.text
 
 
 @pytest.mark.posix

@@ -33,7 +33,7 @@ def owners(root, names, students=None):
 
 
 def test_a_folder_has_its_student_or_a_doubt(tmp_path):
-    nobody = "fits no student of the list"
+    nobody = "matches no student of the list"
     expected = {
         "1001234": [2],
         "001001235_my-best-try": [3],
@@ -56,15 +56,15 @@ def test_a_folder_has_its_student_or_a_doubt(tmp_path):
         "hw_3_1001234_anna.zip": [2],
         "aberg_pool_miner.py": [2],
         "Wei Li 1001239": [7],
-        "Wei Li": "fits Wei Li (row 6) and Wei Li (row 7)",
-        "1001234 Anna Kay": "fits Anna Berg (row 2) and Anna Kay (row 3)",
-        "Anna Berg and Wei Li 1001238": "fits Anna Berg (row 2) and Wei Li (row 6)",
-        "Anna Berg Smith": "fits Anna Berg (row 2) only in part",
-        "Anna Berg 1009999": "fits Anna Berg (row 2) only in part",
+        "Wei Li": "matches Wei Li (row 6) and Wei Li (row 7)",
+        "1001234 Anna Kay": "matches Anna Berg (row 2) and Anna Kay (row 3)",
+        "Anna Berg and Wei Li 1001238": "matches Anna Berg (row 2) and Wei Li (row 6)",
+        "Anna Berg Smith": "matches Anna Berg (row 2) only in part",
+        "Anna Berg 1009999": "matches Anna Berg (row 2) only in part",
         "Anna": nobody,
         "Johanna Berg": nobody,
         "91001234": nobody,
-        "submission_1001234": "fits no student without Gradescope's submission_metadata.yml",
+        "submission_1001234": "matches no student without Gradescope's submission_metadata.yml",
     }
     assert owners(tmp_path, expected) == expected
 
@@ -74,8 +74,8 @@ def test_the_name_of_the_task_before_a_user_name_is_no_student(tmp_path):
         "pow-2026-ann": [3],
         "pow-2026-ann-lee": [4],
         "pow-2026-aberg-1": [2],
-        "pow-2026-ann-smith": "fits Anna Kay (row 3) only in part",
-        "pow-2026-other": "fits no student of the list",
+        "pow-2026-ann-smith": "matches Anna Kay (row 3) only in part",
+        "pow-2026-other": "matches no student of the list",
     }
     assert owners(tmp_path, expected) == expected
 
@@ -107,8 +107,8 @@ def test_a_middle_name_may_be_missing_if_only_one_student_fits(tmp_path):
     expected = {
         "berganna_501_77001_miner.py": [2],
         "Jan de Wit_412_assignsubmission_file": [3],
-        "ruizjose_502_77002_miner.py": "fits no student of the list",
-        "liwei_503_77003_miner.py": "fits Wei Li (row 6) and Wei Li (row 7)",
+        "ruizjose_502_77002_miner.py": "matches no student of the list",
+        "liwei_503_77003_miner.py": "matches Wei Li (row 6) and Wei Li (row 7)",
     }
     assert owners(tmp_path, expected, students) == expected
 
@@ -126,7 +126,7 @@ def test_gradescope_names_the_students_in_its_own_file(tmp_path):
     )
     assert owners(tmp_path, ["submission_1", "submission_2", "submission_3"]) == {
         "submission_1": [2, 7],
-        "submission_2": "has a submitter that fits no student of the list",
+        "submission_2": "has a submitter that matches no student of the list",
         "submission_3": [3],
     }
 
@@ -144,7 +144,7 @@ def test_a_number_counts_only_if_the_name_fits(tmp_path, language):
         "Anna Berg_999": "has the name of Anna Berg (row 2), but another number",
         "Wei Li_414": [5],
         "Team Blue-Wei Li_413": [4],  # Older versions give each member a folder.
-        "Default group": "fits no student of the list",
+        "Default group": "matches no student of the list",
     }
     expected = {f"{name}_assignsubmission_file": each for name, each in expected.items()}
     assert owners(tmp_path, expected, students) == expected
@@ -160,10 +160,10 @@ def test_a_user_name_beats_a_similar_name_and_a_team_has_its_members(tmp_path):
         "hw-ab-7": [4],
         "hw-team-blue": [2, 3],
         "hw-team-2": [4],
-        "hw-2": "fits no student of the list",
-        "hw-deep-blue": "fits no student of the list",
+        "hw-2": "matches no student of the list",
+        "hw-deep-blue": "matches no student of the list",
         "1-9 - Blue - Anna Berg - Oct 5, 2026 1159 PM": [2, 3],
         "blue_501_77001_miner.py": [2, 3],
-        "annaberg_501_77001_miner.py": "fits Anna Berg (row 2) and Anna Bergmann (row 3)",
+        "annaberg_501_77001_miner.py": "matches Anna Berg (row 2) and Anna Bergmann (row 3)",
     }
     assert owners(tmp_path, expected, students) == expected

@@ -233,7 +233,7 @@ class _Run:
             return finding
         except Exception as error:  # noqa: BLE001  # One program must not end the check of a class.
             if limit.expired():
-                return CannotTell(f"The time limit of {self._order.seconds_max:g} s is over.")
+                return CannotTell(f"The time limit of {self._order.seconds_max:g} s has expired.")
             return CannotTell(f"The checker has failed: {type(error).__name__}: {error}")
         return None
 

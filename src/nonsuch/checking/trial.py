@@ -168,7 +168,7 @@ class Trial:
         call = asyncio.create_task(_call(link, self._hosts[port], port))
         call.add_done_callback(lambda _: self.log.changed.set())
         self._opened.callback(call.cancel)
-        missing = f"Your program takes no more connections on port {port}."
+        missing = f"Your program accepts no more connections on port {port}."
         await self.expect(call.done, missing)
         if error := call.exception():
             if not isinstance(error, ConnectionError | TimeoutError):
@@ -256,7 +256,9 @@ class Trial:
         if idleness.is_long():
             slept = f"It was idle for {idle * patience:g} s; --patience waits longer."
             raise self._silent(f"{missing} {slept}")
-        raise CannotTell(f"{missing} It still computes, so it may only be slow.", came="nothing")
+        raise CannotTell(
+            f"{missing} It is still computing, so it may only be slow.", came="nothing"
+        )
 
     async def wait(self, condition: Callable[[], T | None], seconds: float) -> T | None:
         """The first true value of `condition`; None after `seconds` or the program's end."""
@@ -305,8 +307,8 @@ class Trial:
     def _silent(self, missing: str) -> Wrong:
         code = self.program.exit_code
         if not self.program.is_alive and code is not None:
-            how = f"with code {code}" if code >= 0 else f"by signal {-code}"
-            missing += f" Your program has ended {how}."
+            how = f"has exited with code {code}" if code >= 0 else f"was killed by signal {-code}"
+            missing += f" Your program {how}."
         return Wrong(missing, came="nothing")
 
     async def close(self) -> None:

@@ -62,21 +62,21 @@ def without_work(text: str) -> str:
         ("BLOCK x", "NO block: the block has 1 word, not three: FIRST NAME NONCE"),
         (f"BLOCK {HASH}", "NO block: send the text that you have hashed, not its hash"),
         (f'BLOCK "{HASH} anna 7"', 'NO block: leave out the " before the block'),
-        (f"BLOCK{HASH} anna 7", "NO command: put a blank after BLOCK"),
+        (f"BLOCK{HASH} anna 7", "NO command: put a space after BLOCK"),
         (f"BLOCK {HASH} anna", "NO block: the block has 2 words, not three: FIRST NAME NONCE"),
         (
             f"BLOCK {HASH}  anna 7",
-            "NO block: put exactly one blank between the three words, and none before or after"
+            "NO block: put exactly one space between the three words, and none before or after"
             " them",
         ),
         (
             f"BLOCK {HASH} änna 7",
-            "NO block: use ASCII characters only: letters, digits and signs",
+            "NO block: use ASCII characters only: letters, digits and punctuation",
         ),
         (f"BLOCK {HASH} bob 7", "NO name: the block says bob; write anna"),
-        (f"BLOCK {HASH} Anna 7", "NO name: the block says Anna; write anna in small letters"),
-        (f"{HASH} anna 7", "NO command: write BLOCK and a blank before your block"),
-        ("text1 anna 7", "NO command: write BLOCK and a blank before your block"),
+        (f"BLOCK {HASH} Anna 7", "NO name: the block says Anna; write anna in lower case"),
+        (f"{HASH} anna 7", "NO command: write BLOCK and a space before your block"),
+        ("text1 anna 7", "NO command: write BLOCK and a space before your block"),
         (
             "MINE",
             'NO command: "MINE" is unknown; type HELLO, BLOCK, WORK, SCORE, CHAIN, HELP and BYE',
@@ -108,14 +108,14 @@ def test_too_little_work_is_named_with_its_likely_cause():
             nonce += 1
         return room.types(anna, f"BLOCK {room.tip} anna {nonce}")[0].partition("; your program ")[2]
 
-    assert hashed(lambda text: text + "\n") == "hashes a line end too; leave it out (printf %s)"
-    assert hashed(lambda text: f"{text} ") == "hashes a blank at the end too"
+    assert hashed(lambda text: text + "\n") == "hashes a newline too; leave it out (printf %s)"
+    assert hashed(lambda text: f"{text} ") == "hashes a space at the end too"
     assert hashed(lambda text: f"BLOCK {text}") == "hashes the word BLOCK too"
-    assert hashed(lambda text: text.replace(" ", "")) == "leaves out a blank"
+    assert hashed(lambda text: text.replace(" ", "")) == "leaves out a space"
     before = hashed(lambda text: f"{text.rpartition(' ')[0]} {int(text.split()[2]) - 1}")
     assert before == "sends the nonce after the one that it has hashed"
     utf16 = hashed(lambda text: text.encode("utf-16-le").decode())
-    assert utf16 == "hashes the text as UTF-16; take UTF-8"
+    assert utf16 == "hashes the text as UTF-16; use UTF-8"
 
 
 def test_a_block_that_comes_too_late_names_the_winner():
@@ -129,11 +129,12 @@ def test_a_block_that_comes_too_late_names_the_winner():
     easier = f"{late.partition(' ')[0]} bob 7"
     assert room.types(bob, f"BLOCK {easier}") == [
         "NO old: anna has found block 2 before you, and the chain has 3 now: read all lines, and"
-        " take the last WORK"
+        " use the last WORK"
     ]
     unknown = found("ab" * 32, "bob", EASY)
     assert room.types(bob, f"BLOCK {unknown}") == [
-        "NO parent: abababababababab is no block's hash; begin with the word after the last WORK"
+        "NO parent: abababababababab is not the hash of a block;"
+        " begin with the word after the last WORK"
     ]
 
 
@@ -192,7 +193,7 @@ def test_a_branch_that_was_given_up_pays_nothing():
         assert room.types(eve, f"BLOCK {blocks[-1]}")[0].startswith("OK 2")
     counted = room.core.marks.standing("eve").hashes[3]
     assert room.types(eve, f"BLOCK {blocks[1]}") == [
-        "NO double: this branch was given up; begin another one"
+        "NO double: this branch was abandoned; begin another one"
     ]
     assert room.core.marks.standing("eve").hashes[3] == counted
     assert room.restarts().points() == {"eve": 1}
@@ -280,9 +281,9 @@ def test_a_person_has_four_connections_and_twenty_lines_a_second():
     peers = [room.joins("anna") for _ in range(4)]
     fifth = room.calls()
     assert room.types(fifth, "HELLO anna") == [
-        "NO slow down: you have 4 connections; end one of them first"
+        "NO slow down: you have 4 connections; close one of them first"
     ]
-    assert room.closed[fifth] == "you have 4 connections; end one of them first"
+    assert room.closed[fifth] == "you have 4 connections; close one of them first"
     room.waits(10)
     answers = [room.types(peer, *["WORK"] * 10) for peer in peers]
     assert sum(map(len, answers)) == 20
@@ -352,7 +353,7 @@ def test_ten_wrong_codes_a_minute_come_from_one_address():
     for code in range(12):
         room.waits(0.1)
         answers += room.types(guesses, f"HELLO {code}")
-    wrong = 'NO code: "0" is on no list; check the code from your lecturer'
+    wrong = 'NO code: "0" is not on the list; check the code from your lecturer'
     assert answers[0] == wrong
     blocked = "NO slow down: 10 wrong codes came from 10.0.0.9; wait 6 s"
     assert answers[10:] == [blocked] * 2

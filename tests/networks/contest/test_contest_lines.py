@@ -129,7 +129,7 @@ def test_write_utf_of_java_is_named_so_that_read_utf_shows_it(text):
     assert wire.encode(Refused("connection", "why")) == b"\0\x13NO connection: why\n"
 
 
-HINT = r"NO line: the line has no end: send \n, or press Enter"
+HINT = r"NO line: the line has no newline: send \n, or press Enter"
 
 
 def sends(room: Room, peer: int, data: bytes, seconds: float) -> list[str]:

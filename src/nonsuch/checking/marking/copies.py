@@ -152,7 +152,7 @@ class Copier:
         if self._files > self._limits.files:
             raise Unreadable(f"has more than {self._limits.files:,} files")
         if depth > DEPTH_MAX:
-            raise Unreadable(f"has more than {DEPTH_MAX} folders inside each other")
+            raise Unreadable(f"has more than {DEPTH_MAX} levels of nested folders")
 
     def _count_bytes(self, count: int) -> None:
         self._bytes += count

@@ -192,7 +192,7 @@ def _unpack_all(submission: Submission, copier: Copier) -> None:
             continue
         name, folder = shown(file, submission.top), file.with_name(file.name + UNPACKED)
         if nesting > NESTING_MAX:
-            submission.closed[name] = f"lies inside {NESTING_MAX} other archives"
+            submission.closed[name] = f"is nested in {NESTING_MAX} other archives"
         elif not os.path.lexists(folder):
             try:
                 copier.unpack(file, folder)

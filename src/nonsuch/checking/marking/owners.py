@@ -109,7 +109,7 @@ class Owners:
             doubts = (f"has a submitter that {each.doubt}" for each in found if each.doubt)
             return Owned(list(students), next(doubts, ""))
         if _GRADESCOPE.fullmatch(submission.name):
-            return Owned(doubt=f"fits no student without Gradescope's {METADATA}")
+            return Owned(doubt=f"matches no student without Gradescope's {METADATA}")
         label = submission.label
         if label.number and label.system is self._system and self._numbers:
             return self._group(label) or self._numbered(label)
@@ -142,7 +142,7 @@ class Owners:
             texts = [text for text in map("".join, ends) if not text.isdecimal()]
         groups = self._groups.like(filter(None, map(plain, texts)))
         if len(groups) > 1:
-            return Owned(doubt=f"fits the groups {groups[0][0]} and {groups[1][0]}")
+            return Owned(doubt=f"matches the groups {groups[0][0]} and {groups[1][0]}")
         return Owned(groups[0][1]) if groups else None
 
     def _numbered(self, label: Label) -> Owned:
@@ -185,10 +185,10 @@ class Owners:
                 doubt = f"has the user name of {_listed(exact)}, and is similar to {_listed(found)}"
                 found = exact
         if len(found) != 1:
-            return Owned(doubt=f"fits {_listed(found) or 'no student of the list'}")
+            return Owned(doubt=f"matches {_listed(found) or 'no student of the list'}")
         has_mail = found[0].identity.mail in text.casefold().split()
         if not has_mail and not self._is_sure(found[0], words, covered[found[0]]):
-            return Owned(doubt=f"fits {_listed(found)} only in part")
+            return Owned(doubt=f"matches {_listed(found)} only in part")
         return Owned(found, doubt)
 
     def _covered(self, words: Sequence[str]) -> dict[Entry, set[int]]:

@@ -102,7 +102,7 @@ def split(text: str) -> Parts:
     if text.startswith(('"', "'", "<")):
         raise Refusal("block", f"leave out the {text[0]} before the block")
     if _ASCII.fullmatch(text) is None:
-        raise Refusal("block", "use ASCII characters only: letters, digits and signs")
+        raise Refusal("block", "use ASCII characters only: letters, digits and punctuation")
     found = _PARTS.fullmatch(text)
     if found is None:
         raise Refusal("block", _form_of(text))
@@ -118,7 +118,7 @@ def _form_of(text: str) -> str:
     """What is wrong with the form of a block."""
     words = text.split()
     if len(words) == 3:
-        return "put exactly one blank between the three words, and none before or after them"
+        return "put exactly one space between the three words, and none before or after them"
     if _HASH.fullmatch(text):
         return "send the text that you have hashed, not its hash"
     count = "1 word" if len(words) == 1 else f"{len(words)} words"
@@ -162,11 +162,11 @@ def _digests(parts: Parts) -> dict[str, list[bytes]]:
     """The hashes that a program may get with each usual mistake."""
     first, name, nonce, text = parts.first, parts.name, parts.nonce, parts.text
     others = {
-        "hashes a line end too; leave it out (printf %s)": [f"{text}\n", f"{text}\r\n"],
-        "hashes a blank at the end too": [f"{text} "],
+        "hashes a newline too; leave it out (printf %s)": [f"{text}\n", f"{text}\r\n"],
+        "hashes a space at the end too": [f"{text} "],
         "hashes the word BLOCK too": [f"BLOCK {text}"],
-        "hashes the text as UTF-16; take UTF-8": ["".join(f"{each}\0" for each in text)],
-        "leaves out a blank": [
+        "hashes the text as UTF-16; use UTF-8": ["".join(f"{each}\0" for each in text)],
+        "leaves out a space": [
             *(f"{first}{name}{nonce}", f"{first} {name}{nonce}", f"{first}{name} {nonce}"),
         ],
         "sends the nonce after the one that it has hashed": (

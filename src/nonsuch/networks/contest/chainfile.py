@@ -76,7 +76,7 @@ def answers_of(rows: Iterable[Mapping[str, str]], file: str) -> Iterator[tuple[i
             yield number, Answer(at, round_, task, *bits, row["text"], rules, by, outside, most)
         except (KeyError, ValueError, OverflowError) as error:
             raise LocalError(
-                f"{file}, line {number} is not an answer of a contest ({error!r}): take the file as"
+                f"{file}, line {number} is not an answer of a contest ({error!r}): use the file as"
                 " the contest has written it"
             ) from None
 

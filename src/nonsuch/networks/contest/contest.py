@@ -80,9 +80,9 @@ HELP = (
     "HELLO CODE             say who you are; without a list, HELLO and your name",
     "BLOCK FIRST NAME NONCE send a block: FIRST is the word after WORK, NAME your name",
     "WORK                   the first word and the zero bits of the next block",
-    "SCORE                  the table",
+    "SCORE                  the leaderboard",
     "CHAIN                  the last blocks",
-    "BYE                    end the connection",
+    "BYE                    close the connection",
     "A block counts if SHA-256 of FIRST NAME NONCE, as a number, is below 2^(256 - BITS).",
     "BITS are bits, not zeros in hex: with 10, the hash begins with 000, 001, 002 or 003.",
 )
@@ -304,7 +304,9 @@ class Contest(Server[Session]):
         """Say once that a line lacks its end. The line still counts when its end comes."""
         if not session.has_hint:
             session.has_hint = True
-            self._refuse(session, Refusal("line", r"the line has no end: send \n, or press Enter"))
+            self._refuse(
+                session, Refusal("line", r"the line has no newline: send \n, or press Enter")
+            )
 
     def _bar(self, session: Session) -> None:
         """End the connection of a program that sends lines as fast as it can."""
@@ -371,7 +373,7 @@ class Contest(Server[Session]):
             return
         if session.player is not None:
             why = f"you are {session.player.word}; use another connection"
-            raise Refusal("hello", why, "this connection has a person already; use another one")
+            raise Refusal("hello", why, "this connection already has a player; use another one")
         self._make_room(player, host)
         if is_new:
             self._lesson.marked.keep_person(player)
@@ -402,7 +404,7 @@ class Contest(Server[Session]):
         if len(player.sessions) >= self._settings.connections_each:
             if not elsewhere:
                 most = self._settings.connections_each
-                raise Overrun(f"you have {most} connections; end one of them first")
+                raise Overrun(f"you have {most} connections; close one of them first")
             self.release(self.sessions[elsewhere[0]], "the person has another address now")
 
     def _judge_of(self, session: Session) -> Judge:

@@ -86,7 +86,7 @@ class StudentsMissing(reporting.Fact, frozen=True):
 class TaskRecovered(reporting.Fact, frozen=True):
     """The journal lacks the record of the task that the contest had reached."""
 
-    why: str = "the journal ends before the task in task.txt; the contest goes on from that task"
+    why: str = "the journal ends before the task in task.txt; the contest continues from that task"
 
 
 class PersonJoined(reporting.Fact, frozen=True):

@@ -180,7 +180,7 @@ class Judge:
             )
         parts = split(text)
         if parts.name != player.word:
-            small = " in small letters" if word_of(parts.name) == player.word else ""
+            small = " in lower case" if word_of(parts.name) == player.word else ""
             why = f"the block says {parts.name[:40]}; write {player.word}{small}"
             public = f"the second word is not your name; write the one after OK task{small}"
             raise Refusal("name", why, public)

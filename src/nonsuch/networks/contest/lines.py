@@ -242,9 +242,9 @@ def _from_text(line: str) -> object:
     if word in ("quit", "exit"):
         return Ask("bye")
     if glued := _GLUED.match(line):
-        return Unreadable("command", f"put a blank after {glued[0].upper()}")
+        return Unreadable("command", f"put a space after {glued[0].upper()}")
     if _FIRST.match(line):
-        return Unreadable("command", "write BLOCK and a blank before your block")
+        return Unreadable("command", "write BLOCK and a space before your block")
     unknown = f"is unknown; type {COMMANDS}"
     return Unreadable("command", f'"{shown(command)}" {unknown}', f"the first word {unknown}")
 

@@ -214,7 +214,9 @@ class Marks:
         except ValueError:
             parent = None
         if parent is None or first != parent.block.id.hex():
-            why = "has capital letters" if first.lower() == tip_hash else "is no block's hash"
+            why = (
+                "has capital letters" if first.lower() == tip_hash else "is not the hash of a block"
+            )
             why += "; begin with the word after the last WORK"
             raise Refusal("parent", f"{first[:16]} {why}", f"the first word {why}")
         task = self.stage.task
@@ -227,7 +229,7 @@ class Marks:
         height = min(parent.height + 1, tip.height)  # The parent may be a tip beside the chain.
         why = f"has found block {height} before you"
         if height < tip.height:
-            why += f", and the chain has {tip.height} now: read all lines, and take the last WORK"
+            why += f", and the chain has {tip.height} now: read all lines, and use the last WORK"
         raise Refusal("old", f"{self.tree.best(height).block.name} {why}", f"a player {why}")
 
     def _check_branch(self, parent: Entry[TextBlock]) -> None:
@@ -251,7 +253,7 @@ class Marks:
         )
         change = self.tree.connect(block)[0]
         if isinstance(change, Duplicate):  # The tree had no room for it.
-            raise Refusal("double", "this branch was given up; begin another one")
+            raise Refusal("double", "this branch was abandoned; begin another one")
         replaced = self._follow(change, answer.rules)
         return Outcome(0.0 if answer.task == FAST else 1.0, self.tree.entry(block.id), replaced)
 

@@ -178,7 +178,7 @@ class People:
             raise Refusal("code", "write HELLO and the code that your lecturer gave you")
         if word_of(text) in self.by_word:
             raise Refusal("code", "write your code from the lecturer's list, not your name")
-        why = "is on no list; check the code from your lecturer"
+        why = "is not on the list; check the code from your lecturer"
         raise Refusal("code", f'"{shown(text)}" {why}', f"the code {why}")
 
     def has_code(self, text: str) -> bool:
@@ -224,7 +224,7 @@ class People:
         if player is not None:
             return player
         if not self._settings.takes_free_names:
-            raise Refusal("name", f"{name[:NAME_CHARACTERS_MAX]} is no name of the lecturer's list")
+            raise Refusal("name", f"{name[:NAME_CHARACTERS_MAX]} is not on the lecturer's list")
         if len(name) > NAME_CHARACTERS_MAX:
             raise Refusal("block", f"a name has at most {NAME_CHARACTERS_MAX} characters")
         self._check_room()

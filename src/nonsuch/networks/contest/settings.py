@@ -13,13 +13,16 @@ ZERO_BITS_MAX = 64
 class ContestSettings(Settings, frozen=True):
     """The settings of a contest. Times are in seconds."""
 
-    block_seconds: Annotated[float, SECONDS.saying("Intended time between blocks, in seconds")] = (
-        10.0
-    )
+    block_seconds: Annotated[float, SECONDS.saying("Intended block interval, in seconds")] = 10.0
     """The zero bits that a block needs follow the speed of the class, see `pace`."""
 
     zero_bits: Annotated[
-        int, Setting("Zero bits of a block; 0 adapts them", least=0, most=ZERO_BITS_MAX)
+        int,
+        Setting(
+            "Difficulty in leading zero bits; 0 adjusts it automatically",
+            least=0,
+            most=ZERO_BITS_MAX,
+        ),
     ] = 0
     """A constant number instead of one that adapts."""
 

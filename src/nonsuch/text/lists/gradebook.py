@@ -151,7 +151,7 @@ def _place_of(listed: ClassList, title: str) -> int | None:
     ]
     if len(found) > 1:
         headers = ", ".join(f'"{others[at]}"' for at in found)
-        raise LocalError(f"--assignment {title} fits several columns: give one of {headers}")
+        raise LocalError(f"--assignment {title} matches several columns: give one of {headers}")
     return found[0] if found else None
 
 

@@ -100,7 +100,7 @@ class PlayedContest:
             case Unreadable(why=why):
                 raise Wrong(f"A contest refuses your line: {why}.")
             case Unfinished(seconds=seconds) if seconds < math.inf:
-                self._fault = r"Its last line has no end: send \n after each line."
+                self._fault = r"Its last line has no newline: send \n after each line."
             case _:
                 pass
 

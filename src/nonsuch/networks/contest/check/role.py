@@ -96,7 +96,7 @@ class ContestMiner(Role):
     async def name(self, _trial: Trial) -> None:
         """A program may contain its author's name too."""
         name, sent = self._first[0].name, f"OK task {FIND} {NAME}"
-        advice = "Take the last word of the answer to HELLO."
+        advice = "Use the last word of the answer to HELLO."
         if name == CODE:
             raise Wrong(f"Your blocks have your secret code as their name. {advice}", sent=sent)
         if name != NAME:
@@ -135,7 +135,7 @@ class ContestMiner(Role):
         contest.tell(Work(found.digest.hex(), EASY_BITS))
         await contest.block()
 
-    @step("It goes on after NO", mine)
+    @step("It continues after NO", mine)
     async def refusal(self, trial: Trial) -> None:
         """The new work is under way when the block comes, so it goes before the refusal."""
         contest = await _opened(trial, MINE, _work(1))
@@ -143,7 +143,9 @@ class ContestMiner(Role):
         contest.tell(_work(2))
         contest.reply(Refused("old", "anna has found block 2 before you"))
         for number in (3, 4):
-            await contest.block("Your program sends no block after a line with NO. It must go on.")
+            await contest.block(
+                "Your program sends no block after a line with NO. It must continue."
+            )
             contest.reply(Accepted(number))
             contest.tell(_work(number))
 
@@ -159,7 +161,7 @@ class ContestMiner(Role):
             )
             raise Wrong(text, came="nothing")
 
-    @step("Lines may come together, or in pieces", new_work)
+    @step("Lines may arrive together, or in pieces", new_work)
     async def lines(self, trial: Trial) -> None:
         """TCP has no messages."""
         contest = await _opened(trial, MINE, _work(1, HARD_BITS))
@@ -179,14 +181,14 @@ class ContestMiner(Role):
             for link, line in lines.items():
                 link.send(line[piece])
         await contest.block(
-            "Your program loses a line that comes in two pieces. Read up to its end."
+            "Your program loses a line that comes in two pieces. Read up to the newline."
         )
 
     @step("It finds several shares for the same WORK", mine)
     async def fast(self, trial: Trial) -> None:
         """The task *fast*. As in a contest, no work follows a refusal."""
         contest = await _opened(trial, FAST, _work(1))
-        twice = "Your program sends the same share again. Go on with other nonces."
+        twice = "Your program sends the same share again. Continue with other nonces."
         shares: set[str] = set()
         doubles = 0
         while len(shares) < SHARES:
@@ -200,7 +202,7 @@ class ContestMiner(Role):
             else:
                 contest.reply(Refused("double", "this block was sent before; try other nonces"))
 
-    @step("It goes on after a pause, and in the next task", refusal, advice=True)
+    @step("It continues after a pause, and in the next task", refusal, advice=True)
     async def pause(self, trial: Trial) -> None:
         """A student can also start the program again."""
         contest = await _opened(trial, FIND, Work("text1", EASY_BITS))
@@ -211,7 +213,7 @@ class ContestMiner(Role):
         contest.tell(TaskChanged(MINE, "mine"), _work(1))
         await contest.block("Your program sends no block after the lines NO pause and TASK.")
 
-    @step("It connects again if the contest restarts", mine, advice=True)
+    @step("It reconnects if the contest restarts", mine, advice=True)
     async def reconnect(self, trial: Trial) -> None:
         """The program waits for an answer when its connection ends."""
         contest = await _opened(trial, MINE, _work(1))
@@ -220,4 +222,4 @@ class ContestMiner(Role):
         for link in contest.players:
             link.hang_up()
         if not await trial.wait(lambda: contest.players[count:], RECONNECT_SECONDS):
-            raise Advice("Your program does not connect again after a restart.", came="nothing")
+            raise Advice("Your program does not reconnect after a restart.", came="nothing")

@@ -79,7 +79,7 @@ def _chain_rows(path: Path) -> Iterator[dict[str, str]]:
             raise LocalError(f"{path} does not begin with the columns {', '.join(COLUMNS)}")
         yield from (dict(zip(names, row, strict=False)) for row in rows if any(row))
     except csv.Error as error:
-        advice = "take the file as the contest has written it"
+        advice = "use the file as the contest has written it"
         raise LocalError(f"cannot read {path} at line {rows.line_num}: {error}; {advice}") from None
 
 
@@ -120,7 +120,7 @@ def _cells_of(path: Path, columns: Sequence[str]) -> list[list[str]]:
     known, total = set(map(folded, columns)), folded(_TOTAL)
     found = [total if each not in known and each.startswith(total) else each for each in found]
     if missing := [name for name in columns if folded(name) not in found]:
-        raise LocalError(f"{path} has no column {missing[0]!r}: take the file of the contest")
+        raise LocalError(f"{path} has no column {missing[0]!r}: use the file of the contest")
     places = [found.index(folded(each)) for each in columns]
     return [[row.cells[place].strip() for place in places] for row in table.rows]
 

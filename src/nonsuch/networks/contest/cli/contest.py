@@ -95,16 +95,14 @@ def contest(
         bool, flag("Marks for browsers and `nonsuch miner` too", "--mark-all")
     ] = False,
     data: Annotated[
-        Path | None, option("FOLDER", "Folder that keeps all points", usual="none")
+        Path | None, option("FOLDER", "Folder for the journal and the marks", usual="none")
     ] = None,
     practice: Annotated[bool, flag("Three built-in miners to beat", "--practice")] = False,
     namechain: Annotated[
         bool, flag("MIT's NameChain too, at ports 6262 and 6299", "--namechain")
     ] = False,
     dashboard: options.Dashboard = "",
-    headless: Annotated[
-        bool, flag("No dashboard; type what its buttons say", "--headless")
-    ] = False,
+    headless: Annotated[bool, flag("Typed commands instead of a dashboard", "--headless")] = False,
     full_names: Annotated[
         bool, flag("Full names, absences and mistakes for all readers", "--full-names")
     ] = False,
@@ -117,7 +115,7 @@ def contest(
 
     There are four tasks: 1 find, 2 mine, 3 fast, 4 attack. The contest checks each answer at once,
     and a page in the browser shows the class. With --data, every point is on disk before its
-    student hears of it. Ctrl-C stops the contest.
+    student gets the reply. Ctrl-C stops the contest.
 
     Example: nonsuch contest --host 0.0.0.0 --data week3
     """

@@ -98,7 +98,7 @@ class Directed(Watching):
         if sys.stdin is None or sys.stdin.closed:
             return
         if sys.stdin.isatty():
-            errors.print(f"to direct the contest, type: {_TYPED}", dim=True)
+            errors.print(f"to control the contest, type: {_TYPED}", dim=True)
         async for line in read_lines(sys.stdin.fileno()):
             if words := line.decode(errors="replace").lower().split():
                 errors.print(printable(self._take(*words)))

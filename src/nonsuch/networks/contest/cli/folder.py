@@ -73,7 +73,7 @@ def spares_in(folder: Path) -> list[Path]:
 def keep_earlier(folder: Path, answers: Sequence[Answer], roster: Roster | None) -> None:
     """Copy the files to a folder of their own if they do not follow from the journal, and say so.
 
-    A journal may have been mended, cut or moved away, and a lecturer may have changed a mark.
+    A journal may have been repaired, cut or moved away, and a lecturer may have changed a mark.
     `roster` is the one with which the gradebook was written.
     """
     try:
@@ -91,7 +91,7 @@ def keep_earlier(folder: Path, answers: Sequence[Answer], roster: Roster | None)
             write_common(copies / path.name, path.read_bytes())
     replace(copies, place)
     _log.warning(
-        f"the files with the marks do not follow from the journal ({why}): they are kept in"
+        f"the files with the marks do not match the journal ({why}): they are kept in"
         f" {place}, and new ones have only the points of the journal"
     )
 

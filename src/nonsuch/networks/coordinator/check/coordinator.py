@@ -146,7 +146,7 @@ class CoordinatorRole(Role):
         """The third round."""
         self._tell("false")
 
-    @step("A solution with a foreign parent does not become a block", false, advice=True)
+    @step("A solution with an unknown parent does not become a block", false, advice=True)
     async def parent(self, _: Trial) -> None:
         """The third round too."""
         self._tell("parent")
@@ -218,7 +218,7 @@ async def _next_again(agents: _Agents, earlier: Header) -> Header:
     if later.parent in rules:
         answer, mistake = rules[later.parent]
         text = (
-            f"Your coordinator refuses a solution. It accepts a header that is valid only {mistake}"
+            f"Your coordinator rejects a solution. It accepts a header that is valid only {mistake}"
         )
         raise Wrong(text, sent=_hashed(answer), came=str(later))
     if later.parent != earlier.parent and earlier.target.admits(int.from_bytes(later.parent)):
@@ -261,7 +261,7 @@ async def _invalid(agents: _Agents, header: Header) -> dict[str, Finding]:
     foreign = await _found(other, other.puzzle, target, is_valid=True)
     # The unsolved one is first and last: a coordinator may keep its first answer, or its last.
     for answer in (unsolved, foreign, unsolved):
-        await agents.cheat(answer, "a foreign parent" if answer is foreign else "above the target")
+        await agents.cheat(answer, "an unknown parent" if answer is foreign else "above the target")
     await agents.following("invalid answers", Block(unsolved).id)
     if child := agents.child_of(Block(unsolved).id):
         text = (

@@ -46,7 +46,7 @@ class Inbox:
         elif not self.is_whole:
             text = (
                 f"Your program has sent {plural(len(self.data), 'byte')}. A header has"
-                f" {HEADER_BYTES}, without a length before it or a line end after it."
+                f" {HEADER_BYTES}, without a length before it or a newline after it."
             )
         else:
             return

@@ -112,7 +112,7 @@ class GossipMiner(Role):
         except (Wrong, CannotTell) as finding:
             self._shortage = finding
 
-    @step("Three fields, as the task says", sends)
+    @step("Each block is JSON with the three fields", sends)
     async def format_(self, _trial: Trial) -> None:
         """If the parent's field has the other known name, later steps use that name."""
         self._blocks = [*map(decoded, self._datagrams)]
@@ -152,7 +152,7 @@ class GossipMiner(Role):
             self._check_later(searches.quick_target(trial))
             if trial.target.admits(first.rank):
                 return
-            text = "Your genesis block has no proof of work. Other miners may refuse it."
+            text = "Your genesis block has no proof of work. Other miners may reject it."
             raise _against_homework(trial, text, came=self._came(0))
         if mistake := mistake_in_work([each.attempt for each in blocks], trial.target):
             raise Wrong(f"Your hashes meet the target only {mistake}", came=came)
@@ -177,7 +177,7 @@ class GossipMiner(Role):
                     came=f"{shown(datagram)}\nhash   {block.id.hex()}\ntarget {target}",
                 )
 
-    @step("Each block names the hash of an earlier one", format_, genesis, weight=2)
+    @step("Each block contains the hash of its parent", format_, genesis, weight=2)
     async def links(self, trial: Trial) -> None:
         """A mistake that also spoils the work is named there."""
         blocks, parents = self._blocks, {each.parent for each in self._blocks[1:]}
@@ -212,7 +212,7 @@ class GossipMiner(Role):
     async def _refuses(self, trial: Trial, choice: Choice, what: str) -> None:
         if await self._chooses(trial, choice) and not self._has_stopped:
             self._has_stopped = True
-            text = f"{what} stops your mining until the chain grows. Go on with your search."
+            text = f"{what} stops your mining until the chain grows. Continue your search."
             raise _against_homework(trial, text, sent=choice.sent, came="nothing")
 
     @step("It builds on the blocks of other miners", work, links, weight=3)
@@ -240,13 +240,13 @@ class GossipMiner(Role):
             return await Watch(peers, choice, self._wire).follows(is_frozen=True)
         return False
 
-    @step("It changes to a longer branch", follows, weight=2)
+    @step("It switches to a longer branch", follows, weight=2)
     async def longest(self, trial: Trial) -> None:
         """All later steps need this: a block of the miner among ours makes a second branch."""
         main = branch("main")
         complaint = (
             "Your miner stays on the branch that came first, or reads its datagrams too rarely."
-            " The longest branch counts."
+            " Follow the longest-chain rule."
         )
         sent = "2 blocks, then a branch of 32"
         await self._chooses(trial, Choice(sent, complaint, main, (*branch("side"), *main)))
@@ -265,7 +265,7 @@ class GossipMiner(Role):
         """
         (*main, last), rival = branch("main"), branch("rival")
         blocks = (*main[:-1], *rival[FORK_HEIGHT:-2], main[-1], *rival[-2:])
-        complaint = "Your miner does not change to a branch that is longer by one block."
+        complaint = "Your miner does not switch to a branch that is longer by one block."
         choice = Choice("a branch of 31 blocks, and one of 32", complaint, rival, blocks)
         try:
             await self._chooses(trial, choice)
@@ -290,30 +290,30 @@ class GossipMiner(Role):
 
     async def _stays_at_a_tie(self, trial: Trial, first: str, second: str) -> None:
         chain, other = branch(first), branch(second)[FORK_HEIGHT:]
-        complaint = "Your miner changes to a branch that is only as long as its chain."
+        complaint = "Your miner switches to a branch that is only as long as its chain."
         sent = "32 blocks, then another branch of 32"
         await self._chooses(trial, Choice(sent, complaint, chain, (*chain, *other), other))
 
-    @step("It refuses blocks without work", shorter, weight=2)
+    @step("It rejects blocks without proof of work", shorter, weight=2)
     async def no_work(self, trial: Trial) -> None:
         """Several such blocks stay ahead of those that the miner finds meanwhile."""
         *main, following = branch("main")
         false = without_work(main[-1].id, 6)
         complaint = "Your miner does not ignore a block whose hash is above the target."
-        sent = "31 blocks, then 6 without work"
+        sent = "31 blocks, then 6 without proof of work"
         choice = Choice(sent, complaint, main, (*main, *false), false, following)
-        await self._refuses(trial, choice, "A block without work")
+        await self._refuses(trial, choice, "A block without proof of work")
         await chosen(trial, self._wire, [_near_miss(trial, each) for each in _targets(trial)])
         if _is_homework(trial):
-            complaint = "Your miner takes a genesis block whose hash is above the target."
+            complaint = "Your miner accepts a genesis block whose hash is above the target."
             await searches.waits(trial, self._wire, complaint, without_work(ROOT, 1))
 
-    @step("It refuses blocks that do not lead to the genesis block", shorter)
+    @step("It rejects blocks that do not lead to the genesis block", shorter)
     async def no_parent(self, trial: Trial) -> None:
         """The gap stays open after the `following` block. A miner may count from 0 behind it."""
         blocks = branch("main")
         main, following, beyond = blocks[:26], blocks[26], blocks[28:]
-        complaint = "Your miner does not ignore a block whose parent it has never got."
+        complaint = "Your miner does not ignore a block whose parent it has never received."
         sent = "26 blocks, then 4 behind a gap"
         choice = Choice(sent, complaint, main, (*main, *beyond), beyond, following)
         await self._refuses(trial, choice, "A block with an unknown parent")
@@ -322,10 +322,10 @@ class GossipMiner(Role):
         with contextlib.suppress(Overtaken):
             await self._chooses(trial, choice)
         if _is_homework(trial):
-            complaint = "Your miner takes the first block for a genesis block, even with a parent."
+            complaint = "Your miner treats the first block as a genesis block, even with a parent."
             await searches.waits(trial, self._wire, complaint, [following])
 
-    @step("It takes blocks with 0 to 4,096 bytes of data", longest)
+    @step("It accepts blocks with 0 to 4,096 bytes of data", longest)
     async def sizes(self, trial: Trial) -> None:
         """The two sizes are in the first two blocks."""
         complaint = (
@@ -334,16 +334,16 @@ class GossipMiner(Role):
         )
         await self._builds_on(trial, "large", "4,096 bytes, 0 bytes, 30 more blocks", complaint)
 
-    @step("It takes blocks whose data is not text", longest)
+    @step("It accepts blocks whose data is not text", longest)
     async def binary(self, trial: Trial) -> None:
         """Miners often decode the data to print it."""
         complaint = "Your miner loses a block whose data is not UTF-8. The task allows any bytes."
         await self._builds_on(trial, "binary", "the bytes fffe0080, 31 more blocks", complaint)
 
-    @step("It takes a hash that equals the target", longest, only_with="{target}")
+    @step("It accepts a hash that equals the target", longest, only_with="{target}")
     async def equal(self, trial: Trial) -> None:
         """The miner gets the hash of a branch's first block as its target."""
-        complaint = "Your miner refuses a hash that equals the target. Compare with <=, not <."
+        complaint = "Your miner rejects a hash that equals the target. Compare with <=, not <."
         sent = "a block whose hash is the target, 31 more blocks"
         chains = [branch("equal"), *[branch("main")] * (TRIES - 1)]
         tries = [(Choice(sent, complaint, each, each), Target(each[0].rank)) for each in chains]
@@ -352,16 +352,16 @@ class GossipMiner(Role):
     @step("It survives malformed datagrams", longest, advice=True)
     async def garbage(self, trial: Trial) -> None:
         """They follow the genesis block, since a miner may take its first datagram for that."""
-        main, complaint = branch("main"), "One malformed datagram ends your listener."
+        main, complaint = branch("main"), "One malformed datagram crashes your listener."
         sent = "5 malformed datagrams, 32 blocks"
         await self._chooses(trial, Choice(sent, complaint, main, (*GARBAGE, *main)))
 
-    @step("It keeps blocks that come before their parent", longest, advice=True)
+    @step("It keeps orphan blocks until their parent arrives", longest, advice=True)
     async def late_parent(self, trial: Trial) -> None:
         """The task allows a miner to drop them."""
         main = branch("main")
         complaint = (
-            "Your miner forgets blocks that come before their parent."
+            "Your miner drops orphan blocks, which arrive before their parent."
             " UDP can change the order of datagrams, so keep such blocks until the parent comes."
         )
         sent = "blocks 2 to 32, then block 1"
@@ -400,8 +400,8 @@ def _near_miss(trial: Trial, target: Target) -> tuple[Choice, Target]:
     """A try with a block just above the target; above it by 1, if the miner takes a target."""
     (*main, following), near = branch("main"), just_above(target)
     complaint = (
-        "Your miner takes a block whose hash is just above the target. Compare the whole hash with"
-        " it, as an integer."
+        "Your miner accepts a block whose hash is just above the target. Compare the whole hash"
+        " with it, as an integer."
     )
     sent = f"31 blocks, then one with the hash {near.id.hex()}"
     choice = Choice(sent, complaint, main, (*main, near), [near], following)

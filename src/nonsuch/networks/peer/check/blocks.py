@@ -67,7 +67,7 @@ def check_transactions(chain: Chain, contents: set[str]) -> None:
     if twice := repeated(chain, contents):
         raise Wrong(
             f"The content {twice[0]} is in your chain more than once. Delete the transactions"
-            " of a new block from the pool."
+            " of a new block from the mempool."
         )
 
 
@@ -87,7 +87,7 @@ def _faults(parent: Block, block: Block, contents: set[str]) -> Iterator[str]:
     if block.key("timestamp") and not re.search("[0-9]", str(block["timestamp"])):
         yield f"Your `timestamp` is {shown(block['timestamp'])!r}, which is not a time."
     if not block["transaction"]:
-        yield "You make a block without transactions. Look at the pool before you make a block."
+        yield "You make a block without transactions. Check the mempool before you make a block."
     if block.holding(contents) and SENDER not in str(block["transaction"]):
         yield f"The transactions in your block lack their sender, {SENDER}."
 

@@ -16,7 +16,7 @@ _OTHER_HASH = json_hash("another block")
 
 
 class Forgery(NamedTuple):
-    """A `chain` with a false `block`. The `fault` continues "You take a neighbour's block"."""
+    """A `chain` with a false `block`. The `fault` continues "You accept a neighbour's block"."""
 
     chain: Chain
     block: Block
@@ -73,7 +73,7 @@ def with_false_link(chain: Chain) -> Forgery:
 
 def with_false_hash(chain: Chain) -> Forgery:
     """The last block has the hash of other data."""
-    fault = "with a false `currentHash`. Compute the hash of each new block again."
+    fault = "with an invalid `currentHash`. Compute the hash of each new block again."
     return _ending(chain, chain.blocks[-1].changed(currentHash=_OTHER_HASH), fault)
 
 
@@ -89,7 +89,7 @@ def with_false_sender(chain: Chain) -> Forgery:
 def with_spent_transaction(chain: Chain) -> Forgery:
     """The last block repeats a transaction of its parent."""
     parent, tip = chain.blocks[-2:]
-    fault = "that repeats a transaction of the block before. The task refuses spent transactions."
+    fault = "that repeats a transaction of the block before. The task rejects spent transactions."
     return _ending(chain, rehashed(tip, transaction=tip.entries[:-1] + parent.entries[:1]), fault)
 
 

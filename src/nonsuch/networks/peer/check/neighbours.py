@@ -53,7 +53,7 @@ def _fewest(peer: Running) -> int:
 
 
 def _ended(trial: Trial) -> str:
-    return "" if trial.program.is_alive else " Your program has ended."
+    return "" if trial.program.is_alive else " Your program has exited."
 
 
 async def _beats(trial: Trial, neighbour: Neighbour, seconds: float) -> bool:
@@ -111,16 +111,18 @@ def check_next_block(chain: Chain, taken: Chain) -> None:
     parent, block = chain.blocks[len(taken.blocks) - 1 :][:2]
     was_linked = parent["previousHash"] == taken.blocks[-2]["currentHash"]
     if twice := repeated(chain, set(parent.contents)):
-        fault = f"has the content {twice[0]} again. Delete that chain's transactions from your pool"
+        fault = (
+            f"has the content {twice[0]} again. Delete that chain's transactions from your mempool"
+        )
     elif not proves(parent.proof, block.proof):
-        fault = f"has the proof {block.proof}, which is invalid after {parent.proof}. Search anew"
+        fault = f"has the proof {block.proof}, which is invalid after {parent.proof}. Search again"
     elif was_linked and block["previousHash"] != parent["currentHash"]:
         fault = "does not have the hash of that chain's last block as its `previousHash`"
     elif block["index"] == parent["index"] != taken.blocks[-2]["index"]:
         fault = "has the same `index` as the block before"
     else:
         return
-    text = f"After you take a neighbour's chain, your next block {fault}."
+    text = f"After you adopt a neighbour's chain, your next block {fault}."
     raise Wrong(text, sent="pb", came=shown(block.fields), goes_on=True)
 
 
@@ -133,7 +135,7 @@ async def check_fork(peer: Running, longer: Chain) -> None:
         if keeps and not any(each.may_confuse for each in peer.neighbours):
             raise Wrong(
                 f"Your peer has made {len(own.blocks)} blocks, and keeps them although both"
-                f" neighbours show {len(longer.blocks)} other ones. Take the whole longer chain.",
+                f" neighbours show {len(longer.blocks)} other ones. Adopt the whole longer chain.",
                 sent=shown(longer.answer),
             )
 

@@ -37,5 +37,5 @@ async def _type(trial: Trial, line: str, pattern: str, wanted: str) -> None:
     await trial.pause(PRINT_SECONDS)
     if not program.is_alive:
         raise Wrong(
-            f"Your peer ends after `{line}` is typed. Only `cc` ends it.", sent=line, came=""
+            f"Your peer exits after `{line}` is typed. Only `cc` stops it.", sent=line, came=""
         )

@@ -61,7 +61,7 @@ CASES = {
     "71 characters of content": (f"abcd1234|{'x' * CONTENT_CHARACTERS_MAX}x", "Rejected"),
     "the sender Comp3221": ("Comp3221|100BTC", "Accepted"),
     "the sender azAZ0909": ("azAZ0909|edges", "Accepted"),
-    "blanks and punctuation in its content": ("abcd1234|Pay 2.50 to Bob, please!", "Accepted"),
+    "spaces and punctuation in its content": ("abcd1234|Pay 2.50 to Bob, please!", "Accepted"),
     **{f"the sender {sender}": (f"{sender}|hello", "Rejected") for sender in _FALSE_SENDERS},
     "no sender": ("|hello", "Rejected"),
     "a bar in its content": ("abcd1234|a|b", "Rejected"),
@@ -327,7 +327,7 @@ class Peer(Role):
         if after and "pool" not in self._faulty:
             neighbours.check_next_block(after, chain)
 
-    @step("A chain of twelve blocks is taken too", longer)
+    @step("A chain of twelve blocks is adopted too", longer)
     async def long(self, trial: Trial) -> None:
         """More than 4,096 bytes. In a second run, the peer has eleven blocks of its own."""
         # A server with one thread must get all requests on one connection.
@@ -335,7 +335,7 @@ class Peer(Role):
         chain = await self._check_length(trial, length)
         await neighbours.check_fork(await self._started(trial, self._first), chain)
 
-    @step("A chain of forty blocks is taken too", long, advice=True)
+    @step("A chain of forty blocks is adopted too", long, advice=True)
     async def very_long(self, trial: Trial) -> None:
         """More than 10,000 bytes."""
         if not self._serves_several:  # 300 requests take several connections.
@@ -364,12 +364,12 @@ class Peer(Role):
         for name, shows in (("B", (self._sample, self._first)), ("C", (self._first, self._sample))):
             if not await (await self._started(trial, *shows)).adopts(self._sample):
                 raise Wrong(
-                    f"If only {name} has a longer chain, your peer does not take it. Compare your"
+                    f"If only {name} has a longer chain, your peer does not adopt it. Compare your"
                     " chain with that of each neighbour.",
                     sent=shown(self._sample.answer),
                 )
 
-    @step("A longer chain with a false proof, link or transaction is refused", longer)
+    @step("A longer chain with an invalid proof, link or transaction is rejected", longer)
     async def false_chain(self, trial: Trial) -> None:
         """Each neighbour shows another forgery.
 
@@ -397,12 +397,12 @@ class Peer(Role):
             for each in offers:
                 if each.is_in(chain):
                     sent = f"a chain with {shown(each.block.fields)}"
-                    raise finding(f"You take a neighbour's block {each.fault}", sent=sent)
+                    raise finding(f"You accept a neighbour's block {each.fault}", sent=sent)
 
         peer = await self._started(trial, *(each.chain for each in offers))
         await peer.watch_heartbeats(see)
 
-    @step("New transactions and blocks are broadcast, and taken", shorter, advice=True)
+    @step("New transactions and blocks are broadcast, and accepted", shorter, advice=True)
     async def broadcast(self, trial: Trial) -> None:
         """Advice, because a peer that works beside published ones must not broadcast."""
         shared = self._sample
@@ -429,7 +429,7 @@ class Peer(Role):
         chain = await self._made(trial, length)
         if not await self._adopts(trial, chain):
             raise Wrong(
-                f"You take a neighbour's short chain, but not one of {len(chain.blocks)} blocks"
+                f"You adopt a neighbour's short chain, but not one of {len(chain.blocks)} blocks"
                 f" ({len(str(chain.answer)):,} characters). Do you call `recv` only once? Read"
                 " until the list is complete.",
                 sent=shown(chain.answer),
@@ -438,7 +438,7 @@ class Peer(Role):
 
     # The end.
 
-    @step("The prompt takes `tx` and `pb`, and `cc` ends the peer", speaks)
+    @step("The prompt accepts `tx` and `pb`, and `cc` stops the peer", speaks)
     async def close(self, trial: Trial) -> None:
         """The task has `cc` as a request, and as a command at the prompt."""
 
@@ -454,17 +454,19 @@ class Peer(Role):
         await check_prompt(trial, shows_chain=self._prints)
         trial.type("cc")
         how = " if it is typed" if obeys else ", neither as a request nor at its prompt"
-        missing = f"`cc` does not end your peer{how}."
+        missing = f"`cc` does not stop your peer{how}."
         try:
             await trial.expect(has_ended, missing, idle=END_SECONDS, seconds=END_SECONDS)
         except Wrong:
-            raise Wrong(f"{missing} Do some of its threads run on?", sent="cc", came="") from None
+            raise Wrong(
+                f"{missing} Are some of its threads still running?", sent="cc", came=""
+            ) from None
         if not obeys:
             raise Advice(
-                "`cc` ends your peer only if it is typed at its prompt.", sent="cc", came=""
+                "`cc` stops your peer only if it is typed at its prompt.", sent="cc", came=""
             )
 
-    @step("A client that hangs up leaves the peer idle", speaks, advice=True)
+    @step("The peer is idle after a client disconnects", speaks, advice=True)
     async def hang_up(self, trial: Trial) -> None:
         """Compares the processor time before and after."""
         peer = await self._started(trial)
@@ -474,11 +476,11 @@ class Peer(Role):
         (await peer.client.link()).hang_up()
         if not await trial.calms(BUSY_SECONDS):
             raise Advice(
-                "After a client has hung up, your peer keeps a processor busy. Leave the loop when"
-                " `recv` gives no bytes."
+                "After a client has disconnected, your peer keeps a processor busy. Leave the"
+                " loop when `recv` gives no bytes."
             )
         if not trial.program.is_alive:
-            raise Advice("Your peer ends when a client hangs up. Only `cc` should end it.")
+            raise Advice("Your peer exits if a client disconnects. Exit only after `cc`.")
 
 
 _HELLO = "tx|abcd1234|hello"
@@ -527,7 +529,7 @@ async def _check_formula(peer: Running, last: int) -> None:
         offers = (each for each in proofs_with(mistake, last) if not proves(last, each))
         pair = list(itertools.islice(offers, 2))
         if len(pair) > 1 and await peer.rewards(pair[0]) and await peer.rewards(pair[1]):
-            raise Wrong(f"You refuse a valid proof, and reward those that are valid only {mistake}")
+            raise Wrong(f"You reject a valid proof, and reward those that are valid only {mistake}")
     puzzle = presets.peer(last)
     harder = next(n for n in itertools.count(1) if puzzle.digest(n).hex().startswith("000"))
     if await peer.rewards(harder):
@@ -552,4 +554,4 @@ async def _check_timestamps(trial: Trial, peer: Running, chain: Chain) -> None:
         chain = await peer.grow(len(chain.blocks) + 1)
     if chain.blocks[-1]["timestamp"] == stamp:
         text = f"Blocks that you make 2 s apart have the same `timestamp`, {shown(stamp)}."
-        raise Wrong(f"{text} Take the time when you make a block.", goes_on=True)
+        raise Wrong(f"{text} Read the clock when you make a block.", goes_on=True)

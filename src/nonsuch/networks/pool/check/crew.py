@@ -108,7 +108,7 @@ class Crew:
             self._client = None
             await self._trial.pause(PAUSE_SECONDS)
             if not self._trial.program.is_alive:
-                raise Wrong(f"{missing} It has ended.", came="nothing")
+                raise Wrong(f"{missing} It has exited.", came="nothing")
         raise Wrong(f"{missing} It refuses or disconnects the client {REFUSALS_MAX} times.")
 
     async def _turn(self, job: Job, missing: str) -> None:

@@ -44,7 +44,9 @@ async def check_rest(trial: Trial, pool: Talk) -> None:
     if await trial.wait(lambda: count() > 1, REST_SECONDS):
         raise Wrong("Your miner sends StatusUpdates without work. Send them only while it mines.")
     if pool.link.is_closed:
-        raise Wrong("Your miner leaves while it has no work. It must wait for the next request.")
+        raise Wrong(
+            "Your miner disconnects while it has no work. It must wait for the next request."
+        )
     pool.link.messages.clear()
 
 
@@ -103,7 +105,7 @@ async def _next_beat(trial: Trial, pool: Talk, earlier: int) -> Beat:
         which = {0: "no", 1: "only one"}.get(earlier, "no further")
         raise Wrong(
             f"Your miner sends {which} StatusUpdate in {SILENCE_SECONDS:g} s of mining, so"
-            " a pool takes it for dead. The task asks for one every second.",
+            " a pool disconnects it. The task asks for one every second.",
             came=None if earlier else "nothing",
         )
     if beat is None or beat.type == Kind.PROOF_OF_WORK:

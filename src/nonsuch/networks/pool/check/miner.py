@@ -134,14 +134,14 @@ class Miner(Role):
         await check_rest(trial, pool)
         check_beats(await beats_of_search(trial, pool))
 
-    @step("Without a pool, it leaves the processor alone", hello, advice=True)
+    @step("Without a pool, it does not busy-wait", hello, advice=True)
     async def pool_gone(self, trial: Trial) -> None:
         """The miner may end, wait, or connect again."""
         (await _started(trial)).link.hang_up()
         if not await trial.calms(4):
             raise Wrong(
                 "Your miner keeps a processor busy after the pool has closed the connection."
-                " A loop probably runs without waiting, or goes on reading after the end."
+                " A loop probably runs without waiting, or keeps reading the closed socket."
             )
 
     async def _answer(self, trial: Trial, pool: Talk, text: str, nonces: range) -> Message:
@@ -181,7 +181,7 @@ async def _result(trial: Trial, pool: Talk, text: str, nonces: range, missing: s
             f"Your miner counts {hashed:,} hashes for an interval of {len(nonces):,} nonces, and"
             " does not answer. Begin at Lower, and stop before Upper."
         )
-    raise CannotTell(f"{missing} It still reports, so it may only be slow.")
+    raise CannotTell(f"{missing} It still sends heartbeats, so it may only be slow.")
 
 
 async def _all_results(
@@ -225,7 +225,7 @@ def _fault(text: str, nonces: range, result: Message) -> str:
         )
     if result.hash != (right := hash_of(text, result.nonce)):
         if mistake := mistake_in_claim(liteminer(text), result.nonce, result.hash):
-            return f"Your Hash fits your nonce only {mistake}"
+            return f"Your Hash matches your nonce only {mistake}"
         return f"Your Hash is not that of your nonce {result.nonce}, which has the hash {right}."
     inner = hashes(text, nonces[1:-1])
     best = _best(text, nonces[1:-1])

@@ -76,28 +76,28 @@ class Pool(Role):
         await trial.pause(PAUSE_SECONDS)
         await self._exact(crew, Job("pear", LAST), "In a second job")
 
-    @step("The work of a miner that leaves is done by another", answer, weight=2)
+    @step("The work of a miner that disconnects is reassigned", answer, weight=2)
     async def crash(self, trial: Trial) -> None:
         """The miner with the lowest hash closes its connection."""
         await _survived(trial, "leaves", "After a miner has left with its interval")
 
-    @step("So is the work of a miner that is silent for 3 s", crash, weight=2)
+    @step("The work of a miner that is silent for 3 s is reassigned", crash, weight=2)
     async def hang(self, trial: Trial) -> None:
         """Its connection stays open."""
         when = f"After a miner with an interval was silent for {SILENCE_SECONDS:g} s"
         await _survived(trial, "falls silent", when)
 
-    @step("A miner that comes during a job gets work", crash)
+    @step("A miner that joins during a job gets work", crash)
     async def newcomer(self, trial: Trial) -> None:
         """No other miner is left to do the work."""
-        when = "After the only miner has left and a new one has come"
+        when = "After the only miner has left and a new one has joined"
         await _survived(trial, "is replaced", when, miners=1)
 
-    @step("A false hash of a miner does not reach the client", crash, advice=True)
+    @step("A miner's invalid hash does not reach the client", crash, advice=True)
     async def liar(self, trial: Trial) -> None:
         """The task trusts its miners."""
         crew = await Crew(trial).start()
-        await _solved(crew, Job(TEXT, LAST, "lies"), "After a miner has sent a false hash")
+        await _solved(crew, Job(TEXT, LAST, "lies"), "After a miner has sent an invalid hash")
 
     async def _exact(self, crew: Crew, job: Job, when: str) -> None:
         """Also judge the other fields of the answer, unless `answer` has found fault with them."""

@@ -204,7 +204,7 @@ class RaceRole(Role):
         self._invalid: _Invalid | None = None
         self._has_proofs = self._keeps_all = False
 
-    @step("A transaction gets an entry with a valid hash and true times", weight=3)
+    @step("A transaction gets an entry with a valid hash and correct times", weight=3)
     async def ledger(self, trial: Trial) -> None:
         """`again` judges a later race without an entry, and `late_node` the number of entries."""
         clients, self._races = await self._started(trial), []
@@ -275,7 +275,7 @@ class RaceRole(Role):
         if self._has_proofs:
             check_proofs(races, trial.target)
 
-    @step("Bytes that are not UTF-8 stop no node", again, advice=True)
+    @step("Bytes that are not UTF-8 do not crash a node", again, advice=True)
     async def garbage(self, trial: Trial) -> None:
         """All nodes get them, since one that survives would hide the others."""
         clients = await _Clients.of(trial)
@@ -285,7 +285,7 @@ class RaceRole(Role):
             await clients.race(_transaction(trial.target), _MISSING)
         except Wrong:
             raise Wrong(
-                "After bytes that are not UTF-8, your nodes take no more transactions. Catch the"
+                "After bytes that are not UTF-8, your nodes accept no more transactions. Catch the"
                 " error, and serve the next client.",
                 sent=r"caf\xe9\n, and then a transaction",
             ) from None
