@@ -166,7 +166,7 @@ def test_as_many_blocks_are_stale_as_the_theory_of_the_study_says(name, delay):
     network.run(400)
     settled = [each for each in network.blocks() if 20 < each["at"] < 370]
     assert len(settled) == pytest.approx(350, abs=3 * math.sqrt(350))
-    assert round(statistics.median(each["t50"] for each in settled if each["best"]), 1) == delay
+    assert round(statistics.median(each["t50"] or math.inf for each in settled), 1) == delay
     stale = sum(not each["best"] for each in settled) / len(settled)
     assert stale == pytest.approx(theory.stale(4, delay), abs=0.05)
 
