@@ -248,5 +248,5 @@ def test_a_block_that_few_nodes_have_yet_is_new_and_not_stale(stage: Stage, visi
 def test_the_first_block_that_travels_is_no_statistic(stage: Stage, visit: Visit) -> None:
     first = block("first", "", 0, "node-1")
     stage.tell(STARTED + 40, {**chain(), "blocks": {str(first["id"]): first}})
-    caption = visit().locator(".caption", has_text="nine tenths after")
-    expect(caption).to_contain_text("The first block that travelled: half of the nodes had it")
+    caption = visit().locator(".caption", has_text="90 % after")
+    expect(caption).to_contain_text("The first block that propagated: half of the nodes had it")

@@ -99,7 +99,7 @@ def test_only_the_lecturer_has_the_buttons(stage: Stage, visit: Visit, may_chang
         asked.append(stage.next_asked())
     buttons.get_by_label("Mute").select_option(label="Bob")
     asked.append(stage.next_asked())
-    buttons.get_by_label("Mute").select_option(label="Noah: end muting")
+    buttons.get_by_label("Mute").select_option(label="Noah: unmute")
     asked.append(stage.next_asked())
     assert [path for path, _ in asked] == ["/api/contest"] * 5
     assert [tuple(body.values()) for _, body in asked] == [

@@ -251,7 +251,7 @@ def test_the_main_controls_by_keyboard_alone(stage: Stage, visit: Visit) -> None
     tab_to("Restore all links")
     page.keyboard.press("Space")
     assert stage.next_asked() == ("/api/heal", {})
-    tab_to("Messages lost")
+    tab_to("Packet loss")
     page.keyboard.press("ArrowRight")
     assert stage.next_asked() == ("/api/loss", {"share": 0.01})
     tab_to("Record")
@@ -282,7 +282,7 @@ def test_a_menu_has_what_fits_the_nodes_state(stage: Stage, visit: Visit) -> Non
     expect(page.get_by_role("menuitem")).to_have_text(["Restart"])
     page.keyboard.press("Escape")
     page.get_by_role("button", name="Actions for miner-1").click()
-    items = ["Freeze", "Cut off from the network", "Make it lie", "Restart", "Kill"]
+    items = ["Freeze", "Cut off from the network", "Make it cheat", "Restart", "Kill"]
     expect(page.get_by_role("menuitem")).to_have_text(items)
 
 
@@ -330,7 +330,7 @@ def test_what_goes_on_moves_up(stage: Stage, visit: Visit) -> None:
 def test_what_is_lost_is_what_the_slider_says(stage: Stage, visit: Visit) -> None:
     stage.tell(STARTED, chain(watched={"loss": 0.3}))
     page = visit()
-    slider = page.get_by_role("slider", name="Messages lost")
+    slider = page.get_by_role("slider", name="Packet loss")
     expect(slider).to_have_value("30")
     stage.tell(STARTED + 1, {"about": about("gossip", loss=0.0)})
     expect(slider).to_have_value("0")
@@ -396,7 +396,7 @@ def test_what_has_just_happened_stays_in_view_and_is_announced_once(
     stage.tell(STARTED + 19, pool() | {"told": told((1, "b", "b joined the pool.", "info"))})
     page = visit(width=width)
     page.get_by_role("button", name="Actions for miner-2").click()
-    page.get_by_role("menuitem", name="Make it lie").click()
+    page.get_by_role("menuitem", name="Make it cheat").click()
     assert stage.next_asked() == ("/api/nodes/miner-2/lie", {})
     stage.tell(STARTED + 21, {"told": {key: _caught()[key] for key in "23"}})
     expect(page.get_by_role("log")).to_have_text("b was caught cheating: it left out 17 shares.")

@@ -55,7 +55,7 @@ def test_a_liars_shards_stay_marked_when_others_have_searched_them(
     keys = ("a:0", "a:80000000")
     stage.tell(STARTED + 34, {"shards": {key: {**tables["shards"][key], **taken} for key in keys}})
     expect(page.locator(".pin.lied")).to_have_count(2)
-    expect(page.locator(".losses")).to_have_text("✕ miner-3 lied: shards searched again")
+    expect(page.locator(".losses")).to_have_text("✕ miner-3 cheated: shards searched again")
 
 
 def test_a_killed_miners_shards_go_back(stage: Stage, visit: Visit) -> None:

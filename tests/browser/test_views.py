@@ -116,7 +116,7 @@ def test_the_styles_and_the_buttons_of_a_network_go_with_it(stage: Stage, visit:
     stage.files["networks/toy/view.css"] = ".nodes { display: none; }"
     stage.tell(STARTED, chain())
     page = visit(anew=True)
-    expect(page.get_by_role("slider", name="Messages lost")).to_be_visible()
+    expect(page.get_by_role("slider", name="Packet loss")).to_be_visible()
     stage.seek(STARTED, _toy())
     expect(page.get_by_role("slider")).to_have_count(0)
     expect(page.locator(".nodes")).to_be_hidden()

@@ -16,7 +16,7 @@ FIRST = {
     "gossip": "No block yet. On average, one takes 2.0 s.",
     "race": "No race yet: a transaction starts one.",
     "coordinator": "No block yet. On average, one takes 2.0 s. 0 agents connected.",
-    "bitcoin": "The Bitcoin node has not described a block yet.",
+    "bitcoin": "The Bitcoin node has not sent a block template yet.",
 }
 LATER = {
     "pool": r"Job '\w+ pays \w+ \d+': \d+% done at [\d.]+ k?H/s, .* left; 3 miners are connected.",

@@ -124,7 +124,7 @@ async def test_a_lying_miner_is_caught_and_stays_away_for_a_while(tmp_path: Path
 @pytest.mark.parametrize(
     ("network", "liar", "note"),
     [
-        ("pool", "miner-2", "It is out of the pool for cheating."),
+        ("pool", "miner-2", "It was excluded from the pool for cheating."),
         ("gossip", "node-2", "The other nodes refuse its blocks."),
         ("peer", "peer-2", "The other peers refuse its blocks."),
         ("coordinator", "agent-2", "The coordinator refuses its answers."),
@@ -141,7 +141,7 @@ async def test_a_caught_liar_outweighs_its_side_effects_and_rows_say_what_holds_
     caught = seen.pass_until(f"{liar} was caught")
     seen.pass_time(5)
     asked, found = (told for told in seen.told if told.weight > rows.Weight.NOTABLE)
-    assert asked.text.startswith(f"{liar} lies from now on")
+    assert asked.text.startswith(f"{liar} cheats from now on")
     assert found is caught
     assert {row.name: row.note for row in nodes if row.note} == {liar: note}
     await seen.fleet.restart(liar)

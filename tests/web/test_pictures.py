@@ -393,7 +393,7 @@ def test_a_liar_that_comes_back_is_counted_and_fills_no_page() -> None:
     joined, caught = story.told[before:]
     assert joined == "miner-2 joined the pool 5 times."
     assert caught.startswith("miner-2 was caught cheating 5 times; the last: ")
-    assert story.nodes["miner-2"].note == "It is out of the pool for cheating."
+    assert story.nodes["miner-2"].note == "It was excluded from the pool for cheating."
     story.tells("pool", pool.MinerJoined("miner-2", "10.0.0.1:1", "nonsuch", 1))
     assert story.nodes["miner-2"].note == ""
     story.tells("miner-2", pool.ConnectionLost("the pool hung up"))
@@ -522,7 +522,7 @@ def test_a_block_spreads_and_a_branch_wins() -> None:
     (reorg,) = story.table("reorgs", rows.Reorg).values()
     assert (reorg.node, reorg.left, reorg.joined, reorg.fork_height) == ("a", 1, 2, 0)
     assert story.told[-1] == (
-        "a went over to another branch at height 0: 1 block given up, 2 taken in their place."
+        "a reorganised to another branch at height 0: 1 block given up, 2 taken in their place."
     )
 
 
@@ -831,7 +831,7 @@ def test_a_silent_miner_has_no_rate_until_it_is_back() -> None:
     story.tells("pool", pool.ShardSearched("lab", JOB, 0, 500, 2.0, 250.0))
     story.tells("pool", pool.MinerSilent("lab", 4.0, 1, 1))
     assert (story.nodes["lab"].state, story.nodes["lab"].rate) == ("silent", 0.0)
-    assert story.told[-1] == "lab is silent: the pool has not heard it for 4 s."
+    assert story.told[-1] == "lab is silent: the pool has had no heartbeat for 4 s."
     story.tells("pool", pool.LeaseLost("lab", "frozen", JOB, 500, 999))
     assert story.told[-1] == "lab has no leases now: they went back into the queue."
     story.tells("pool", pool.MinerBack("lab", 9.0, 0, 1))
@@ -839,7 +839,7 @@ def test_a_silent_miner_has_no_rate_until_it_is_back() -> None:
     # The pool ends a connection: there is no other report about this miner.
     story.tells("pool", pool.PeerDropped("10.0.0.1:1", "silent for 60 s"))
     assert story.nodes["lab"].state == "left"
-    assert story.told[-1] == "pool ended the connection of lab: silent for 60 s."
+    assert story.told[-1] == "pool closed the connection of lab: silent for 60 s."
 
 
 def test_a_job_from_the_journal_has_its_message_and_what_was_done() -> None:

@@ -90,11 +90,11 @@ def test_the_latest_sentence_is_the_last_though_it_began_before() -> None:
 
 def test_several_were_and_one_was() -> None:
     sentences = Sentences()
-    words = Words(" was sent nonsense by node-7: it was void.")
+    words = Words(" was sent an invalid message by node-7: it was void.")
     sentences.tell_of(0.0, "misbehaves", "a", "node", words)
-    assert texts(sentences) == ["a was sent nonsense by node-7: it was void."]
+    assert texts(sentences) == ["a was sent an invalid message by node-7: it was void."]
     sentences.tell_of(0.0, "misbehaves", "b", "node", words)
-    assert texts(sentences) == ["a and b were sent nonsense by node-7: it was void."]
+    assert texts(sentences) == ["a and b were sent an invalid message by node-7: it was void."]
 
 
 def test_a_terminal_gets_some_names_and_then_numbers_that_double() -> None:
@@ -226,7 +226,7 @@ def test_a_liar_among_two_hundred_is_one_sentence() -> None:
             picture.fold(observed_fact(fact, f"node-{number}", 100.0 + 10 * lie + number / 100))
     assert texts(picture.board.sentences) == [
         "200 nodes were started.",
-        "199 nodes were sent nonsense by node-0:"
+        "199 nodes were sent an invalid message by node-0:"
         " the hash 02c0c0c0c0… is above the target 00000000ffffff…",
     ]
     assert not any(row.note for row in picture.board.nodes.rows.values())
@@ -251,6 +251,6 @@ def test_a_reorganisation_of_all_is_one_sentence() -> None:
         picture.fold(observed_fact(fact, f"node-{number}", 1.0 + number / 10))
     (text,) = texts(picture.board.sentences)
     assert text == (
-        "30 nodes went over to another branch at height 40:"
+        "30 nodes reorganised to another branch at height 40:"
         " 1 block given up, 2 taken in their place."
     )

@@ -58,7 +58,7 @@ async def page(tmp_path, monkeypatch) -> AsyncIterator[Page]:
 
 
 async def test_buttons_get_the_answers_and_refusals_of_the_server(page):
-    assert await page.post("/api/heal") == (400, "nothing is running: click Start")
+    assert await page.post("/api/heal") == (400, "nothing is running: click Restart or Run")
     await page.start("network=gossip&nodes=3")
     assert await page.post("/api/nodes/node%2D1/kill") == (200, "node-1 was killed.")
     assert (await page.post("/api/nodes/node-9/kill"))[0] == 404

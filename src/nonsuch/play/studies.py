@@ -23,7 +23,7 @@ MINERS = 20
 """A click on a point plays each message between all miners: with 100, a tab needs half a minute."""
 
 _OWN = {
-    "precision": Setting("", f"Half the width of the intervals; without it, {FIRST_RUNS} runs"),
+    "precision": Setting("", f"Half the width of the confidence intervals; without it, {FIRST_RUNS} runs"),
     "seed": Setting("1", "The same seed gives the same results"),
 }
 
@@ -47,7 +47,7 @@ def study_show(name: str, given: Mapping[str, str], own: Path | None) -> Show:
     fleet = StudyFleet(name if own is None else own.name, jobs, seed)
 
     async def run() -> None:
-        fleet.draw("The first run is being played …", {})
+        fleet.draw("The first run is being simulated …", {})
         try:
             await asyncio.sleep(REST_SECONDS)
             for progress in study.play(Here(jobs)):

@@ -137,7 +137,7 @@ class Tab:
 
     async def _post(self, path: str, body: bytes) -> Answer:
         if self._show is None:
-            raise LocalError("nothing is running: click Start")
+            raise LocalError("nothing is running: click Restart or Run")
         control = self._show.feed.picture.about.control
         text = await actions.perform(self._show.fleet, path, body, control=control)
         return Answer(HTTPStatus.OK, text)

@@ -139,7 +139,7 @@ NODE_PATH = "/api/nodes/{name}/{action}"
 ACTIONS = {
     NODE_PATH: Action(
         "act",
-        "Kill, freeze, thaw, restart, cut off or reconnect a node, or make it lie.",
+        "Kill, freeze, resume, restart, cut off or reconnect a node, or make it cheat.",
         OnNode,
         lambda fleet, wish: getattr(fleet, wish.action)(wish.name),
     ),
@@ -188,7 +188,7 @@ ACTIONS = {
     ),
     "/api/play": Action(
         "play",
-        "Play a run of a study, and show its blocks. This changes only what is shown.",
+        "Simulate a run of a study, and show its blocks. This changes only what is shown.",
         ChosenRun,
         lambda fleet, wish: fleet.play(wish.point, wish.run),
         changes=False,

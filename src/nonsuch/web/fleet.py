@@ -80,7 +80,7 @@ class NodeMended(_NodeFact, frozen=True):
 
 
 class LiesTold(_NodeFact, frozen=True):
-    """A node lies from now on. `how` describes it in a few words."""
+    """A node cheats from now on. `how` describes it in a few words."""
 
     how: str = ""
 
@@ -139,7 +139,7 @@ class Fleet:
 
     async def thaw(self, name: str) -> str:
         """Let a frozen node continue (SIGCONT)."""
-        raise self._unsupported(f"thaw {name}")
+        raise self._unsupported(f"resume {name}")
 
     async def restart(self, name: str) -> str:
         """Start a node again, with the data that it has on disk."""
@@ -147,7 +147,7 @@ class Fleet:
 
     async def lie(self, name: str) -> str:
         """Restart a node as one that lies."""
-        raise self._unsupported(f"make {name} lie")
+        raise self._unsupported(f"make {name} cheat")
 
     async def cut(self, name: str) -> str:
         """Cut a node off from all others."""
@@ -199,4 +199,4 @@ class Fleet:
 
     async def play(self, point: int, run: int) -> str:
         """Play a run of a point of a study, and show its blocks."""
-        raise self._unsupported("play a run: only a study can")
+        raise self._unsupported("simulate a run: only a study can")

@@ -121,10 +121,10 @@ class _Counts(msgspec.Struct, frozen=True):
     dashboard_clients_dropped: Annotated[
         int, Counter("Streams ended because the client was too slow")
     ]
-    observations_unreadable: Annotated[int, Counter("Facts with invalid values")]
-    facts: Annotated[Mapping[str, int], Counter("Facts observed", ("fact",))]
+    observations_unreadable: Annotated[int, Counter("Log events with invalid values")]
+    facts: Annotated[Mapping[str, int], Counter("Log events observed", ("fact",))]
     nodes: Annotated[Mapping[tuple[str, str], int], Gauge("Nodes, by state", ("role", "state"))]
-    node_rate: Annotated[Mapping[str, float], Gauge("Hashes a second", _EACH)]
+    node_rate: Annotated[Mapping[str, float], Gauge("Hashes per second", _EACH)]
     node_height: Annotated[Mapping[str, int], Gauge("Height of the tip", _EACH)]
     node_mined: Annotated[Mapping[str, int], Gauge("Blocks found", _EACH)]
     node_kept: Annotated[Mapping[str, int], Gauge("Blocks found that are on the best chain", _EACH)]

@@ -112,7 +112,7 @@ export function editor(root, run, stop) {
   }
 
   function reset() {
-    if (box.value === kind.sample || !confirm("Replace your code by the sample?")) return;
+    if (box.value === kind.sample || !confirm("Replace your code with the sample?")) return;
     box.focus();
     box.select();
     insert(kind.sample);

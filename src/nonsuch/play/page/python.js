@@ -10,7 +10,7 @@
 
 /** A step inside Python itself, such as `sum(range(10 ** 12))`, ignores interrupts. */
 const STOP_SECONDS = 10;
-const STUCK = "Your code did not stop, so Python was ended. Look for a very large calculation.";
+const STUCK = "Your code did not stop, so this page shut Python down. Look for a very large calculation.";
 
 export class Python {
   /** @type {Worker | null} */

@@ -197,7 +197,7 @@ class Tab(ABC):
             return str(error)
         finally:
             self._node = None
-        return core.failure or "the pool has ended the connection"
+        return core.failure or "the pool has closed the connection"
 
     def _tell_size(self, node: Node) -> None:
         size = Capacity(self._engine.slots(), self._engine.workers())

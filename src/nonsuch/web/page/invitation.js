@@ -21,7 +21,7 @@ export const WORDS = {
   key: "The page asks for this key:",
   code: "QR code with the link",
   closed: "Only this machine can open this address. To let phones and laptops in:",
-  end: "End the program with Ctrl-C.",
+  end: "Stop the program with Ctrl-C.",
   start: "Start it again with this command:",
   open: "Open the address that it prints, and click “Add devices” there.",
   other: "Open the dashboard at an address that other devices can reach.",

@@ -407,7 +407,7 @@ class Board:
         row = self.nodes.get(name)
         if row is not None and row.lies and row.state in ("starting", "up") and not row.note:
             self.set_note(name, f"{refusal[0].upper()}{refusal[1:]}.")
-            self.tell(now.at, name, f"{name} was caught lying: {refusal}.", "fault", Weight.MAJOR)
+            self.tell(now.at, name, f"{name} was caught cheating: {refusal}.", "fault", Weight.MAJOR)
 
     def set_note(self, name: str, text: str) -> None:
         """Say what holds for a node from now on. The start and the end of its process remove it."""
@@ -479,7 +479,7 @@ class Board:
     def _thawed(self, now: Observation, fact: fleet.ProcessThawed) -> None:
         row = self.node(fact.name)
         self._set(row, "cut" if row.cut else "up", now.at)
-        self._tell_asked(now, fact.name, " was thawed.")
+        self._tell_asked(now, fact.name, " was resumed.")
 
     def _cut(self, now: Observation, fact: fleet.NodeCut) -> None:
         row = self.node(fact.name)
@@ -499,7 +499,7 @@ class Board:
     def _lies(self, now: Observation, fact: fleet.LiesTold) -> None:
         self.node(fact.name).lies = True
         how = f": {fact.how}" if fact.how else ""
-        self.tell(now.at, fact.name, f"{fact.name} lies from now on{how}.", "fault", Weight.ASKED)
+        self.tell(now.at, fact.name, f"{fact.name} cheats from now on{how}.", "fault", Weight.ASKED)
 
     def _set_loss(self, share: float) -> None:
         self._loss_share = share

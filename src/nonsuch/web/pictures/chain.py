@@ -108,8 +108,8 @@ class ChainPart(Part):
         self._move(now, fact.tip, fact.height)
         reorg = Reorg(now.at, now.node, fact.left, fact.joined, fact.fork_height, fact.height)
         self.reorgs.append(reorg)
-        blocks = f"{plural(fact.left, 'block')} given up, {fact.joined:,} taken in their place"
-        after = f" went over to another branch at height {fact.fork_height:,}: {blocks}."
+        blocks = f"{plural(fact.left, 'block')} removed, {fact.joined:,} added"
+        after = f" reorganised to another branch at height {fact.fork_height:,}: {blocks}."
         self._board.tell_of(now, after, "bad", weight=Weight.NOTABLE)
 
     # Blocks.

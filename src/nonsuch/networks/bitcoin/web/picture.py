@@ -80,7 +80,7 @@ class BitcoinPart(Part):
         """See `Part`."""
         total = self.totals.row
         if not total.height:
-            return "The Bitcoin node has not described a block yet."
+            return "The Bitcoin node has not sent a block template yet."
         miners = self.miners.get(TOTALS)
         who = "" if miners is None else f" by {plural(miners.miners, 'miner')}"
         fast = "" if miners is None or not miners.rate else f" at about {format_rate(miners.rate)}"

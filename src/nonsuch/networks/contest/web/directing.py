@@ -84,7 +84,7 @@ def _result(direction: Direction, stage: Stage) -> str:
         case "begin" | "next" if stage.finished:
             return _begins(FIND, stage)
         case "begin":
-            return "The contest goes on."
+            return "The contest continues."
         case "next" if stage.task + 1 in TASKS:
             return _begins(stage.task + 1, stage)
         case "pause" if not stage.finished:

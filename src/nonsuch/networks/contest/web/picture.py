@@ -143,7 +143,7 @@ class ContestPart(Part):
 
     def _reached(self, now: Observation, fact: ContestReached) -> None:
         self._board.set_linked(now.node, now.at, linked=True)
-        self._board.tell_of(now, " reached the contest.")
+        self._board.tell_of(now, " connected to the contest.")
 
     def _lost(self, now: Observation, fact: ContestLost) -> None:
         self._board.set_linked(now.node, now.at, linked=False)

@@ -21,6 +21,6 @@ class GossipPart(ChainPart):
 
     def _misbehaves(self, now: Observation, fact: facts.PeerMisbehaves) -> None:
         sender = self._board.named(fact.peer) or fact.peer
-        after = f" was sent nonsense by {sender}: {fact.reason}."
+        after = f" was sent an invalid message by {sender}: {fact.reason}."
         self._board.tell_of(now, after, "bad", cause=f"{sender}: {general(fact.reason)}")
         self._board.tell_caught(now, sender, "the other nodes refuse its blocks")

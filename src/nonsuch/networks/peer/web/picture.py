@@ -18,7 +18,7 @@ class PeerPart(ChainPart):
 
     def _neighbour_reached(self, now: Observation, fact: facts.NeighbourReached) -> None:
         if fact.attempts > 1:
-            self._board.tell_of(now, " reached a neighbour, after some attempts.")
+            self._board.tell_of(now, " connected to a neighbour, after some attempts.")
 
     def _is_alone(self, now: Observation) -> bool:
         """Whether the node is cut off. Then it loses all neighbours, which is told once."""
@@ -52,7 +52,7 @@ class PeerPart(ChainPart):
         if self._is_alone(now):
             return
         whose = self._board.named(fact.address) or "a neighbour"
-        after = f" ended the connection of {whose}: {fact.reason}."
+        after = f" closed the connection of {whose}: {fact.reason}."
         self._refused(now, whose, after, fact.reason)
 
     def _chain_refused(self, now: Observation, fact: facts.ChainRefused) -> None:

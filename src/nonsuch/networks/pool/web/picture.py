@@ -71,7 +71,7 @@ _IDLE: frozenset[NodeState] = GONE | {"frozen", "silent"}
 SUMMARY_CHARACTERS = 40
 """Characters of a job's message in a summary."""
 
-CHEATED = "It is out of the pool for cheating."
+CHEATED = "It was excluded from the pool for cheating."
 """The note of a miner that was caught, until it joins again."""
 
 _Begun = facts.JobAccepted | facts.JobContinued | facts.RelayLeased
@@ -303,12 +303,12 @@ class PoolPart(Part):
             whose = f"the connection of {row.name}"
             board.set_state(row.name, "left", now.at)
         if not self._is_told(fact.reason):
-            after = f" ended {whose}: {fact.reason}."
+            after = f" closed {whose}: {fact.reason}."
             board.tell_of(now, after, "bad", cause=general(fact.reason))
 
     def _miner_silent(self, now: Observation, fact: facts.MinerSilent) -> None:
         self._board.set_state(fact.miner, "silent", now.at, "miner")
-        after = f" is silent: the pool has not heard it for {fact.seconds:.0f} s."
+        after = f" is silent: the pool has had no heartbeat for {fact.seconds:.0f} s."
         self._board.tell_of(now, after, "fault", of=fact.miner, again=Again(" fell silent"))
 
     def _miner_back(self, now: Observation, fact: facts.MinerBack) -> None:
@@ -380,7 +380,7 @@ class PoolPart(Part):
         row = self._board.nodes.get(now.node)
         if row is not None and row.note == CHEATED:
             return  # The pool has hung up for this reason, which was told.
-        lost = " lost the pool above it" if is_relay else " lost the pool"
+        lost = " lost its upstream pool" if is_relay else " lost the pool"
         again = Again(lost, f": {fact.why}.")
         self._board.tell_of(now, f"{lost}: {fact.why}.", "bad", again=again)
 

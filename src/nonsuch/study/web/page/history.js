@@ -10,7 +10,7 @@ import { figures } from "nonsuch/draw/plot.js";
 import { shares } from "nonsuch/draw/shares.js";
 import { known, tree } from "nonsuch/draw/tree.js";
 
-const HEADS = ["#Found at", "#Height", "Block", "Parent", "Finder", "Chain", "Secret"];
+const HEADS = ["#Found at", "#Height", "Block", "Parent", "Miner", "Chain", "Secret"];
 
 /** Only miners with a strategy of their own have a colour. If there are none, all have one. */
 class Sides extends Colours {
@@ -91,7 +91,7 @@ export function history(page, play) {
     say(title, `The blocks behind a point: ${now.name}`);
     say(
       facts,
-      `The first ${now.blocks} blocks of the run with seed ${now.seed}, played by the miners of nonsuch gossip.`,
+      `The first ${now.blocks} blocks of the run with seed ${now.seed}, simulated with the miners of nonsuch gossip.`,
     );
     put(before, { disabled: !now.run });
     say(command, now.command);

@@ -26,7 +26,7 @@ export function study(page, root) {
 
   /** @param {number} point @param {number} run */
   async function play(point, run) {
-    say(playing, "The miners play this run …");
+    say(playing, "This run is being simulated …");
     const good = await act("/api/play", { point, run }, true);
     say(playing, "");
     return good;

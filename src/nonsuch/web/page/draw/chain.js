@@ -15,17 +15,17 @@ import { bestHeight, isNew } from "./words.js";
 
 /** @type {import("../views.js").View} for a network without a drawing of its own */
 export const PLAIN = {
-  headline: ({ about }) => `${about.network}: a chain of blocks`,
+  headline: ({ about }) => `${about.network}: a blockchain`,
   shows: [
     "Nodes search for blocks, and send them to each other.",
-    "The block tree has all blocks. Each one names the block before it.",
-    "If two blocks follow the same one, only one branch wins, and the other is stale.",
+    "The block tree has all blocks. Each one contains the hash of its parent, the block before it.",
+    "Two blocks with the same parent are a fork. The nodes reach consensus on one branch, and the other is stale.",
   ],
   tries: [
-    [maySteer, "Cut a node off (⋯ beside its name) for some blocks. Which branch wins then?"],
+    [maySteer, "Cut a node off (⋯ beside its name), and reconnect it some blocks later. Which branch wins after this partition?"],
     [maySteer, "Kill a node, and restart it later. Does it get the blocks that it has missed?"],
-    "Click a block to see its hash, its time and its finder.",
-    "Find a pale block in the tree. It is stale: the others went on behind another one.",
+    "Click a block to see its hash, its miner and its confirmations.",
+    "Find a pale block in the tree. It is stale: the miners built on another block.",
     "Watch the circles of the nodes move to a new block while it spreads.",
   ],
   draw: chain,
@@ -43,7 +43,7 @@ export function chain(page, root, { hasTransactions = false, remark = "" } = {})
   const alone = Boolean(store.about.reporter);
   const summary = figures([
     "Stale blocks",
-    ...(alone ? ["Found here"] : ["Reach half", "Reach 90 %"]),
+    ...(alone ? ["Found here"] : ["Reach 50 %", "Reach 90 %"]),
   ]);
   const ask = transaction(page);
   const forest = tree(page);
@@ -54,7 +54,7 @@ export function chain(page, root, { hasTransactions = false, remark = "" } = {})
   const pair = html(
     "div",
     { class: "pair" },
-    panel("How fast blocks travel", travel.root),
+    panel("Block propagation time", travel.root),
     found.root,
   );
   page.hero.append(forest.root);
@@ -116,7 +116,7 @@ function summarise(store, tiles) {
   const recent = travelled(store);
   const reached = recent.filter((block) => block.t90 != null);
   tiles.set(
-    "Reach half",
+    "Reach 50 %",
     seconds(median(recent.map((block) => block.t50))),
     "after a block is found",
   );
@@ -133,8 +133,8 @@ function reorgList({ store }) {
     "Time",
     "Node",
     "#Fork at",
-    "#Left",
-    "#Joined",
+    "#Blocks removed",
+    "#Blocks added",
     "#New height",
   ]);
   const root = panel("Reorganisations", box);
@@ -174,7 +174,7 @@ const LISTED = 25;
  */
 function blockList(page, alone) {
   const { store } = page;
-  const heads = ["#Height", "Block", "Parent", "Miner", "Chain", "#Seen by", "#Half", "#Reach 90 %"];
+  const heads = ["#Height", "Block", "Parent", "Miner", "Chain", "#Seen by", "#Reach 50 %", "#Reach 90 %"];
   const shown = heads.slice(0, alone ? 5 : heads.length);
   const { box, body } = table("The newest blocks", shown);
   const root = html(

@@ -30,7 +30,7 @@ export function propagation(page) {
     "ul",
     { class: "legend", "aria-hidden": "true" },
     html("li", {}, html("i", { class: "dot half" }), "half of the nodes"),
-    html("li", {}, html("i", { class: "dot most" }), "nine tenths"),
+    html("li", {}, html("i", { class: "dot most" }), "90 % of the nodes"),
   );
   const root = html("div", {}, chart.root, key, caption);
 
@@ -74,12 +74,12 @@ export function propagation(page) {
       median(blocks.map((block) => block.t50)),
       median(most_.map((block) => block.t90)),
     ];
-    const times = `half of the nodes had it after ${seconds(middle)}, nine tenths after ${seconds(ninth)}`;
+    const times = `half of the nodes had it after ${seconds(middle)}, 90 % after ${seconds(ninth)}`;
     const text =
       blocks.length > 1
         ? `Median of the last ${blocks.length} blocks: ${times}.`
         : blocks.length
-          ? `The first block that travelled: ${times}.`
+          ? `The first block that propagated: ${times}.`
           : "No block has reached half of the nodes yet.";
     say(caption, whole(text));
     chart.describe(text);

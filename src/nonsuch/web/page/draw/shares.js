@@ -15,9 +15,9 @@ const [WIDTH, HEIGHT] = [88, 18];
 export function shares(page, remark) {
   const { box, body } = table("Blocks by miner", [
     "Miner",
-    "#Kept",
+    "#On chain",
     "#Share",
-    "95 % interval",
+    "95 % confidence interval",
     "#Hash rate",
   ]);
   const rest = html("p", { class: "quiet caption" });

@@ -391,7 +391,7 @@ export function tree(page, source = known(page.store)) {
   function describe() {
     const block = rows.get(selected);
     const hint = [
-      goal.side < HOLDS.height * em && "A number names the finder.",
+      goal.side < HOLDS.height * em && "A number names the miner.",
       standing.size && `${hasFlagEach() ? "Circles are nodes on" : "Labels count the nodes on"} their tips.`,
       source.legend(),
       "Click a block or use the arrow keys for details.",
@@ -426,7 +426,7 @@ export function tree(page, source = known(page.store)) {
 
 /** @param {Block} block @param {State} state @param {import("../store.js").Row} about */
 function wordsOf(block, state, about) {
-  const ninth = block.t90 == null ? "" : `, nine tenths after ${seconds(block.t90)}`;
+  const ninth = block.t90 == null ? "" : `, 90 % after ${seconds(block.t90)}`;
   const spread =
     block.t50 == null ? "" : ` Half of the nodes had it after ${seconds(block.t50)}${ninth}.`;
   const chain = state === "best" ? "on the best chain" : state;

@@ -29,7 +29,7 @@ function modeOf(about) {
 function titleOf(about) {
   if (about.replay) return "A recording, played again";
   if (about.reporter) return `A real network, as ${about.reporter} sees it`;
-  return about.virtual ? "The same programs in virtual time" : "Real programs on this machine";
+  return about.virtual ? "A simulation: the same code runs in virtual time" : "Real processes on this machine";
 }
 
 /** @type {Record<import("../stream.js").Connection, string>} */

@@ -13,10 +13,10 @@ const isAwake = (row) => row.state !== "dead" && row.state !== "frozen";
  * @type {[string, string, (row: Row, about: Row) => boolean][]} */
 const ITEMS = [
   ["freeze", "Freeze", (row) => row.state === "up" || row.state === "cut"],
-  ["thaw", "Thaw", (row) => row.state === "frozen"],
+  ["thaw", "Resume", (row) => row.state === "frozen"],
   ["cut", "Cut off from the network", (row) => isAwake(row) && !row.cut],
   ["mend", "Reconnect", (row) => isAwake(row) && row.cut],
-  ["lie", "Make it lie", (row, about) => row.role === about.liar && isAwake(row) && !row.lies],
+  ["lie", "Make it cheat", (row, about) => row.role === about.liar && isAwake(row) && !row.lies],
   ["restart", "Restart", () => true],
   ["kill", "Kill", (row) => row.state !== "dead"],
 ];

@@ -151,7 +151,7 @@ const stateOf = (row) => (isAlone(row) ? "not connected" : row.state);
 
 /** Its life, and its links where its life does not say. @param {import("../store.js").Row} row */
 const wordsOf = (row) =>
-  [stateOf(row), row.cut && row.state !== "cut" && "cut", row.lies && "lies"]
+  [stateOf(row), row.cut && row.state !== "cut" && "cut", row.lies && "cheats"]
     .filter(Boolean)
     .join(", ");
 

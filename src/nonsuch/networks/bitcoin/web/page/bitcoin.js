@@ -39,7 +39,7 @@ const YEAR = 365.25 * DAY;
 
 const WORKER = [
   "Worker",
-  "#Rate, about",
+  "#Hash rate",
   "#Difficulty",
   "#Shares",
   "#Stale",
@@ -109,7 +109,7 @@ function summarise(store, tiles) {
   tiles.set("Blocks won", count(all.won ?? 0), `${count(all.found ?? 0)} found`);
   tiles.set("Best share", all.best ? difficulty(all.best) : "–", "its difficulty");
   if (!all.height || !all.chain) tiles.set("A block needs", "–", "no answer yet");
-  else if (all.chain === "regtest") tiles.set("A block needs", "little work", "on a chain for tests");
+  else if (all.chain === "regtest") tiles.set("A block needs", "little work", "on regtest");
   else tiles.set("A block needs", difficulty(all.difficulty), "this difficulty");
 }
 
@@ -195,11 +195,11 @@ function bestShares(page) {
 function outlook(store) {
   const { chain, height, difficulty: block } = store.totals("bitcoin");
   const fast = store.totals("pool").rate;
-  if (!height || !chain) return "The Bitcoin node has not described a block yet.";
+  if (!height || !chain) return "The Bitcoin node has not sent a block template yet.";
   if (chain === "regtest") return "On regtest, every share is good enough for a block, so the pool sets the pace.";
   const line = `The dashed line is a block: difficulty ${difficulty(block)}.`;
   return fast > 0
-    ? `${line} At this speed, one takes ${lasting((block * HASHES) / fast)} on average.`
+    ? `${line} At this hash rate, one takes ${lasting((block * HASHES) / fast)} on average.`
     : line;
 }
 
@@ -258,7 +258,7 @@ function workerTable({ store, colours }) {
         ([name]) => tableLine(WORKER, node(colours, name), html("span", { class: "quiet" })),
         (line, row) => update(line, row, hidden),
       );
-      const since = `Shares count from the connection of a miner on.${unlisted(store)}`;
+      const since = `Shares are counted since each miner connected.${unlisted(store)}`;
       const isShared = store.totals("bitcoin").share_window > 0;
       const once = isShared ? " The next block pays each address only once." : "";
       say(note, store.totals("pool").miners ? `${since}${once}` : "No miner is connected.");

@@ -22,7 +22,7 @@ export function latest(page) {
     note: noteOn,
     words: wordsOf,
     legend: () => "Blocks in colour were found by miners of this pool.",
-    empty: () => "The Bitcoin node has not described a block yet.",
+    empty: () => "The Bitcoin node has not sent a block template yet.",
   });
   page.hero.append(join.root, chain.root);
   return (changes, elapsed) => {
@@ -36,7 +36,7 @@ export function latest(page) {
 function heading(store) {
   const { miners = 0, rate: fast = 0 } = store.totals("pool");
   const { chain, height } = store.totals("bitcoin");
-  const blocks = `Blocks of ${chain === "main" ? "Bitcoin" : "a chain for tests"}`;
+  const blocks = `Blocks of ${chain === "main" ? "Bitcoin" : chain === "regtest" ? "a regtest chain" : "a test network"}`;
   if (!height || !chain) return "Blocks";
   if (!miners) return `${blocks}: no miner is connected`;
   const who = `${plural(miners, "miner")} ${miners === 1 ? "searches" : "search"}`;

@@ -58,7 +58,7 @@ export function sharing(page) {
       (path, each) => put(path, { class: `layer ${each.hue}`, d: shapes.get(each.address) ?? "" }),
     );
     chart.left([top + EDGE / 2, bottom - EDGE / 2], Number, (at) =>
-      at < HEIGHT / 2 ? "Last work" : "Next block",
+      at < HEIGHT / 2 ? "Recent work" : "Next block",
     );
     fillLegend(
       names,
@@ -102,7 +102,7 @@ function rule(hashes, filled, list) {
   const length = `${digits === "1" ? "" : `${digits} × `}10${raised}`;
   const parts = [
     `Whichever miner finds the next block, it pays each address for its part of the last ${length} hashes.`,
-    "A found block does not reset this window.",
+    "A found block does not reset this window (PPLNS).",
     filled < 1 && `The window is ${percent(filled)} full; until it is full, early work earns more.`,
     list.some(({ reward }) => !reward) &&
       "Addresses with small parts draw lots, and get on average what they have earned.",

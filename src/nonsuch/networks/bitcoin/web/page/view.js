@@ -10,16 +10,16 @@ export default {
   headline: (store) =>
     `Bitcoin: each block pays ${store.totals("bitcoin").share_window > 0 ? "all miners" : "its finder"}`,
   shows: [
-    "The pool gets the next block from a Bitcoin node, and all miners search for its nonce.",
-    "A share is a hash that is low, but seldom low enough for a block. It proves a miner’s work.",
-    "The row of blocks shows the finder of each one, and the next block at its end.",
+    "The pool gets a block template from a Bitcoin node, and all miners search for its nonce.",
+    "A share is a hash that meets an easier target than a block needs. It proves a miner’s work.",
+    "The row of blocks is the end of the blockchain, with the miner that found each block.",
   ],
   tries: [
     [maySteer, "Click “Reorganise the chain”: the finders of the last blocks lose their rewards."],
     [maySteer, "Kill the node (⋯ beside its name). The miners keep their jobs until it is back."],
-    [maySteer, "Make a miner lie (⋯): the pool refuses its shares, and says why."],
-    "Compare the best shares. Luck decides, but a faster miner has more of it.",
-    "Compare the shares of the miners with their rates: twice the work, twice the shares.",
+    [maySteer, "Make a miner cheat (⋯): the pool refuses its invalid shares, and says why."],
+    "Compare the best shares. Luck decides, but a faster miner has more tries.",
+    "Compare the shares of the miners with their hash rates. At the same difficulty, twice the hash rate gives twice the shares.",
     "Find a stale share: it came after the pool had the next block.",
   ],
   draw: bitcoin,

@@ -19,7 +19,7 @@ const WORDS = {
   find: "Find a nonce for each of five texts.",
   mine: "Find the next block before the others.",
   fast: "Points are proven work, not luck.",
-  attack: "Hold blocks back: the longer branch wins.",
+  attack: "Withhold blocks: the longest chain wins.",
 };
 const REFUSALS = 6;
 const SECOND_MS = 1000;

@@ -89,7 +89,7 @@ export function directing({ store, act, ask }) {
       [{ word: "", name: "Mute …", muted: false }, ...ranked(store)],
       ({ word }) => word,
       ({ word }) => html("option", { value: word }),
-      (option, { name, muted }) => say(option, isolated(muted ? `${name}: end muting` : name)),
+      (option, { name, muted }) => say(option, isolated(muted ? `${name}: unmute` : name)),
     );
   }
 

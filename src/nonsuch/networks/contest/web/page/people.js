@@ -21,7 +21,7 @@ const KEY = "nonsuch-contest-person";
 /** @type {Column[]} */
 const USUAL = [
   { head: "Blocks", text: ({ blocks }) => count(blocks) },
-  { head: "Speed", text: (person) => (person.rate ? rate(person.rate) : "–") },
+  { head: "Hash rate", text: (person) => (person.rate ? rate(person.rate) : "–") },
   { head: "By luck", text: ({ blocks, luck }) => (blocks ? `± ${Math.round(luck)}` : "–") },
 ];
 

@@ -10,7 +10,7 @@ export default {
   shows: [
     "Programs search for blocks: texts whose hashes begin with many zero bits.",
     "Each person has one row. “By luck” says how many blocks more or fewer luck explains.",
-    "The coloured blocks are the chain: the newest ones, and the people who have found them. Blocks that have lost stand below it.",
+    "The coloured blocks are the end of the blockchain, with the people who found them. Stale blocks are below it.",
   ],
   tries: [
     [maySteer, "Kill the contest (⋯ beside its name), and restart it: all points are still there."],

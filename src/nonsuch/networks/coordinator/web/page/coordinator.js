@@ -18,8 +18,8 @@ const LISTED = 40;
 
 const ROUND = [
   "#Height",
-  "Begun",
-  "Follows",
+  "Started",
+  "Parent",
   "#Headers sent",
   "#Answers received",
   "#Stale",

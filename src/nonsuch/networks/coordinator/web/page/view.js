@@ -14,7 +14,7 @@ export default {
   ],
   tries: [
     [maySteer, "Kill an agent (⋯ beside its name). The rounds go on without it."],
-    [maySteer, "Freeze an agent, and thaw it after some rounds. What becomes of its answer?"],
+    [maySteer, "Freeze an agent, and resume it after some rounds. What becomes of its answer?"],
     [maySteer, "Kill the coordinator, and restart it: it continues with the chain that it had."],
     "Compare the times of the rounds. Most are short, and few are very long: that is luck.",
     "Find the agent with the most accepted answers. Is it the fastest one, too?",

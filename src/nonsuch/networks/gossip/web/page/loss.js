@@ -10,7 +10,7 @@ export function lossSlider({ store, act }, root) {
   slider.addEventListener("input", () => say(output, `${slider.value} %`));
   // Only when the slider is released, since every node is told of each change.
   slider.addEventListener("change", () => act("/api/loss", { share: Number(slider.value) / 100 }, true));
-  root.append(html("label", { class: "slider" }, "Messages lost ", slider, output));
+  root.append(html("label", { class: "slider" }, "Packet loss ", slider, output));
   let told = 0;
   return () => {
     const { loss = 0 } = store.about;

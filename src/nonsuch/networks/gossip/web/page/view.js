@@ -7,18 +7,18 @@ import { lossSlider } from "./loss.js";
 
 /** @type {import("nonsuch/views.js").View} */
 export default {
-  headline: "Gossip: a chain by datagrams",
+  headline: "Gossip: a blockchain over UDP",
   shows: [
     "Miners search for blocks, and send each block that they find to the others.",
-    "The block tree has all blocks. Each one names the block before it.",
-    "If two blocks follow the same one, the branch with more work wins, and the other is stale.",
+    "The block tree has all blocks. Each one contains the hash of its parent, the block before it.",
+    "Two blocks with the same parent are a fork. The nodes reach consensus by the longest-chain rule: the branch with the most work wins, and the other is stale.",
   ],
   tries: [
-    [maySteer, "Cut a miner off (⋯ beside its name) for some blocks. Which branch wins then?"],
-    [maySteer, "Set “Messages lost” to 50 %. Do more blocks become stale?"],
+    [maySteer, "Cut a miner off (⋯ beside its name), and reconnect it some blocks later. Which branch wins after this partition?"],
+    [maySteer, "Set “Packet loss” to 50 %. Do more blocks become stale?"],
     [maySteer, "Kill a miner, and restart it later: it gets the blocks that it has missed."],
-    "Click a block to see its hash, its time and its finder.",
-    "Find a pale block in the tree. It is stale: the others went on behind another one.",
+    "Click a block to see its hash, its miner and its confirmations.",
+    "Find a pale block in the tree. It is stale: the miners built on another block.",
     "Watch the circles of the nodes move to a new block while it spreads.",
   ],
   draw: (page, root) =>

@@ -6,18 +6,18 @@ import { chain } from "nonsuch/draw/chain.js";
 
 /** @type {import("nonsuch/views.js").View} */
 export default {
-  headline: "Peers: a chain with transactions",
+  headline: "Peers: a blockchain with transactions",
   shows: [
-    "Peers pass transactions on, put them into blocks, and mine these.",
-    "The circles in the block tree show which block each peer has as its last one.",
-    "If two blocks follow the same one, the branch with more work wins, and the other is stale.",
+    "Peers relay transactions, keep them in their mempools, and mine blocks that contain them.",
+    "The circles in the block tree show the tip of each peer: the last block of its chain.",
+    "Two blocks with the same parent are a fork. The nodes reach consensus by the longest-chain rule: the branch with the most work wins, and the other is stale.",
   ],
   tries: [
-    [mayAct, "Send some transactions. The peers mine a block as soon as five wait."],
-    [maySteer, "Cut a peer off (⋯ beside its name) for some blocks. Which branch wins then?"],
+    [mayAct, "Send some transactions. The peers mine a block as soon as their mempool has five."],
+    [maySteer, "Cut a peer off (⋯ beside its name), and reconnect it some blocks later. Which branch wins after this partition?"],
     [maySteer, "Kill a peer, and restart it later: it gets the blocks that it has missed."],
-    "Click a block to see its hash, its time, and how many peers know it.",
-    "Find a pale block in the tree. It is stale: the others went on behind another one.",
+    "Click a block to see its hash, its confirmations, and how many peers know it.",
+    "Find a pale block in the tree. It is stale: the miners built on another block.",
     "Watch the circles of the nodes move to a new block while it spreads.",
   ],
   draw: (page, root) => chain(page, root, { hasTransactions: true }),

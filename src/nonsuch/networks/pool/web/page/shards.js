@@ -31,7 +31,7 @@ const COLOURED = ["done", "audited", "leased"];
 
 /** The reasons for which the pool takes shards from miners. */
 const LOSSES = [
-  { kind: "lied", sign: "✕", words: (/** @type {string} */ names) => `${names} lied: shards searched again` },
+  { kind: "lied", sign: "✕", words: (/** @type {string} */ names) => `${names} cheated: shards searched again` },
   { kind: "gone", sign: "↺", words: (/** @type {string} */ names) => `shards of ${names} went back` },
 ];
 

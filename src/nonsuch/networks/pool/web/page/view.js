@@ -10,15 +10,15 @@ export default {
   shows: [
     "A pool divides a long search into parts, and gives each miner one part after the other.",
     "The picture shows these parts, the shards, in the colours of their miners. ★ marks the lowest hash.",
-    "Miners can lie, so the pool lets others search some parts again: an audit. In the other parts, a miner could hide a lower hash.",
+    "Miners can cheat, so the pool lets others search some parts again: an audit. In the other parts, a miner could hide a lower hash.",
   ],
   tries: [
     [maySteer, "Kill a miner with the button ⋯ beside its name. Another miner gets its part."],
-    [maySteer, "Make a miner lie (⋯). How long does it take until an audit finds it out?"],
+    [maySteer, "Make a miner cheat (⋯). How long does it take until an audit detects it?"],
     [mayAct, "Submit a text of your own: the pool finds the nonce with the lowest hash."],
     "Point at a part of the job: the page says what became of it.",
     "Compare two miners: the faster one gets larger parts.",
-    "Wait for a lower hash. The next one usually takes as long as all before it.",
+    "Wait for a lower hash. In half of the cases, it takes longer than the whole search so far.",
   ],
   draw: pool,
   invites: true,
