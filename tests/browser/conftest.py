@@ -27,6 +27,7 @@ CHROMIUM = Path(
     os.environ.get("NONSUCH_TESTS_CHROMIUM") or next(filter(Path.exists, PROGRAMS), PROGRAMS[-1])
 )
 WAIT_MS = 30_000  # a busy machine may take as long as it needs
+TWO_ROWS = 105  # pixels that a header may take on a phone
 SOFTWARE_GPU = (
     "--enable-unsafe-webgpu",
     "--use-webgpu-adapter=swiftshader",

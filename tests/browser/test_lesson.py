@@ -28,6 +28,7 @@ from nonsuch.web.picture import Picture
 from nonsuch.web.rows import About
 from nonsuch.web.server import serve_on
 from nonsuch.web.static import LESSON
+from tests.browser.conftest import TWO_ROWS
 from tests.browser.test_access import _serious
 
 ABOUT = About("pool")
@@ -116,6 +117,10 @@ def blocks_of(page: Page, name: str) -> list[Block]:
         blocks.append(Block(data.encode(), parent, int(nonce).to_bytes(8, "big"), EASY.work))
         parent = blocks[-1].id
     return blocks
+
+
+def hashes_for(block: Block) -> int:
+    return first(presets.gossip(block.data, block.parent), EASY).nonce + 1
 
 
 def test_the_page_hashes_as_hashlib_does(visit: Visit) -> None:
@@ -230,13 +235,43 @@ def test_a_change_breaks_the_chain_until_it_is_mined_again(
     page.get_by_role("button", name="Undo").click()
     expect(states).to_have_text(["✓ valid"] * 5)
     page.get_by_label("Data of block 2").fill("Ann pays Bob 500")
-    page.get_by_role("button", name="Mine the blocks").click()
-    expect(states).to_have_text(["✓ valid"] * 5)
+    for number in range(2, 6):
+        page.keyboard.press("Tab")
+        page.keyboard.press("Enter")
+        expect(states).to_have_text(["✓ valid"] * number + ["✗ invalid"] * (5 - number))
+        expect(page.get_by_role("button", name=f"Mine block {number}")).to_be_focused()
+        page.keyboard.press("Enter")  # A valid block is not mined or counted again.
+        page.keyboard.press("Tab")
     again = blocks_of(page, "block")
+    hashes = sum(hashes_for(block) for block in again[1:])
+    expect(tile(page, "Hashes you tried")).to_have_text(f"{hashes:,}")
+    expect(page.get_by_role("status").first).to_contain_text(f"again. Hashes tried: {hashes:,}.")
     assert [old.id == new.id for old, new in zip(mined, again, strict=True)] == [True] + [False] * 4
     page.reload()
     expect(states).to_have_text(["✓ valid"] * 5)
     expect(page.get_by_label("Data of block 2")).to_have_value("Ann pays Bob 500")
+
+
+def test_a_block_that_is_mined_before_its_parent_must_be_mined_again(visit: Visit) -> None:
+    page = visit("chain?zeros=2")
+    said, third = page.get_by_role("status").first, page.get_by_label("Mine block 3")
+    expect(said).to_contain_text("All blocks are valid")
+    page.get_by_label("Data of block 2").fill("Ann pays Bob 500")
+    third.click()
+    expect(said).to_contain_text("Block 3 has its zeros, but is still invalid, because block 2")
+    early = blocks_of(page, "block")[2]
+    assert EASY.admits(early.rank)
+    page.get_by_label("Mine block 2").click()
+    expect(said).to_contain_text("work on block 3 is wasted")
+    expect(third).to_have_accessible_description("Its parent changed: your work is wasted.")
+    third.click()
+    expect(said).to_contain_text("block 4 needs a new nonce too")
+    expect(page.get_by_text("of them")).to_have_text(f"{hashes_for(early):,} of them wasted")
+
+    page.get_by_role("slider").fill("7")
+    third.click()
+    page.get_by_label("Stop mining block 3").click()
+    expect(said).to_contain_text("Block 1 is invalid")
 
 
 def test_blocks_without_a_nonce_are_mined_before_anything_is_changed(visit: Visit) -> None:
@@ -292,10 +327,10 @@ def test_the_same_blocks_have_the_same_work_on_both_pages(visit: Visit) -> None:
         work = f"{5 * Target.from_zero_digits(zeros).work:,}"
         page.get_by_role("slider").fill(str(zeros))
         expect(tile(page, "Work, in expected hashes")).to_have_text(work)
-        page.get_by_role("link", name="4 Peers").click()
+        page.get_by_role("link", name="4 Consensus").click()
         expect(page.locator(".work b").first).to_have_text(work)
-        page.get_by_role("link", name="3 Chain").click()
-        expect(page.locator("h1")).to_have_text("A change breaks the chain")
+        page.get_by_role("link", name="3 Blockchain").click()
+        expect(page.locator("h1")).to_have_text("A change breaks the blockchain")
     page.get_by_label("Data of block 2").fill("Ann pays Eve 5")
     expect(tile(page, "Work, in expected hashes")).to_have_text("256")
     expect(tile(page, "Work still to do")).to_have_text("1,024")
@@ -306,7 +341,7 @@ def test_blocks_that_are_too_hard_for_a_race_are_mined_again_and_the_page_says_s
 ) -> None:
     page = visit("chain")
     page.get_by_role("slider").fill("7")
-    page.get_by_role("link", name="4 Peers").click()
+    page.get_by_role("link", name="4 Consensus").click()
     expect(page.locator(".rule")).to_contain_text("mined again. With 4 zeros")
     expect(page.locator(".work b").first).to_have_text("327,680")
 
@@ -385,7 +420,7 @@ def test_a_short_search_gives_no_speed(visit: Visit) -> None:
     page = visit("nonce?zeros=1")
     page.get_by_role("button", name="Find a nonce").click()
     expect(tile(page, "Hashes tried")).to_have_text("29")
-    expect(tile(page, "Speed of this device")).to_have_text("–")
+    expect(tile(page, "Hash rate of this device")).to_have_text("–")
 
 
 def test_a_class_opens_the_lesson_by_a_code(visit: Visit) -> None:
@@ -422,9 +457,13 @@ def test_a_link_can_hold_anything(visit: Visit) -> None:
 
 
 def test_axe_finds_nothing_serious_and_a_phone_is_wide_enough(visit: Visit) -> None:
-    page = visit(PAGES[0], 360)
+    page = visit(PAGES[0], 320)
     for place in PAGES:
+        name = place.partition("?")[0]
         page.goto(f"{page.url.partition('#')[0]}#{place}")
-        expect(page.locator("nav [aria-current]")).to_contain_text(place.partition("?")[0].title())
+        expect(page.locator("nav [aria-current]")).to_have_attribute("href", f"#{name}")
         assert _serious(page) == []
-        assert page.evaluate("document.documentElement.scrollWidth") == 360
+        assert page.evaluate("document.documentElement.scrollWidth") == 320
+        assert page.get_by_role("banner").bounding_box()["height"] < TWO_ROWS
+    page.set_viewport_size({"width": 901, "height": 720})  # The narrowest header of one row.
+    assert page.evaluate("document.documentElement.scrollWidth") == 901

@@ -5,7 +5,8 @@
  *
  * @typedef {import("./search.js").Puzzle} Puzzle
  * @typedef {{data: string, nonce: number}} Block
- * @typedef {{id: string, parent: string, isValid: boolean, puzzle: Puzzle}} Link a block in its chain
+ * @typedef {{id: string, parent: string, hasProof: boolean, isValid: boolean, puzzle: Puzzle}} Link
+ *   a block in its chain; `hasProof` says that its own hash meets the target
  */
 
 import { hashWith, search } from "./search.js";
@@ -48,8 +49,9 @@ export function linked(blocks, zeros) {
   return blocks.map(({ data, nonce }) => {
     const puzzle = blockPuzzle(data, parent, zeros);
     const id = hashWith(puzzle, nonce);
-    isValid = isValid && id <= puzzle.target;
-    const link = { id, parent, isValid, puzzle };
+    const hasProof = id <= puzzle.target;
+    isValid &&= hasProof;
+    const link = { id, parent, hasProof, isValid, puzzle };
     parent = id;
     return link;
   });
@@ -69,7 +71,7 @@ export async function mine(blocks, zeros, signal, tell, show) {
     if (link.isValid) continue;
     const nonce = await search(link.puzzle, 0, signal, tell);
     if (nonce === null) return;
-    blocks = blocks.map((block, place) => (place === index ? { ...block, nonce } : block));
+    blocks = blocks.with(index, { ...blocks[index], nonce });
     show(blocks);
   }
 }

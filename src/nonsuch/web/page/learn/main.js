@@ -50,9 +50,10 @@ function start(texts) {
   const kept = {};
   const undo = /** @type {HTMLButtonElement} */ (element("undo"));
   const problem = html("p", { class: "notice", role: "alert" }, texts.common.failed);
-  const links = NAMES.map((name, place) =>
-    html("a", { href: `#${name}` }, html("b", {}, place ? `${place} ` : ""), texts[name].name),
-  );
+  const links = NAMES.map((name, place) => {
+    const number = place ? [html("b", {}, `${place} `)] : [];
+    return html("a", { href: `#${name}` }, ...number, html("span", {}, texts[name].name));
+  });
   let timer = 0;
   let saved = -SAVE_MS;
   /** @type {Lesson<any>} */

@@ -5,7 +5,7 @@
  */
 
 import { html, say } from "../dom.js";
-import { linked, validCount } from "./blocks.js";
+import { linked } from "./blocks.js";
 import { blockCards, chainPage, makeValid, verdictOn } from "./chain.js";
 import { opening } from "./parts.js";
 
@@ -17,7 +17,7 @@ export const whyPage = {
   view(lesson, texts) {
     const words = texts.why;
     const status = html("p", { class: "said long", role: "status" });
-    const cards = blockCards(lesson, texts, true);
+    const cards = blockCards(lesson, texts);
     const uses = words.uses.map((/** @type {[string, string]} */ [name, text]) =>
       html("li", {}, html("b", {}, name), " ", text),
     );
@@ -34,7 +34,7 @@ export const whyPage = {
       draw() {
         const links = linked(lesson.state.blocks, lesson.state.zeros);
         cards.draw(links);
-        say(status, verdictOn(lesson, texts, words, validCount(links)));
+        say(status, verdictOn(lesson, texts, words, links));
       },
     };
   },
