@@ -8,7 +8,7 @@ import pytest
 from playwright.sync_api import Page, expect
 
 from nonsuch.web.rows import Weight
-from tests.browser.conftest import Visit
+from tests.browser.conftest import TWO_ROWS, Visit
 from tests.browser.pictures import STARTED, about, chain, node, pool, race, told
 from tests.browser.stage import Row, Stage
 
@@ -187,6 +187,8 @@ def test_the_first_line_is_one_line_however_long_the_title(stage: Stage, visit: 
     assert top.evaluate("top => top.getBoundingClientRect().height") < 70
     assert top.evaluate("top => top.scrollWidth <= top.clientWidth")
     expect(page.get_by_role("button", name="Theme")).to_be_visible()
+    page.set_viewport_size({"width": 320, "height": 900})
+    assert top.bounding_box()["height"] < TWO_ROWS
 
 
 # Control.

@@ -27,7 +27,7 @@ from playwright.sync_api import Browser, Frame, FrameLocator, Locator, Page, exp
 from nonsuch import registry
 from nonsuch.play.shows import network_show
 from nonsuch.study.experiments import EXPERIMENTS
-from tests.browser.conftest import NO_STORAGE
+from tests.browser.conftest import NO_STORAGE, TWO_ROWS
 from tests.browser.test_access import AXE, _violations
 from tests.needs import lacks
 from tests.test_docs import ROOT
@@ -238,7 +238,26 @@ def test_the_lesson_comes_before_python_and_leads_to_a_network(student):
     assert student.play.url.endswith("?network=gossip&nodes=5&seed=1&speed=6")
     assert student.pythons == 1
     student.play.evaluate("history.back()")
-    expect(lesson.locator("#pages [aria-current]")).to_contain_text("Peers")
+    expect(lesson.locator("#pages [aria-current]")).to_contain_text("Consensus")
+
+
+def test_on_a_phone_both_headers_together_take_two_rows(student):
+    frame, lesson = student.page.locator("iframe"), student.play.frame_locator("[src*='learn']")
+    frame.evaluate("frame => frame.width = 320")
+    try:
+        for place, inner, last in (
+            ("Networks", student.dashboard, "#explain"),
+            ("Lesson", lesson, "#undo"),
+        ):
+            student.button("Menu").click()
+            student.go(place)
+            expect(student.play.locator("#places")).to_be_hidden()
+            inner.locator(last).wait_for()
+            tops = [part.locator(".top") for part in (student.play, inner)]
+            assert sum(top.bounding_box()["height"] for top in tops) < TWO_ROWS
+            assert [top.evaluate("top => top.scrollWidth") for top in tops] == [320, 320]
+    finally:
+        frame.evaluate("frame => frame.width = 1280")
 
 
 @pytest.mark.parametrize("name", registry.BUILT_IN)

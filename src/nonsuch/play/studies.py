@@ -23,7 +23,9 @@ MINERS = 20
 """A click on a point plays each message between all miners: with 100, a tab needs half a minute."""
 
 _OWN = {
-    "precision": Setting("", f"Half the width of the confidence intervals; without it, {FIRST_RUNS} runs"),
+    "precision": Setting(
+        "", f"Half the width of the confidence intervals; without it, {FIRST_RUNS} runs"
+    ),
     "seed": Setting("1", "The same seed gives the same results"),
 }
 

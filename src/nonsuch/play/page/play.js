@@ -244,6 +244,7 @@ element("places").addEventListener("click", (event) => {
   const link = /** @type {Element} */ (event.target).closest("a");
   if (!link || event.ctrlKey || event.metaKey || event.shiftKey) return;
   event.preventDefault();
+  element("places").togglePopover(false);
   go(new URL(link.href).searchParams);
 });
 choice.addEventListener("change", () => {
