@@ -106,11 +106,12 @@ def test_the_tree_is_read_by_keyboard(stage: Stage, visit: Visit) -> None:
     page.get_by_role("group", name="Block tree").focus()
     detail = page.locator(".detail")
     page.keyboard.press("ArrowRight")
-    expect(detail).to_contain_text(f"Height 1, on the best chain: {left['id']}, mined by node-1")
+    confirmed = "Height 1, on the best chain with 1 confirmation"
+    expect(detail).to_contain_text(f"{confirmed}: {left['id']}, mined by node-1")
     page.keyboard.press("ArrowDown")
     expect(detail).to_contain_text(f"Height 1, stale: {right['id']}, mined by node-2")
     page.keyboard.press("ArrowLeft")
-    expect(detail).to_contain_text("Height 0, on the best chain")
+    expect(detail).to_contain_text("Height 0, on the best chain with 2 confirmations")
     page.keyboard.press("Escape")
     expect(detail).to_contain_text("arrow keys")
 

@@ -95,7 +95,7 @@ def test_a_phone_stays_awake_after_its_user_has_looked_at_another_app(
         page = context.new_page()
         page.goto(f"{stage.url}mine.html")
         hint = page.get_by_text("Keep the screen on")
-        page.get_by_label("Go on while").check()
+        page.get_by_label("Keep mining while").check()
         page.get_by_role("button", name="Start").click()
         locks(page, 1)
         expect(hint).to_be_hidden()

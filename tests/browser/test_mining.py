@@ -141,7 +141,7 @@ def test_two_browsers_mine_and_one_is_closed_in_the_middle(context: BrowserConte
         for page, name in zip(pages, ("Anna", "Bert"), strict=True):
             page.get_by_label("Your name").fill(name)
             # The browser shows only one page at a time.
-            page.get_by_label("Go on while").check()
+            page.get_by_label("Keep mining while").check()
             page.get_by_role("button", name="Start").click()
             expect(page.get_by_role("status")).to_contain_text("waits for work")
         for page in pages:

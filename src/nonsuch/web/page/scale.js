@@ -26,6 +26,9 @@ export function ticks(low, high, wanted) {
   return Array.from({ length: last - first + 1 }, (_, index) => (first + index) * step);
 }
 
+/** The same for an axis of whole numbers. @param {number} low @param {number} high @param {number} wanted */
+export const wholeTicks = (low, high, wanted) => ticks(low, high, wanted).filter(Number.isInteger);
+
 const TIME_STEPS = [1, 2, 5, 10, 15, 30, 60, 120, 300, 600, 900, 1800, 3600, 7200, 14400, 43200];
 
 /** Round times in [low, high]. @param {number} low @param {number} high @param {number} wanted */

@@ -3,7 +3,7 @@
 
 import { html, put, svg, sync } from "../dom.js";
 import { byName, plural, rate } from "../format.js";
-import { linear, ticks, timeTicks } from "../scale.js";
+import { linear, timeTicks, wholeTicks } from "../scale.js";
 import { fillLegend, legend, plot } from "./plot.js";
 import { moment } from "../moment.js";
 
@@ -64,7 +64,7 @@ export function rates(page) {
     chart.bottom(timeTicks(first, second - 1, chart.width / 130), x, (at) =>
       moment(at, page.store.about),
     );
-    chart.left(ticks(0, top, 4), y, rate);
+    chart.left(wholeTicks(0, top, 4), y, rate);
     fillLegend(
       names,
       list.map((layer) => ({

@@ -48,7 +48,7 @@ export const known = (store) => ({
   tables: ["blocks"],
   blocks: () => store.table("blocks"),
   note: (block, state) => (block.secret ? "secret" : state === "best" ? shortId(block.id) : state),
-  words: (block, state) => wordsOf(block, state, store.about),
+  words: (block, state) => wordsOf(block, state, store),
   legend: () => "Pale blocks are not on the best chain.",
   empty: () => noBlock(store.about),
 });
@@ -424,16 +424,17 @@ export function tree(page, source = known(page.store)) {
   return { root, title, draw, select };
 }
 
-/** @param {Block} block @param {State} state @param {import("../store.js").Row} about */
-function wordsOf(block, state, about) {
+/** @param {Block} block @param {State} state @param {import("../store.js").Store} store */
+function wordsOf(block, state, store) {
   const ninth = block.t90 == null ? "" : `, 90 % after ${seconds(block.t90)}`;
   const spread =
     block.t50 == null ? "" : ` Half of the nodes had it after ${seconds(block.t50)}${ninth}.`;
-  const chain = state === "best" ? "on the best chain" : state;
+  const depth = bestHeight(store.table("blocks").values()) - block.height + 1; // as Bitcoin counts
+  const chain = state === "best" ? `on the best chain with ${plural(depth, "confirmation")}` : state;
   const who = block.miner ? ` by ${block.miner}` : "";
   const data = block.data ? ` Data: “${block.data}”.` : "";
   const seen = `known to ${plural(block.seen ?? 0, "node")}`;
   const kept = block.sent == null ? "" : ` It was secret for ${seconds(block.sent - block.at)}.`;
   const secret = block.secret ? " It is secret." : kept;
-  return `Height ${block.height}, ${chain}: ${block.id}, mined${who} at ${moment(block.at, about, 3)}, ${seen}.${secret}${spread}${data}`;
+  return `Height ${block.height}, ${chain}: ${block.id}, mined${who} at ${moment(block.at, store.about, 3)}, ${seen}.${secret}${spread}${data}`;
 }

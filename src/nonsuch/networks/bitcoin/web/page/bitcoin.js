@@ -15,7 +15,7 @@ import {
 } from "nonsuch/format.js";
 import { READABLE_SECONDS, paced } from "nonsuch/frames.js";
 import { moment } from "nonsuch/moment.js";
-import { linear, ticks } from "nonsuch/scale.js";
+import { linear, wholeTicks } from "nonsuch/scale.js";
 import { bars, figures, plot } from "nonsuch/draw/plot.js";
 import { rates } from "nonsuch/draw/rates.js";
 import { shares } from "nonsuch/draw/shares.js";
@@ -176,7 +176,7 @@ function bestShares(page) {
     );
     const up = block > 0 ? y(Math.log10(block)).toFixed(1) : "";
     put(goal, { d: up && `M${MARGIN.left} ${up}H${chart.width - MARGIN.right}` });
-    const marks = ticks(low, high, 5).filter(Number.isInteger);
+    const marks = wholeTicks(low, high, 5);
     chart.left(marks, y, (power) => difficulty(10 ** power));
     chart.bottom(
       best.map((_, index) => index),

@@ -3,7 +3,7 @@
 
 import { panel, put, svg, sync } from "nonsuch/dom.js";
 import { byName, rate } from "nonsuch/format.js";
-import { linear, ticks } from "nonsuch/scale.js";
+import { linear, wholeTicks } from "nonsuch/scale.js";
 import { fillLegend, legend, plot } from "nonsuch/draw/plot.js";
 
 const MARGIN = { top: 10, right: 12, bottom: 26, left: 64 };
@@ -52,7 +52,7 @@ export function week(page) {
     const letters = hour(24) - hour(0) < DAY_PIXELS ? 3 : undefined;
     const dayAt = (/** @type {number} */ place) => dayOf(all.at + (place - count + 1) * HOUR);
     chart.bottom(midnights, hour, (place) => dayAt(place).slice(0, letters));
-    chart.left(ticks(0, Math.max(1, ...all.rates), 3), y, rate);
+    chart.left(wholeTicks(0, Math.max(1, ...all.rates), 3), y, rate);
     fillLegend(
       names,
       list.map(({ name, hue }) => ({ key: name, hue, text: name })),

@@ -1,15 +1,15 @@
 // @ts-check
 /**
  * The best hash over time, in leading zero bits with a fraction. After n hashes, the best has about
- * log2(n) bits; nine of ten searches stay inside the band.
+ * log2(n) bits; at any time, nine of ten searches are inside the band.
  */
 
 import { html, put, say, svg } from "nonsuch/dom.js";
-import { seconds, zeroBits } from "nonsuch/format.js";
-import { linear, ticks, timeTicks } from "nonsuch/scale.js";
+import { plural, seconds, zeroBits } from "nonsuch/format.js";
+import { linear, timeTicks, wholeTicks } from "nonsuch/scale.js";
 import { line, plot, steps } from "nonsuch/draw/plot.js";
 
-const MARGIN = { top: 10, right: 16, bottom: 26, left: 36 };
+const MARGIN = { top: 10, right: 16, bottom: 26, left: 56 };
 const HEIGHT = 200;
 const SAMPLES = 60;
 
@@ -22,7 +22,7 @@ export function best(page) {
   const chart = plot(page, { height: HEIGHT, margin: MARGIN });
   const band = svg("path", { class: "band" });
   const law = svg("path", { class: "law" });
-  const path = svg("path", { class: "falling" });
+  const path = svg("path", { class: "record" });
   const points = svg("path", { class: "points" });
   chart.inner.append(band, law, path, points);
   const caption = html("p", { class: "quiet caption" });
@@ -65,13 +65,13 @@ export function best(page) {
     const seen = found.map(([at, bits]) => /** @type {[number, number]} */ ([x(at), inside(bits)]));
     put(path, { d: seen.length ? steps([...seen, [x(end), seen[seen.length - 1][1]]]) : "" });
     put(points, { d: seen.map(([left, up]) => `M${left.toFixed(1)} ${up.toFixed(1)}h0`).join("") });
-    chart.bottom(timeTicks(0, end, chart.width / 110), x, seconds);
-    chart.left(ticks(bottom, top, 5).filter(Number.isInteger), y, String);
+    chart.bottom(timeTicks(0, end, chart.width / 110), x, (at) => seconds(at).replace(/\.0+\b/, ""));
+    chart.left(wholeTicks(bottom, top, 5), y, (bits) => plural(bits, "bit"));
     const reached = found.length ? found[found.length - 1][1].toFixed(1) : "no";
     const now = found.length ? `${reached} now` : "no hash yet";
     say(
       caption,
-      `Leading zero bits${ofRank}: ${now}, ${middle.toFixed(1)} expected after this many hashes. Nine of ten searches stay inside the band.`,
+      `Leading zero bits${ofRank}: ${now}, ${middle.toFixed(1)} expected after this many hashes. Each further zero bit takes twice the work. At any time, nine of ten searches are inside the band.`,
     );
     chart.describe(
       `The best hash has ${reached} leading zero bits${ofRank} after ${seconds(end)} and ${rows.length} improvements; ${middle.toFixed(1)} would be expected.`,

@@ -21,7 +21,7 @@ export function pool(page, root) {
   const { store } = page;
   const picture = jobPicture(page);
   const before = html("div", { class: "before" });
-  const falling = best(page);
+  const record = best(page);
   const speeds = rates(page);
   const audits = auditList(page);
   let chosen = "";
@@ -33,7 +33,7 @@ export function pool(page, root) {
   const pair = html(
     "div",
     { class: "pair" },
-    panel("Best hash over time", falling.root),
+    panel("Most leading zero bits so far", record.root),
     panel("Hash rate by miner", speeds.root),
   );
   const ask = form(page, () => (chosen = ""));
@@ -52,7 +52,7 @@ export function pool(page, root) {
       others.draw(id);
     }
     picture.draw(changes, current);
-    falling.draw(changes, current);
+    record.draw(changes, current);
     speeds.draw(changes);
     audits.draw(changes);
     pair.hidden = !current;
