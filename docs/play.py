@@ -54,7 +54,7 @@ STRATEGY_NAMES = {
     "self.view.parent(block)": "The block before this one.",
     "self.view.finder(block)": "The miner that found it; the attacker is self.view.me.",
     "self.view.common(a, b)": "The last block that the chains of two blocks both have.",
-    "self.view.share": "The attacker's part of all hash power.",
+    "self.view.share": "The attacker's share of the hash rate.",
     "self.view.rng": "Random numbers that follow from the seed.",
 }
 """A student who has only the link cannot look into the manual."""
