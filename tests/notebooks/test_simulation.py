@@ -261,6 +261,7 @@ def test_the_largest_network_has_a_row_for_each_node():
         (lambda _: Simulation(delay="1s"), "the delay must be a number of at least 0, not '1s'"),
         (lambda _: Simulation("race").picture(), "race has no picture: use nodes()"),
         (lambda _: Simulation("pool").blocks(), "no table 'blocks': give table() one of"),
+        (lambda network: network.picture(10**5000), "range(10, 30), not <huge int>"),
         (lambda _: Simulation("pool").picture("abc"), "no picture of a job 'abc'"),
         (lambda _: Simulation("pool").submit("a", -1), "upto must be from 0 to"),
         (lambda network: network.run(-1), "the time must be a number of at least 0, not -1"),

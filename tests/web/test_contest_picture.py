@@ -7,6 +7,7 @@ import random
 import pytest
 from msgspec.structs import replace
 
+from nonsuch import Simulation
 from nonsuch.networks.contest import controls, facts
 from nonsuch.networks.contest.contest import Contest
 from nonsuch.networks.contest.matching import Person
@@ -60,6 +61,15 @@ def test_each_person_of_the_list_has_a_row_before_it_is_here() -> None:
     assert list(picture.whole()["people"]) == ["anna", "bob"]
 
 
+def test_the_nodes_of_simulated_players_count_their_blocks() -> None:
+    contest = Simulation("contest", nodes=3)
+    contest.run(100)
+    finders = [each["word"] for each in contest.facts("block accepted")]
+    assert finders
+    for node in contest.nodes():
+        assert node["mined"] == node["kept"] == finders.count(node["name"])
+
+
 def after_attacks(*done: tuple[float, int, int]) -> list:
     """The rows of people who have a share, blocks in the chain, and blocks that they replaced."""
     now = statistics()
@@ -101,7 +111,7 @@ def test_the_sentence_of_each_button_says_what_the_contest_does(task: int, befor
         elif now.round == 2:
             assert sentence.startswith(f"Round 2 begins with task {now.number},")
         else:
-            assert ("goes on" if now.number == task else f"Task {now.number} begins") in sentence
+            assert ("continues" if now.number == task else f"Task {now.number} begins") in sentence
 
 
 def test_the_final_standings_have_all_rounds_after_a_restart() -> None:

@@ -189,7 +189,7 @@ def test_a_picture_has_a_thousand_nodes_and_the_dead_make_room() -> None:
         if number % 2:
             picture.fold(observed_fact(fleet.ProcessKilled(f"m{number}"), "", 1.0))
     picture.check_invariants()
-    assert len(picture.whole()["nodes"]) == 1_000
+    assert len(picture.whole()["nodes"]) == 1_024
     assert {f"m{number}" for number in range(0, 1_500, 2)} <= picture.whole()["nodes"].keys()
 
 
@@ -380,7 +380,7 @@ def test_what_comes_of_a_cheat_is_told_once() -> None:
     facts = story.picture.facts
     assert (facts["peer dropped"], facts["pool refused"], facts["cheated"]) == (1, 1, 1)
     story.tells("pool", pool.PeerDropped("y", "silent for 5 s"))
-    assert story.told[-1] == "pool ended a connection: silent for 5 s."
+    assert story.told[-1] == "pool closed a connection: silent for 5 s."
 
 
 def test_a_liar_that_comes_back_is_counted_and_fills_no_page() -> None:
@@ -522,7 +522,7 @@ def test_a_block_spreads_and_a_branch_wins() -> None:
     (reorg,) = story.table("reorgs", rows.Reorg).values()
     assert (reorg.node, reorg.left, reorg.joined, reorg.fork_height) == ("a", 1, 2, 0)
     assert story.told[-1] == (
-        "a reorganised to another branch at height 0: 1 block given up, 2 taken in their place."
+        "a reorganised to another branch at height 0: 1 block removed, 2 added."
     )
 
 
@@ -874,7 +874,7 @@ def test_a_job_in_outline_shows_the_known_shards_and_the_progress_of_all() -> No
 
 def test_miners_that_left_make_room_and_do_not_fill_the_page() -> None:
     story = reported("pool", "pool", "pool")
-    for number in range(1_500):
+    for number in range(1_524):
         story.picture.fold(
             observed_fact(pool.MinerJoined(f"m{number}", f"x:{number}", "nonsuch", 1), "pool", 1.0)
         )
@@ -883,10 +883,10 @@ def test_miners_that_left_make_room_and_do_not_fill_the_page() -> None:
                 observed_fact(pool.MinerLeft(f"m{number}", "bye", 0, 0), "pool", 1.0)
             )
     now = Pool(PoolSettings(), random.Random(1)).statistics(1.0)
-    story.tells("pool", msgspec.structs.replace(now, miners=1_000, rate=5e6))
-    assert len(story.nodes) == 1_000
+    story.tells("pool", msgspec.structs.replace(now, miners=1_024, rate=5e6))
+    assert len(story.nodes) == 1_024
     assert sum(row.state == "left" for row in story.nodes.values()) == 0
-    assert story.table("pool_totals", PoolTotals)["totals"].miners == 1_000
+    assert story.table("pool_totals", PoolTotals)["totals"].miners == 1_024
     for number in range(500, 1_400):
         story.picture.fold(observed_fact(pool.MinerLeft(f"m{number}", "bye", 0, 0), "pool", 2.0))
     story.picture.check_invariants()

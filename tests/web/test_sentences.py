@@ -251,6 +251,5 @@ def test_a_reorganisation_of_all_is_one_sentence() -> None:
         picture.fold(observed_fact(fact, f"node-{number}", 1.0 + number / 10))
     (text,) = texts(picture.board.sentences)
     assert text == (
-        "30 nodes reorganised to another branch at height 40:"
-        " 1 block given up, 2 taken in their place."
+        "30 nodes reorganised to another branch at height 40: 1 block removed, 2 added."
     )

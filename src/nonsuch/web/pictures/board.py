@@ -34,8 +34,8 @@ from nonsuch.web.pictures.sentences import TOLD_CHARACTERS_MAX, Again, Sentences
 from nonsuch.web.rows import GONE, About, Kind, Node, NodeState, Rate, Told, TravelKind, Weight
 from nonsuch.web.tables import Single, Table
 
-NODES_MAX = 1_000
-"""Nodes with a row. New nodes replace dead ones."""
+NODES_MAX = 1_024
+"""Nodes with a row: 1,000 miners, their servers and a client. New nodes replace dead ones."""
 
 LEFT_MAX = 100
 """Nodes of others that have left and still have a row. More would hide those that are here."""
@@ -407,7 +407,9 @@ class Board:
         row = self.nodes.get(name)
         if row is not None and row.lies and row.state in ("starting", "up") and not row.note:
             self.set_note(name, f"{refusal[0].upper()}{refusal[1:]}.")
-            self.tell(now.at, name, f"{name} was caught cheating: {refusal}.", "fault", Weight.MAJOR)
+            self.tell(
+                now.at, name, f"{name} was caught cheating: {refusal}.", "fault", Weight.MAJOR
+            )
 
     def set_note(self, name: str, text: str) -> None:
         """Say what holds for a node from now on. The start and the end of its process remove it."""

@@ -38,15 +38,25 @@ def tree_svg(
         top = max((block.height for block in blocks.values()), default=0)
         heights = range(top + 1)[-USUAL_HEIGHTS:]
     elif not isinstance(heights, range) or heights.step != 1:
-        raise LocalError(f"a block tree needs heights such as range(10, 30), not {heights!r:.60}")
+        raise LocalError(f"a block tree needs heights such as range(10, 30), not {quoted(heights)}")
     shown = [block for block in blocks.values() if block.height in heights]
     if blocks and not shown:
         known = sorted(block.height for block in blocks.values())
-        raise LocalError(f"no block is in {heights}: the heights are {known[0]} to {known[-1]}")
+        raise LocalError(
+            f"no block is in {quoted(heights)}: the heights are {known[0]} to {known[-1]}"
+        )
     tree = _Tree(blocks, shown, nodes)
     body = [svg.label(8, 38, summary, "t"), *tree.elements()]
     body.append(svg.label(8, tree.bottom + 20, KEY if shown else "", "q"))
     return svg.page(2 * LEFT + LINE_HEIGHTS * COLUMN, tree.bottom + 30, title, summary, body)
+
+
+def quoted(which: object) -> str:
+    """The argument of `Simulation.picture`, for a message. `repr` fails for a huge number."""
+    try:
+        return f"{which!r:.60}"
+    except ValueError:
+        return f"<huge {type(which).__name__}>"
 
 
 def lanes_of(blocks: Iterable[Block]) -> dict[str, int]:

@@ -1,6 +1,6 @@
 """The picture of a contest: one row for each person, and the last blocks of the chain.
 
-The contest describes itself once a second, so the picture needs no facts about single answers. A
+The contest describes itself once a second, so these tables need no facts about single answers. A
 recording of these descriptions shows all of it again.
 """
 
@@ -73,6 +73,16 @@ class ContestPart(Part):
         gain = self._gain(math.fsum(each.share for each in fact.people if each.longest_attack))
         people = fact.people[:PEOPLE_MAX]
         self.people.replace({each.word: self._row(each, attacked, gain) for each in people})
+        for each in people:
+            if (player := self._board.nodes.get(each.word)) and player.kept != each.blocks:
+                player.kept = each.blocks
+                self._board.nodes.touch(each.word)
+
+    def _accepted(self, now: Observation, fact: facts.BlockAccepted) -> None:
+        """Only the players of `nonsuch up` and of a simulation are nodes too."""
+        if player := self._board.nodes.get(fact.word):
+            player.mined += 1
+            self._board.nodes.touch(fact.word)
 
     def _set(self, **fields: object) -> None:
         """Change the totals. A fact does so at once, or the buttons would be a second late."""

@@ -27,6 +27,7 @@ from nonsuch.text.words import format_duration, format_part, format_rate, plural
 from nonsuch.web.observations import Observation
 from nonsuch.web.pictures.board import Board, Part, Rates
 from nonsuch.web.pictures.sentences import Again, general
+from nonsuch.web.pictures.tree import quoted
 from nonsuch.web.rows import GONE, Kind, Node, NodeState, PoolTotals, Weight
 from nonsuch.web.tables import TOTALS, Table, whole
 
@@ -116,7 +117,7 @@ class PoolPart(Part):
             return svg.page(WIDTH, 48, title, "", [svg.label(8, 38, self.summary(), "t")])
         name = jobs[-1] if which is None else which
         if not isinstance(name, str) or name not in jobs:
-            raise LocalError(f"there is no picture of a job {which!r:.60}: choose from {jobs}")
+            raise LocalError(f"there is no picture of a job {quoted(which)}: choose from {jobs}")
         shards = [row for row in self.shards.rows.values() if row.job == name]
         miners = [row for row in self._board.nodes.rows.values() if row.role == "miner"]
         return job_svg(title, self._jobs[name].row, shards, miners)
