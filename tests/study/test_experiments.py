@@ -247,7 +247,7 @@ def test_theory_says_where_it_is_not_exact(name, chosen, measure, reason):
 @pytest.mark.parametrize(
     ("name", "chosen", "reason"),
     [
-        ("eclipse", {"attacker": 0.3, "victim": 0.3}, "have 0.6 of the hash power together"),
+        ("eclipse", {"attacker": 0.6, "victim": 0.4}, "have 1 of the hash power together"),
         ("partition", {"duration": 1e6, "interval": 1.0}, "choose a shorter --duration"),
         ("propagation", {"nodes": 5_000}, "choose fewer --links"),
     ],

@@ -54,6 +54,7 @@ class Parameter(NamedTuple):
     The type of `default` is the type of the parameter: a whole number, a number or a word. If
     `default` has several values, an experiment plays each of them, unless the reader chooses.
     `least` and `most` are allowed themselves. Times are in seconds, shares from 0 to 1.
+    `why_most` is added to the error for a value above `most`.
     """
 
     name: str
@@ -63,6 +64,7 @@ class Parameter(NamedTuple):
     least: float | None = None
     most: float | None = None
     choices: tuple[str, ...] = ()
+    why_most: str = ""
 
     @property
     def usual(self) -> tuple[Value, ...]:
@@ -185,5 +187,5 @@ class Experiment(ABC):
         return {}
 
     def remark_on(self, point: Point) -> str:
-        """What runs do in another way than the point says. It becomes a note of the table."""
+        """What a reader must know about a point. Each line becomes a note of table and plot."""
         return ""

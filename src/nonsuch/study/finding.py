@@ -14,7 +14,7 @@ from functools import partial
 from importlib import import_module
 from pathlib import Path
 
-from nonsuch.errors import LocalError, whole_number
+from nonsuch.errors import LocalError, shown, whole_number
 from nonsuch.study.experiment import Experiment, Parameter
 from nonsuch.study.experiments import EXPERIMENTS
 from nonsuch.study.strategies import Strategy
@@ -124,7 +124,8 @@ def with_blocks(experiment: Experiment, blocks: object) -> Experiment:
     experiment.blocks = whole_number(blocks, "blocks")
     if not RUN_BLOCKS_MIN <= experiment.blocks <= RUN_BLOCKS_MAX:
         raise LocalError(
-            f"blocks must lie between {RUN_BLOCKS_MIN:,} and {RUN_BLOCKS_MAX:,}, not {blocks}"
+            f"blocks must lie between {RUN_BLOCKS_MIN:,} and {RUN_BLOCKS_MAX:,},"
+            f" not {shown(experiment.blocks)}"
         )
     return experiment
 

@@ -10,9 +10,9 @@ from __future__ import annotations
 import math
 from collections.abc import Callable, Iterator, Sequence
 from numbers import Real
-from typing import TYPE_CHECKING, NamedTuple
+from typing import TYPE_CHECKING, NamedTuple, cast
 
-from nonsuch.errors import LocalError, plain_number, whole_number
+from nonsuch.errors import LocalError, plain_number, shown, whole_number
 from nonsuch.study.code import code_hash
 from nonsuch.study.experiment import Experiment, Run
 from nonsuch.study.finding import experiment_of, with_blocks, with_own
@@ -151,9 +151,10 @@ class Study:
 
     def __init__(self, jobs: Sequence[Job], precision: float | None, seed: int) -> None:
         if precision is not None and not _is_positive(precision):
-            raise LocalError(f"the precision must be above 0, such as 0.002, not {precision!r:.60}")
+            told = shown(precision) if isinstance(precision, int) else f"{precision!r:.60}"
+            raise LocalError(f"the precision must be above 0, such as 0.002, not {told}")
         if not 0 <= seed <= SEED_MAX:
-            raise LocalError(f"the seed must lie between 0 and {SEED_MAX:,}, not {seed}")
+            raise LocalError(f"the seed must lie between 0 and {SEED_MAX:,}, not {shown(seed)}")
         self._seed = seed
         self._code = code_hash(jobs[0].experiment)  # Now: the reader may edit files meanwhile.
         self._states = [
@@ -208,7 +209,7 @@ class Study:
 
 
 def _is_positive(value: object) -> bool:
-    return isinstance(value, Real) and float(value) > 0
+    return isinstance(value, Real) and cast("float", value) > 0
 
 
 class _State:
@@ -283,5 +284,5 @@ class _State:
         if self.half_width is None:
             return max(0, self._wanted - len(self._runs))  # Later runs may overtake a slow one.
         looked_at = self._wanted // 2
-        stages = math.ceil(math.log2(self.half_width / self._precision) * 2)
+        stages = math.ceil(math.log2(min(self.half_width / self._precision, RUNS_MAX)) * 2)
         return max(0, min(looked_at * 2 ** max(1, stages), RUNS_MAX) - len(self._runs))

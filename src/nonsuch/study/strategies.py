@@ -11,7 +11,7 @@ from __future__ import annotations
 import random
 from collections.abc import Callable, Iterable
 
-from nonsuch.errors import LocalError, takes_numbers
+from nonsuch.errors import LocalError, shown, takes_numbers
 from nonsuch.study.blocks import Blocks
 from nonsuch.study.optimal import best_policy
 
@@ -239,15 +239,24 @@ class DoubleSpend(Strategy):
 
     The attacker first finds one block in secret, and then pays. It counts the attack as won if its
     branch is longer than the public one, and the payment's block has its confirmations. It gives up
-    when it is `give_up` blocks behind. `tries` and `won` count the attacks that have ended, and
-    `is_open` says whether there is another one.
+    when it is `give_up` blocks behind, or when the public branch has `horizon` blocks (0: no
+    limit). `tries` and `won` count the attacks that have ended, and `is_open` says whether there is
+    another one.
     """
 
+    horizon = 0
+
     @takes_numbers
-    def __init__(self, confirmations: int, give_up: int = 60) -> None:
+    def __init__(self, confirmations: int, give_up: int = 60, horizon: int = 0) -> None:
         if confirmations < 1 or give_up < 1:
             raise LocalError("a double spend needs at least 1 confirmation and 1 block to give up")
+        if horizon and horizon < confirmations:
+            raise LocalError(
+                f"a horizon of {shown(horizon)} blocks ends before the payment has its"
+                f" {shown(confirmations)} confirmations: choose a longer horizon"
+            )
         self.confirmations = confirmations
+        self.horizon = horizon
         self.give_up = give_up
         self.tries = 0
         self.won = 0
@@ -290,6 +299,6 @@ class DoubleSpend(Strategy):
             self.won += 1
             self.view.send([self.tip])
             self._start(self.tip)
-        elif theirs - ours >= self.give_up:
+        elif theirs - ours >= self.give_up or 0 < self.horizon <= theirs:
             self.tries += 1
             self._start(self.public)

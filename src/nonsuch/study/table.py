@@ -69,6 +69,12 @@ def origins_of(entries: Sequence[Entry]) -> list[str]:
     return list(dict.fromkeys(entry.result.origin for entry in entries))
 
 
+def remarks_of(entries: Sequence[Entry]) -> list[str]:
+    """The lines of the experiment's remarks on these points, each of them once."""
+    remarks = (each.result.experiment.remark_on(each.result.point) for each in entries)
+    return list(dict.fromkeys(line for remark in remarks for line in remark.splitlines()))
+
+
 def check_columns(experiment: Experiment, points: Sequence[Point]) -> None:
     """Raise `LocalError` for what would make the table fail after hours of work."""
     if not experiment.measures:
@@ -127,7 +133,7 @@ def row_of(entry: Entry) -> dict[str, Cell]:
         **dict(zip(ESTIMATES, intervals, strict=True)),
         "theory": rounded(theory.value) if theory is not None and theory.holds else None,
         "z": None if entry.z is None else round(entry.z, 2) + 0.0,
-        "note": "; ".join(filter(None, (note_of(theory), remark))),
+        "note": "; ".join(filter(None, (note_of(theory), *remark.splitlines()))),
         "runs": len(result.runs),
         "blocks": sum(each.blocks for each in result.runs),
         **origin_of(result),
@@ -174,7 +180,8 @@ def estimate_text(found: Estimate | None) -> str:
     if found is None:
         return ""
     if math.isinf(found.freedom):  # The interval is not symmetrical.
-        return f"{found.value:.2g} ({found.low:.2g} to {found.high:.2g})"
+        digits = max(2, _decimals(found.half_width)) if found.low > 0.9 else 2  # Not "1 to 1".
+        return f"{found.value:.{digits}g} ({found.low:.{digits}g} to {found.high:.{digits}g})"
     decimals = _decimals(found.half_width)
     return f"{found.value:z,.{decimals}f} ± {found.half_width:,.{decimals}f}"
 

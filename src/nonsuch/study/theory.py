@@ -131,6 +131,33 @@ def double_spend(share: float, confirmations: int) -> float:
 
 
 @takes_numbers
+def double_spend_within(share: float, confirmations: int, horizon: int) -> float:
+    """The same chance if the attacker gives up when the honest branch has `horizon` blocks.
+
+    The number of blocks that it finds during the confirmations has a negative binomial
+    distribution. If they are fewer than the confirmations, it must still gain the difference.
+    """
+    chance, fails = (1 - share) ** confirmations, []
+    for found in range(confirmations):
+        fails.append(chance * (1 - _gains(share, confirmations - found, horizon - confirmations)))
+        chance *= share * (found + confirmations) / (found + 1)
+    return max(0.0, 1 - math.fsum(fails))
+
+
+def _gains(share: float, gap: int, blocks: int) -> float:
+    """The chance to gain `gap` blocks on the others before these have found `blocks`.
+
+    By the ballot theorem, gap / n * comb(n, k) orders of n = gap + 2k blocks gain it with the last.
+    """
+    chance, total = share**gap, 0.0
+    for theirs in range(blocks):
+        total += chance
+        both = gap + 2 * theirs
+        chance *= share * (1 - share) * both * (both + 1) / ((theirs + 1) * (gap + theirs + 1))
+    return total
+
+
+@takes_numbers
 def nakamoto(share: float, confirmations: int) -> float:
     """The approximation of this chance in Bitcoin's paper (Nakamoto 2008, section 11).
 

@@ -10,11 +10,12 @@ import itertools
 import math
 import numbers
 import re
+import sys
 from collections.abc import Iterable, Mapping, Sequence
 from decimal import Decimal
 from typing import NamedTuple
 
-from nonsuch.errors import LocalError, check_text
+from nonsuch.errors import LocalError, check_text, shown
 from nonsuch.study.experiment import Experiment, Parameter, Point, Value
 from nonsuch.text.quantities import check_bounds, parse_number, parse_quantity, unit_in
 
@@ -163,6 +164,8 @@ def _span(
 def _value(parameter: Parameter, given: object, where: str) -> Value:
     if not isinstance(parameter.usual[0], str):
         return _number(parameter, given, where)
+    if isinstance(given, int):
+        given = shown(given)
     word = given.strip() if isinstance(given, str) else str(given)
     check_text(word, where)
     if parameter.choices and word not in parameter.choices:
@@ -180,6 +183,10 @@ def _number(parameter: Parameter, given: object, where: str) -> int | float:
         number = float(number)
     if parameter.unit == "share" and PERCENT_MIN <= number <= 100 * (parameter.most or 1) <= 100:
         raise LocalError(f"{where} is a share from 0 to 1: write {number / 100:g}, not {number:g}")
+    if parameter.why_most and parameter.most is not None and number > parameter.most:
+        raise LocalError(
+            f"{where} must be at most {parameter.most}, not {shown(number)}: {parameter.why_most}"
+        )
     check_bounds(number, where, parameter.least, parameter.most)
     return number
 
@@ -194,6 +201,10 @@ def _read_number(parameter: Parameter, given: object, where: str) -> int | float
         return parse_quantity(text, where, parameter.unit)
     if isinstance(given, bool) or not isinstance(given, numbers.Real):
         raise LocalError(f"{where} must be a number, not {given!r:.60}")
+    whole = int(given // 1) if isinstance(given, numbers.Rational) else 0
+    if abs(whole) > sys.float_info.max:
+        check_bounds(whole, where, parameter.least, parameter.most)
+        raise LocalError(f"{where} is too large: choose less than 1e308, not {shown(whole)}")
     if isinstance(given, numbers.Integral):
         return int(given)
     if not math.isfinite(given):

@@ -44,6 +44,7 @@ CHECKS = (
     _Check("selfish", {"attacker": 0.45, "gamma": [0, 1], "strategy": "optimal"}),
     _Check("doublespend", {"attacker": 0.3, "confirmations": [1, 6]}, quick=True),
     _Check("doublespend", {"attacker": 0.1, "confirmations": [1, 2, 3]}),
+    _Check("doublespend", {"attacker": [0.5, 0.6], "confirmations": 6, "horizon": 20}),
     _Check("propagation", {"nodes": [20]}, quick=True),
     _Check("propagation", {"nodes": [100]}),
     _Check("difficulty", {"rule": "bitcoin", "step": [0.5, 10]}, quick=True),

@@ -11,17 +11,16 @@ import math
 from collections.abc import Mapping, Sequence
 
 from nonsuch.errors import LocalError
-from nonsuch.study import theory
 from nonsuch.study.experiment import Parameter, Point, Theory
-from nonsuch.study.experiments.doublespend import CONFIRMATIONS, SUCCESS, DoubleSpending, patience
+from nonsuch.study.experiments.doublespend import CONFIRMATIONS, HORIZON, SUCCESS, DoubleSpending
 from nonsuch.study.experiments.played import ATTACKER_SHARE, DELAY, ENGINE, Setup
 from nonsuch.study.network import Network
 from nonsuch.study.strategies import DoubleSpend, Strategy
 
 ATTACKER, VICTIM, OTHERS = range(3)
 
-SHARE_MAX = 0.45
-"""The largest share of attacker and victim together. With more, an attack takes too many blocks."""
+SHARE_MAX = 0.99
+"""The largest share of attacker and victim together. The others must confirm the payment."""
 
 
 class Eclipse(DoubleSpending):
@@ -37,9 +36,10 @@ class Eclipse(DoubleSpending):
             (0.0, 0.05, 0.1, 0.15, 0.2),
             "share",
             least=0,
-            most=0.44,
+            most=0.98,
         ),
         CONFIRMATIONS,
+        HORIZON,
         *ENGINE,
     )
     attackers = (ATTACKER, VICTIM)
@@ -60,7 +60,7 @@ class Eclipse(DoubleSpending):
     def setup(self, point: Point) -> Setup:
         """See `Played`."""
         attacker, victim = point.number("attacker"), point.number("victim")
-        attack = _Isolating(point.count("confirmations"), patience(self.power(point)))
+        attack = _Isolating(*self.limits(point))
         return Setup(
             [attacker, victim, 1 - attacker - victim],
             Network.from_rows(_delays, nodes=3, horizon=DELAY),
@@ -71,8 +71,8 @@ class Eclipse(DoubleSpending):
 
     def formulas(self, point: Point) -> Mapping[str, Theory]:
         """See `Played`."""
-        value = theory.double_spend(self.power(point), point.count("confirmations"))
-        return {SUCCESS.name: Theory(value, why="a double spend with the hash power of both")}
+        found = super().formulas(point)[SUCCESS.name]
+        return {SUCCESS.name: found._replace(why="a double spend with the hash power of both")}
 
 
 class _Isolated(Strategy):

@@ -38,7 +38,13 @@ class Partition(Experiment):
     question = "What is lost when two parts of a network reconnect?"
     parameters = (
         Parameter(
-            "share", "Smaller part's hash power", (0.1, 0.3, 0.5), "share", least=0, most=0.5
+            "share",
+            "Smaller part's hash power",
+            (0.1, 0.3, 0.5),
+            "share",
+            least=0,
+            most=0.5,
+            why_most="give the share of the smaller part",
         ),
         Parameter(
             "duration",

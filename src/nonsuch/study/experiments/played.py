@@ -28,7 +28,7 @@ DELAY = 1e-6
 honest miners fork once in 600 million blocks."""
 
 ATTACKER_SHARE = Parameter(
-    "attacker", "Attacker's part of the hash power", 0.3, "share", least=0.01, most=0.45
+    "attacker", "Attacker's part of the hash power", 0.3, "share", least=0.01, most=0.99
 )
 
 MEAN_INTERVAL = Parameter(

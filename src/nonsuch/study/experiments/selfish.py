@@ -33,7 +33,11 @@ STRATEGIES: Mapping[str, Callable[[], Strategy]] = {
     "honest": Strategy,
 }
 
-ATTACKER = ATTACKER_SHARE._replace(most=0.475)
+ATTACKER = ATTACKER_SHARE._replace(
+    most=0.475,
+    why_most="closer to 0.5, a secret branch outlasts a run, and above 0.5 the attacker can replace"
+    " every honest block; for the 51 % attack, use the experiment doublespend",
+)
 GAMMA = Parameter(
     "gamma", "Part of the miners that hears the attacker first", 0.5, "share", least=0, most=1
 )

@@ -35,6 +35,6 @@ def paper() -> Paper:
             "The model is the same, and the column theory is the paper's equation 1. The paper's"
             " attacker never gives up; here it gives up at a chance of one in a million.",
             "The paper gives percentages. These are 24 of its 250 numbers; the experiment"
-            " doublespend plays the others, up to a share of 0.45.",
+            " doublespend plays the others, with a horizon above a share of 0.45.",
         ],
     )

@@ -18,6 +18,7 @@ from nonsuch.study.table import (
     entries_of,
     estimate_text,
     note_of,
+    remarks_of,
     row_of,
     theory_text,
 )
@@ -101,8 +102,7 @@ def notes_of(entries: Sequence[Entry]) -> list[str]:
     """Why theory has nothing to say of some rows, and the remarks of the experiment."""
     theories = [entry.theory for entry in entries if entry.theory is not None]
     reasons = [note_of(theory) for theory in theories if not theory.holds]
-    remarks = [each.result.experiment.remark_on(each.result.point) for each in entries]
-    return list(dict.fromkeys(filter(None, [*reasons, *remarks])))
+    return [*dict.fromkeys(reasons), *remarks_of(entries)]
 
 
 def setting_text(point: Point, parameter: Parameter) -> str:
