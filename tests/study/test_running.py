@@ -16,7 +16,8 @@ import pytest
 import nonsuch.study
 from nonsuch import LocalError, __version__
 from nonsuch.study import Experiment, Measure, Parameter, Point, Ratio, Run
-from nonsuch.study.code import code_hash, members_of
+from nonsuch.study.changes import members_of
+from nonsuch.study.code import code_hash
 from nonsuch.study.finding import find
 from nonsuch.study.jobs import Here, Job, Task, TimedRun
 from nonsuch.study.keeping import Kept, kept_path
@@ -164,7 +165,7 @@ def test_a_value_that_a_worker_would_not_import_is_played_here(monkeypatch, capl
 
 def test_a_worker_notices_a_replaced_method_of_a_shipped_attack(monkeypatch):
     monkeypatch.setattr(nonsuch.study.Selfish, "found", lambda _self, _block: None)
-    members = members_of(Coin())
+    members = members_of(find("selfish"))
     monkeypatch.undo()
     assert [each.name for each in members if each.differs] == ["found"]
 

@@ -9,7 +9,7 @@ from __future__ import annotations
 import copyreg
 import dis
 import sys
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from functools import _lru_cache_wrapper, cached_property, reduce
 from types import CellType, CodeType, FunctionType, MappingProxyType, MethodType, ModuleType
 
@@ -34,26 +34,7 @@ def is_importable(code: object) -> bool:
     return found is code and home is not sys.modules["__main__"]
 
 
-def parts_of(whole: object) -> Iterator[object]:
-    """An object and all that it uses, in a fixed order. Importable code has only its name."""
-    todo = [whole]
-    seen: dict[int, tuple[int, object]] = {}  # It keeps them alive, so their ids stay unique.
-    for _ in range(PARTS_MAX):
-        if not todo:
-            return
-        part = todo.pop()
-        if id(part) in seen:
-            yield seen[id(part)][0]
-            continue
-        yield part
-        if type(part) not in PLAIN:
-            if type(part) is not tuple:  # Python shares equal tuples, but not always.
-                seen[id(part)] = len(seen), part
-            inner = _inside(part)
-            todo += (*inner, len(inner))
-
-
-def _inside(part: object) -> Sequence[object]:
+def inside(part: object) -> Sequence[object]:
     """What is directly in an object."""
     if isinstance(part, CODE):
         name = getattr(part, "__qualname__", "")
@@ -68,23 +49,44 @@ def _inside(part: object) -> Sequence[object]:
         return ()
 
 
+def parts_of(
+    whole: object, inside: Callable[[object], Sequence[object]] = inside
+) -> Iterator[object]:
+    """An object and all that it uses, in a fixed order. Importable code has only its name."""
+    todo = [whole]
+    seen: dict[int, tuple[int, object]] = {}  # It keeps them alive, so their ids stay unique.
+    for _ in range(PARTS_MAX):
+        if not todo:
+            return
+        part = todo.pop()
+        if id(part) in seen:
+            yield seen[id(part)][0]
+            continue
+        yield part
+        if type(part) not in PLAIN:
+            if type(part) is not tuple:  # Python shares equal tuples, but not always.
+                seen[id(part)] = len(seen), part
+            inner = inside(part)
+            todo += (*inner, len(inner))
+
+
 def _inside_code(code: object) -> Sequence[object]:
     if isinstance(code, type):
         return code.__bases__, {name: it for name, it in vars(code).items() if name not in _NO_CODE}
     if isinstance(code, FunctionType):
         names = code.__globals__
-        used = {name: names[name] for name in _names_in(code.__code__) if name in names}
+        used = {name: names[name] for name in globals_in(code.__code__) if name in names}
         defaults = code.__defaults__, code.__kwdefaults__
         return code.__code__, defaults, code.__closure__, vars(code), used
     return [vars(code)["__wrapped__"]]
 
 
-def _names_in(code: CodeType) -> Iterator[str]:
+def globals_in(code: CodeType) -> Iterator[str]:
     """The global names that a function uses, also in the functions in it."""
     yield from (each.argval for each in dis.get_instructions(code) if each.opname in _LOADS)
     for inner in code.co_consts:
         if isinstance(inner, CodeType):
-            yield from _names_in(inner)
+            yield from globals_in(inner)
 
 
 def _state(part: object) -> Sequence[object]:

@@ -1,4 +1,4 @@
-"""Which code plays an experiment: its hash, and whether a worker has imported the same.
+"""The hash of the code that simulates an experiment.
 
 A version stays the same while its code changes, and says nothing of the reader's own files. So
 tables name the hash, and kept runs of other code are not used. Code in a notebook has no file:
@@ -15,21 +15,18 @@ import sysconfig
 from collections.abc import Iterable, Iterator
 from functools import cache
 from pathlib import Path
-from types import CodeType, FunctionType, ModuleType, SimpleNamespace
-from typing import NamedTuple
+from types import ModuleType
 
-from nonsuch.basics.parts import CODE, PLAIN, is_importable, parts_of
+from nonsuch.basics.parts import CODE, PLAIN, inside, is_importable, parts_of
 from nonsuch.study.experiment import Experiment
-from nonsuch.study.strategies import DoubleSpend, Optimal, Selfish, Strategy, Stubborn
-from nonsuch.text.scripts import MAIN
+from nonsuch.study.seeding import global_generators
+from nonsuch.study.strategies import Strategy
 from nonsuch.version import __version__
 
 PACKAGE = Path(__file__).parents[1]
 
 DIGITS = 12
 """Hex digits, as Git shows them in large projects."""
-
-_DATA = (*PLAIN, tuple, list, dict, set, frozenset, SimpleNamespace)
 
 
 def code_hash(experiment: Experiment | None = None) -> str:
@@ -38,70 +35,21 @@ def code_hash(experiment: Experiment | None = None) -> str:
     That is each file with a class or a function of it, all imported files of the same folder and of
     the packages in it, and the code that has no such file.
     """
-    parts = list(parts_of(experiment))
+    seeded = global_generators()  # Their present state has no effect on a run.
+    parts = list(parts_of(experiment, lambda part: () if id(part) in seeded else inside(part)))
     code = [each for each in parts if isinstance(each, CODE)]
     digest = hashlib.sha256(_package_digests() + _digests(_own_files(parts).values()))
     if not all(map(is_importable, code)):
-        digest.update(_digest_of(parts))
+        digest.update(digest_of(parts))
     return digest.hexdigest()[:DIGITS]
 
 
-def _digest_of(parts: Iterable[object]) -> bytes:
+def digest_of(parts: Iterable[object]) -> bytes:
+    """A hash of what `parts_of` has found."""
     digest = hashlib.sha256()
     for part in parts:
         digest.update(pickle.dumps(part if type(part) in PLAIN else type(part).__name__, 5))
     return digest.digest()
-
-
-class Member(NamedTuple):
-    """Data or a function's code in an importable class, or in a module of this name."""
-
-    owner: type | str
-    name: str
-    value: object
-    """Workers get only its digest."""
-
-    @property
-    def differs(self) -> bool:
-        """In a worker: whether the parent has set it, or has imported its file before an edit."""
-        owner = sys.modules.get(self.owner) if isinstance(self.owner, str) else self.owner
-        if owner is None:
-            return False
-        return _digest_of(parts_of(_compared(vars(owner).get(self.name)))) != self.value
-
-
-def members_of(whole: object) -> list[Member]:
-    """The members that an object uses in the reader's files, and in experiments and attacks."""
-    parts = list(parts_of([whole, DoubleSpend, Optimal, Selfish, Stubborn]))  # Words name these.
-    bases = {base for part in parts if isinstance(part, type) for base in part.__mro__}
-    classes = [it for it in bases if is_importable(it) and (_plays(it) or _own_module(it))]
-    modules = [sys.modules[name] for name in _own_files([*parts, *classes]) if name not in MAIN]
-    found = [member for each in classes for member in _members(each, each)]
-    unused = [member for each in modules for member in _members(each, each.__name__)]
-    code = [*parts, *parts_of([member.value for member in found])]
-    while used := {name for each in code if isinstance(each, CodeType) for name in each.co_names}:
-        more = [member for member in unused if member.name in used]
-        unused = [member for member in unused if member.name not in used]
-        found, code = found + more, list(parts_of([member.value for member in more]))
-    return [each._replace(value=_digest_of(parts_of(each.value))) for each in found]
-
-
-def _members(place: type | ModuleType, owner: type | str) -> list[Member]:
-    named = vars(place).items()
-    return [Member(owner, name, _compared(it)) for name, it in named if _is_compared(name, it)]
-
-
-def _is_compared(name: str, value: object) -> bool:
-    """Other objects, such as a stream or a random generator, differ in each process anyway."""
-    if isinstance(value, FunctionType):
-        return not _is_ours(str(value.__module__))
-    is_array = hasattr(type(value), "__array__")
-    is_data = isinstance(value, _DATA) or is_array or bool(_own_module(type(value)))
-    return is_data and not name.startswith("__")
-
-
-def _compared(value: object) -> object:
-    return value.__code__ if isinstance(value, FunctionType) else value
 
 
 def program_text(code: str) -> str:
@@ -116,7 +64,7 @@ def _package_digests() -> bytes:
 
 
 def _own_files(parts: Iterable[object]) -> dict[str, Path]:
-    names = {name for part in parts if (name := _own_module(part))}
+    names = {name for part in parts if (name := own_module(part))}
     if not names:  # Asking a lazy module for its file would import it.
         return {}
     files = dict(_files_outside_package())
@@ -128,15 +76,14 @@ def _own_files(parts: Iterable[object]) -> dict[str, Path]:
     }
 
 
-def _own_module(part: object) -> str:
+def own_module(part: object) -> str:
     """The reader's module that a part is or comes from. A library such as NumPy is not one."""
     if not isinstance(part, (ModuleType, *CODE)):
         return ""
     name = part.__name__ if isinstance(part, ModuleType) else part.__module__
-    if _is_ours(str(name)) or not (file := getattr(sys.modules.get(name), "__file__", None)):
+    if is_ours(str(name)) or not (file := getattr(sys.modules.get(name), "__file__", None)):
         return ""
-    is_library = any(map(Path(file).is_relative_to, _libraries()))
-    return "" if is_library and not _plays(part) else name
+    return "" if _is_library(file) and not _plays(part) else name
 
 
 def _plays(part: object) -> bool:
@@ -144,19 +91,21 @@ def _plays(part: object) -> bool:
 
 
 @cache
-def _libraries() -> list[str]:
+def _is_library(file: str) -> bool:
     folders = sysconfig.get_path("stdlib"), site.getusersitepackages(), *site.getsitepackages()
-    return list(filter(None, folders))  # A browser's tab has no folder of the user.
+    known = filter(None, folders)  # A browser's tab has no folder of the user.
+    return any(map(Path(file).is_relative_to, known))
 
 
-def _is_ours(module: str) -> bool:
+def is_ours(module: str) -> bool:
+    """Whether a module is in this package."""
     return module.partition(".")[0] == PACKAGE.name
 
 
 def _files_outside_package() -> Iterator[tuple[str, Path]]:
     for name, module in sys.modules.copy().items():
         place = getattr(module, "__file__", None)
-        if isinstance(place, str) and not _is_ours(name):
+        if isinstance(place, str) and not is_ours(name):
             yield name, Path(place)
 
 

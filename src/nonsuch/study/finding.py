@@ -17,6 +17,7 @@ from pathlib import Path
 from nonsuch.errors import LocalError, shown, whole_number
 from nonsuch.study.experiment import Experiment, Parameter
 from nonsuch.study.experiments import EXPERIMENTS
+from nonsuch.study.seeding import global_generator, global_generators, seeded
 from nonsuch.study.strategies import Strategy
 from nonsuch.study.values import VALUES_MAX, Given, check_name
 from nonsuch.text.scripts import MODULE, load_script, place_of
@@ -141,7 +142,8 @@ def with_own(
             named = _named(parameter, value)
             given[parameter.name] = Given(named, parameter.name)
             if makers := {str(each): each for each in named if isinstance(each, _Own)}:
-                experiment = _accepting(experiment, parameter, makers)
+                with seeded(0):  # It makes objects to check them, and these may draw numbers.
+                    experiment = _accepting(experiment, parameter, makers)
     return experiment, given
 
 
@@ -158,7 +160,8 @@ class _Own:
     def __call__(self) -> object:
         if callable(self.source) and not _is_player(self.source):
             return self.source()
-        return copy.deepcopy(self.source)
+        shared = {key: global_generator(name) for key, name in global_generators().items()}
+        return copy.deepcopy(self.source, shared)
 
     def check(self) -> None:
         """Raise `LocalError` if no object can be made."""

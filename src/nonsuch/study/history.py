@@ -15,6 +15,7 @@ from nonsuch.networks.gossip.facts import BlockMined, GenesisSeen, Restored
 from nonsuch.study.blocks import Blocks
 from nonsuch.study.experiment import Experiment, Point, Run
 from nonsuch.study.experiments.played import Played, Setup, play, shipped_miners
+from nonsuch.study.seeding import seeded
 
 NODES_MAX = 300
 """All are linked in most experiments, and each link needs memory."""
@@ -84,6 +85,11 @@ def play_history(experiment: Experiment, point: Point, seed: int) -> History:
     """Play the beginning of a run. Raises `LocalError` if miners cannot play it."""
     if not isinstance(experiment, Played):
         raise LocalError(why_no_history(experiment))
+    with seeded(seed):
+        return _history(experiment, point, seed)
+
+
+def _history(experiment: Played, point: Point, seed: int) -> History:
     setup, loss = experiment.setup(point), point.number("loss")
     nodes = len(setup.weights)
     _check_nodes(nodes, loss)

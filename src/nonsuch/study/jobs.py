@@ -9,6 +9,7 @@ from typing import NamedTuple, TypeAlias
 
 from nonsuch.errors import LocalError, plain_number
 from nonsuch.study.experiment import Experiment, Luck, Point, Ratio, Run
+from nonsuch.study.seeding import seeded
 from nonsuch.text.scripts import Mistake, mistake_of
 
 
@@ -56,7 +57,8 @@ def play_task(jobs: Sequence[Job], task: Task) -> Sent:
     """Play a run. Any exception of the experiment becomes a mistake with its seed and line."""
     (experiment, point), begun = jobs[task.job], time.perf_counter()
     try:
-        run = experiment.run(point, task.seed)
+        with seeded(task.seed):
+            run = experiment.run(point, task.seed)
         return TimedRun(_normalized(run, experiment), time.perf_counter() - begun)
     except Exception as error:  # noqa: BLE001
         found = mistake_of(error)

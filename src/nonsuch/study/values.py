@@ -201,7 +201,9 @@ def _read_number(parameter: Parameter, given: object, where: str) -> int | float
         return parse_quantity(text, where, parameter.unit)
     if isinstance(given, bool) or not isinstance(given, numbers.Real):
         raise LocalError(f"{where} must be a number, not {given!r:.60}")
-    whole = int(given // 1) if isinstance(given, numbers.Rational) else 0
+    whole = (
+        int(given.numerator) // int(given.denominator) if isinstance(given, numbers.Rational) else 0
+    )
     if abs(whole) > sys.float_info.max:
         check_bounds(whole, where, parameter.least, parameter.most)
         raise LocalError(f"{where} is too large: choose less than 1e308, not {shown(whole)}")

@@ -2,12 +2,14 @@
 
 They are new for each study, and do not import the program that started them. They import the
 reader's modules, and cloudpickle sends them the code that no module has: that of a notebook's
-cells, of a script, or of a class in a function. So they play the code as it is now.
+cells, of a script, or of a class in a function. So they play the code as it is now. `changes.py`
+finds out whether the program has changed a module.
 """
 
 from __future__ import annotations
 
 import contextlib
+import decimal
 import functools
 import io
 import logging
@@ -31,9 +33,10 @@ from nonsuch.search.machine import default_threads
 from nonsuch.search.stock import Stock
 from nonsuch.search.workerpool import WorkerPool, result_of_seed
 from nonsuch.search.workers import tell
-from nonsuch.study.code import members_of
+from nonsuch.study.changes import members_of
 from nonsuch.study.experiment import Experiment
 from nonsuch.study.jobs import Done, Here, Job, NextTask, Sent, Task, checked, play_task
+from nonsuch.study.seeding import global_generator, global_generators
 from nonsuch.system.waiting import LOOK_SECONDS
 from nonsuch.text.scripts import MODULE, load_file, loaded_file
 
@@ -55,6 +58,9 @@ class _Order(NamedTuple):
     file: Path | None
     path: list[str]
     arguments: list[str]
+    decimals: decimal.Context
+    recursion_limit: int
+    """Python keeps these two settings in no module, so they are sent."""
 
 
 class _Printed(NamedTuple):
@@ -155,9 +161,8 @@ def _order_of(jobs: Sequence[Job]) -> _Order:
     except Exception as error:  # noqa: BLE001 (it calls the reader's code)
         raise LocalError(f"{error}; make such an object in the method that uses it") from None
     pickled = written.getvalue()
-    return _Order(
-        pickled, loaded_file() if MODULE.encode() in pickled else None, sys.path, sys.argv
-    )
+    file = loaded_file() if MODULE.encode() in pickled else None
+    return _Order(pickled, file, sys.path, sys.argv, decimal.getcontext(), sys.getrecursionlimit())
 
 
 class _Pickler(cloudpickle.Pickler):  # type: ignore[misc]
@@ -167,6 +172,8 @@ class _Pickler(cloudpickle.Pickler):  # type: ignore[misc]
         if isinstance(thing, CACHED) and not is_importable(thing):  # It would send only the name.
             kept = thing.cache_parameters()
             return _cached, (thing.__wrapped__, kept["maxsize"], kept["typed"])
+        if module := global_generators().get(id(thing)):  # After `from random import random`.
+            return global_generator, (module,)
         return super().reducer_override(thing)
 
 
@@ -223,10 +230,12 @@ def _load(order: _Order) -> None:
     finally:
         sys.stdout, sys.stderr = _outputs
     if changed:
-        name = f"{getattr(changed.owner, '__name__', changed.owner)}.{changed.name}"
         raise LocalError(
-            f"{name} is not as in its file: reload the file, or set that in a subclass"
+            f"{changed} is not as in its file: reload the file if you have edited it, or pass"
+            " processes=1"
         )
+    decimal.setcontext(order.decimals)
+    sys.setrecursionlimit(order.recursion_limit)
     _stage = "playing"
 
 

@@ -18,6 +18,7 @@ from nonsuch.study.blocks import Blocks
 from nonsuch.study.experiment import Experiment, Luck, Parameter, Point, Run, Theory, Value
 from nonsuch.study.network import Network
 from nonsuch.study.plan import Find, finds
+from nonsuch.study.seeding import seeded
 from nonsuch.study.strategies import Strategy
 
 INTERVAL = 600.0
@@ -119,8 +120,11 @@ class Played(Experiment):
     def run(self, point: Point, seed: int) -> Run:
         """See `Experiment`."""
         values = tuple(each for each in point.items() if each[0] not in self.readings)
-        history = last_history if self.readings else _history
-        return self.measure(point, *history(self, values, seed, self.blocks))
+        if not self.readings:
+            return self.measure(point, *_history(self, values, seed, self.blocks))
+        history = last_history(self, values, seed, self.blocks)
+        with seeded(seed, "measure"):  # A history from the cache has drawn no numbers.
+            return self.measure(point, *history)
 
     def theory(self, point: Point) -> Mapping[str, Theory]:
         """See `Experiment`."""

@@ -1,0 +1,90 @@
+"""The global random generators of Python and NumPy, seeded for one run at a time.
+
+An attack should draw from `view.rng`, but most people write `random.random()`. NumPy is never
+imported here: if a run imports it, its generator is seeded at the end of that import.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import importlib.util
+import logging
+import random
+import sys
+import threading
+from collections.abc import Callable, Iterator
+from importlib.machinery import ModuleSpec
+from types import ModuleType
+
+from nonsuch.study.plan import stream
+
+NUMPY = "numpy.random"
+
+TURN_SECONDS = 60.0
+"""How long a run waits for that of another thread, which may in turn be waiting for it."""
+
+_turn = threading.RLock()
+"""Threads share the generators, and the dashboard simulates a history while the study goes on."""
+
+_log = logging.getLogger(__name__)
+
+
+def global_generator(module: str) -> object:
+    """The object behind the functions of `random` or `numpy.random`."""
+    return getattr(importlib.import_module(module).shuffle, "__self__", None)
+
+
+def global_generators() -> dict[int, str]:
+    """The modules of those that are loaded, by their ids. A copy of one would not be seeded."""
+    return {id(global_generator(name)): name for name in ("random", NUMPY) if sys.modules.get(name)}
+
+
+@contextlib.contextmanager
+def seeded(seed: int, use: str = "run") -> Iterator[None]:
+    """Seed both generators for this block, and give them their old state back after it."""
+    rng = stream(seed, f"global {use}")
+    with contextlib.ExitStack() as undo:
+
+        def seed_numpy(module: ModuleType) -> None:
+            undo.callback(module.set_state, module.get_state(legacy=False))
+            module.seed([rng.getrandbits(32) for _ in range(4)])
+
+        if _turn.acquire(timeout=TURN_SECONDS):
+            undo.callback(_turn.release)
+        else:
+            _log.warning("two threads simulate at once: random.random() may not repeat its numbers")
+        undo.callback(random.setstate, random.getstate())
+        random.seed(rng.getrandbits(128))
+        if sys.modules.get(NUMPY):
+            seed_numpy(importlib.import_module(NUMPY))  # It waits for another thread's import.
+        else:
+            sys.meta_path.insert(0, finder := _AfterImport(seed_numpy))
+            undo.callback(sys.meta_path.remove, finder)
+        yield
+
+
+class _AfterImport:
+    """A finder for `sys.meta_path` that calls a function when `numpy.random` has been loaded."""
+
+    def __init__(self, then: Callable[[ModuleType], None]) -> None:
+        self._then = then
+        self._is_asking = False
+
+    def find_spec(self, name: str, *_where: object) -> ModuleSpec | None:
+        if name != NUMPY or self._is_asking:
+            return None
+        self._is_asking = True
+        try:
+            spec = importlib.util.find_spec(name)  # It asks all finders, also this one.
+        finally:
+            self._is_asking = False
+        if spec is not None and (loader := spec.loader) is not None:
+            load = loader.exec_module
+
+            def exec_module(module: ModuleType) -> None:
+                vars(loader).pop("exec_module", None)
+                load(module)
+                self._then(module)
+
+            vars(loader)["exec_module"] = exec_module
+        return spec
