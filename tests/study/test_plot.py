@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from itertools import pairwise
 from xml.etree import ElementTree
 
 import pytest
@@ -132,3 +133,23 @@ def test_a_study_without_anything_to_draw_is_refused():
     Timed.parameters = ()
     with pytest.raises(LocalError, match="Timed has no parameters, and so no plot"):
         across_of(Timed(), [Point()])
+
+
+def test_an_axis_of_whole_numbers_has_whole_ticks():
+    for last in range(1, 300):
+        assert all(each % 1 == 0 for each in scale_for([1, last]).ticks(whole=True)), last
+
+
+def test_the_optimal_attack_is_one_named_line_in_a_colour_of_its_own():
+    attacks = {"strategy": [nonsuch.study.Selfish, "lead-stubborn"], "attacker": [0.1, 0.12]}
+    tree = ElementTree.fromstring(drawn("selfish", blocks=1000, miners=1, **attacks))
+    samples = {name.text: sample.get("class") for sample, name in pairwise(tree)}
+    assert samples["optimal attack (upper limit)"] == "s2", "the attacks have 0 and 1"
+    lines = [each.get("class") for each in tree if each.get("fill") == "none"]
+    assert lines == ["s2", samples["honest mining"]]
+
+
+def test_a_plot_states_the_horizon():
+    svg = drawn("doublespend", attacker=0.51, confirmations=[1, 2], blocks=1000)
+    assert ">attacker 0.51 · horizon 100<" in svg
+    assert "succeeds with probability 1<" in svg

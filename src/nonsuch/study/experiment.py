@@ -117,13 +117,15 @@ class Theory(NamedTuple):
 
     `bound` says how to compare: the value "is" that of theory; it is "at most" or "at least" that;
     or it is only "about" that, and no difference is a mistake. If theory does not hold for a point,
-    `holds` is false, and `why` says the reason.
+    `holds` is false, and `why` says the reason. If the value is that of something else than what is
+    measured, `of` names it, such as "optimal attack": a plot gives it a colour of its own.
     """
 
     value: float
     holds: bool = True
     bound: Literal["is", "at most", "at least", "about"] = "is"
     why: str = ""
+    of: str = ""
 
     @property
     def can_judge(self) -> bool:
@@ -149,7 +151,7 @@ class Experiment(ABC):
     """Half the width of the 95 % interval at which a point is done, in the unit of the measure."""
 
     equal_if_honest: tuple[str, str] | None = None
-    """A measure and a parameter that are equal without an attack. The page draws this line too."""
+    """A measure and a parameter that are equal without an attack. A plot draws this line too."""
 
     def __init_subclass__(cls) -> None:
         super().__init_subclass__()

@@ -120,7 +120,8 @@ class SelfishMining(Played):
                 return {"revenue": Theory(theory.optimal(share, gamma), bound="about", why=why)}
             case _:
                 why = "no strategy gets more than the optimal one"
-                return {"revenue": Theory(theory.optimal(share, gamma), bound="at most", why=why)}
+                limit = theory.optimal(share, gamma)
+                return {"revenue": Theory(limit, bound="at most", why=why, of="optimal attack")}
 
     def remark_on(self, point: Point) -> str:
         """See `Experiment`."""

@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+import textwrap
+from collections.abc import Iterator, Mapping, Sequence
 from typing import NamedTuple
 
 from nonsuch.errors import LocalError
-from nonsuch.study.experiment import Measure, Parameter, Value
+from nonsuch.study.experiment import Parameter, Value
 from nonsuch.study.plots import graph
 from nonsuch.study.table import Entry, origins_of
 from nonsuch.study.values import value_text
@@ -19,11 +20,15 @@ TOP, BOTTOM = 40, 46
 """Room above and below the axes of a panel: for the title of the measure, and for the values."""
 
 TITLE_HEIGHT = 20
-LEGEND_HEIGHT = 26
-ORIGIN_HEIGHT = 18
+ROW_HEIGHT = 18
 LEFT = 62
 LABEL_HEIGHT = 15
 LABEL_LETTERS_MAX = 26
+NOTE_LETTERS_MAX = 84
+SAMPLE_WIDTH = 22
+"""The length of a line in the legend."""
+
+HONEST = f'{AXIS} stroke-width="1.5" stroke-dasharray="1.5 3.5"'
 
 
 class _Panel(NamedTuple):
@@ -53,14 +58,18 @@ def svg_text(entries: Sequence[Entry]) -> str:
     for measure in experiment.measures:
         known = [each for each in entries if each.measure == measure and each.best is not None]
         if known:
-            body += _drawn(measure, across, graph.series_of(known, across), top)
-            top += PANEL_HEIGHT
+            drawn, top = _drawn(across, known, top)
+            body += drawn
     if not body:
         raise LocalError("there is nothing to plot: no run had a value")
-    body += _legend(entries, top)
-    height = top + LEGEND_HEIGHT
+    body += _measured(entries, top + 10)
+    height = top + ROW_HEIGHT + 4
+    for note in graph.notes_of(entries):
+        for row in textwrap.wrap(note, NOTE_LETTERS_MAX):
+            height += ROW_HEIGHT
+            body.append(label(LEFT, height - 8, row, "q"))
     for origin in origins:
-        height += ORIGIN_HEIGHT
+        height += ROW_HEIGHT
         body.append(label(WIDTH - 8, height - 8, origin, "q", "end"))
     point = ", ".join(f"{name} {value_text(value)}" for name, value in first.point.items())
     description = f"{experiment.name}; {first.origin}; first point: {point}"
@@ -70,19 +79,25 @@ def svg_text(entries: Sequence[Entry]) -> str:
 # The parts of a panel.
 
 
-def _drawn(
-    measure: Measure, across: Parameter, series: Sequence[graph.Series], top: float
-) -> Iterator[str]:
+def _drawn(across: Parameter, entries: Sequence[Entry], top: float) -> tuple[list[str], float]:
+    """The panel of one measure with the names of its lines, and where these end."""
+    series = graph.series_of(entries, across)
     theories = {each.number: list(graph.theory_along(each, across)) for each in series}
     letters = max(min(len(each.name), LABEL_LETTERS_MAX) for each in series)
     right = WIDTH - 22 - letters * LETTER_WIDTH
     panel = _Panel(graph.frame_of(across, series, theories), right, top)
-    yield label(8, top + TOP - 16, graph.title_of(measure), "b")
-    yield from _axes(panel)
-    for each in series:
-        yield from _lines(theories[each.number], panel, each.number)
-        yield from _marks(each, panel)
-    yield from _names(series, panel)
+    body = [label(8, top + TOP - 16, graph.title_of(entries[0].measure), "b"), *_axes(panel)]
+    strokes = {}
+    for curve in graph.curves_of(series, theories):
+        stroke = f'class="s{curve.hue}" stroke="{LIGHT[curve.hue]}" stroke-width="1.5"'
+        strokes[curve.name] = stroke + ' stroke-dasharray="5 4"' * curve.is_dashed
+        body += [_line(part, panel, strokes[curve.name]) for part in curve.parts]
+    if honest := graph.honest_line(panel.frame, entries):
+        strokes["honest mining"] = HONEST
+        body.append(_line([(each, each) for each in honest], panel, HONEST))
+    body += [mark for each in series for mark in _marks(each, panel)]
+    legend, bottom = _legend(strokes, top + PANEL_HEIGHT)
+    return [*body, *_names(series, panel), *legend], bottom
 
 
 def _axes(panel: _Panel) -> Iterator[str]:
@@ -101,19 +116,13 @@ def _axes(panel: _Panel) -> Iterator[str]:
     yield label((LEFT + right) / 2, bottom + 37, title, "t", "middle")
 
 
-def _lines(theory: graph.Line, panel: _Panel, number: int) -> Iterator[str]:
-    """The line of theory."""
-    dashes = "" if all(each.bound == "is" for _, each in theory) else ' stroke-dasharray="5 4"'
-    for values in graph.theory_parts(theory):
-        part = [(panel.x(value), panel.y(each)) for value, each in values]
-        if len(part) == 1:  # A value of its own is a short line.
-            (x, y) = part[0]
-            part = [(x - 9, y), (x + 9, y)]
-        path = "L".join(f"{x:.1f},{y:.1f}" for x, y in part)
-        yield (
-            f'<path class="s{number}" fill="none" stroke="{LIGHT[number]}" stroke-width="1.5"'
-            f'{dashes} d="M{path}"/>'
-        )
+def _line(values: Sequence[tuple[Value, float]], panel: _Panel, stroke: str) -> str:
+    places = [(panel.x(value), panel.y(each)) for value, each in values]
+    if len(places) == 1:  # A value of its own is a short line.
+        (x, y) = places[0]
+        places = [(x - 9, y), (x + 9, y)]
+    path = "L".join(f"{x:.1f},{y:.1f}" for x, y in places)
+    return f'<path {stroke} fill="none" d="M{path}"/>'
 
 
 def _marks(series: graph.Series, panel: _Panel) -> Iterator[str]:
@@ -175,20 +184,23 @@ def _apart(places: Sequence[float], top: float, bottom: float) -> list[float]:
     return moved
 
 
-def _legend(entries: Sequence[Entry], top: float) -> Iterator[str]:
-    y = top + 10
+def _legend(strokes: Mapping[str, str], top: float) -> tuple[list[str], float]:
+    """A sample and the name of each line, in rows, and where these end."""
+    body, x, bottom = [], float(WIDTH), top
+    for name, stroke in strokes.items():
+        width = SAMPLE_WIDTH + (len(name) + 2) * LETTER_WIDTH
+        if x + width > WIDTH:
+            x, bottom = LEFT, bottom + ROW_HEIGHT
+        body.append(f'<path {stroke} d="M{x:.0f},{bottom - 8}h{SAMPLE_WIDTH}"/>')
+        body.append(label(x + SAMPLE_WIDTH + 6, bottom - 4, name, "q"))
+        x += width
+    return body, bottom
+
+
+def _measured(entries: Sequence[Entry], y: float) -> Iterator[str]:
     yield f'<path {AXIS} d="M{LEFT + 8},{y - 6}v12m-3,0h6m-6,-12h6"/>'
     marker = graph.MARKERS[0]
     yield f'<path class="q" fill="#5b5f66" d="{marker}" transform="translate({LEFT + 8},{y})"/>'
     has_luck = any(entry.corrected is not None for entry in entries)
     name = "measured, with its 95 % interval" + (", corrected for luck" if has_luck else "")
-    yield label(LEFT + 20, y + 4, name, "q")
-    theories = [each.theory for each in entries if each.theory is not None and each.theory.holds]
-    if not theories:
-        return
-    x = LEFT + 44 + len(name) * 6.4
-    bounds = {each.bound for each in theories} - {"is"}
-    dashes = ' stroke-dasharray="5 4"' if bounds else ""
-    yield f'<path {AXIS} stroke-width="1.5"{dashes} d="M{x:.0f},{y}h22"/>'
-    name = f"theory ({' or '.join(sorted(bounds))})" if bounds else "theory"
-    yield label(x + 28, y + 4, name, "q")
+    yield label(LEFT + SAMPLE_WIDTH + 6, y + 4, name, "q")

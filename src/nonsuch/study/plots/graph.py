@@ -12,8 +12,9 @@ from typing import NamedTuple, TypeAlias
 from nonsuch.errors import LocalError
 from nonsuch.study.experiment import Experiment, Measure, Parameter, Point, Theory, Value
 from nonsuch.study.plots.scales import Scale, labels, scale_for
-from nonsuch.study.table import Entry, theories_of
-from nonsuch.study.values import value_text, varied
+from nonsuch.study.reports.report import setting_text
+from nonsuch.study.table import Entry, remarks_of, theories_of
+from nonsuch.study.values import chosen, value_text, varied
 
 THEORY_POINTS = 81
 """Enough for a smooth line on paper."""
@@ -35,6 +36,11 @@ SERIES_MAX = len(MARKERS)
 BELOW_MEASURED = 10
 """The axis shows theory down to this part of the least measured value above 0."""
 
+REMARKS_MAX = 3
+"""More remarks are about single points, and only the table has them."""
+
+_BOUNDS = {"at most": "upper limit", "at least": "lower limit", "about": "approximation"}
+
 Line: TypeAlias = Sequence[tuple[Value, Theory]]
 """What theory says at some values of the horizontal axis."""
 
@@ -45,6 +51,16 @@ class Series(NamedTuple):
     name: str
     number: int
     entries: Sequence[Entry]
+
+
+class Curve(NamedTuple):
+    """A line of theory as it is drawn. `hue` is the number of its colour."""
+
+    name: str
+    series: int
+    hue: int
+    is_dashed: bool
+    parts: Sequence[Sequence[tuple[Value, float]]]
 
 
 class Frame(NamedTuple):
@@ -172,7 +188,54 @@ def _theory_places(values: Sequence[Value]) -> list[Value]:
     return sorted({*numbers, *between})
 
 
-def theory_parts(theory: Line) -> list[list[tuple[Value, float]]]:
+def curves_of(series: Sequence[Series], theories: Mapping[int, Line]) -> Iterator[Curve]:
+    """The lines of theory. One of something else is drawn once, in a free colour if one is left."""
+    found: list[tuple[Line, list[Series]]] = []
+    for each in series:
+        for line in _kinds(theories[each.number]):
+            if line[0][1].of and (same := [users for other, users in found if other == line]):
+                same[0].append(each)
+            else:
+                found.append((line, [each]))
+    free = iter(range(len(series), SERIES_MAX))
+    for line, (first, *_) in found:
+        of = line[0][1].of
+        is_alone = of and sum(other[0][1].of == of for other, _ in found) == 1
+        name = (of or "theory") + ("" if is_alone or not first.name else f" for {first.name}")
+        bounds = sorted({_BOUNDS[it.bound] for _, it in line if it.holds and it.bound != "is"})
+        name += f" ({' or '.join(bounds)})" if bounds else ""
+        hue = next(free, first.number) if of else first.number
+        yield Curve(name, first.number, hue, bool(bounds), _parts(line))
+
+
+def _kinds(theory: Line) -> list[Line]:
+    """On an axis of words, each word may have another kind of theory."""
+    kinds: dict[object, list[tuple[Value, Theory]]] = {}
+    for value, each in theory:
+        kinds.setdefault((each.of, isinstance(value, str) and each.bound), []).append((value, each))
+    return [line for line in kinds.values() if any(each.holds for _, each in line)]
+
+
+def honest_line(frame: Frame, entries: Sequence[Entry]) -> list[float]:
+    """The values at which the plot has room for the line of honest mining, if it has that line."""
+    name, scale = frame.across.name, frame.y_scale
+    if entries[0].result.experiment.equal_if_honest != (entries[0].measure.name, name):
+        return []
+    values = [each.result.point.number(name) for each in entries]
+    low, high = max(min(values), scale.low), min(max(values), scale.high)
+    return sorted({*Scale(low, high).between(THEORY_POINTS)}) if low <= high else []
+
+
+def notes_of(entries: Sequence[Entry]) -> list[str]:
+    """The chosen values that all points have, and the remarks of the experiment."""
+    experiment, point, *_ = entries[0].result
+    several = varied([each.result.point for each in entries])
+    same = [setting_text(point, it) for it in chosen(experiment, point) if it.name not in several]
+    remarks = remarks_of(entries)
+    return [" · ".join(same)] * bool(same) + (remarks if len(remarks) <= REMARKS_MAX else [])
+
+
+def _parts(theory: Line) -> list[list[tuple[Value, float]]]:
     """The parts of the line of theory, with a gap where theory does not hold."""
     parts: list[list[tuple[Value, float]]] = [[]]
     for value, each in theory:

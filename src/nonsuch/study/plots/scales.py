@@ -37,9 +37,9 @@ class Scale(NamedTuple):
     def ticks(self, *, whole: bool = False) -> list[float]:
         """Round values along the axis. With `whole` they are whole numbers."""
         if self.is_log:
-            return self._log_ticks()
+            return [each for each in self._log_ticks() if each >= 1 or not whole]
         step = _round_step((self.high - self.low) / TICKS)
-        step = max(1.0, step) if whole else step
+        step = max(1, math.floor(step)) if whole else step
         first = math.ceil(self.low / step - 1e-9)
         last = math.floor(self.high / step + 1e-9)
         return [each * step for each in range(first, last + 1)]

@@ -146,6 +146,7 @@ class _Recorded(Experiment):
         real, points = entries[0].result.experiment, [each.result.point for each in entries]
         self.name, self.question = real.name, real.question
         self.parameters, self.measures = real.parameters, real.measures
+        self.equal_if_honest = real.equal_if_honest
         self._remarks = {point.told: real.remark_on(point) for point in points}
         self._theories: dict[str, dict[str, Theory]] = {}
         for entry in entries:

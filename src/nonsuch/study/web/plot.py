@@ -8,7 +8,7 @@ from __future__ import annotations
 import time
 from collections.abc import Iterator, Sequence
 
-from nonsuch.study.experiment import Measure, Run
+from nonsuch.study.experiment import Measure, Run, Value
 from nonsuch.study.jobs import Job
 from nonsuch.study.plots import graph
 from nonsuch.study.table import (
@@ -76,7 +76,8 @@ class StudyPlot:
         frame = graph.frame_of(self._across, series, theories)
         up = [(frame.y_scale.place(value), text) for value, text in graph.ticks_up(frame)]
         across = [(frame.part(value), text) for value, text in graph.ticks_across(frame)]
-        lines = [line for each in theories.items() for line in _lines(frame, *each)]
+        lines = [line for each in graph.curves_of(series, theories) for line in _lines(frame, each)]
+        entries = [entry for each in series for entry in each.entries]
         known = [(each.number, entry) for each in series for entry in each.entries if entry.best]
         return rows.Panel(
             graph.title_of(measure),
@@ -86,16 +87,9 @@ class StudyPlot:
             series=tuple(rows.Series(each.name, graph.MARKERS[each.number]) for each in series),
             lines=tuple(lines),
             marks=tuple(self._mark(frame, number, entry) for number, entry in known),
-            honest=tuple(self._honest(measure, frame)),
+            honest=tuple(_at(frame, each, each) for each in graph.honest_line(frame, entries)),
+            notes=tuple(graph.notes_of(entries)),
         )
-
-    def _honest(self, measure: Measure, frame: graph.Frame) -> Iterator[tuple[float, float]]:
-        """What honest mining would give at each point, as far as the plot has room for it."""
-        name = self._across.name
-        if self._experiment.equal_if_honest == (measure.name, name):
-            for value in sorted({job.point.number(name) for job in self._jobs}):
-                if 0 < (height := frame.y_scale.place(value)) < 1:
-                    yield _place(frame.part(value)), _place(height)
 
     def _theory(self, series: graph.Series) -> graph.Line:
         """What theory says along the axis, or at the points only if it takes long to compute."""
@@ -122,11 +116,14 @@ class StudyPlot:
         )
 
 
-def _lines(frame: graph.Frame, number: int, theory: graph.Line) -> Iterator[rows.Line]:
-    is_bound = any(each.bound != "is" for _, each in theory)
-    for part in graph.theory_parts(theory):
-        places = tuple((_place(frame.part(x)), _place(frame.y_scale.place(y))) for x, y in part)
-        yield rows.Line(number, places, dashed=is_bound)
+def _lines(frame: graph.Frame, curve: graph.Curve) -> Iterator[rows.Line]:
+    for part in curve.parts:
+        places = tuple(_at(frame, x, y) for x, y in part)
+        yield rows.Line(curve.series, places, curve.is_dashed, curve.name, curve.hue)
+
+
+def _at(frame: graph.Frame, x: Value, y: float) -> tuple[float, float]:
+    return _place(frame.part(x)), _place(frame.y_scale.place(y))
 
 
 def _place(part: float) -> float:

@@ -20,11 +20,16 @@ class Series(msgspec.Struct):
 
 
 class Line(msgspec.Struct):
-    """A part of the line of theory of a series. It is `dashed` if theory is only a bound."""
+    """A part of the line of theory of a series. It is `dashed` if theory is only a bound.
+
+    `hue` is the number of its colour: another one than `series` for the optimal attack.
+    """
 
     series: int
     places: tuple[tuple[float, float], ...]
     dashed: bool = False
+    name: str = ""
+    hue: int = 0
 
 
 class Mark(msgspec.Struct):
@@ -55,6 +60,7 @@ class Panel(msgspec.Struct):
     lines: tuple[Line, ...] = ()
     marks: tuple[Mark, ...] = ()
     honest: tuple[tuple[float, float], ...] = ()
+    notes: tuple[str, ...] = ()
 
 
 class Study(msgspec.Struct):

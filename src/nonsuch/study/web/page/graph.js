@@ -27,10 +27,13 @@ export function graph(page, open) {
   const title = html("h2");
   const across = html("p", { class: "quiet caption" });
   const names = html("ul", { class: "legend" });
+  const lineNames = html("ul", { class: "legend" });
+  const notes = html("div");
   const key = html("p", { class: "detail" });
   const detail = html("p", { class: "detail" });
   const frame = html("div", { class: "graph" }, chart.root, buttons);
-  const root = html("section", { class: "panel" }, title, frame, across, names, key, detail);
+  const texts = [across, names, lineNames, key, notes, detail];
+  const root = html("section", { class: "panel" }, title, frame, ...texts);
 
   /** @type {Mark[]} */
   let all = [];
@@ -111,7 +114,7 @@ export function graph(page, open) {
       () => svg("path"),
       (path, [, one]) =>
         put(path, {
-          class: `theory hue hue-${one.series}${one.dashed ? " dashed" : ""}`,
+          class: classOf(one),
           d: theoryPath(one.places.map((/** @type {number[]} */ [h, v]) => [x(h), y(v)])),
         }),
     );
@@ -149,19 +152,32 @@ export function graph(page, open) {
     );
     const places = (row.honest ?? []).map((/** @type {number[]} */ [h, v]) => [x(h), y(v)]);
     put(honest, { d: places.length ? theoryPath(places) : null });
+    /** @type {Map<string, string>} */
+    const kinds = new Map(row.lines.map((/** @type {Mark} */ one) => [one.name, classOf(one)]));
+    if (places.length) kinds.set("honest mining", "honest");
+    sync(lineNames, kinds.entries(), String, makeLineName);
+    sync(notes, row.notes ?? [], String, (note) => html("p", { class: "detail" }, String(note)));
     say(key, keyTo(row));
   }
 
   return { root, draw };
 }
 
-/** What the lines mean. @param {import("nonsuch/store.js").Row} row */
-function keyTo({ lines, honest = [] }) {
-  const dashed = lines.map((/** @type {Mark} */ one) => Boolean(one.dashed));
+/** @param {import("nonsuch/store.js").Row} line */
+function classOf({ series, hue = series, dashed }) {
+  return `theory hue hue-${hue}${dashed ? " dashed" : ""}`;
+}
+
+/** @param {[string | undefined, string]} line its name and its classes */
+function makeLineName([name = "theory", classes]) {
+  const sample = svg("path", { class: classes, d: "M1 5h23" });
+  return html("li", {}, svg("svg", { width: 24, height: 10, "aria-hidden": "true" }, sample), name);
+}
+
+/** How to read the plot. @param {import("nonsuch/store.js").Row} row */
+function keyTo({ honest = [] }) {
   return [
-    "Points are measured, and bars are 95 % intervals.",
-    dashed.includes(false) && "Solid lines are theory.",
-    dashed.includes(true) && "Dashed lines are limits or estimates of theory.",
+    "Points are measured, and bars are 95 % confidence intervals.",
     honest.length && "The dotted line is honest mining: above it, the attack pays.",
   ]
     .filter(Boolean)
