@@ -2,6 +2,7 @@
 
 import builtins
 import calendar
+import copyreg
 import decimal
 import math
 import random
@@ -14,7 +15,7 @@ import pytest
 from nonsuch import study
 from nonsuch.study.changes import members_of
 from nonsuch.study.experiments import selfish
-from nonsuch.study.finding import find
+from nonsuch.study.finding import find, with_own
 
 
 def uses_libraries():
@@ -43,6 +44,14 @@ def test_a_change_in_any_module_is_noticed(monkeypatch, place, name, value):
         patch.setattr(place, name, value)
         members = members_of(uses_libraries)
     assert [each.name for each in members if each.differs] == [name]
+
+
+def test_a_library_that_only_the_parent_has_imported_is_no_change(monkeypatch):
+    experiment, _ = with_own(find("selfish"), {"strategy": study.Selfish()})
+    with monkeypatch.context() as patch:
+        patch.setitem(copyreg.dispatch_table, calendar.Calendar, repr)  # As NumPy does.
+        members = members_of(experiment)
+    assert not [each for each in members if each.differs]
 
 
 def test_a_changed_constant_of_ours_holds_in_all_runs(monkeypatch, caplog):

@@ -30,6 +30,7 @@ from nonsuch.text.scripts import MAIN
 
 _UNCOMPARED = (
     *("sys", "importlib", "logging", "tempfile", "threading", "warnings", "nonsuch.search"),
+    *("copy", "copyreg", "pickle"),  # Libraries add to their tables when they are imported.
     *("inspect", "linecache", "tokenize", "traceback", "typing", "nonsuch.study.running"),
 )
 """Modules that hold the state of a process, or that only inspect code or hand out the runs."""
