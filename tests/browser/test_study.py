@@ -18,8 +18,8 @@ def _mark(point: int, x: float, y: float) -> Row:
 def _study() -> dict[str, dict[str, Row]]:
     """Three values of a measure."""
     panel: Row = {
-        "title": "Attacker's part of the chain",
-        "across": "Attacker's part of the hash power",
+        "title": "Attacker's share of the chain",
+        "across": "Attacker's share of the hash rate",
         "left": [{"at": 0.0, "text": "0.0"}, {"at": 0.9, "text": "0.5"}],
         "bottom": [{"at": 0.1, "text": "0.2"}, {"at": 0.9, "text": "0.4"}],
         "series": [{"name": "", "shape": "M-3,-3h6v6h-6z"}],
@@ -46,7 +46,7 @@ def _history() -> dict[str, dict[str, Row]]:
         "command": "nonsuch study selfish --attacker 0.3 --history 1000000 --serve",
         "blocks": 2,
         "plotters": ["attacker"],
-        "measures": {"Attacker's part of the chain": "1"},
+        "measures": {"Attacker's share of the chain": "1"},
     }
     names = ("attacker", "miner-1")
     return {
@@ -59,7 +59,7 @@ def _history() -> dict[str, dict[str, Row]]:
 def test_a_value_opens_the_blocks_of_a_run(stage: Stage, visit: Visit) -> None:
     stage.tell(STARTED, _study())
     page = visit(still=True, anew=True)
-    points = page.get_by_role("group", name="Points of: Attacker's part of the chain")
+    points = page.get_by_role("group", name="Points of: Attacker's share of the chain")
     expect(points.get_by_role("button")).to_have_count(3)
     first = points.get_by_role("button", name="attacker 0.2: 0.1, theory 0.3")
     first.focus()

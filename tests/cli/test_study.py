@@ -56,7 +56,7 @@ def test_results_are_kept_until_they_are_written(run, tmp_path):
     answer = run(*words, "--out", str(table))
     assert (answer.code, f"cannot write {table}: No space left" in answer.errors) == (2, True)
     answer = run(*words)
-    assert (answer.code, "going on after 10 runs" in answer.errors) == (0, True)
+    assert (answer.code, "resuming after 10 runs" in answer.errors) == (0, True)
 
 
 def test_an_older_table_stays_until_the_new_one_is_complete(run, tmp_path, monkeypatch):
@@ -93,14 +93,14 @@ def test_json_has_the_same_rows_and_options_come_before_the_file(run, tmp_path):
         (f"{COIN} --chance 0:1:0.1 --tosses 1:9:1 --plot coin.svg", "a plot has room for 8 lines"),
         ("--serve", "say which experiment, such as nonsuch study selfish"),
         (f"{COIN} --port 8000", "--port is of no use here: only --serve has a dashboard"),
-        (f"{COIN} --history 7 --seed 2", "--seed is of no use here: --history plays one run"),
+        (f"{COIN} --history 7 --seed 2", "--seed is of no use here: --history simulates one run"),
         (f"{COIN} --history 7", "--history shows one run: give one value for --chance"),
         (f"{COIN} --history 7 --chance 0.5", "coin has no history to show"),
         ("selfish --verify", "--verify checks all experiments: leave out the name"),
         ("--paper nakamato", "there is no paper 'nakamato': did you mean nakamoto?"),
         ("--paper ../paper", "choose from nakamoto, rosenfeld"),
-        ("selfish --paper eyal", "--paper plays the points of its paper: leave out the name"),
-        ("--paper eyal --gamma 0", "--paper plays the points of its paper: leave out the name"),
+        ("selfish --paper eyal", "--paper simulates the points of its paper: leave out the name"),
+        ("--paper eyal --gamma 0", "--paper simulates the points of its paper: leave out the name"),
         ("--paper eyal --serve", "--serve is of no use here: --paper only prints tables"),
         ("--paper eyal --verify", "--paper is of no use here"),
         ("--paper eyal --out eyal.pdf", "--out must end with .csv, .json or .tex"),
@@ -141,7 +141,7 @@ def stop_after(runs):
 
 
 @pytest.mark.parametrize(
-    ("runs", "told"), [(0, ""), (1, "nonsuch: kept 1 run; the same command goes on from there\n")]
+    ("runs", "told"), [(0, ""), (1, "nonsuch: kept 1 run; the same command resumes from there\n")]
 )
 def test_a_study_that_is_stopped_says_what_it_has_kept(capsys, runs, told):
     with pytest.raises(KeyboardInterrupt):
@@ -153,7 +153,7 @@ def test_a_study_is_played_even_if_its_results_cannot_be_kept(tmp_path, monkeypa
     monkeypatch.setenv("XDG_STATE_HOME", __file__)
     with _kept(planned(COIN, {}, None, None)) as kept:
         assert kept is None
-    assert "if you stop this study, it begins again" in capsys.readouterr().err
+    assert "if you stop this study, it cannot resume" in capsys.readouterr().err
 
 
 @pytest.mark.parametrize("name", EXPERIMENTS)

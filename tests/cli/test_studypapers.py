@@ -54,5 +54,5 @@ def test_a_figure_is_drawn_and_its_tables_are_written_as_latex(run, tmp_path):
     text = tex.read_text(encoding="utf-8")
     assert text.startswith("% nonsuch study --paper eyal --precision 1 --seed 1\n% I. Eyal")
     assert text.count(r"\begin{tabular}") == 2
-    assert r"{l}{Figure 2: the selfish miner's part of the chain} \\" in text
+    assert r"{l}{Figure 2: the selfish miner's share of the chain} \\" in text
     assert r"\footnotesize strategy selfish $\cdot$ miners 1,000" in text

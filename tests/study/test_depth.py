@@ -15,7 +15,7 @@ from tests.study.test_experiments import Z_MAX, distances, shortened, usual
 
 
 def test_theory_gives_the_values_of_an_exact_markov_chain():
-    # Computed by another program, for a third of the hash power (0.33) and gamma 0.
+    # Computed by another program, for a third of the hash rate (0.33) and gamma 0.
     found = [1_000 * theory.reorganisations(0.33, 0, depth, 100) for depth in (1, 2, 4, 6, 10)]
     assert [round(each, 1) for each in found[:4]] == [97.2, 19.2, 6.8, 3.4]
     assert round(found[4], 2) == 1.14

@@ -19,7 +19,7 @@ BLOCKS = 40_000
 
 
 def selfish(attacker: float, gamma: float, strategy: Strategy) -> Blocks:
-    """An attacker with this part of the hash power, against a hundred honest miners."""
+    """An attacker with this part of the hash rate, against a hundred honest miners."""
     weights = [attacker, *[(1 - attacker) / 100] * 100]
     return play(finds(5, BLOCKS, 1.0, weights), Network.with_gamma(100, gamma, 1e-7), {0: strategy})
 
@@ -105,7 +105,7 @@ HISTORY = 2105968225
 
 def test_only_the_world_plays_what_this_engine_cannot() -> None:
     two = Network.complete(2, 0.1)
-    with pytest.raises(LocalError, match="cannot play lost messages"):
+    with pytest.raises(LocalError, match="cannot simulate lost messages"):
         play([], two, loss=0.1)
     with pytest.raises(LocalError, match="cut off: use --engine world"):
         play([], two, faults=[Fault(1.0, 2.0, frozenset({0}))])

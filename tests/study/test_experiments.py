@@ -173,8 +173,8 @@ def test_the_note_names_the_gamma_that_is_played():
     experiment = made("selfish")
     experiment.blocks = 100
     rows = run(experiment, attacker=0.3, gamma=[0, 0.6], precision=1, processes=1)
-    assert ["played" in row["note"] for row in rows] == [False, False, True, True]
-    assert rows[2]["note"].endswith("; gamma 0.6 is played as 0.594 with --miners 100")
+    assert ["simulated" in row["note"] for row in rows] == [False, False, True, True]
+    assert rows[2]["note"].endswith("; gamma 0.6 is simulated as 0.594 with --miners 100")
 
 
 def test_the_last_attack_of_a_run_counts_too():
@@ -199,7 +199,7 @@ def test_only_the_world_plays_lost_messages():
     experiment = made("stale")
     experiment.blocks = 150
     lossy = {"miners": 2, "delay": 6.0, "loss": 0.9}
-    with pytest.raises(LocalError, match="only --engine world can play lost messages"):
+    with pytest.raises(LocalError, match="only --engine world can simulate lost messages"):
         usual(experiment, **lossy)
     point = usual(experiment, engine="world", **lossy)
     stale, theory = experiment.run(point, 1).measures["stale"], experiment.theory(point)["stale"]
@@ -247,7 +247,7 @@ def test_theory_says_where_it_is_not_exact(name, chosen, measure, reason):
 @pytest.mark.parametrize(
     ("name", "chosen", "reason"),
     [
-        ("eclipse", {"attacker": 0.6, "victim": 0.4}, "have 1 of the hash power together"),
+        ("eclipse", {"attacker": 0.6, "victim": 0.4}, "have 1 of the hash rate together"),
         ("partition", {"duration": 1e6, "interval": 1.0}, "choose a shorter --duration"),
         ("propagation", {"nodes": 5_000}, "choose fewer --links"),
     ],

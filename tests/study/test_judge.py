@@ -218,7 +218,7 @@ def test_the_same_strategy_drives_a_miner_with_real_hashes_and_datagrams() -> No
     tree = attacker.miner.tree  # It has the hidden blocks too, which win when they are shown.
     chain = [tree.best(height).block.data for height in range(1, tree.height + 1)]
     won = sum(data.startswith(b"attacker") for data in chain)
-    assert won / len(chain) > 0.55, "it has 45 % of the hash power"
+    assert won / len(chain) > 0.55, "it has 45 % of the hash rate"
 
 
 def selfish_miner(settings: GossipSettings) -> StrategicMiner:

@@ -12,7 +12,7 @@ def test_blocks_come_at_the_interval_and_to_miners_by_their_hash_rates() -> None
     plan = list(finds(1, 20_000, 600.0, [1, 0, 3, 0]))
     assert plan[-1].seconds / len(plan) == pytest.approx(600, rel=0.03)
     found = [sum(find.node == node for find in plan) for node in range(4)]
-    assert found[1] == found[3] == 0, "they have no hash power"
+    assert found[1] == found[3] == 0, "they have no hash rate"
     assert found[2] / len(plan) == pytest.approx(0.75, abs=0.013)
 
 

@@ -116,7 +116,8 @@ def test_lines_with_long_names_can_be_told_apart():
         drawn(chance=[0.123456, 0.5], tosses=[1_000, 1_001], delay=[1, 2, 3])
     )
     names = {each.text for each in tree.iter(f"{SVG}text") if "tosses 1," in (each.text or "")}
-    assert names == {
+    assert "theory for chance 0.123456, tosses 1,001" in names
+    assert {each for each in names if not each.startswith("theory")} == {
         "chance 0.1234…tosses 1,000",
         "chance 0.1234…tosses 1,001",
         "chance 0.5, tosses 1,000",

@@ -42,7 +42,7 @@ def test_an_attacker_that_wins_every_race_replaces_a_block_with_each_of_its_own(
 
 
 def test_no_strategy_is_known_for_a_majority():
-    with pytest.raises(LocalError, match=r"0\.6 of the hash power"):
+    with pytest.raises(LocalError, match=r"0\.6 of the hash rate"):
         theory.optimal(0.6, 0)
 
 

@@ -72,7 +72,7 @@ async def test_only_one_run_is_played_at_a_time():
     fleet = _fleet(_jobs(SelfishMining(), attacker=0.4, miners=2))
     first = asyncio.create_task(fleet.play(0, 0))
     await asyncio.sleep(0)
-    with pytest.raises(LocalError, match="another run is being played"):
+    with pytest.raises(LocalError, match="another run is being simulated"):
         await fleet.play(0, 1)
     await first
     with pytest.raises(LocalError, match="there is no point 1"):

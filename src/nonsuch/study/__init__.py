@@ -1,11 +1,11 @@
 """Experiments on proof of work, with theory beside every number.
 
-`run` plays an experiment and returns its table. An experiment of your own is a class of the type
-`Experiment`, and an attacker of your own one of the type `Strategy`.
+`run` simulates an experiment and returns its table. An experiment of your own is a subclass of
+`Experiment`, and an attack of your own is a subclass of `Strategy`.
 
-`engine` plays a million blocks in some seconds: it computes what a node knows only when that node
-finds a block. `judge` plays the same finds with the product's own miners, message by message, and
-both give the same parent for every block.
+`engine` simulates a million blocks in some seconds: it computes what a node knows only when that
+node finds a block. `judge` simulates the same finds with the product's own miners, message by
+message, and both give the same parent for every block.
 """
 
 from __future__ import annotations

@@ -40,7 +40,7 @@ def check_nodes(
 
 
 def share_of(node: int, weights: Sequence[float], nodes: int) -> float:
-    """The part of all hash power that a node has; without weights, all have the same."""
+    """The part of the total hash rate that a node has; without weights, all have the same."""
     if not weights:
         return 1 / nodes
     *_, total = accumulate(weights)  # Not `sum`, which rounds in another way since Python 3.12.
@@ -58,15 +58,15 @@ def play(
     faults: Iterable[Fault] = (),
     loss: float = 0.0,
 ) -> Blocks:
-    """Play a history, and return its blocks.
+    """Simulate a history, and return its blocks.
 
     `strategies` are those of some nodes; all others are honest. They get random numbers from
     `seed`, and their `share` from `weights`, the hash rates that the plan was drawn with. `faults`
-    and `loss` are refused: only `judge.play` can play them.
+    and `loss` are refused: only `judge.play` can simulate them.
     """
     if loss or tuple(faults):
         raise LocalError(
-            "this engine cannot play lost messages, or nodes that are down or cut off:"
+            "this engine cannot simulate lost messages, or nodes that are down or cut off:"
             " use --engine world"
         )
     history = _History(network, strategies, seed, weights)

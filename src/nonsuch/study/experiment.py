@@ -52,7 +52,7 @@ class Parameter(NamedTuple):
     """Something that a reader may set.
 
     The type of `default` is the type of the parameter: a whole number, a number or a word. If
-    `default` has several values, an experiment plays each of them, unless the reader chooses.
+    `default` has several values, an experiment simulates each of them, unless the reader chooses.
     `least` and `most` are allowed themselves. Times are in seconds, shares from 0 to 1.
     `why_most` is added to the error for a value above `most`.
     """
@@ -68,7 +68,7 @@ class Parameter(NamedTuple):
 
     @property
     def usual(self) -> tuple[Value, ...]:
-        """The values that an experiment plays if the reader chooses none."""
+        """The values that an experiment simulates if the reader chooses none."""
         values = self.default if isinstance(self.default, tuple) else (self.default,)
         return tuple(map(plain_number, values))
 
@@ -148,7 +148,7 @@ class Experiment(ABC):
     """What `run` measures. The first decides when a point is precise enough."""
 
     precision: float = 0.002
-    """Half the width of the 95 % interval at which a point is done, in the unit of the measure."""
+    """Half-width of the 95 % confidence interval at which a point is done, in its unit."""
 
     equal_if_honest: tuple[str, str] | None = None
     """A measure and a parameter that are equal without an attack. A plot draws this line too."""
@@ -160,7 +160,7 @@ class Experiment(ABC):
 
     @abstractmethod
     def run(self, point: Point, seed: int) -> Run:
-        """Play one run of about a second. The same point and seed must give the same result.
+        """Simulate one run of about a second. The same point and seed must give the same result.
 
         Python 3.12 adds floats in another way than 3.11: use `math.fsum` instead of `sum`.
         """
@@ -174,7 +174,7 @@ class Experiment(ABC):
         raise LocalError(f"{parameter} must be a word, not the code {next(iter(makers))}")
 
     def points_for(self, point: Point) -> Sequence[Point]:
-        """The points to play for a combination of values: several if a value means "each"."""
+        """The points to simulate for a combination of values: several if a value means "each"."""
         return [point]
 
     def precision_at(self, point: Point) -> float:

@@ -60,7 +60,7 @@ class Report(NamedTuple):
 class History(NamedTuple):
     """The blocks of a history, and all that the miners have reported.
 
-    `shares` has the part of the hash power of each node. `plotters` are nodes with a strategy of
+    `shares` has the part of the hash rate of each node. `plotters` are nodes with a strategy of
     their own. `run` has the measures of these blocks alone.
     """
 
@@ -76,9 +76,7 @@ def why_no_history(experiment: Experiment) -> str:
     """Why the runs of an experiment have no history to show; empty if they have."""
     if isinstance(experiment, Played):
         return ""
-    return (
-        f"{experiment.name} has no history to show: its runs are computed, and not played by miners"
-    )
+    return f"{experiment.name} has no history to show: its runs are computed without miners"
 
 
 def play_history(experiment: Experiment, point: Point, seed: int) -> History:
@@ -140,7 +138,7 @@ def _check_nodes(nodes: int, loss: float) -> None:
     if nodes > most:
         lossy = " if messages are lost" if loss else ""
         raise LocalError(
-            f"this point has {nodes:,} miners, but a history is only played with up to"
+            f"this point has {nodes:,} miners, but a history is only simulated with up to"
             f" {most}{lossy}: choose a point with fewer"
         )
 

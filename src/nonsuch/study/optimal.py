@@ -22,7 +22,7 @@ from nonsuch.errors import LocalError
 
 LONGEST = 150
 """An attacker that is not ahead gives up if the public branch has this number of blocks. Without
-the limit it would get less than 0.000001 more of the chain, with up to 47.5 % of the hash power."""
+the limit it would get less than 0.000001 more of the chain, with up to 47.5 % of the hash rate."""
 
 NEGLIGIBLE = 1e-10
 """A smaller chance, or a smaller change of the gain, counts as 0."""
@@ -64,7 +64,7 @@ def best_policy(share: float, gamma: float) -> Policy:
     """The strategy with the largest part of the chain."""
     if not 0 < share < 0.5:
         raise LocalError(
-            f"the attacker has {share:g} of the hash power, but needs more than 0 and less than 0.5"
+            f"the attacker has {share:g} of the hash rate, but needs more than 0 and less than 0.5"
         )
     if not 0 <= gamma <= 1:
         raise LocalError(f"gamma is {gamma}, but it must be from 0 to 1")

@@ -92,7 +92,7 @@ def run(
     progress: Callable[[Progress], None] | bool | None = None,
     **values: object,
 ) -> Results:
-    """Play an experiment, and return its table: a dict for each point and measure.
+    """Simulate an experiment, and return its table: a dict for each point and measure.
 
     `experiment` is a name from `nonsuch study`, `"FILE.py:CLASS"`, or an `Experiment` of your own.
     `values` has a value for each parameter that you choose, or a list of values. Every combination

@@ -21,7 +21,7 @@ Sender = Callable[[Iterable[int], Iterable[int] | None], None]
 class View:
     """What a strategy knows and can do.
 
-    `me` is its node, `share` the node's part of all hash power, `rng` its own random numbers, and
+    `me` is its node, `share` the node's part of the hash rate, `rng` its own random numbers, and
     `now` the time in seconds. Blocks are numbers; ask only for those that the node has found or
     heard of.
     """

@@ -1,6 +1,6 @@
 """What theory says of proof of work: formulas to hold measurements against.
 
-A `share` is a part of all hash power, from 0 to 1. Each function names its source. Where a formula
+A `share` is a part of the hash rate, from 0 to 1. Each function names its source. Where a formula
 holds only in a range, the experiments say so in their theory column.
 """
 
@@ -57,7 +57,7 @@ def paid(share: float, squares: float, delay: float) -> float:
 def selfish(share: float, gamma: float) -> float:
     """A selfish miner's part of the chain (Eyal and Sirer 2014, equation 8).
 
-    `gamma` is the part of the honest hash power that mines on the selfish miner's block if it has
+    `gamma` is the part of the honest hash rate that mines on the selfish miner's block if it has
     published it in answer to another one of the same height.
     """
     honest = 1 - share

@@ -71,13 +71,13 @@ class Agreement(Experiment):
     """Plays the same finds on a drawn network with both engines, and counts the differences."""
 
     name = "agreement"
-    question = "Do both engines play the same history?"
+    question = "Do both engines simulate the same history?"
     parameters = (
         Parameter(
             "strategy", "What the first node does", tuple(STRATEGIES), choices=tuple(STRATEGIES)
         ),
     )
-    measures = (Measure("differences", "Part of the blocks with another parent"),)
+    measures = (Measure("differences", "Share of the blocks with another parent"),)
 
     def run(self, point: Point, seed: int) -> Run:
         """See `Experiment`."""

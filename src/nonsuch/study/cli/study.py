@@ -56,7 +56,7 @@ HISTORY_MAX = (SEED_MAX + 1) * SEED_STRIDE - 1
 
 UNSERVED = dict.fromkeys(("port", "host", "alias", "token_file"), "only --serve has a dashboard")
 UNPLAYED = dict.fromkeys(
-    ("precision", "seed", "processes", "out", "plot"), "--history plays one run, and no study"
+    ("precision", "seed", "processes", "out", "plot"), "--history simulates one run, and no study"
 )
 UNVERIFIED = dict.fromkeys(("serve", "history", "paper"), "--verify and --quick only print a table")
 UNCOMPARED = dict.fromkeys(("serve", "history"), "--paper only prints tables")
@@ -71,7 +71,9 @@ def study(
     ] = None,
     precision: Annotated[
         str | None,
-        option("NUMBER", "Half the width of the 95 % intervals", usual="the experiment's own"),
+        option(
+            "NUMBER", "Half-width of the 95 % confidence intervals", usual="the experiment's own"
+        ),
     ] = None,
     seed: Annotated[
         int | None, option("N", "Seed of all runs", usual="1", least=0, most=SEED_MAX)
@@ -84,7 +86,7 @@ def study(
     serve: Annotated[
         bool, flag("Plot in a browser, with the blocks behind each point", "--serve")
     ] = False,
-    paper: Annotated[str | None, option("NAME", "Published table or figure to play")] = None,
+    paper: Annotated[str | None, option("NAME", "Published table or figure to simulate")] = None,
     history: Annotated[
         int | None, option("SEED", "Seed of one run to show", least=0, most=HISTORY_MAX)
     ] = None,
@@ -94,15 +96,15 @@ def study(
     token_file: options.OwnTokenFile = None,
     json: options.Json = False,
 ) -> int:
-    """An experiment plays random runs of a network until its results are precise enough.
+    """An experiment simulates random runs of a network until its results are precise enough.
 
     Without EXPERIMENT, the command lists all experiments and papers. `nonsuch study EXPERIMENT
     --help` also shows the parameters of one. Each parameter is an option, and takes one value,
     several (0.25,0.33), or a range with a step (0:1:0.25). Every combination is a point of the
     table.
 
-    After Ctrl-C, the same command goes on from where it was. --verify ends with 1 if a result and
-    theory differ by more than chance allows, or if the two engines play different histories.
+    After Ctrl-C, the same command resumes from where it was. --verify exits with 1 if a result and
+    theory differ by more than chance allows, or if the two engines simulate different histories.
 
     --serve shows the plot while it grows. A click on a point shows the blocks of one of its runs.
     --history prints the blocks of a run, or shows them with --serve.
@@ -121,7 +123,7 @@ def study(
     outputs = Outputs(out, plot, json)
     if paper is not None:
         options.refuse_useless(context, UNCOMPARED)
-        _check_unnamed("--paper plays the points of its paper", name, given)
+        _check_unnamed("--paper simulates the points of its paper", name, given)
         _play_paper(find_paper(paper), precision, seed, processes, outputs)
         return 0
     if name is None:
@@ -207,10 +209,12 @@ def _list(*, json: bool) -> None:
 
     def tell() -> None:
         output.print(names_table({each.name: each.question for each in experiments}))
-        output.print(f"\n`{program()} study NAME` plays one; with --help it shows its parameters.")
+        output.print(
+            f"\n`{program()} study NAME` simulates one; with --help it shows its parameters."
+        )
         output.print("The documentation has a page with exercises for each, under Experiments.")
         output.print(f"\n{names_table(PAPERS)}")
-        output.print(f"\n`{program()} study --paper NAME` plays the numbers of such a paper.")
+        output.print(f"\n`{program()} study --paper NAME` simulates the numbers of such a paper.")
         output.print(f"\n{program_text(code_hash())}")
 
     print_result([description_of(each) for each in experiments], tell, json=json)
@@ -276,19 +280,19 @@ def _kept(plan: Plan) -> Iterator[Kept | None]:
         path = kept_path(folder, plan.jobs, plan.seed, code_hash(plan.jobs[0].experiment))
         opened = Kept(path, plan.jobs)
     except LocalError as error:
-        errors.print(f"nonsuch: {error}; if you stop this study, it begins again", dim=True)
+        errors.print(f"nonsuch: {error}; if you stop this study, it cannot resume", dim=True)
         yield None
         return
     with opened as kept:
         if kept.damaged:
             lines = f"{plural(kept.damaged, 'line')} of {kept.path}"
-            errors.print(f"nonsuch: {lines} changed on the disk; playing those runs again")
+            errors.print(f"nonsuch: {lines} changed on the disk; simulating those runs again")
         if kept.found:
-            errors.print(f"nonsuch: going on after {plural(kept.found, 'run')}", dim=True)
+            errors.print(f"nonsuch: resuming after {plural(kept.found, 'run')}", dim=True)
         try:
             yield kept
         except KeyboardInterrupt:
             if kept.count:
                 runs = plural(kept.count, "run")
-                errors.print(f"nonsuch: kept {runs}; the same command goes on from there")
+                errors.print(f"nonsuch: kept {runs}; the same command resumes from there")
             raise

@@ -50,9 +50,9 @@ class Difficulty(Experiment):
     """One chain with honest timestamps and blocks that need no time to spread."""
 
     name = "difficulty"
-    question = "How does a rule for the difficulty follow the hash rate?"
+    question = "How does a difficulty adjustment rule follow the hash rate?"
     parameters = (
-        Parameter("rule", "Rule for the difficulty", RULES, choices=RULES),
+        Parameter("rule", "Difficulty adjustment rule", RULES, choices=RULES),
         Parameter("step", "Factor by which the hash rate changes", 10.0, least=0.05, most=20),
         Parameter("hoppers", "Hash rate of hoppers; steady miners have 1", 0.0, least=0, most=20),
         Parameter(
@@ -74,7 +74,7 @@ class Difficulty(Experiment):
         Measure("interval", "Mean time between blocks before the step", "s"),
         Measure("ahead", "Blocks ahead of the schedule after the step", "blocks"),
         Measure("deviation", "Standard deviation of the difficulty, divided by its mean"),
-        Measure("slow", "Part of the blocks that take more than an hour", "share"),
+        Measure("slow", "Share of the blocks that take more than an hour", "share"),
         Measure("gain", "Extra pay of a hopper per hash; a steady miner's pay is 1"),
     )
     precision = 0.5

@@ -39,7 +39,7 @@ HORIZON = Parameter(
 CONFIRMATIONS = Parameter(
     "confirmations", "Blocks that the merchant waits for", 6, "blocks", least=1, most=600
 )
-SUCCESS = Measure("success", "Chance that the payment is replaced")
+SUCCESS = Measure("success", "Probability that the payment is replaced")
 
 
 class DoubleSpending(Played):
@@ -60,7 +60,7 @@ class DoubleSpending(Played):
     """The nodes whose blocks help the attack. The first has the strategy."""
 
     def power(self, point: Point) -> float:
-        """Their part of the hash power."""
+        """Their part of the hash rate."""
         return point.number("attacker")
 
     def points_for(self, point: Point) -> Sequence[Point]:

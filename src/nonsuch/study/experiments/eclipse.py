@@ -1,8 +1,8 @@
-"""Eclipse attacks: what the hash power of an isolated miner is worth to an attacker.
+"""Eclipse attacks: what the hash rate of an isolated miner is worth to an attacker.
 
 The attacker controls all connections of a victim. The victim follows the rules, but it only hears
 of the attacker's blocks. So it mines on the secret branch of a double spend, and the attack works
-as if the attacker had the hash power of both.
+as if the attacker had the hash rate of both.
 """
 
 from __future__ import annotations
@@ -27,12 +27,12 @@ class Eclipse(DoubleSpending):
     """An attacker, an honest victim, and all other miners as one."""
 
     name = "eclipse"
-    question = "What is the hash power of an isolated miner worth to an attacker?"
+    question = "What is the hash rate of an isolated miner worth to an attacker?"
     parameters = (
         ATTACKER_SHARE._replace(default=0.2),
         Parameter(
             "victim",
-            "Isolated miner's part of the hash power",
+            "Isolated miner's share of the hash rate",
             (0.0, 0.05, 0.1, 0.15, 0.2),
             "share",
             least=0,
@@ -53,8 +53,8 @@ class Eclipse(DoubleSpending):
         super().check(point)
         if (both := self.power(point)) > SHARE_MAX + 1e-9:
             raise LocalError(
-                f"attacker and victim have {both:g} of the hash power together, but this experiment"
-                f" plays up to {SHARE_MAX:g}"
+                f"attacker and victim have {both:g} of the hash rate together, but this experiment"
+                f" simulates up to {SHARE_MAX:g}"
             )
 
     def setup(self, point: Point) -> Setup:
@@ -72,7 +72,7 @@ class Eclipse(DoubleSpending):
     def formulas(self, point: Point) -> Mapping[str, Theory]:
         """See `Played`."""
         found = super().formulas(point)[SUCCESS.name]
-        return {SUCCESS.name: found._replace(why="a double spend with the hash power of both")}
+        return {SUCCESS.name: found._replace(why="a double spend with the hash rate of both")}
 
 
 class _Isolated(Strategy):

@@ -39,7 +39,7 @@ class Partition(Experiment):
     parameters = (
         Parameter(
             "share",
-            "Smaller part's hash power",
+            "Smaller part's hash rate",
             (0.1, 0.3, 0.5),
             "share",
             least=0,
@@ -57,8 +57,8 @@ class Partition(Experiment):
         Parameter("interval", "Mean time between blocks", 600.0, "s", least=1, most=86_400),
     )
     measures = (
-        Measure("lost", "Part of the blocks that is lost"),
-        Measure("upset", "Chance that the smaller part has the longer branch"),
+        Measure("lost", "Share of the blocks that is lost"),
+        Measure("upset", "Probability that the smaller part has the longer branch"),
     )
     precision = 0.005
 
@@ -67,7 +67,7 @@ class Partition(Experiment):
         if (blocks := _expected(point)) > BLOCKS_PER_PARTITION_MAX:
             raise LocalError(
                 f"{blocks:,.0f} blocks are expected without contact, but at most"
-                f" {BLOCKS_PER_PARTITION_MAX:,} are played: choose a shorter --duration"
+                f" {BLOCKS_PER_PARTITION_MAX:,} are simulated: choose a shorter --duration"
             )
 
     def run(self, point: Point, seed: int) -> Run:

@@ -29,7 +29,7 @@ DELAY = 1e-6
 honest miners fork once in 600 million blocks."""
 
 ATTACKER_SHARE = Parameter(
-    "attacker", "Attacker's part of the hash power", 0.3, "share", least=0.01, most=0.99
+    "attacker", "Attacker's share of the hash rate", 0.3, "share", least=0.01, most=0.99
 )
 
 MEAN_INTERVAL = Parameter(
@@ -37,8 +37,8 @@ MEAN_INTERVAL = Parameter(
 )
 
 ENGINE = (
-    Parameter("engine", "What plays the blocks", "fast", choices=("fast", "world")),
-    Parameter("loss", "Part of the messages that is lost", 0.0, "share", least=0, most=0.9),
+    Parameter("engine", "Simulation engine", "fast", choices=("fast", "world")),
+    Parameter("loss", "Share of the messages that is lost", 0.0, "share", least=0, most=0.9),
 )
 """The last parameters of each experiment here."""
 
@@ -51,7 +51,7 @@ WORLD_BLOCKS_MIN = 50
 
 OPEN_BLOCKS_MAX = 20_000
 """Blocks after the end of a run in which its last attack can end. Attacks take some hundred blocks,
-or a thousand if the attacker has almost half of the hash power."""
+or a thousand if the attacker has almost half of the hash rate."""
 
 
 class Setup(NamedTuple):
@@ -114,7 +114,7 @@ class Played(Experiment):
         """See `Experiment`."""
         if point["loss"] and point["engine"] == "fast":
             raise LocalError(
-                f"loss is {point['loss']:g}: only --engine world can play lost messages"
+                f"loss is {point['loss']:g}: only --engine world can simulate lost messages"
             )
 
     def run(self, point: Point, seed: int) -> Run:
@@ -184,6 +184,6 @@ def _world_blocks(miners: int, loss: float) -> int:
 
 
 def luck(blocks: Blocks, share: float, *nodes: int) -> Luck:
-    """The part of the blocks that these nodes found, beside their share of the hash power."""
+    """The part of the blocks that these nodes found, beside their share of the hash rate."""
     found = sum(blocks.finder.count(node) for node in nodes)
     return Luck(found / (len(blocks) - 1), share)

@@ -1,7 +1,7 @@
 """Pools: what honest miners of different sizes get if blocks need time to spread.
 
 A miner knows its own blocks at once, and continues them in a race. So a large pool loses fewer of
-its blocks than a small one, and gets more of the chain than it has of the hash power. All miners
+its blocks than a small one, and gets more of the chain than it has of the hash rate. All miners
 are linked, with the same delay: only their size differs.
 """
 
@@ -36,11 +36,13 @@ class Pools(Played):
     parameters = (
         Parameter("sizes", "Hash rates of all miners, with + between them", "30+29+12+11+8+5+3+1"),
         Parameter("miner", "Place of a miner in the sizes; 0: each", 0, least=0, most=MINERS_MAX),
-        Parameter("delay", "Time of a block to every other miner", 10.0, "s", least=0, most=86_400),
+        Parameter(
+            "delay", "Delay of each link; all miners are linked", 10.0, "s", least=0, most=86_400
+        ),
         MEAN_INTERVAL,
         *ENGINE,
     )
-    measures = (PAID, Measure("stale", "Part of the miner's blocks that is stale"))
+    measures = (PAID, Measure("stale", "Share of the miner's blocks that is stale"))
     precision = 0.005
     blocks = 100_000
     readings = ("miner",)
@@ -94,7 +96,7 @@ class Pools(Played):
 
 
 def _shares(point: Point) -> list[float]:
-    """Each miner's part of the hash power. Raises `LocalError` for invalid sizes."""
+    """Each miner's part of the hash rate. Raises `LocalError` for invalid sizes."""
     text = point.word("sizes")
     sizes = [_size(each, text) for each in text.split("+")]
     if not 2 <= len(sizes) <= MINERS_MAX:

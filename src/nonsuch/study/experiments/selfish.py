@@ -39,7 +39,7 @@ ATTACKER = ATTACKER_SHARE._replace(
     " every honest block; for the 51 % attack, use the experiment doublespend",
 )
 GAMMA = Parameter(
-    "gamma", "Part of the miners that hears the attacker first", 0.5, "share", least=0, most=1
+    "gamma", "Share of the miners that hears the attacker first", 0.5, "share", least=0, most=1
 )
 STRATEGY = Parameter(
     "strategy", "What the attacker does", "selfish", choices=(*STRATEGIES, "optimal")
@@ -51,7 +51,7 @@ class SelfishMining(Played):
     """One attacker among many honest miners."""
 
     name = "selfish"
-    question = "Does hiding blocks pay?"
+    question = "Does selfish mining pay?"
     parameters: tuple[Parameter, ...] = (
         ATTACKER._replace(default=(0.1, 0.2, 0.25, 0.3, 0.35, 0.4, 0.45)),
         GAMMA,
@@ -60,8 +60,8 @@ class SelfishMining(Played):
         *ENGINE,
     )
     measures: tuple[Measure, ...] = (
-        Measure("revenue", "Attacker's part of the chain"),
-        Measure("stale", "Part of all blocks that is stale"),
+        Measure("revenue", "Attacker's share of the chain"),
+        Measure("stale", "Share of all blocks that is stale"),
     )
     equal_if_honest = ("revenue", "attacker")
     _own_strategies: Mapping[str, Callable[[], object]] = {}
@@ -106,7 +106,7 @@ class SelfishMining(Played):
         share, gamma = point.number("attacker"), _played_gamma(point)
         match self.strategy_at(point):
             case "selfish":
-                why = f"hiding blocks pays above a share of {theory.selfish_threshold(gamma):.3g}"
+                why = f"selfish mining pays above a share of {theory.selfish_threshold(gamma):.3g}"
                 return {
                     "revenue": Theory(theory.selfish(share, gamma), why=why),
                     "stale": Theory(1 - theory.selfish_growth(share)),
@@ -128,7 +128,7 @@ class SelfishMining(Played):
         asked, played = point.number("gamma"), _played_gamma(point)
         if asked == played:
             return ""
-        return f"gamma {asked:g} is played as {played:.4g} with --miners {point['miners']}"
+        return f"gamma {asked:g} is simulated as {played:.4g} with --miners {point['miners']}"
 
     def strategy_at(self, point: Point) -> str:
         """The name of the built-in strategy that plays; empty for one of the reader."""

@@ -1,4 +1,4 @@
-"""Shares: whether a miner gets the part of the chain that it has of the hash power.
+"""Shares: whether a miner gets the part of the chain that it has of the hash rate.
 
 On average it does if blocks need no time to spread. A small miner waits long: with 1 % it finds
 nothing on a quarter of all days, which is why pools exist. If blocks need time, a large miner gets
@@ -23,7 +23,7 @@ DELAY_MAX = 0.1
 """Block intervals. The error of the first order grows with the square of the delay: here it is a
 tenth of the effect."""
 
-PAID = Measure("paid", "Part of the chain, divided by the share")
+PAID = Measure("paid", "Share of the chain, divided by share of the hash rate")
 
 
 class Shares(Played):
@@ -34,17 +34,19 @@ class Shares(Played):
     parameters = (
         Parameter(
             "share",
-            "Miner's part of the hash power",
+            "Miner's share of the hash rate",
             (0.01, 0.03, 0.1, 0.2, 0.3, 0.4),
             "share",
             least=0.001,
             most=0.999,
         ),
         Parameter("others", "Other miners", 9, least=1, most=10_000),
-        Parameter("delay", "Time of a block to every other miner", 0.0, "s", least=0, most=600),
+        Parameter(
+            "delay", "Delay of each link; all miners are linked", 0.0, "s", least=0, most=600
+        ),
         *ENGINE,
     )
-    measures = (PAID, Measure("dry", "Part of the days without a block of the miner"))
+    measures = (PAID, Measure("dry", "Share of the days without a block of the miner"))
     precision = 0.01
     blocks = 100_000  # Almost two years of Bitcoin's.
 

@@ -28,7 +28,7 @@ class Stale(Played):
         Parameter("miners", "Miners, all with the same hash rate", 10, least=1, most=10_000),
         Parameter(
             "delay",
-            "Time of a block to every other miner",
+            "Delay of each link; all miners are linked",
             (6.0, 30.0, 60.0, 120.0, 300.0, 600.0),
             "s",
             least=0,
@@ -37,7 +37,7 @@ class Stale(Played):
         MEAN_INTERVAL,
         *ENGINE,
     )
-    measures = (Measure("stale", "Part of the blocks that is stale"),)
+    measures = (Measure("stale", "Share of the blocks that is stale"),)
 
     def setup(self, point: Point) -> Setup:
         """See `Played`."""

@@ -10,8 +10,8 @@ from collections.abc import Mapping
 __all__ = ["PAPERS"]
 
 PAPERS: Mapping[str, str] = {
-    "nakamoto": "Nakamoto 2008: the chance that an attacker catches up",
-    "rosenfeld": "Rosenfeld 2014: the exact chance of a double spend",
+    "nakamoto": "Nakamoto 2008: the probability that an attacker catches up",
+    "rosenfeld": "Rosenfeld 2014: the exact probability of a double spend",
     "eyal": "Eyal and Sirer 2013: the revenue of selfish mining",
     "sapirshtein": "Sapirshtein and others 2015: the optimal selfish strategy",
     "decker": "Decker and Wattenhofer 2013: the forks of Bitcoin",

@@ -27,11 +27,11 @@ def paper() -> Paper:
         0.0002,
         [Part("section IV", "forks for each block", numbers)],
         [
-            "Equation 3 gives the chance that a block has a rival. The runs measure the part of all"
-            " blocks that is stale, which is lower by 0.0002.",
+            "Equation 3 gives the probability that a block has a rival. The runs measure the"
+            " share of all blocks that is stale, which is lower by 0.0002.",
             "The paper measured how the delay is distributed. Here each block takes the mean time"
             " to all 1,000 equal miners, which gives the same to the first order.",
-            "The paper counted 169 forks in 10,000 blocks. The 95 % interval of such a count is"
-            " 0.0169 ± 0.0025, so it agrees with both.",
+            "The paper counted 169 forks in 10,000 blocks. The 95 % confidence interval of such a"
+            " count is 0.0169 ± 0.0025, so it agrees with both.",
         ],
     )

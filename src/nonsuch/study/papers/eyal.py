@@ -25,7 +25,7 @@ def paper() -> Paper:
         SelfishMining(),
         0.002,
         [
-            Part("figure 2", "the selfish miner's part of the chain", figure),
+            Part("figure 2", "the selfish miner's share of the chain", figure),
             Part("equation 9", "the same at the thresholds 1/3 and 1/4", thresholds),
         ],
         [

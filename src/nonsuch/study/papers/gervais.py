@@ -18,7 +18,7 @@ POOLS: Mapping[str, tuple[int, ...]] = {
     "litecoin": (366, 314, 122, 72, 28, 24, 22, 18, 12, 10, 6, 6),
     "dogecoin": (330, 260, 190, 90, 30, 20, 20, 20, 10, 10, 10, 10),
 }
-"""Thousandths of the hash power, from the authors' Bitcoin-Simulator: scratch/bitcoin-test.cc."""
+"""Thousandths of the hash rate, from the authors' Bitcoin-Simulator: scratch/bitcoin-test.cc."""
 
 CHAINS = (
     ("bitcoin", 600, 8.7, "0.0041"),
@@ -68,7 +68,7 @@ def paper() -> Paper:
         StaleAmongPools(),
         0.002,
         [
-            Part("table 1", "the part of the blocks that is stale in real chains", chains),
+            Part("table 1", "the share of the blocks that is stale in real chains", chains),
             Part("table 7, case 1", "the same in the paper's simulator", simulated),
         ],
         [
@@ -79,7 +79,7 @@ def paper() -> Paper:
             "The sizes of the pools are those in the source code of the paper's simulator. It has"
             " none for Ethereum, which is left out.",
             "The paper gives percentages. Each of its simulations has 10,000 blocks, so a value of"
-            " 0.015 has a 95 % interval of ± 0.0024.",
+            " 0.015 has a 95 % confidence interval of ± 0.0024.",
             "Dogecoin's delay is that of table 1; the paper's table 6 has 0.98 s.",
         ],
     )

@@ -35,24 +35,26 @@ def paper() -> Paper:
         DoubleSpending(),
         0.01,
         [
-            Part("section 11, list 1", "the chance to catch up", _list(0.1, 1, TENTH)),
-            Part("section 11, list 2", "the chance to catch up", _list(0.3, 5, THREE_TENTHS)),
-            Part("section 11, list 3", "confirmations for a chance below 0.1 %", needed),
+            Part("section 11, list 1", "the probability of catching up", _list(0.1, 1, TENTH)),
             Part(
-                "section 11, list 3, played",
-                "the chance after the published confirmations",
+                "section 11, list 2", "the probability of catching up", _list(0.3, 5, THREE_TENTHS)
+            ),
+            Part("section 11, list 3", "confirmations for a probability below 0.1 %", needed),
+            Part(
+                "section 11, list 3, simulated",
+                "the probability after the published confirmations",
                 [_chance(*each, upper=RISK) for each in NEEDED],
             ),
         ],
         [
             "The paper's formula assumes that the honest blocks take exactly their mean time. In"
-            " the runs and in the column theory, their time varies too. So the true chance is"
+            " the runs and in the column theory, their time varies too. So the true probability is"
             " higher, except after one block at 0.1, and more confirmations are needed.",
             "The paper's attacker wins if it draws level. Here it begins with one secret block and"
-            " must get ahead, which is the same. It gives up at a chance of one in a million.",
+            " must get ahead, which is the same. It gives up at a probability of one in a million.",
             "List 3 is first computed: formula has the confirmations by the paper's formula, and"
-            " theory those by the exact chance. Then the published confirmations are played.",
-            "The rows for 0 confirmations are left out: their chance is 1.",
+            " theory those by the exact probability. Then the published numbers are simulated.",
+            "The rows for 0 confirmations are left out: their probability is 1.",
         ],
     )
 

@@ -30,11 +30,11 @@ def paper() -> Paper:
         "M. Rosenfeld: Analysis of hashrate-based double-spending. 2014. arXiv:1402.2009v1",
         DoubleSpending(),
         0.01,
-        [Part("table 1", "the chance of a double spend", numbers)],
+        [Part("table 1", "the probability of a double spend", numbers)],
         [
             "The model is the same, and the column theory is the paper's equation 1. The paper's"
-            " attacker never gives up; here it gives up at a chance of one in a million.",
+            " attacker never gives up; here it gives up at a probability of one in a million.",
             "The paper gives percentages. These are 24 of its 250 numbers; the experiment"
-            " doublespend plays the others, with a horizon above a share of 0.45.",
+            " doublespend simulates the others, with a horizon above a share of 0.45.",
         ],
     )

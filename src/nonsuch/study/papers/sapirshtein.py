@@ -28,7 +28,7 @@ def paper() -> Paper:
         SelfishMining(),
         0.002,
         [
-            Part("table 2, SM1", "the selfish miner's part of the chain", selfish),
+            Part("table 2, SM1", "the selfish miner's share of the chain", selfish),
             Part("table 2, OPT", "the same with the best strategy, and its upper bound", optimal),
         ],
         [

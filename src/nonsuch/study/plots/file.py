@@ -202,5 +202,7 @@ def _measured(entries: Sequence[Entry], y: float) -> Iterator[str]:
     marker = graph.MARKERS[0]
     yield f'<path class="q" fill="#5b5f66" d="{marker}" transform="translate({LEFT + 8},{y})"/>'
     has_luck = any(entry.corrected is not None for entry in entries)
-    name = "measured, with its 95 % interval" + (", corrected for luck" if has_luck else "")
+    name = "measured, with its 95 % confidence interval" + (
+        ", corrected for luck" if has_luck else ""
+    )
     yield label(LEFT + SAMPLE_WIDTH + 6, y + 4, name, "q")

@@ -132,7 +132,7 @@ class StudyFleet(Fleet):
         if not 0 <= point < len(self._jobs):
             raise LocalError(f"there is no point {point}: this study has {len(self._jobs)}")
         if self._playing.locked():
-            raise LocalError("another run is being played: choose again in a moment")
+            raise LocalError("another run is being simulated: choose again in a moment")
         async with self._playing:
             history, recording = await self._prepared(point, run)
             async with self._showing:

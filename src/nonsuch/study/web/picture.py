@@ -34,7 +34,7 @@ class StudyDrawn(msgspec.Struct, frozen=True):
 
 
 class HistoryBegun(msgspec.Struct, frozen=True):
-    """The miners begin to play a run. `shares` has the part of the hash power of each."""
+    """The miners begin to play a run. `shares` has the part of the hash rate of each."""
 
     history: History
     shares: dict[str, float]
