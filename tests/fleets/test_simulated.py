@@ -213,7 +213,7 @@ async def test_gossip_bears_loss_liars_and_newcomers(tmp_path: Path) -> None:
         await gossip.fleet.add("gossip")
     with pytest.raises(LocalError, match="cannot have another miner"):
         await gossip.fleet.add("miner")
-    gossip.pass_until("nonsense by node-5")
+    gossip.pass_until("an invalid message by node-5")
     gossip.pass_time(200)
     await gossip.fleet.heal()
     assert gossip.fleet.world.network.conditions.loss == 0

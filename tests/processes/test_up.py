@@ -428,7 +428,7 @@ def test_a_miner_of_gossip_that_is_cut_off_finds_back(
     gossip.see_until(lambda now: len({node.tip for node in now.nodes.values()}) == 1)
     assert "can reach each other again" in gossip.do("heal")
     gossip.do("nodes/node-3/lie")
-    gossip.see_told("nonsense by node-3")
+    gossip.see_told("an invalid message by node-3")
     gossip.do("nodes", {"role": "gossip"})
     gossip.see_until(lambda now: "node-4" in now.nodes and now.nodes["node-4"].tip is not None)
     gossip.stop()
@@ -578,7 +578,7 @@ def test_a_node_that_dies_later_has_a_line_in_the_terminal(up: Start) -> None:
     line = pool.wait_for_line(lambda line: "exited unexpectedly" in line)
     why = f"exit status {controls.KILLED}" if controls.WINDOWS else "killed by SIGKILL"
     assert line == f"miner-2 exited unexpectedly: {why}"
-    pool.see_told("miner-2 ended by itself")
+    pool.see_told("miner-2 exited unexpectedly")
     pool.stop()
 
 

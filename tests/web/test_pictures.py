@@ -8,6 +8,7 @@ from typing import TypeVar
 import msgspec
 import pytest
 
+from nonsuch import Simulation
 from nonsuch.basics.intervals import wilson
 from nonsuch.networks.coordinator import facts as coordinator
 from nonsuch.networks.coordinator.web import rows as coordinator_rows
@@ -87,7 +88,7 @@ def test_a_node_lives_and_dies() -> None:
     expected = ["starting", "up", "frozen", "up", "cut", "up", "dead", "starting", "dead"]
     assert states == expected
     assert (story.nodes["a"].address, story.nodes["a"].rate) == ("127.0.0.1:5000", 1e6)
-    assert story.told[-1] == "a ended by itself: exit code 2"
+    assert story.told[-1] == "a exited unexpectedly: exit code 2"
     assert story.nodes["a"].note == "It does not run: exit code 2"
 
 
@@ -191,6 +192,17 @@ def test_a_picture_has_a_thousand_nodes_and_the_dead_make_room() -> None:
     picture.check_invariants()
     assert len(picture.whole()["nodes"]) == 1_024
     assert {f"m{number}" for number in range(0, 1_500, 2)} <= picture.whole()["nodes"].keys()
+
+
+def test_blocks_are_undecided_while_no_branch_has_a_majority() -> None:
+    network = Simulation("gossip", nodes=2)
+    network.run(100)
+    network.cut("node-2")
+    network.run(600)
+    assert network.summary().endswith("blocks stale or undecided.")
+    network.mend("node-2")
+    network.run(100)
+    assert network.summary().endswith("blocks stale.")
 
 
 # A pool.

@@ -448,7 +448,7 @@ class Board:
     def _ended(self, now: Observation, fact: fleet.ProcessEnded) -> None:
         self._dies(fact.name, now.at)
         self.set_note(fact.name, f"It does not run: {fact.why}")
-        after = f" ended by itself: {fact.why}"
+        after = f" exited unexpectedly: {fact.why}"
         self.tell_of(now, after, "fault", of=fact.name, weight=Weight.MAJOR)
 
     def _stopped(self, now: Observation, fact: fleet.ProcessStopped) -> None:

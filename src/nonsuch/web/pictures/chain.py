@@ -59,8 +59,11 @@ class ChainPart(Part):
             return self.no_block()
         tips = Counter(row.tip for row in self._members() if row.tip and row.state not in GONE)
         height = max(row.height for row in self.blocks.rows.values())
-        agree = f"{max(tips.values(), default=0)} of {plural(tips.total(), 'node')} agree"
+        most = max(tips.values(), default=0)
+        agree = f"{most} of {plural(tips.total(), 'node')} agree"
         stale = f"{total.stale:,} of {plural(total.blocks, 'block')} stale"
+        if total.stale and 2 * most <= tips.total():  # No branch has a majority.
+            stale += " or undecided"
         return f"Height {height:,}: {agree}; {stale}."
 
     def drawn(self, title: str, which: range | str | None) -> str:
