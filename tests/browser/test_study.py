@@ -23,7 +23,7 @@ def _study() -> dict[str, dict[str, Row]]:
         "left": [{"at": 0.0, "text": "0.0"}, {"at": 0.9, "text": "0.5"}],
         "bottom": [{"at": 0.1, "text": "0.2"}, {"at": 0.9, "text": "0.4"}],
         "series": [{"name": "", "shape": "M-3,-3h6v6h-6z"}],
-        "lines": [{"series": 0, "places": [[0.1, 0.2], [0.9, 0.7]], "dashed": False}],
+        "lines": [{"series": 0, "places": [[0.1, 0.2], [0.9, 0.7]], "name": "optimal", "hue": 1}],
         "marks": [_mark(0, 0.1, 0.2), _mark(1, 0.5, 0.4), _mark(2, 0.9, 0.7)],
     }
     return {
@@ -61,6 +61,7 @@ def test_a_value_opens_the_blocks_of_a_run(stage: Stage, visit: Visit) -> None:
     page = visit(still=True, anew=True)
     points = page.get_by_role("group", name="Points of: Attacker's share of the chain")
     expect(points.get_by_role("button")).to_have_count(3)
+    expect(page.locator(".legend li:has(.theory.hue-1)")).to_have_text("optimal")
     first = points.get_by_role("button", name="attacker 0.2: 0.1, theory 0.3")
     first.focus()
     page.keyboard.press("ArrowRight")
