@@ -37,7 +37,7 @@ class Pools(Played):
         Parameter("sizes", "Hash rates of all miners, with + between them", "30+29+12+11+8+5+3+1"),
         Parameter("miner", "Place of a miner in the sizes; 0: each", 0, least=0, most=MINERS_MAX),
         Parameter(
-            "delay", "Delay of each link; all miners are linked", 10.0, "s", least=0, most=86_400
+            "delay", "Delay of the link between any two miners", 10.0, "s", least=0, most=86_400
         ),
         MEAN_INTERVAL,
         *ENGINE,

@@ -41,9 +41,7 @@ class Shares(Played):
             most=0.999,
         ),
         Parameter("others", "Other miners", 9, least=1, most=10_000),
-        Parameter(
-            "delay", "Delay of each link; all miners are linked", 0.0, "s", least=0, most=600
-        ),
+        Parameter("delay", "Delay of the link between any two miners", 0.0, "s", least=0, most=600),
         *ENGINE,
     )
     measures = (PAID, Measure("dry", "Share of the days without a block of the miner"))

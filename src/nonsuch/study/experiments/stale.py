@@ -28,7 +28,7 @@ class Stale(Played):
         Parameter("miners", "Miners, all with the same hash rate", 10, least=1, most=10_000),
         Parameter(
             "delay",
-            "Delay of each link; all miners are linked",
+            "Delay of the link between any two miners",
             (6.0, 30.0, 60.0, 120.0, 300.0, 600.0),
             "s",
             least=0,
