@@ -51,7 +51,7 @@ class Moody(study.Selfish):
         self.draw = random.uniform
 
     def found(self, block):
-        if self.draw(0, 1) < 0.5:
+        if self.draw(0, 1) < random.random():  # Never, if `draw` has a copy of the generator.
             super().found(block)
 
 
