@@ -17,7 +17,7 @@ export function strip({ store, colours }) {
 
   /** @param {Row} block @param {boolean} isFirst of its branch */
   function make({ best, height }, isFirst) {
-    const label = best ? String(height) : isFirst ? "↳ stale" : "lost";
+    const label = best ? String(height) : isFirst ? "↳ stale" : "stale";
     return html(best ? "p" : "del", {}, html("span", {}, label), html("b"));
   }
 
