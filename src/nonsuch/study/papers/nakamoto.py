@@ -41,7 +41,7 @@ def paper() -> Paper:
             ),
             Part("section 11, list 3", "confirmations for a probability below 0.1 %", needed),
             Part(
-                "section 11, list 3, simulated",
+                "section 11, list 3, played",
                 "the probability after the published confirmations",
                 [_chance(*each, upper=RISK) for each in NEEDED],
             ),

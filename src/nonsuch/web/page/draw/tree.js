@@ -429,7 +429,7 @@ function wordsOf(block, state, store) {
   const ninth = block.t90 == null ? "" : `, 90 % after ${seconds(block.t90)}`;
   const spread =
     block.t50 == null ? "" : ` Half of the nodes had it after ${seconds(block.t50)}${ninth}.`;
-  const depth = bestHeight(store.table("blocks").values()) - block.height + 1; // as Bitcoin counts
+  const depth = bestHeight(store.table("blocks").values()) - block.height + 1; // the block itself counts
   const chain = state === "best" ? `on the best chain with ${plural(depth, "confirmation")}` : state;
   const who = block.miner ? ` by ${block.miner}` : "";
   const data = block.data ? ` Data: “${block.data}”.` : "";
