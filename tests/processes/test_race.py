@@ -262,7 +262,7 @@ def test_a_corrupt_ledger_is_refused_and_kept(network: Network) -> None:
     process = run_here("race", "node", "Node1", "0", "--ledger", str(path), "--journal", "off")
     assert process.code == 2
     assert str(path) in process.errors
-    assert "mend" in process.errors
+    assert "repair it" in process.errors
     assert path.read_text() == '[{"node": "Node1", "transac'
 
 

@@ -176,7 +176,7 @@ def test_a_journal_in_a_viewer_grows_and_is_shortened_later(path, caplog):
             count_to(journal, 20)
             assert path.read_bytes().count(b"\n") == 22
             assert back_up(path, path.with_name("copy")).records == (b"20",)
-        assert "anew: pool.journal is open in another program" in caplog.text
+        assert "pool.journal: pool.journal is open in another program" in caplog.text
         count_to(journal, 40)
     assert path.read_bytes().count(b"\n") < 40
     assert contents(path) == (b"40",)
