@@ -41,6 +41,38 @@ class KernelUnavailable(LocalError):
     """No search kernel supports this puzzle or this machine. The message says why."""
 
 
+class NoProof(LocalError):
+    """The whole range was searched, and no nonce meets the target."""
+
+
+class PoolError(LocalError):
+    """A pool gives no valid answer. The subclasses say why, and whether a retry can help."""
+
+
+class PoolUnavailable(PoolError):
+    """The pool cannot be reached, or is too busy for the request. A later retry can succeed."""
+
+
+class PoolRefused(PoolError):
+    """The pool refuses the token, the job or the request. It would refuse a retry too."""
+
+
+class UnknownJob(PoolRefused):
+    """The pool has no job with this id."""
+
+
+class AnswerExpired(UnknownJob):
+    """The job has finished, but the pool has deleted its answer. Submit the job again."""
+
+
+class JobCancelled(PoolError):
+    """A person or a program has cancelled the job."""
+
+
+class WrongAnswer(PoolError):
+    """The client has checked the pool's answer, and it is wrong."""
+
+
 class RemoteError(NonsuchError):
     """A peer broke the protocol. `cost` is subtracted from the peer's budget."""
 
