@@ -68,6 +68,8 @@ BELOW = set(MAY_IMPORT)
 MAY_IMPORT |= {"web": BELOW, "fleets": BELOW | {"web"}}
 MAY_IMPORT |= {"cli": BELOW | {"web", "fleets"}, "faces": BELOW | {"cli"}, "__main__": {"cli"}}
 MAY_IMPORT[FACADE] |= {"fleets"}  # lazily, for `Simulation`
+MAY_IMPORT |= {"solving": {"drivers", "live", "search", "text", "work", "errors"}}
+MAY_IMPORT[FACADE] |= {"solving"}
 MAY_IMPORT |= {"samples": BELOW | {"cli"}}
 MAY_IMPORT |= {"play": {"fleets", "web", "study", "scenarios", "registry", "text", "errors"}}
 
@@ -154,7 +156,7 @@ def forbidden_ours(module: str, home: str, name: str) -> str:
     if module == "nonsuch.work.ranges" and area != "errors":
         return "work/ranges.py imports nothing of ours but errors"
     ours, theirs = owner_of(module), owner_of(name)
-    knows = home in (FACADE, "faces", "samples") or (home, theirs) == ("play", "study")
+    knows = home in (FACADE, "solving", "faces", "samples") or (home, theirs) == ("play", "study")
     if ours not in ("", "study") and theirs not in ("", "study", ours):
         if (module, theirs) not in SIDEWAYS:
             return "networks never import each other; what they share moves down"

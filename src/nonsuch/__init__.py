@@ -26,7 +26,20 @@ if sys.argv[:1] == ["-m"] and not sys.flags.safe_path:
 from importlib import import_module
 from typing import TYPE_CHECKING
 
-from nonsuch.errors import KernelUnavailable, LocalError, NonsuchError, RemoteError
+from nonsuch.errors import (
+    AnswerExpired,
+    JobCancelled,
+    KernelUnavailable,
+    LocalError,
+    NonsuchError,
+    NoProof,
+    PoolError,
+    PoolRefused,
+    PoolUnavailable,
+    RemoteError,
+    UnknownJob,
+    WrongAnswer,
+)
 from nonsuch.version import __version__ as __version__
 from nonsuch.work import presets
 from nonsuch.work.goals import First, Goal, Lowest, Shares
@@ -38,38 +51,49 @@ from nonsuch.work.target import Target
 
 if TYPE_CHECKING:
     from nonsuch.fleets.stepped import Simulation
-    from nonsuch.live.solving import first_async, search_async, solve_async
+    from nonsuch.live.solving import first_async, search_async
     from nonsuch.networks.pool.submitting import submit, submit_async, submit_proofs
     from nonsuch.search.findings import Outcome
-    from nonsuch.search.halt import Halt
+    from nonsuch.search.halt import Halt, SearchStopped, SearchTimeout
     from nonsuch.search.progress import Progress
     from nonsuch.search.searcher import search
-    from nonsuch.search.solve import first, proofs, solve, stamp
+    from nonsuch.search.solve import first, proofs, stamp
+    from nonsuch.solving import solve, solve_async
 
 __all__ = [
     "PRESETS",
     "Alphabet",
+    "AnswerExpired",
     "Decimal",
     "First",
     "Goal",
     "Halt",
     "Hex",
+    "JobCancelled",
     "KernelUnavailable",
     "LocalError",
     "Lowest",
+    "NoProof",
     "NonceEncoding",
     "NonsuchError",
     "Outcome",
+    "PoolError",
+    "PoolRefused",
+    "PoolUnavailable",
     "Progress",
     "Proof",
     "Puzzle",
     "RangeSet",
     "Raw",
     "RemoteError",
+    "SearchStopped",
+    "SearchTimeout",
     "Shares",
     "Simulation",
     "SquareDifference",
     "Target",
+    "UnknownJob",
+    "WrongAnswer",
     "first",
     "first_async",
     "presets",
@@ -88,14 +112,16 @@ _LATER = {
     "Halt": "nonsuch.search.halt",
     "Outcome": "nonsuch.search.findings",
     "Progress": "nonsuch.search.progress",
+    "SearchStopped": "nonsuch.search.halt",
+    "SearchTimeout": "nonsuch.search.halt",
     "Simulation": "nonsuch.fleets.stepped",
     "first": "nonsuch.search.solve",
     "first_async": "nonsuch.live.solving",
     "proofs": "nonsuch.search.solve",
     "search": "nonsuch.search.searcher",
     "search_async": "nonsuch.live.solving",
-    "solve": "nonsuch.search.solve",
-    "solve_async": "nonsuch.live.solving",
+    "solve": "nonsuch.solving",
+    "solve_async": "nonsuch.solving",
     "stamp": "nonsuch.search.solve",
     "submit": "nonsuch.networks.pool.submitting",
     "submit_async": "nonsuch.networks.pool.submitting",
@@ -109,13 +135,15 @@ import_module("nonsuch.search")
 del globals()["search"]
 
 
-def __getattr__(name: str) -> object:
-    """Import a name of `_LATER`."""
-    if name not in _LATER:
-        raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
-    found: object = getattr(import_module(_LATER[name]), name)
-    globals()[name] = found
-    return found
+if not TYPE_CHECKING:  # A type checker would accept every name.
+
+    def __getattr__(name: str) -> object:
+        """Import a name of `_LATER`."""
+        if name not in _LATER:
+            raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
+        found: object = getattr(import_module(_LATER[name]), name)
+        globals()[name] = found
+        return found
 
 
 def __dir__() -> list[str]:

@@ -12,7 +12,9 @@ from typing import BinaryIO
 from nonsuch import LocalError, Target
 from nonsuch.cli.terminal import warn
 from nonsuch.errors import os_errors_told, shown
+from nonsuch.search.wanted import Wording, parse_target
 from nonsuch.text.encodings import Guess, decode_text, saved_here
+from nonsuch.text.program import option_of
 from nonsuch.text.quantities import check_bounds, parse_number
 from nonsuch.work.mails import is_mail
 from nonsuch.work.puzzle import DIGEST_DIGITS
@@ -23,8 +25,8 @@ MESSAGE_BYTES_MAX = 64 * 2**20
 PROCESSES_PER_PROCESSOR_MAX = 4
 """More processes need memory, and are not faster."""
 
-ROUND_DIGITS_MAX = 6
-"""Digits of a round target before its zeros: those of Bitcoin's compact form."""
+FLAGS = Wording(option_of, " ", warn)
+"""The wording of commands."""
 
 _NO_MESSAGE = "no message: give one as an argument, with --file, or on standard input"
 
@@ -131,57 +133,6 @@ def _from_hex(text: str, source: str) -> bytes:
         raise LocalError(f"{source} must be hex digits, two for each byte") from None
 
 
-def chosen_target(target: str | None, digits: int = DIGEST_DIGITS) -> Target | None:
-    """The target of --target, for hashes of this many hex digits; None without this option."""
-    return None if target is None else Target(parse_hash_number(target, "--target", digits, "f"))
-
-
-def hex_digits(text: str) -> str:
-    """Typed hex digits in lower case, without `0x`. The caller checks them."""
-    return text.strip().lower().removeprefix("0x")
-
-
-def parse_bits(text: str) -> int:
-    """Read a target in Bitcoin's compact form: in hex, as nodes show it, or in decimal."""
-    # In hex it has at most eight digits, and in decimal each usable one has nine.
-    if re.fullmatch(r"[1-9][0-9]{2}([,_]?[0-9]{3}){2}", text.strip()):
-        return parse_number(text, "--bits")
-    digits = hex_digits(text)
-    if not re.fullmatch(r"[0-9a-f]{1,8}", digits):
-        raise LocalError(
-            "--bits must be up to eight hex digits such as 1d00ffff, or nine decimal digits such as"
-            f" 486604799, not {text[:40]!r}"
-        )
-    return int(digits, 16)
-
-
-def parse_hash_number(text: str, what: str, digits: int, filler: str) -> int:
-    """Read a number that a hash of this many hex digits is compared with.
-
-    If it is written like such a hash, it is cut to 64 digits, or filled up with `filler`.
-    """
-    found = re.fullmatch(r"(0x)?([0-9a-f]+)", text.strip().lower())
-    if found and len(found[2]) in (digits, DIGEST_DIGITS):
-        _check_base(found[0], what)
-        return int(found[2].ljust(DIGEST_DIGITS, filler)[:DIGEST_DIGITS], 16)
-    try:
-        return parse_number(text, what)
-    except LocalError:
-        hint = "; Bitcoin's compact form needs --bits" if found and len(found[2]) == 8 else ""
-        raise LocalError(
-            f'{what} must be {digits} hex digits, 0x…, "2**235" or a whole number below 2**256,'
-            f" not {text[:40]!r}{hint}"
-        ) from None
-
-
-def _check_base(digits: str, what: str) -> None:
-    """Refuse digits that may as well be decimal: in hex they are about 10**13 times as large."""
-    if not digits.isdecimal() or digits.startswith("0") or int(digits, 16).bit_count() == 1:
-        return
-    as_decimal = f"if it is decimal, write 0x{int(digits):0{len(digits)}x}"
-    if len(digits.rstrip("0")) > ROUND_DIGITS_MAX:
-        raise LocalError(
-            f"{what} has {len(digits)} digits from 0 to 9, so it may be hex or decimal: if it is"
-            f" hex, write 0x before it; {as_decimal}"
-        )
-    warn(f"{what} has {len(digits)} digits, and is read as hex; {as_decimal}")
+def chosen_target(target: str | None) -> Target | None:
+    """The target of --target; None without this option."""
+    return None if target is None else parse_target(target, DIGEST_DIGITS, FLAGS)

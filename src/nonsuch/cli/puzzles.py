@@ -1,110 +1,25 @@
 """The options of `solve`, `submit` and `verify` as a question, and the lines that show it.
 
 They say what is hashed (a message and a preset, or a template), with which function, and which
-hashes count. This file only reads them; `work/questions.py` says what they mean.
+hashes count. This file only reads them; `search/wanted.py` says what they mean.
 """
 
 from __future__ import annotations
 
-import re
-from functools import partial
-from operator import eq, ge, le
 from pathlib import Path
 from typing import NamedTuple
 
-from nonsuch import Alphabet, Hex, LocalError, Proof, Puzzle, Target
-from nonsuch.cli.inputs import (
-    chosen_target,
-    hex_digits,
-    parse_bits,
-    parse_hash_number,
-    parse_nonce,
-    read_message,
-)
+from nonsuch import Alphabet, Hex, LocalError, Proof, Puzzle
+from nonsuch.cli.inputs import FLAGS, parse_nonce, read_message
 from nonsuch.cli.terminal import printable, printable_json, warn
-from nonsuch.text.program import option_of
+from nonsuch.search.wanted import Wanted as Wanted
+from nonsuch.search.wanted import hex_digits
 from nonsuch.text.words import format_characters
 from nonsuch.work import headers
 from nonsuch.work.hashes import hash_function
 from nonsuch.work.presets import preset_named
-from nonsuch.work.puzzle import DIGEST_DIGITS
-from nonsuch.work.questions import TEMPLATE, Pattern, Question, Subject
+from nonsuch.work.questions import TEMPLATE, Question, Subject
 from nonsuch.work.templates import characters_of
-
-_TARGETS = (
-    "--zeros, --zero-bits, --bits, --target, --difficulty, --begins, --ends, --least, --equals"
-)
-_NO_GOAL = (
-    f"add --upto N to find the lowest hash of the nonces 0 to N, or a target ({_TARGETS}) to find"
-    " the first nonce that meets it"
-)
-
-
-class Wanted(NamedTuple):
-    """The options that say which hashes count, as they were typed. At most one may be given."""
-
-    zeros: int | None = None
-    zero_bits: int | None = None
-    bits: str | None = None
-    target: str | None = None
-    difficulty: float | None = None
-    begins: str | None = None
-    least: str | None = None
-    equals: str | None = None
-    ends: str | None = None
-
-    def read(self, subject: Subject) -> Target | Pattern | None:
-        """Which hashes of this subject count; None without an option."""
-        given = [option_of(name) for name, value in self._asdict().items() if value is not None]
-        if len(given) > 1:
-            raise LocalError(f"use only one of {', '.join(given[:-1])} and {given[-1]}")
-        if subject.preset.document is not None and (self.bits or self.difficulty):
-            raise LocalError(
-                f"--bits and --difficulty are Bitcoin's measures; {subject.preset.name} counts the"
-                " zero bits at the beginning of a hash: write --zero-bits N"
-            )
-        digits = 2 * subject.puzzle.function.size
-        return self._target(digits) or self._pattern(digits)
-
-    def _target(self, digits: int) -> Target | None:
-        if self.zeros is not None:
-            return Target.from_zero_digits(self.zeros)
-        if self.zero_bits is not None:
-            return Target.from_zero_bits(self.zero_bits)
-        if self.bits is not None:
-            return Target.from_bits(parse_bits(self.bits))
-        if self.difficulty is not None:
-            return Target.from_difficulty(self.difficulty)
-        return chosen_target(self.target, digits)
-
-    def _pattern(self, digits: int) -> Pattern | None:
-        if self.begins is not None:
-            return partial(Puzzle.begins, digits=hex_digits(self.begins))
-        if self.ends is not None:
-            return partial(Puzzle.ends, digits=hex_digits(self.ends))
-        if self.equals is not None:
-            return partial(Puzzle.equals, hexdigest=hex_digits(self.equals))
-        if self.least is not None:
-            number = parse_hash_number(self.least, "--least", digits, "0")
-            return partial(Puzzle.least, number=number)
-        return None
-
-    def admits_whole(self, hexdigest: str) -> bool:
-        """False if an option has as many digits as this long hash, and the hash misses it."""
-        tests = (self.equals, eq), (self.least, ge), (self.target, le)
-        return len(hexdigest) <= DIGEST_DIGITS or all(
-            compare(hexdigest, hex_digits(typed))
-            for typed, compare in tests
-            if typed and re.fullmatch(f"[0-9a-f]{{{len(hexdigest)}}}", hex_digits(typed))
-        )
-
-    def words(self, puzzle: Puzzle) -> str:
-        """Which hashes count, unless the low ones do."""
-        if self.least is not None:
-            width = min(2 * puzzle.function.size, DIGEST_DIGITS)
-            return "at least " + f"{puzzle.origin:064x}".rstrip("0").ljust(width, "0")
-        typed = {"begins with": self.begins, "ends with": self.ends, "equals": self.equals}
-        return "".join(f"{verb} {hex_digits(text)}" for verb, text in typed.items() if text)
 
 
 def read_subject(
@@ -155,22 +70,16 @@ class Task(NamedTuple):
         from nonsuch.search.asking import begun
 
         subject = begun(subject)
-        needs_target = upto is None or count is not None
-        target = wanted.read(subject) or (subject.target if needs_target else None)
-        if target is None and needs_target:
-            why = _NO_GOAL if count is None else f"--count needs a target: {_TARGETS}"
-            raise LocalError(subject.missing_preset or why)
         nonces = subject.puzzle.nonce.count
         first = None if start is None else parse_nonce(start, "--start", nonces)
         stop = None if upto is None else parse_nonce(upto, "--upto", nonces) + 1
-        question = subject.ask(target, first, stop)
-        question.check()
+        question = wanted.ask(subject, first, stop, FLAGS, has_count=count is not None)
         return cls(_warned(question), wanted, count)
 
     @classmethod
     def to_verify(cls, subject: Subject, wanted: Wanted, *, commits: bool = True) -> Task:
         """The task of `verify`. A nonce outside `question.nonces` is invalid."""
-        question = subject.ask(wanted.read(subject) or subject.target, commits=commits)
+        question = subject.ask(wanted.read(subject, FLAGS) or subject.target, commits=commits)
         return cls(_warned(question), wanted)
 
     @property

@@ -8,9 +8,9 @@ from typing import NamedTuple
 import msgspec
 
 from nonsuch import LocalError, Proof
-from nonsuch.cli.inputs import hex_digits
 from nonsuch.cli.puzzles import Task, Wanted
 from nonsuch.cli.terminal import printable
+from nonsuch.search.wanted import hex_digits
 from nonsuch.work import headers
 from nonsuch.work.causes import cause_of_hash, cause_of_work
 

@@ -13,7 +13,7 @@ import inspect
 from collections.abc import Callable
 
 from nonsuch.errors import LocalError
-from nonsuch.search.asking import first_question, lowest_question, subject_of
+from nonsuch.search.asking import first_question, subject_of
 from nonsuch.search.findings import Outcome
 from nonsuch.search.halt import Halt
 from nonsuch.search.machine import refusals_told
@@ -80,22 +80,6 @@ def check_progress(progress: object) -> None:
     """Raise `LocalError` for a coroutine function: to call it would do nothing."""
     if inspect.iscoroutinefunction(progress):
         raise LocalError("progress must be a plain function: write `def`, not `async def`")
-
-
-async def solve_async(
-    subject: Puzzle | bytes | str,
-    upto: int,
-    *,
-    preset: str = "plain",
-    hash: str | OwnFunction | None = None,  # noqa: A002  # as in `Puzzle`
-    threads: int | None = None,
-    progress: Callable[[Progress], None] | bool | None = None,
-) -> Proof:
-    """`nonsuch.solve`, awaited: the nonce up to `upto` whose hash is the lowest."""
-    question = lowest_question(subject_of(subject, preset, hash), upto)
-    proof = await _answer(question, threads, progress)
-    assert proof is not None, "a non-empty range has a lowest hash"
-    return proof
 
 
 async def first_async(

@@ -7,7 +7,10 @@ from importlib import import_module
 from nonsuch import registry
 
 LEFT_OUT = frozenset(
-    ("cli", "check", "checking", "faces", "samples", "live", "search", "bitcoind", "ledgers")
+    (
+        *("cli", "check", "checking", "faces", "samples", "live", "search", "solving"),
+        *("bitcoind", "ledgers"),
+    )
 )
 """A tab has no module with such a part in its name: these need a terminal, sockets or processes."""
 

@@ -1,7 +1,8 @@
 """What a question needs beside `work/questions.py`: a clock, chance, and a log for its warnings.
 
-`question_of` reads the arguments of Python's functions, as `cli/puzzles.py` reads options. Some
-calls that a command would refuse have a true result, on which programs rely: they get a warning.
+`read_question` reads the options of a Python function, as `cli/puzzles.py` reads those of a
+command. `question_of` is for the functions that take a `Target` and a `stop`. Some calls that a
+command would refuse have a true result, on which programs rely: they get a warning.
 """
 
 from __future__ import annotations
@@ -10,19 +11,103 @@ import base64
 import logging
 import os
 import time
+from typing import TypedDict, Unpack
 
 from nonsuch.errors import LocalError, shown, whole_number
 from nonsuch.search.notices import log_once
+from nonsuch.search.wanted import Wanted, Wording
 from nonsuch.work import hashcash
 from nonsuch.work.hashes import OwnFunction
-from nonsuch.work.puzzle import Puzzle
-from nonsuch.work.questions import Question, Subject
+from nonsuch.work.puzzle import Puzzle, as_bytes
+from nonsuch.work.questions import TEMPLATE, Question, Subject
 from nonsuch.work.target import Target, check_target
 
 RANDOM_SIZE = 12
 """Bytes of a stamp's random field, as the program `hashcash` has them."""
 
 _log = logging.getLogger(__name__)
+
+
+def _warn(text: str) -> None:
+    """Once, because a program may make the same call in a loop."""
+    log_once(_log.warning, text)
+
+
+ARGUMENTS = Wording(str, "=", _warn)
+"""The wording of Python's functions."""
+
+
+class OptionsBesideUpto(TypedDict, total=False):
+    """`QuestionOptions` for a function that also takes `upto` by position."""
+
+    start: int | None
+    zeros: int | None
+    zero_bits: int | None
+    bits: int | str | None
+    target: Target | int | str | None
+    difficulty: float | None
+    begins: str | None
+    ends: str | None
+    least: int | str | None
+    equals: str | None
+    template: bytes | str | None
+    preset: str
+    hash: str | OwnFunction | None
+
+
+class QuestionOptions(OptionsBesideUpto, total=False):
+    """The options that say what is asked, named as those of `nonsuch solve`."""
+
+    upto: int | None
+
+
+def read_question(
+    subject: Puzzle | bytes | str | None = None, **options: Unpack[QuestionOptions]
+) -> Question:
+    """The first proof of a target; with only `upto`, the lowest hash. A template needs no subject.
+
+    Raises `TypeError` for an unknown option, and `LocalError` for an invalid value.
+    """
+    return question_from(subject, options)
+
+
+def question_from(
+    subject: Puzzle | bytes | str | None, options: QuestionOptions, *, has_count: bool = False
+) -> Question:
+    """`read_question`. If the call `has_count`, it needs a target, also with `upto`."""
+    if not options.keys() <= QuestionOptions.__optional_keys__:
+        unknown = min(options.keys() - QuestionOptions.__optional_keys__)
+        known = ", ".join(QuestionOptions.__annotations__)
+        raise TypeError(f"unexpected keyword argument {unknown!r}; a question has {known}")
+    start, upto = options.get("start"), options.get("upto")
+    question = wanted_of(options).ask(
+        _subject_from(subject, options),
+        None if start is None else _nonce(start, "start"),
+        None if upto is None else stop_after(upto),
+        ARGUMENTS,
+        has_count=has_count,
+    )
+    for text in question.warnings():
+        _warn(text)
+    return question
+
+
+def wanted_of(options: QuestionOptions) -> Wanted:
+    """Those of the options that say which hashes count."""
+    return Wanted._make(map(options.get, Wanted._fields))
+
+
+def _subject_from(given: Puzzle | bytes | str | None, options: QuestionOptions) -> Subject:
+    template, preset = options.get("template"), options.get("preset", "plain")
+    if template is None:
+        if given is None:
+            raise LocalError("no message: pass a text, bytes, a Puzzle or template=")
+        return subject_of(given, preset, options.get("hash"))
+    if given is not None:
+        raise LocalError("pass a message or template=, not both; a template has all the text")
+    if preset != "plain":
+        raise LocalError(f"template= takes plain text: remove preset={preset!r:.40}")
+    return Subject(TEMPLATE, as_bytes(template, "a template"), options.get("hash"))
 
 
 def begun(subject: Subject) -> Subject:
@@ -71,13 +156,6 @@ def question_of(
     return question
 
 
-def lowest_question(subject: Subject, upto: int) -> Question:
-    """Which nonce up to `upto` has the lowest hash?"""
-    question = question_of(subject, None, None, stop_after(upto))
-    question.check()
-    return question
-
-
 def first_question(
     subject: Subject, target: Target | None, start: int | None, stop: int | None
 ) -> Question:
@@ -100,8 +178,3 @@ def _nonce(value: object, what: str) -> int:
     if isinstance(value, Target):
         raise LocalError(f"{what} must be a nonce, not a target: write first(message, target)")
     return whole_number(value, what, may_round=True)
-
-
-def _warn(text: str) -> None:
-    """Once, because a program may make the same call in a loop."""
-    log_once(_log.warning, text)

@@ -10,6 +10,10 @@ from __future__ import annotations
 import ctypes
 import threading
 import weakref
+from collections.abc import Iterable
+
+from nonsuch.errors import NonsuchError
+from nonsuch.work.puzzle import Proof
 
 
 class Halt:
@@ -43,3 +47,27 @@ class Halt:
             self._children.add(child)
         if self:
             child.set()
+
+
+class SearchStopped(NonsuchError):
+    """A `Halt` has stopped `solve` before it had the answer.
+
+    All nonces before `next_nonce` were searched, and `proofs` are all their proofs. `best` is the
+    lowest hash that the search has met, if it has met one.
+    """
+
+    def __init__(
+        self,
+        message: str,
+        proofs: Iterable[Proof] = (),
+        best: Proof | None = None,
+        next_nonce: int = 0,
+    ) -> None:
+        super().__init__(message)
+        self.proofs = list(proofs)
+        self.best = best
+        self.next_nonce = next_nonce
+
+
+class SearchTimeout(SearchStopped, TimeoutError):
+    """The `timeout` of `solve` has passed before it had the answer."""

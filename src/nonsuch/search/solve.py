@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from functools import partial
 
-from nonsuch.search.asking import begun, first_question, lowest_question, subject_of
+from nonsuch.search.asking import begun, first_question, subject_of
 from nonsuch.search.progress import Progress
 from nonsuch.search.searcher import run_search
 from nonsuch.search.series import Series
@@ -13,29 +13,6 @@ from nonsuch.work.hashes import OwnFunction
 from nonsuch.work.puzzle import Proof, Puzzle
 from nonsuch.work.questions import Question, Subject
 from nonsuch.work.target import Target
-
-
-def solve(
-    subject: Puzzle | bytes | str,
-    upto: int,
-    *,
-    preset: str = "plain",
-    hash: str | OwnFunction | None = None,  # noqa: A002  # as in `Puzzle`
-    threads: int | None = None,
-    progress: Callable[[Progress], None] | bool | None = None,
-) -> Proof:
-    """The nonce up to `upto`, inclusive, whose hash is the lowest; on a tie the smallest nonce.
-
-    `subject` is a message, or a `Puzzle` for anything that no preset describes. `hash` replaces
-    its function: a name such as "sha1" or "scrypt:n=1024", or a function from bytes to bytes.
-    `threads` defaults to the processors this process may use; `progress=True` shows a bar, and a
-    function is called some ten times a second.
-
-    Raises `LocalError` if `upto` is negative or does not fit the puzzle's nonce field.
-    """
-    proof = _answer(lowest_question(subject_of(subject, preset, hash), upto), threads, progress)
-    assert proof is not None, "a range that is not empty has a lowest hash"
-    return proof
 
 
 def first(
