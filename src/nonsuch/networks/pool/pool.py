@@ -1,9 +1,8 @@
 """The core of a pool: its connections, and which part handles each event.
 
 `server/state.py` has the life of a job; read it first. Here `jobs` gets the requests of clients,
-and `trust` the results of miners. At the end of each event, `serving` gives work to the miner of
-this event and to idle miners. Only then does the pool write records and answer clients, so no lease
-waits for the disk.
+and `trust` the results of miners. After its message, a miner gets its next leases. `Pool.settle`
+shows what follows at the end of each event.
 
 `silence` says how long each kind of peer may be silent. A miner that is silent for longer loses its
 leases and gets no others, and its rate does not count. It stays connected: it may come back, and
@@ -79,8 +78,8 @@ class Pool(State):
         self, settings: PoolSettings, rng: random.Random, rehash: Rehash = hashed_extremes
     ) -> None:
         super().__init__(settings, rng)
-        self._trust = Trust(self, rehash)
         self._serving = Serving(self)
+        self._trust = Trust(self, rehash, self._serving.refill)
         self.clients = Jobs(self)
         self._answer_pause_seconds = answer_pause_seconds(settings.lease_seconds)
         self._beat_seconds = settings.lease_seconds / BEATS_A_LEASE
@@ -101,16 +100,17 @@ class Pool(State):
         self._trust.take_own(event)
 
     def settle(self) -> None:
-        """Do what follows from the event."""
-        if self.gone:
-            self.settle_gone()
-        if self.asks is not None or self.changed or self.is_round:
-            self._serving.settle()
-        if self.checks.waiting:
-            self.checks.go_on(self.now)
-        if self.news or self.is_round:
-            self.settle_jobs()
-        self.is_round = False
+        """The end of each event. Leases come before records, so that none waits for the disk."""
+        self.give_back_abandoned()
+        self._serving.serve_idle()
+        self.checks.go_on(self.now)
+        self.record_and_answer()
+
+    def run_round(self) -> None:
+        """Twice a second: copy late shards, find short jobs, and report progress."""
+        self._serving.racing.start_round()
+        self.dispatcher.find_short()
+        self.report_progress()
 
     # Connections.
 
@@ -150,7 +150,6 @@ class Pool(State):
     def _from_miner(self, peer: Peer, miner: MinerRecord, message: object) -> None:
         if miner.state == "silent":
             self._hear_again(miner)
-        self.asks = miner
         match message:
             case messages.Result():
                 # Other programs may send no beat if their result is in time.
@@ -162,16 +161,18 @@ class Pool(State):
             case messages.Beat():
                 peer.count_word(self.now)
                 self._beat(miner, message)
+                if not miner.has_room:
+                    return  # Most beats change nothing.
             case messages.Decline():
                 if not self.take_decline(miner, message):
                     peer.count_word(self.now)
             case messages.Capacity():
                 peer.count_word(self.now)
                 self.roster.resize(miner, message)
-                self.changed = True
                 self._tell_changed(miner)
             case _:
                 raise Unexpected(message, "from a miner")
+        self._serving.refill(miner)
 
     def _from_client(self, peer: Peer, message: object) -> None:
         if not isinstance(message, messages.Request):
@@ -213,6 +214,9 @@ class Pool(State):
             miners = len(self.roster.miners)
             self.emit(facts.MinerJoined(miner.name, peer.address, peer.wire, miners))
         self.greeted(peer, hello.role)
+        if miner is not None:
+            self.give_back_abandoned()  # The leases of its earlier connection come first.
+            self._serving.refill(miner)
 
     # Miners.
 
@@ -226,7 +230,7 @@ class Pool(State):
             self.release(self.sessions[earlier.peer], "it has connected again")
         # NaN fails this comparison, so it counts as no rate.
         hint = hello.rate if 0 < hello.rate <= messages.RATE_MAX else 0.0
-        miner = self.asks = roster.add_miner(peer, hello, hint)
+        miner = roster.add_miner(peer, hello, hint)
         miner.answer_seconds = answer_seconds
         if hello.life:
             miner.life = hello.life
@@ -234,7 +238,6 @@ class Pool(State):
         if hello.person:
             miner.whose = whose
             roster.lives[whose] = miner
-        self.changed = True
         return miner
 
     def _beat(self, miner: MinerRecord, beat: messages.Beat) -> None:

@@ -179,7 +179,7 @@ class Checks:
 
     def go_on(self, now: float) -> None:
         """Have the next nonce hashed, unless one is. A hash cannot be stopped, so none is."""
-        if self._running is not None:
+        if self._running is not None or not self.waiting:
             return
         if self._used >= TURN_SECONDS:
             self._used, first = 0.0, next(iter(self._queues))

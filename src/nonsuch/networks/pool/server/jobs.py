@@ -216,7 +216,7 @@ class Jobs:
                 pool.emit(facts.JobSetAside(left.opened.job, str(error)))
             else:
                 self._continue(left)
-        pool.settle_jobs()
+        pool.record_and_answer()
         if replay.count:
             pool.emit(facts.Restored(len(pool.jobs), len(self.finished), replay.count))
 

@@ -1,10 +1,9 @@
 """Which miner gets which work now.
 
-The pool serves the miner of the current event first, then idle miners. They get shards of jobs
-(`dispatch`), audits, and at the end of a job copies of slow miners' shards (`racing`). Then busy
-miners get express leases of short jobs. If no miner can do an audit, the pool does it itself.
-
-A beat usually changes nothing; then the pool only looks at the miner that sent it.
+A miner gets work after each of its results (`refill`), and idle miners at the end of each event
+(`serve_idle`). They get shards of jobs (`dispatch`), audits, and at the end of a job copies of slow
+miners' shards (`racing`). Then busy miners get express leases of short jobs. If no miner can do an
+audit, the pool does it itself.
 """
 
 from __future__ import annotations
@@ -38,22 +37,10 @@ class Serving:
 
     def __init__(self, pool: State) -> None:
         self._pool = pool
-        self._racing = Racing(pool)
+        self.racing = Racing(pool)
 
-    def settle(self) -> None:
-        """Serve the miner that asks and, if anything has changed, the idle miners."""
-        pool = self._pool
-        if pool.is_round:
-            self._racing.start_round()
-            pool.dispatcher.find_short()
-        asks, pool.asks = pool.asks, None
-        if asks is not None and (pool.changed or asks.has_room):
-            self.refill(asks)
-        if pool.changed or pool.is_round:
-            pool.changed = False
-            self._serve_idle()
-
-    def _serve_idle(self) -> None:
+    def serve_idle(self) -> None:
+        """Offer all work that waits. O(1) if none waits, or if no miner can take any."""
         pool = self._pool
         desk, has_idle = pool.desk, pool.roster.has_idle
         if has_idle and desk.own is not None:
@@ -84,7 +71,7 @@ class Serving:
                 misses += 1
                 roster.place_last(miner)
             if given >= SERVED_AT_ONCE:
-                pool.at(pool.now, pool.serve_on)
+                pool.at(pool.now, _next_event)
                 break
             if misses >= MISSES_MAX:
                 pool.wake()
@@ -113,12 +100,12 @@ class Serving:
             return 0
         miner.begin_next(self._pool.now)
         given, most = 0, min(SERVED_AT_ONCE, miner.leases_max - miner.load)
-        if self._racing.late and most > 0:
-            given += self._racing.race_late(miner)
+        if self.racing.late and most > 0:
+            given += self.racing.race_late(miner)
         while given < most and self._give(miner):
             given += 1
         if miner.has_room and given < SERVED_AT_ONCE:
-            given += self._racing.race_slow(miner)
+            given += self.racing.race_slow(miner)
         self._pool.roster.place(miner)
         return given
 
@@ -202,3 +189,7 @@ class Serving:
             desk.task = self._pool.search(audit.job.puzzle, range(audit.start, audit.stop), goal)
         else:
             self._pool.wake(desk.patient_until(audit) - self._pool.now)
+
+
+def _next_event() -> None:
+    """Causes an event, at whose end the pool serves further idle miners."""

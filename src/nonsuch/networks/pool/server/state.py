@@ -1,6 +1,6 @@
 """The life of a job: every change of its state is a method of `State`, in this order.
 
-    open_job ──▶ free ── lease_next ──▶ leased ── merge ──▶ done ──▶ answer (settle_jobs)
+    open_job ──▶ free ── lease_next ──▶ leased ── merge ──▶ done ──▶ answer (record_and_answer)
                   ▲                       │                  │
                   ├────── give_back ──────┘                  │
                   └────────────── search_again ──────────────┘
@@ -16,8 +16,8 @@
    the pool searches them too. If a miner has lied, its unconfirmed shards are free again.
 5. **Answer.** When all needed nonces are done and no audit is open, the job has its answer.
 
-Other files only decide when to call these methods: `jobs.py` for clients, `serving.py` for idle
-miners, and `trust.py` for results.
+Other files only decide when to call these methods: `jobs.py` for clients, `serving.py` for miners
+with room, and `trust.py` for results.
 """
 
 from __future__ import annotations
@@ -58,9 +58,7 @@ class State(Server[Peer]):
 
     `roster` has the miners, `desk` the open audits, and `checks` the results not yet hashed.
 
-    At the end of each event, the pool gives back the leases of miners that are `gone`, serves the
-    miner that `asks` for work, and handles the `news` of jobs. If anything has `changed`, it serves
-    idle miners too. Twice a second the event `is_round`, and the pool looks at all jobs.
+    `changes` are the jobs that the present event has changed, each with its new record, if any.
     """
 
     def __init__(self, settings: PoolSettings, rng: random.Random) -> None:
@@ -82,28 +80,25 @@ class State(Server[Peer]):
         self.number = self._task = self._order = 0
         self.requeues: Counter[str] = Counter()
 
-        self.gone: deque[tuple[MinerRecord, str]] = deque()
-        self.news: list[tuple[Job, Record | None]] = []
-        self.asks: MinerRecord | None = None
-        self.changed = self.is_round = False
+        self._departures: deque[tuple[MinerRecord, str]] = deque()
+        self.changes: list[tuple[Job, Record | None]] = []
         self._round_at = math.inf
 
     def open_job(self, job: Job, record: JobOpened | None = None) -> None:
         """Add a job. Miners may get leases of it before its record is on disk."""
         job.order = self._order = self._order + 1
         self.jobs[job.id] = job
-        self._offer(job)
-        self.news.append((job, record))
-
-    def _offer(self, job: Job) -> None:
-        """The free nonces of the job may have changed."""
         self.dispatcher.update(job)
-        self.changed = True
+        self.changes.append((job, record))
 
     # 1. Cut and lease.
 
     def lease_next(self, miner: MinerRecord) -> bool:
-        """Lease a shard of the job whose turn it is. Returns whether the miner has got one."""
+        """Lease a shard of the job whose turn it is. Returns whether the miner has got one.
+
+        `Serving.refill` calls this: after a message of the miner, and for each idle miner at the
+        end of an event.
+        """
         dispatcher = self.dispatcher
         job = dispatcher.next_job(miner)
         if job is None:
@@ -185,7 +180,7 @@ class State(Server[Peer]):
         audit = self.close_lease(lease)
         if audit is None:
             job.book.give_back(lease.number)
-            self._offer(job)
+            self.dispatcher.update(job)
         else:
             self.desk.put_back(audit)
         miner.owed += 1  # Its result may still arrive.
@@ -198,10 +193,10 @@ class State(Server[Peer]):
         """How long this miner may be silent about a lease: longer on a slow line."""
         return self.settings.lease_seconds + 2 * miner.speed.delay_seconds
 
-    def settle_gone(self) -> None:
+    def give_back_abandoned(self) -> None:
         """Give back all leases of the miners that have left."""
-        while self.gone:
-            miner, cause = self.gone.popleft()
+        while self._departures:
+            miner, cause = self._departures.popleft()
             for lease in (*miner.leases.values(), *miner.returned.values()):
                 self.give_back(lease, cause)
 
@@ -285,7 +280,7 @@ class State(Server[Peer]):
         """Keep the best nonce. Leases behind the first nonce that meets the target end."""
         before = job.best
         needless = job.merge(scan.shares, scan.best)
-        self._offer(job)
+        self.dispatcher.update(job)
         if job.best is not before:
             job.report_best()
         for number in needless:
@@ -315,7 +310,6 @@ class State(Server[Peer]):
         lease.miner.release(lease)
         if lease.is_express and lease.job.queued:
             self.dispatcher.note_if_short(lease.job)
-        self.changed = True
         return self.desk.given.pop(lease.number) if lease.is_audit else None
 
     # 4. Search again.
@@ -323,7 +317,7 @@ class State(Server[Peer]):
     def search_again(self, job: Job, start: int, stop: int) -> int:
         """Free the nonces of a result that the pool no longer believes. Returns how many."""
         count = job.book.redo(start, stop)
-        self._offer(job)
+        self.dispatcher.update(job)
         return count
 
     def stop_own_audit(self, audit: Audit) -> Audit:
@@ -335,20 +329,22 @@ class State(Server[Peer]):
 
     # 5. Answer.
 
-    def settle_jobs(self) -> None:
-        """Write new records to the journal, answer complete jobs, and report progress."""
-        news, self.news = self.news, []
-        for job, record in news:
+    def record_and_answer(self) -> None:
+        """Write the new records to the journal, and answer the jobs that are complete."""
+        changes, self.changes = self.changes, []
+        for job, record in changes:
             if record is not None:
                 job.keep(record)
-        for job, _ in news:
+        for job, _ in changes:
             if not job.queued and job.complete and self.jobs.get(job.id) is job:
                 self._close_job(job)
-        if self.is_round:
-            for job in self.jobs.values():
-                job.measure(self.now, len(self.jobs), has_miners=self.roster.able_for(job) > 0)
-                job.report_progress()
-            self.reports.outline(self.jobs)
+
+    def report_progress(self) -> None:
+        """Measure the rate of each job, and tell its owner."""
+        for job in self.jobs.values():
+            job.measure(self.now, len(self.jobs), has_miners=self.roster.able_for(job) > 0)
+            job.report_progress()
+        self.reports.outline(self.jobs)
 
     def _close_job(self, job: Job) -> None:
         if job.best is None and job.target is None and job.share_limit is None and not job.ended:
@@ -373,8 +369,8 @@ class State(Server[Peer]):
         for number in [each for each, lease in self.leases.items() if lease.job is job]:
             if audit := self.revoke(number):
                 desk.done(audit)
-        self._offer(job)
-        self.news.append((job, None))
+        self.dispatcher.update(job)
+        self.changes.append((job, None))
 
     # The driver.
 
@@ -388,23 +384,21 @@ class State(Server[Peer]):
         """Start the next round within this time."""
         if self.now + seconds < self._round_at:
             self._round_at = self.now + seconds
-            self.at(self._round_at, self.start_round)
+            self.at(self._round_at, self._start_round)
 
-    def start_round(self) -> None:
-        """Compare idle miners with slow ones, and report progress."""
-        self.is_round, self._round_at = True, math.inf
+    def _start_round(self) -> None:
+        self._round_at = math.inf
+        self.run_round()
 
-    def serve_on(self) -> None:
-        """Serve further idle miners in this event."""
-        self.changed = True
+    def run_round(self) -> None:
+        """Look at all jobs; `Pool` says how."""
 
     # Connections.
 
     def remove_miner(self, miner: MinerRecord, cause: str) -> None:
         """A miner has left, or must. Its leases follow at the end of the event."""
         self.roster.remove_miner(miner)
-        self.gone.append((miner, cause))
-        self.changed = True
+        self._departures.append((miner, cause))
 
     def drop(
         self, session: Peer, reason: str, *, final: bool = False, cause: str = "dropped"

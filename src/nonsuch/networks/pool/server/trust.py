@@ -23,6 +23,7 @@ repeats such an audit unless the auditor has named many shares itself.
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from functools import partial
 
 from nonsuch.networks.pool import facts, messages, records
@@ -45,10 +46,14 @@ UNAUDITED_KEPT_MAX = 1024
 
 
 class Trust:
-    """Handles results: believes them, has them audited, or catches a miner."""
+    """Handles results: believes them, has them audited, or catches a miner.
 
-    def __init__(self, pool: State, rehash: Rehash) -> None:
+    `refill` gives work to a miner whose result had to wait for its check.
+    """
+
+    def __init__(self, pool: State, rehash: Rehash, refill: Callable[[MinerRecord], int]) -> None:
         self._pool = pool
+        self._refill = refill
         self._rehash = rehash
 
     # A result arrives, and its nonces are hashed.
@@ -84,8 +89,8 @@ class Trust:
         if lie:
             self._catch(lease.miner, lie)
         else:
-            self._pool.asks = lease.miner
             self._enter(lease, result)
+            self._refill(lease.miner)
 
     def _enter(self, lease: LeaseRecord, result: messages.Result) -> None:
         """Check the result, and end its lease unless it is false."""
@@ -215,14 +220,14 @@ class Trust:
             done = records.ShardDone(job.id, start, stop - start, nonce, kept_digest(job), seconds)
         else:
             done = records.ShardDone(job.id, start, stop - start, None, b"", seconds)
-        self._pool.news.append((job, done))
+        self._pool.changes.append((job, done))
 
     def _search_again(self, miner: MinerRecord, entry: Unaudited) -> None:
         """Search a shard with far too few shares again: the audit of a piece cannot confirm it."""
         if entry in miner.standing.unaudited:
             miner.standing.unaudited.remove(entry)
             self._pool.search_again(entry.job, entry.start, entry.stop)
-            self._pool.news.append((entry.job, None))
+            self._pool.changes.append((entry.job, None))
 
     # The end of an audit.
 
@@ -240,7 +245,7 @@ class Trust:
             witness, said = audit.testimony
             if missed := audit.left_out(witness, said, scan):
                 self._catch_auditor(witness, missed, said)
-        self._pool.news.append((audit.job, None))
+        self._pool.changes.append((audit.job, None))
 
     def _settles(self, audit: Audit, auditor: MinerRecord, scan: Scan, verdict: Verdict) -> bool:
         """Whether this miner's audit is enough. If not, the audit is done again."""
@@ -305,7 +310,7 @@ class Trust:
             return
         standing.caught = True
         pool.counts["cheats"] += 1
-        pool.news += [(audit.job, None) for audit in pool.desk.drop(suspect=miner)]
+        pool.changes += [(audit.job, None) for audit in pool.desk.drop(suspect=miner)]
         redone = self._void(miner)
         shares, expected = standing.shares
         name, address, results = miner.name, miner.address, miner.results
@@ -323,7 +328,7 @@ class Trust:
             if pool.jobs.get(job.id) is job:
                 redone += pool.search_again(job, entry.start, entry.stop)
                 pool.emit(facts.ShardVoided(miner.name, job.id, entry.start, entry.stop))
-                pool.news.append((job, records.ShardVoided(job.id, entry.start, count)))
+                pool.changes.append((job, records.ShardVoided(job.id, entry.start, count)))
         miner.standing.unaudited.clear()
         return redone
 
