@@ -33,6 +33,7 @@ from nonsuch.networks.pool.messages import (
     Result,
     Retire,
     Revoke,
+    Schedule,
     Status,
     Submit,
     Watch,
@@ -132,12 +133,9 @@ def framed(body: bytes | bytearray) -> bytes:
 
 
 def any_body(random: Random) -> bytes:
-    body = msgspec.msgpack.encode(random.choice(MAKERS)(random))
-    assert 0x91 <= body[0] <= 0x9F, "expected an array of a few fields"
-    if random.random() < 0.1:
-        # Add a field, as later versions may.
-        return bytes((0xDC, 0, body[0] - 0x90 + 1)) + body[1:] + b"\xc0"
-    return body
+    fields = msgspec.msgpack.decode(msgspec.msgpack.encode(random.choice(MAKERS)(random)))
+    # Sometimes add a field, as later versions may.
+    return msgspec.msgpack.encode([*fields, None] if random.random() < 0.1 else fields)
 
 
 def number(random: Random) -> int:
@@ -178,6 +176,7 @@ MAKERS: list[Callable[[Random], Message]] = [
     lambda random: Result(number(random), number(random), numbers(random, 20)),
     lambda random: Submit(text(random), form(random), 0, number(random), target(random)),
     lambda random: Watch(text(random)),
+    lambda random: Schedule(text(random), random.choice((None, True)), random.choice((None, -1))),
     lambda random: Withdraw(text(random)),
     lambda _: Ask(),
     lambda random: Welcome(random.random(), text(random)),

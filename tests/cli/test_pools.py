@@ -42,6 +42,12 @@ def test_programs_get_the_progress_of_a_job_under_clear_names() -> None:
         ("miners_silent", 1),
         ("miners_unable", 2),
         ("why", ""),
+        ("paused", False),
+        ("leases", 0),
+        ("priority", 0),
+        ("count", 1),
+        ("found", 0),
+        ("expected", 0.0),
     ]
 
 

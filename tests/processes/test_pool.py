@@ -180,7 +180,7 @@ def test_ctrl_c_leaves_the_job_and_cancel_ends_it(network: Network) -> None:
     pool.wait_for("job ended", job=job)
     gone = run_here("status", network.address, job)
     assert gone.code == 2
-    assert "no job with this id" in gone.errors
+    assert "this job was cancelled" in gone.errors
 
 
 def test_status_and_metrics_tell_how_the_pool_stands(network: Network) -> None:

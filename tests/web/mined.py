@@ -18,7 +18,7 @@ from nonsuch.networks.pool.client import job_for
 from nonsuch.networks.pool.messages import PuzzleForm
 from nonsuch.networks.pool.pool import Pool
 from nonsuch.networks.pool.settings import PoolSettings
-from nonsuch.networks.pool.submitting import wait_for_answer
+from nonsuch.networks.pool.submitting.requests import wait_for_answer
 from nonsuch.networks.pool.wire import PoolWire
 from nonsuch.search.generators.graph import WORD_BITS
 from nonsuch.search.searcher import search

@@ -53,6 +53,10 @@ class Budget:
         self._left -= float(amount)  # NumPy's integers would overflow.
         return True
 
+    def refund(self, amount: int = 1) -> None:
+        """Give back what was spent."""
+        self._left = min(self._burst, self._left + float(amount))
+
 
 class ErrorBudget(Budget):
     """What the errors of one connection may cost in total; it refills with time.

@@ -29,12 +29,12 @@ from nonsuch.networks.pool.messages import (
 )
 from nonsuch.networks.pool.miner import Miner
 from nonsuch.networks.pool.pool import Pool
-from nonsuch.networks.pool.records import decode_record, encode_record
+from nonsuch.networks.pool.records import JobGone, decode_record, encode_record
 from nonsuch.networks.pool.relay import Relay
 from nonsuch.networks.pool.scenarios.cheats import Cheat
 from nonsuch.networks.pool.scenarios.hashes import Play
 from nonsuch.networks.pool.settings import PoolSettings
-from nonsuch.networks.pool.submitting import check_answered
+from nonsuch.networks.pool.submitting.requests import check_answered
 from nonsuch.node import Connected, Received, Search, Started
 from nonsuch.scenarios.cores import Edited
 from nonsuch.sim.world import World
@@ -212,7 +212,7 @@ def test_a_slow_job_continues_with_its_best_nonce_and_without_hashing() -> None:
     again = Table(records=stored(table))
     assert (again.pool.jobs["job"].best.digest, again.searches) == (best.digest, {})
     finish(again, up_to_date(again, "miner"))
-    assert again.pool.clients.finished["job"].nonce == lowest(SLOW, 0, 700)
+    assert again.pool.clients.answers.kept["job"].nonce == lowest(SLOW, 0, 700)
 
 
 def test_a_job_whose_function_is_missing_stays_in_the_journal(without_argon2) -> None:
@@ -232,7 +232,7 @@ def test_a_job_whose_function_is_missing_stays_in_the_journal(without_argon2) ->
         ["pool"],
     )
     client.says(Withdraw("job"))
-    assert (table.persisted[-1].subject, table.persisted[-1].record) == ("job:job", None)
+    assert table.persisted[-1].record == JobGone("job", expired=False)
 
 
 # Checks.

@@ -26,8 +26,8 @@ from nonsuch.networks.pool.messages import (
     Withdraw,
 )
 from nonsuch.networks.pool.pool import ASK_WORDS, TOO_FAST
-from nonsuch.networks.pool.records import JobOpened, JobSnapshot, Life, ShardDone
-from nonsuch.networks.pool.server.jobs import SNAPSHOT_RECORDS
+from nonsuch.networks.pool.records import JobGone, JobOpened, JobSnapshot, Life, ShardDone
+from nonsuch.networks.pool.server.jobs import EXPIRED, SNAPSHOT_RECORDS
 from nonsuch.networks.pool.server.roster import WORDS_MAX
 from nonsuch.networks.pool.settings import PoolSettings
 from nonsuch.node import Emit, Persist, Send
@@ -89,14 +89,14 @@ def test_a_client_that_asks_and_asks_is_told_so_often_and_no_more() -> None:
 
 def test_many_submits_at_once_have_an_answer_each_in_their_order() -> None:
     table = Table()
-    client, jobs = table.client(), [f"job {number}" for number in range(230)]
+    client, jobs = table.client(), [f"job {number}" for number in range(300)]
     for job in jobs:
         client.says(submit(1000, job=job))
     status, ended = client.of(Status), client.of(Ended)
-    assert client.heard == [Welcome(1.0, "pool"), *status, *ended]
+    assert client.heard == [Welcome(1.0, "pool", job_version=2, jobs_max=250), *status, *ended]
     assert [answer.job for answer in (*status, *ended)] == jobs
     assert {answer.reason for answer in ended} == {
-        "job limit for one client reached (100); try again later"
+        "job limit for one client reached (250); try again later"
     }
 
 
@@ -108,7 +108,7 @@ def test_what_a_client_asks_too_fast_is_refused_in_its_place(wire: str) -> None:
     for job in jobs:
         client.says(submit(1000, job=job))
     assert [answer.job for answer in client.heard[1:]] == jobs
-    assert client.of(Ended) == [Ended(job, TOO_FAST) for job in jobs[WORDS_MAX:]]
+    assert client.of(Ended) == [Ended(job, TOO_FAST, "later") for job in jobs[WORDS_MAX:]]
     table.passes(1.0)
     client.says(submit(1000, job=jobs[-1]))
     assert isinstance(client.heard[-1], Status)
@@ -117,9 +117,9 @@ def test_what_a_client_asks_too_fast_is_refused_in_its_place(wire: str) -> None:
 @pytest.mark.parametrize(
     ("request_", "answer"),
     [
-        (submit(1000), Ended("job", TOO_FAST)),
-        (Watch("job"), Ended("job", TOO_FAST)),
-        (Withdraw("job"), Ended("job", TOO_FAST)),
+        (submit(1000), Ended("job", TOO_FAST, "later")),
+        (Watch("job"), Ended("job", TOO_FAST, "later")),
+        (Withdraw("job"), Ended("job", TOO_FAST, "later")),
         (Ask(), Refused(TOO_FAST)),
     ],
 )
@@ -199,7 +199,7 @@ def test_another_job_of_the_same_id_is_refused() -> None:
     client, other, miner = table.client(), table.client(), table.miner()
     client.says(submit(1000))
     other.says(submit(1001))
-    refusal = Ended("job", "another job already has this id")
+    refusal = Ended("job", "another job already has this id", "refused")
     assert other.heard[-1] == refusal
     table.finish(miner)
     other.says(submit(1000, first=1))
@@ -217,18 +217,18 @@ def test_a_job_is_withdrawn_and_its_miner_gets_another() -> None:
     assert client.says(Withdraw("unwanted")) == [
         Send(miner.number, Revoke(held.lease)),
         Send(miner.number, miner.lease),
-        Persist("job:unwanted", None, replaces=True),
-        Send(client.number, Ended("unwanted", "withdrawn")),
-        Send(watcher.number, Ended("unwanted", "withdrawn")),
+        Persist("job:unwanted", JobGone("unwanted", expired=False), replaces=True),
+        Send(client.number, Ended("unwanted", "withdrawn", "cancelled")),
+        Send(watcher.number, Ended("unwanted", "withdrawn", "cancelled")),
         Emit(facts.JobEnded("unwanted", "withdrawn", address="host-1:1")),
         Send(miner.number, Retire("unwanted")),
     ]
     assert miner.lease.job == "wanted"
     client.says(Watch("unwanted"))
-    assert client.heard[-1] == Ended("unwanted", "this pool has no job with this id")
+    assert client.heard[-1] == Ended("unwanted", "this job was cancelled", "cancelled")
     table.finish(miner)
     client.says(Withdraw("wanted"))
-    assert client.heard[-1] == Ended("wanted", "this job is already done")
+    assert client.heard[-1] == Ended("wanted", "this job is already done", "done")
 
 
 def test_a_job_is_withdrawn_while_its_shards_are_audited() -> None:
@@ -253,9 +253,9 @@ def test_answers_are_kept_up_to_a_number() -> None:
     for job in "abc":
         client.says(submit(0, job=job))
     assert [message.job for message in client.heard if isinstance(message, Answer)] == [*"abc"]
-    assert table.persisted[-1] == Persist("job:a", None, replaces=True)
+    assert table.persisted[-1] == Persist("job:a", JobGone("a", expired=True), replaces=True)
     client.says(Watch("a"))
-    assert client.heard[-1] == Ended("a", "this pool has no job with this id")
+    assert client.heard[-1] == Ended("a", EXPIRED, "expired")
     client.says(Watch("b"))
     assert client.answers == [0] * 4
 
@@ -277,7 +277,7 @@ def test_an_answer_that_nobody_has_heard_outlives_those_that_were_told() -> None
     for number in range(10, 13):
         busy.says(submit(0, job=f"busy {number}"))
     again.says(Watch("left"))
-    assert again.heard[-1] == Ended("left", "this pool has no job with this id")
+    assert again.heard[-1] == Ended("left", EXPIRED, "expired")
     assert table.statistics.answers_kept == 3
 
 
@@ -296,7 +296,7 @@ def test_a_pool_that_is_full() -> None:
     client = table.client()
     for job in "abc":
         client.says(submit(1000, job=job))
-    assert client.heard[-1] == Ended("c", "job limit reached (2); try again later")
+    assert client.heard[-1] == Ended("c", "job limit reached (2); try again later", "later")
     client.says(Withdraw("a"))
     client.says(submit(1000, job="c"))
     assert isinstance(client.heard[-1], Status)
@@ -307,7 +307,9 @@ def test_a_client_that_wants_too_much() -> None:
     client, other, miner = table.client(), table.client(), table.miner()
     for job in "abc":
         client.says(submit(100, job=job))
-    assert client.heard[-1] == Ended("c", "job limit for one client reached (2); try again later")
+    assert client.heard[-1] == Ended(
+        "c", "job limit for one client reached (2); try again later", "later"
+    )
     other.says(submit(100, job="c"))
     assert isinstance(other.heard[-1], Status)
     table.finish(miner)
@@ -344,7 +346,7 @@ def test_a_liteminer_client_takes_its_job_along() -> None:
     watcher.says(Watch("job"))
     client.leaves()
     reason = "its client disconnected and cannot come back for the answer"
-    assert watcher.heard[-1] == Ended("job", reason)
+    assert watcher.heard[-1] == Ended("job", reason, "cancelled")
     assert miner.leases == {}
     assert table.statistics.jobs == 0
 

@@ -49,7 +49,7 @@ def test_a_person_cancels_its_own_jobs_with_the_key_and_no_others() -> None:
         ("first", "anna"),
         ("second", "lecturer"),
     ]
-    assert owner.heard[-1] == Ended("second", "withdrawn")
+    assert owner.heard[-1] == Ended("second", "withdrawn", "cancelled")
 
 
 def test_whose_a_job_is_survives_a_crash_of_the_pool() -> None:

@@ -67,12 +67,13 @@ def test_a_job_from_beginning_to_end() -> None:
     pool = Pool(PoolSettings(audit_fraction=0, shard_nonces=600), random.Random(0))
     assert pool.handle(Started(), 0.0) == [Persist("pool", Life(1), replaces=True)]
     pool.handle(Connected(1, "client:1"), 0.0)
-    assert pool.handle(Received(1, Hello("client")), 0.0) == [Send(1, Welcome(1.0, "pool"))]
-    opened = JobOpened("job", FORM, 0, 1000, None)
+    welcome = Welcome(1.0, "pool", job_version=2, jobs_max=250)
+    assert pool.handle(Received(1, Hello("client")), 0.0) == [Send(1, welcome)]
+    opened = JobOpened("job", FORM, 0, 1000, None, owner="client")
     # The job is on disk before anybody hears of it. Its last nonce is hashed already.
     assert pool.handle(Received(1, submit(1000)), 1.0) == [
         Persist("job:job", opened),
-        Emit(facts.JobAccepted("job", 0, 1000, 0, *KNOWN_AS, address="client:1")),
+        Emit(facts.JobAccepted("job", 0, 1000, 0, *KNOWN_AS, address="client:1", owner="client")),
         Emit(best_so_far(1000)),
         Send(1, Status("job", 1, 1001, 0.0, 0, 0.0, nonce=1000)),
     ]
@@ -92,7 +93,7 @@ def test_a_job_from_beginning_to_end() -> None:
         Send(2, second),  # It does not wait for the disk.
         Persist("job:job", ShardDone("job", 0, 600, best[0], seconds=2.0)),
     ]
-    closed = JobClosed(opened, best[1], 1001, 3.0)
+    closed = JobClosed(opened, best[1], 1001, 3.0, fetched=True)
     # The answer is on disk before it is told.
     assert pool.handle(Received(2, scanned(PUZZLE, second)), 4.0) == [
         Emit(best_so_far(best[1])),
@@ -284,7 +285,8 @@ def test_statistics_are_frozen_and_right() -> None:
     client.says(Ask())
     report = client.heard[-1]
     assert isinstance(report, Report)
-    assert msgspec.json.decode(report.statistics, type=PoolStatistics) == before
+    own = msgspec.structs.replace(before, jobs_described=(msgspec.structs.replace(job, mine=True),))
+    assert msgspec.json.decode(report.statistics, type=PoolStatistics) == own
     table.finish(busy, idle)
     assert (before.jobs, table.statistics.jobs) == (1, 0)
     assert table.statistics.answers_kept == 1

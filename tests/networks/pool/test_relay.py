@@ -235,7 +235,7 @@ def test_clients_do_not_see_what_is_gathered() -> None:
     (job,) = table.statistics.jobs_described
     client.says(Watch(job.job))
     client.says(Withdraw(job.job))
-    assert client.of(Ended) == [Ended(job.job, "this pool has no job with this id")] * 2
+    assert client.of(Ended) == [Ended(job.job, "this pool has no job with this id", "unknown")] * 2
     assert table.statistics.jobs == 1
 
 
@@ -486,7 +486,9 @@ def test_clients_are_sent_to_the_pool_above_but_may_look(level: Level) -> None:
     level.happens(Received(3, Hello("client")))
     level.happens(Received(3, submit(1000)))
     assert level.below[3][-1] == Ended(
-        "job", "this pool is a relay, and its jobs come from the pool above it: submit them there"
+        "job",
+        "this pool is a relay, and its jobs come from the pool above it: submit them there",
+        "refused",
     )
     level.happens(Received(3, Ask()))
     report = level.below[3][-1]

@@ -95,7 +95,9 @@ def test_a_watched_pool_says_what_its_journal_has() -> None:
     for effect in table.persisted:
         disk.commit(effect)
     again = Table(WATCHED, records=disk.read())
-    continued = facts.JobContinued("job", 0, 999, "a pool by hand ", "plain", ((0, 400),))
+    continued = facts.JobContinued(
+        "job", 0, 999, "a pool by hand ", "plain", ((0, 400),), owner="host-1"
+    )
     best = min(map(PUZZLE.prove, [*range(400), 999]), key=lambda each: each.merit)
     assert again.facts[:2] == [continued, facts.BestImproved("job", best.nonce, best.hexdigest)]
     assert not Table(TRUSTING, records=disk.read()).told(facts.JobContinued)

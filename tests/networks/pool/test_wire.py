@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import random
 import struct
 import subprocess
 import sys
@@ -23,6 +22,8 @@ from nonsuch.networks.pool.messages import (
     LEASES_MAX,
     LEASES_PLAIN_MAX,
     MESSAGE_BYTES_MAX,
+    PRIORITY_MAX,
+    PROOFS_MAX,
     SLOTS_MAX,
     WORKERS_MAX,
     Answer,
@@ -41,13 +42,13 @@ from nonsuch.networks.pool.messages import (
     Result,
     Retire,
     Revoke,
+    Schedule,
     Status,
     Submit,
     Watch,
     Welcome,
     Withdraw,
 )
-from nonsuch.networks.pool.pool import Pool, report_of
 from nonsuch.networks.pool.records import (
     JobClosed,
     JobOpened,
@@ -60,8 +61,6 @@ from nonsuch.networks.pool.records import (
     decode_record,
     encode_record,
 )
-from nonsuch.networks.pool.settings import PoolSettings
-from nonsuch.networks.pool.statistics import JobStatistics, MinerStatistics
 from nonsuch.networks.pool.wire import FRAME_BYTES_MAX, HELLO_BYTES_MAX, MINER_BYTES_MAX, PoolWire
 from nonsuch.protocols.frames import LENGTH_BYTES
 from nonsuch.work.nonce import Decimal, Hex, NonceEncoding, Raw, SquareDifference
@@ -133,6 +132,12 @@ MESSAGES: dict[str, st.SearchStrategy[Message]] = {
         Submit, job=job_ids, puzzle=forms, first=numbers, last=numbers, target=targets
     ),
     "watch": st.builds(Watch, job=job_ids),
+    "schedule": st.builds(
+        Schedule,
+        job=job_ids,
+        paused=st.none() | st.booleans(),
+        priority=st.none() | st.integers(-PRIORITY_MAX, PRIORITY_MAX),
+    ),
     "withdraw": st.builds(Withdraw, job=job_ids),
     "ask": st.builds(Ask),
     "welcome": st.builds(Welcome, beat_seconds=floats, name=names),
@@ -209,7 +214,7 @@ def test_round_trip(kind: str, data: st.DataObject) -> None:
     message = data.draw(MESSAGES[kind])
     body = encoded(message)
     assert decoded(body) == [message]
-    assert body[LENGTH_BYTES + 1 :].startswith(msgspec.msgpack.encode(kind)), "tags are for ever"
+    assert msgspec.msgpack.decode(body[LENGTH_BYTES:])[0] == kind, "tags are for ever"
 
 
 @given(st.lists(messages, min_size=1, max_size=4), st.data())
@@ -416,42 +421,23 @@ def test_the_longest_lease_fits() -> None:
 
 
 def test_the_longest_report_fits() -> None:
-    """A pool describes a hundred jobs and miners, with names of their own choosing."""
-    name = "\0" * 128  # JSON writes six characters for each
-    job = JobStatistics(
-        job=name,
-        first=0,
-        last=NUMBER_MAX,
-        done=1,
-        total=NUMBER_MAX,
-        leases=1,
-        returned=1,
-        audits=1,
-        rate=1e100,
-        watchers=1,
-        nonce=NUMBER_MAX,
-        seconds=1e100,
-        function="f" * 400,
-        why="w" * 100,
-    )
-    miner = MinerStatistics(
-        name=name,
-        address="[ffff::ffff]:65535",
-        wire="nonsuch",
-        rate=1e100,
-        leases=1,
-        results=10**9,
-        shares=10**9,
-        expected=1e100,
-        unaudited=1,
-    )
-    pool = Pool(PoolSettings(), random.Random(1)).statistics(1.0)
-    statistics = msgspec.structs.replace(
-        pool, name=name, jobs_described=(job,) * 100, miners_described=(miner,) * 100
-    )
-    report = report_of(statistics)
-    assert len(msgspec.json.decode(report.statistics)["jobs_described"]) == 50
+    table, name = Table(), "\U0001f600" * 124
+    client = table.connects()
+    client.says(Hello("client", name=name))
+    for number in range(100):
+        table.miner(f"{name}{number:04}").says(Capacity(0))
+        form = PuzzleForm.of(Puzzle("\0" * 200))
+        client.says(Submit(f"{name}{number:04}", form, 0, NUMBER_MAX, bytes(31) + b"\1"))
+    client.says(Ask())
+    (report,) = client.of(Report)
+    statistics = msgspec.json.decode(report.statistics)
+    assert (len(statistics["jobs_described"]), statistics["more_after"]) == (25, 25)
     assert decoded(encoded(report)) == [report]
+
+
+def test_the_longest_answer_fits() -> None:
+    answer = Answer("\U0001f600" * 128, NUMBER_MAX, NUMBER_MAX, 1.0, (NUMBER_MAX,) * PROOFS_MAX)
+    assert decoded(encoded(answer)) == [answer]
 
 
 def test_the_status_of_the_largest_job_can_be_said() -> None:

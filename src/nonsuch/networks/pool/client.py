@@ -1,15 +1,16 @@
 """A client of a pool: it repeats one request until the pool answers, and checks the answer.
 
-The request is a message: submit a job, watch one, withdraw one, or ask for the pool's statistics.
+The request is a message: submit, watch, pause or withdraw a job, or ask for the pool's statistics.
 The client sends it again if the pool is silent for a while, and on each new connection. That does
-no harm, because the client chose the job's id. An answer is only a nonce: the client checks that it
-lies in the range and meets the target. A slow function is left to the driver.
+no harm, because the client chose the job's id. An answer has only nonces: the client checks that
+they lie in the range and meet the target. A slow function is left to the driver.
 """
 
 from __future__ import annotations
 
 import math
 import random
+from operator import lt
 
 import msgspec
 
@@ -29,14 +30,48 @@ twice a second."""
 SHORT_JOB_BYTES = 4
 """Random bytes in the id of a dashboard's job: eight hex digits are enough for one pool."""
 
+TOO_OLD = "this pool is of an earlier release, and cannot {}: update the pool"
+
+_EARLIER_CAUSES: dict[str, messages.Cause] = {
+    "withdrawn": "cancelled",
+    "its client disconnected": "cancelled",
+    "this pool has no job": "unknown",
+    "this job is already done": "done",
+    "another person": "forbidden",
+    "the job is kept": "aside",
+    "job limit": "later",
+    "too many requests": "later",
+}
+"""How the reasons of pools begin that send no cause."""
+
 Wish = messages.Request
 
 
-def request_of(question: Question, job: str) -> messages.Submit:
+def cause_of(ended: messages.Ended) -> str:
+    """The `messages.Cause`, also if the pool is of an earlier release."""
+    causes = (cause for words, cause in _EARLIER_CAUSES.items() if ended.reason.startswith(words))
+    return ended.cause or next(causes, "refused")
+
+
+def objection(submit: messages.Submit, answer: messages.Answer) -> str:
+    """Why the answer is wrong, as far as a client can tell without hashing; else empty."""
+    nonces = answer.nonces
+    if not nonces:
+        return "" if submit.target is not None else "it names no nonce, and one must be lowest"
+    if len(nonces) > submit.count or not all(map(lt, nonces, nonces[1:])):
+        return f"its {len(nonces)} nonces are too many, or not in ascending order"
+    for nonce in (nonces[0], nonces[-1]):
+        if not submit.first <= nonce <= submit.last:
+            return f"nonce {nonce} is outside the job's range [{submit.first}, {submit.last}]"
+    return ""
+
+
+def request_of(question: Question, job: str, count: int = 1, priority: int = 0) -> messages.Submit:
     """The message that asks a pool this question."""
     _, puzzle, target, nonces = question
     sent = None if target is None else messages.target_bytes(target)
-    return messages.Submit(job, messages.PuzzleForm.of(puzzle), nonces.start, nonces.stop - 1, sent)
+    form = messages.PuzzleForm.of(puzzle)
+    return messages.Submit(job, form, nonces.start, nonces.stop - 1, sent, count, priority)
 
 
 def job_for(message: str, upto: int, rng: random.Random) -> messages.Submit:
@@ -50,7 +85,11 @@ class Client(Caller):
 
     If `stays`, it waits for the answer, otherwise for the first news of its job. If no pool has
     ever answered, it fails after `contact_seconds`, or keeps trying if `patient`. If a pool has
-    answered before and is now gone, it waits for the pool to come back.
+    answered before and is now gone, it waits for the pool to come back. After a `Schedule` it
+    `stays` only until a paused job is at rest.
+
+    If it fails, `cause` is a `messages.Cause`, "wrong" for a wrong answer, or "later" if it has
+    reached no pool. `job_version` is that of the pool: with 1, an answer has one proof at most.
     """
 
     link: Link
@@ -72,10 +111,13 @@ class Client(Caller):
         self.contact_seconds = math.inf if patient else contact_seconds
         self._give_up_at = math.inf
         self.failure: str | None = None
+        self.cause = ""
+        self.job_version = 1
         self.status: messages.Status | None = None
         self.answer: messages.Answer | None = None
         self.heard = False
         self._unchecked: messages.Answer | None = None
+        self._checked = 0
 
     def silent_seconds(self, now: float) -> float:
         """How long the pool has not answered; 0.0 if all is well."""
@@ -92,7 +134,8 @@ class Client(Caller):
         """Send the request."""
         self.heard |= event.wire == LITEMINER  # Such a pool sends no greeting.
         super().on_connected(event)
-        self._ask()
+        if not isinstance(self._request, messages.Schedule):  # That needs a pool that knows it.
+            self._ask()
 
     def _ask(self) -> None:
         self.link.send(self._request)
@@ -107,7 +150,7 @@ class Client(Caller):
         self.link.told |= gives_up  # The failure is the report.
         self.link.disconnected(event)
         if gives_up:
-            self._fail(event.why)
+            self._fail(event.why, "later")
         elif not self.heard:
             self.link.dial_before(self._give_up_at)
 
@@ -125,57 +168,82 @@ class Client(Caller):
                 self._take_status(status)
             case messages.Answer() as answer:
                 self._take_answer(answer)
-            case messages.Ended(reason=reason):
+            case messages.Ended(reason=reason) as ended:
                 if isinstance(self._request, messages.Withdraw) and reason == "withdrawn":
                     self._finish()
                 else:
-                    self._fail(reason)
+                    self._fail(reason, cause_of(ended))
             case messages.Report(statistics=statistics):
                 self.emit(facts.Reported(statistics))
                 self._finish()
             case messages.Refused(reason=reason, final=True):
-                self._fail(reason)
+                self._fail(reason, "refused")
             case messages.Refused(reason=reason):
                 self.emit(facts.PoolRefused(reason, False))
                 self.link.close(reason)
-            case messages.Welcome():
-                pass
+            case messages.Welcome(job_version=version):
+                self._take_welcome(version)
             case _:
                 raise Unexpected(message, "from the pool")
 
+    def _take_welcome(self, job_version: int) -> None:
+        self.job_version = job_version
+        if not isinstance(self._request, messages.Schedule):
+            return
+        if job_version < messages.JOB_VERSION:
+            self._fail(TOO_OLD.format("pause a job or change its priority"), "refused")
+        else:
+            self._ask()
+
     def _take_status(self, status: messages.Status) -> None:
         self.link.settled()
-        self.status = status
-        if status.is_last and (self._stays or isinstance(self._request, messages.Watch)):
+        self.status, request = status, self._request
+        if status.is_last and (self._stays or isinstance(request, messages.Watch)):
             return  # The answer follows, and says how many nonces were needed.
         self.emit(facts.progress_of(status))
-        if not self._stays and not isinstance(self._request, messages.Withdraw):
+        is_scheduled = isinstance(request, messages.Schedule) and status.is_settled
+        if is_scheduled or not (self._stays or isinstance(request, messages.Withdraw)):
             self._finish()
 
     def _take_answer(self, answer: messages.Answer) -> None:
-        wish, nonce = self._request, answer.nonce
-        if wrong := self._objection(answer):
-            self._fail(f"the pool's answer is wrong: {wrong}")
-        elif nonce is None or not isinstance(wish, messages.Submit) or wish.target is None:
+        wish = self._request
+        if isinstance(wish, messages.Ask) or answer.job != wish.job:
+            self._reject("it belongs to another job")
+        elif not isinstance(wish, messages.Submit):
             self._accept(answer)
-        elif (puzzle := wish.puzzle.puzzle()).function.is_slow:
-            self._unchecked = answer
-            self.do(Search(1, puzzle, range(nonce, nonce + 1), Lowest()))
+        elif wrong := objection(wish, answer):
+            self._reject(wrong)
         else:
-            self._judge(answer, puzzle.prove(nonce), wish.target)
+            self._check_hashes(wish, answer)
+
+    def _check_hashes(self, submit: messages.Submit, answer: messages.Answer) -> None:
+        """Hash the nonces that are not checked yet; those of a slow function one by one."""
+        if submit.target is not None:
+            puzzle = submit.puzzle.puzzle()
+            for nonce in answer.nonces[self._checked :]:
+                if puzzle.function.is_slow:
+                    self._unchecked = answer
+                    self.do(Search(1, puzzle, range(nonce, nonce + 1), Lowest()))
+                    return
+                if not self._meets(puzzle.prove(nonce), submit.target):
+                    return
+        self._accept(answer)
 
     def on_searched(self, event: Searched) -> None:
-        """The driver has hashed the answer."""
+        """The driver has hashed a nonce of the answer."""
         wish, answer = self._request, self._unchecked
         if answer is not None and isinstance(wish, messages.Submit) and wish.target is not None:
             proof = Proof(wish.puzzle.puzzle(), event.nonces[0], event.digest)
-            self._judge(answer, proof, wish.target)
+            if self._meets(proof, wish.target):
+                self._checked += 1
+                self._check_hashes(wish, answer)
 
-    def _judge(self, answer: messages.Answer, proof: Proof, target: bytes) -> None:
-        if messages.target_of(target, proof.puzzle.origin).admits(proof.rank):
-            self._accept(answer)
-        else:
-            self._fail(f"the pool's answer is wrong: nonce {proof.nonce} does not meet the target")
+    def _meets(self, proof: Proof, target: bytes) -> bool:
+        """If the proof misses the target, the client fails."""
+        is_met = messages.target_of(target, proof.puzzle.origin).admits(proof.rank)
+        if not is_met:
+            self._reject(f"nonce {proof.nonce} does not meet the target")
+        return is_met
 
     def _accept(self, answer: messages.Answer) -> None:
         self.answer = answer
@@ -186,25 +254,15 @@ class Client(Caller):
         self.emit(facts.Answered(answer.job, answer.nonce, answer.hashes, answer.seconds))
         self._finish()
 
-    def _objection(self, answer: messages.Answer) -> str:
-        """Why the answer is wrong, as far as a client can tell without hashing; else empty."""
-        wish = self._request
-        if isinstance(wish, messages.Ask) or answer.job != wish.job:
-            return "it belongs to another job"
-        if not isinstance(wish, messages.Submit):
-            return ""
-        if answer.nonce is None:
-            return "" if wish.target is not None else "it names no nonce, and one must be lowest"
-        if not wish.first <= answer.nonce <= wish.last:
-            return f"nonce {answer.nonce} is outside the job's range [{wish.first}, {wish.last}]"
-        return ""
+    def _reject(self, wrong: str) -> None:
+        self._fail(f"the pool's answer is wrong: {wrong}", "wrong")
 
     def _finish(self) -> None:
         self.link.close("done")
         self.finish()
 
-    def _fail(self, reason: str) -> None:
-        self.failure = reason
+    def _fail(self, reason: str, cause: str) -> None:
+        self.failure, self.cause = reason, cause
         job = "" if isinstance(self._request, messages.Ask) else self._request.job
         self.emit(facts.SubmitRefused(job, reason))
         self._finish()

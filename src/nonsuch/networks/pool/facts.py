@@ -114,7 +114,7 @@ class JobAccepted(_OfJob, frozen=True):
     `message` is the text that people know the job by, shortened if it is long. `preset` is set if
     that text and the preset give the job's whole puzzle. `client` has submitted it from `address`.
     `function` names its hash function, unless that is SHA-256. `wanted` is its target in words,
-    if it has one.
+    if it has one. `owner` names its user. For `count` and `priority` see `messages.Submit`.
     """
 
     first: int
@@ -126,6 +126,18 @@ class JobAccepted(_OfJob, frozen=True):
     address: str = ""
     function: str = ""
     wanted: str = ""
+    owner: str = ""
+    count: int = 1
+    priority: int = 0
+
+
+class JobScheduled(_OfJob, frozen=True):
+    """A `client` has paused or resumed a job, or changed its priority. These are the new values."""
+
+    paused: bool
+    priority: int
+    client: str = ""
+    address: str = ""
 
 
 class BestImproved(_OfJob, frozen=True):
@@ -162,7 +174,7 @@ class JobEnded(_OfJob, frozen=True):
 
 
 class WithdrawalRefused(_OfJob, frozen=True):
-    """A client wanted to cancel a job of another person, with a key that does not allow that."""
+    """A client wanted to cancel or pause a job of another person, and has only a key."""
 
     sentence = reporting.Sentence(
         " kept the job {job}: {client} may not cancel what others submit.", "bad", cause="client"
@@ -236,6 +248,10 @@ class ShardLeased(_Shard, frozen=True):
     """The pool has given a miner these nonces to search."""
 
 
+class ShardReleased(_Shard, frozen=True):
+    """The pool has taken a lease back through no fault of the miner, as for a paused job."""
+
+
 class ShardSearched(_Shard, frozen=True):
     """A miner has searched these nonces in `seconds`. `rate` is the rate of all its slots."""
 
@@ -246,7 +262,7 @@ class ShardSearched(_Shard, frozen=True):
 class JobContinued(_OfJob, frozen=True):
     """A job from the journal continues. The ranges `done` are searched: first nonce, end.
 
-    For `message`, `preset`, `function` and `wanted` see `JobAccepted`.
+    For the other fields see `JobAccepted`.
     """
 
     is_frequent = True
@@ -258,6 +274,10 @@ class JobContinued(_OfJob, frozen=True):
     done: tuple[tuple[int, int], ...]
     function: str = ""
     wanted: str = ""
+    owner: str = ""
+    count: int = 1
+    priority: int = 0
+    paused: bool = False
 
 
 class JobOutlined(_OfJob, frozen=True):
@@ -370,7 +390,7 @@ class Progressed(_OfJob, frozen=True):
     Of the pool's `miners`, some are `silent`, and some are `unable` to search this job. A
     `finished` job may have nonces that are not done: those behind the first that meets its target.
     `why` says why no miner searches the job now, if the pool knows it. For `characters` see
-    `BestImproved`.
+    `BestImproved`, and for the fields behind it `messages.Status`.
     """
 
     done: int
@@ -383,11 +403,18 @@ class Progressed(_OfJob, frozen=True):
     finished: bool = False
     why: str = ""
     characters: str = ""
+    paused: bool = False
+    leases: int = 0
+    priority: int = 0
+    count: int = 1
+    found: int = 0
+    expected: float = 0.0
 
     @property
     def why_waiting(self) -> str:
-        """Why no miner can work for the unfinished job; empty if one can."""
-        if self.finished or self.done >= self.total or self.silent + self.unable < self.miners:
+        """Why no miner can work for the job; empty if one can, or if the job needs none."""
+        needs_none = self.finished or self.paused or self.done >= self.total
+        if needs_none or self.silent + self.unable < self.miners:
             return ""
         if not self.miners:
             return "the pool has no miners"

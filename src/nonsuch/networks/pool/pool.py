@@ -11,18 +11,24 @@ people can see that it is missing. A peer that is silent for `idle_seconds` is d
 
 from __future__ import annotations
 
+import heapq
 import math
 import random
 from collections import Counter
-from itertools import islice
+from collections.abc import Iterable
+from itertools import chain, islice
+from operator import itemgetter
 
 import msgspec
+from msgspec.structs import replace
 
 from nonsuch.core import Unexpected
 from nonsuch.networks.pool import facts, messages, records
 from nonsuch.networks.pool.liteminer.adapter import adapt_peer
 from nonsuch.networks.pool.server.checks import OWN
-from nonsuch.networks.pool.server.jobs import Jobs, NotNow
+from nonsuch.networks.pool.server.job import Job
+from nonsuch.networks.pool.server.jobs import ClientJob, Jobs
+from nonsuch.networks.pool.server.lease_reports import finished_statistics
 from nonsuch.networks.pool.server.profiles import MinerRecord
 from nonsuch.networks.pool.server.roster import WORDS_MAX, Peer
 from nonsuch.networks.pool.server.serving import Serving
@@ -36,10 +42,11 @@ from nonsuch.networks.pool.silence import (
     answers_within,
     idle_beat_seconds,
 )
-from nonsuch.networks.pool.statistics import MinerStatistics, PoolStatistics
+from nonsuch.networks.pool.statistics import JobStatistics, MinerStatistics, PoolStatistics
 from nonsuch.networks.pool.wire import FRAME_BYTES_MAX
 from nonsuch.node import Connected, Searched, Started
 from nonsuch.protocols.tokens import right_of
+from nonsuch.text.addresses import host_of
 from nonsuch.work.shares import Rehash, hashed_extremes
 
 ASK_WORDS = 32
@@ -178,16 +185,18 @@ class Pool(State):
         if not isinstance(message, messages.Request):
             raise Unexpected(message, "from a client")
         if not peer.words.spend(self.now, ASK_WORDS if isinstance(message, messages.Ask) else 1):
-            raise self.clients.refusal(peer, message, TOO_FAST, NotNow)
+            raise self.clients.refusal(peer, message, TOO_FAST, "later")
         match message:
             case messages.Submit():
                 self.clients.submit(peer, message)
             case messages.Watch():
                 self.clients.watch(peer, message)
+            case messages.Schedule():
+                self.clients.schedule(peer, message)
             case messages.Withdraw():
                 self.clients.withdraw(peer, message)
             case messages.Ask():
-                self.send(peer.number, report_of(self.statistics(self.now)))
+                self.send(peer.number, self._report(peer, message))
 
     def _hello(self, peer: Peer, hello: messages.Hello) -> None:
         expected = (messages.PROTOCOL, messages.VERSION)
@@ -201,7 +210,7 @@ class Pool(State):
             reason = "the token is wrong" if hello.token else "this pool wants a token"
             self.drop(peer, reason, final=True)
             return
-        peer.person = hello.person
+        peer.person, peer.owner = hello.person, hello.name or host_of(peer.address)
         peer.name = self.roster.people.get(hello.person, hello.name)
         lease_seconds = self.settings.lease_seconds
         answer_seconds = answers_within(lease_seconds) if hello.wants_answers else 0.0
@@ -209,6 +218,9 @@ class Pool(State):
         miner = self._join(peer, hello, answer_seconds) if hello.role == "miner" else None
         known_as = "" if miner is None or hello.name in ("", miner.name) else miner.name
         welcome = messages.Welcome(self._beat_seconds, name, answer_seconds, relays, known_as)
+        if miner is None:
+            jobs_max = min(self.settings.jobs_per_client_max, self.settings.jobs_max)
+            welcome = replace(welcome, job_version=messages.JOB_VERSION, jobs_max=jobs_max)
         self.send(peer.number, welcome)
         if miner is not None:
             miners = len(self.roster.miners)
@@ -330,11 +342,41 @@ class Pool(State):
 
     # For users of the pool.
 
-    def statistics(self, now: float) -> PoolStatistics:
-        """The state of the pool at this moment."""
+    def _report(self, peer: Peer, ask: messages.Ask) -> messages.Report:
+        """With very long names and texts, it describes fewer jobs, to fit a frame."""
+        whole, count = self.statistics(self.now, jobs_max=0), DESCRIBED_MAX
+        while True:
+            jobs, more_after = self._jobs_described(self.now, peer, ask, count)
+            report = msgspec.json.encode(replace(whole, jobs_described=jobs, more_after=more_after))
+            if len(report) <= REPORT_BYTES_MAX or not count:
+                return messages.Report(report)
+            count //= 2
+
+    def _jobs_described(
+        self, now: float, peer: Peer | None, ask: messages.Ask, count: int
+    ) -> tuple[tuple[JobStatistics, ...], int]:
+        """At most `count` jobs in the order of their arrival, and the `more_after` of these."""
+        user = None if peer is None else peer.person or peer.owner
+        answers = self.clients.answers.unfetched(user) if user and ask.answers else ()
+        jobs: Iterable[tuple[int, Job | records.JobClosed]]
+        jobs = chain(((job.order, job) for job in self.jobs.values()), answers)
+        later = (pair for pair in jobs if pair[0] > ask.after)
+        first = heapq.nsmallest(count + 1, later, key=itemgetter(0))
+        described = tuple(self._job_described(job, now, user) for _, job in first[:count])
+        return described, first[count - 1][0] if len(first) > count > 0 else 0
+
+    def _job_described(
+        self, job: Job | records.JobClosed, now: float, user: str | None
+    ) -> JobStatistics:
+        if isinstance(job, records.JobClosed):
+            return finished_statistics(job)
+        watchers = len(job.watchers) if isinstance(job, ClientJob) else 0
+        return self.reports.statistics(job, watchers, now, user)
+
+    def statistics(self, now: float, jobs_max: int = DESCRIBED_MAX) -> PoolStatistics:
+        """The state of the pool at this moment, with its oldest `jobs_max` jobs."""
         roster, counts, rates = self.roster, self.counts, self.roster.rates()
-        watchers = Counter({job.id: len(job.watchers) for job in self.clients.open.values()})
-        jobs = islice(self.jobs.values(), DESCRIBED_MAX)
+        jobs, more_after = self._jobs_described(now, None, messages.Ask(), jobs_max)
         miners = islice(roster.miners.values(), DESCRIBED_MAX)
         return PoolStatistics(
             name=self.settings.name,
@@ -350,7 +392,7 @@ class Pool(State):
             jobs=len(self.jobs),
             jobs_accepted=counts["jobs"],
             jobs_finished=counts["finished"],
-            answers_kept=len(self.clients.finished),
+            answers_kept=len(self.clients.answers.kept),
             queue=sum(job.book.returned for job in self.jobs.values()),
             results=counts["results"],
             late_results=counts["late"],
@@ -362,9 +404,8 @@ class Pool(State):
             cheats=counts["cheats"],
             errors=counts["errors"],
             dropped=counts["dropped"],
-            jobs_described=tuple(
-                self.reports.statistics(job, watchers[job.id], now) for job in jobs
-            ),
+            jobs_described=jobs,
+            more_after=more_after,
             miners_described=tuple(
                 _described(miner, now - self.sessions[miner.peer].heard_at) for miner in miners
             ),
@@ -399,24 +440,14 @@ class Pool(State):
             assert job.under_way == tried[job.id], "wrong sum of tried nonces"
             assert job.audits == audits[job.id], "wrong number of audits"
             assert all(number in self.leases for number in job.book.open)
-            assert job.queued == bool(job.book.free) == (job in self.dispatcher.queue)
+            assert job.queued == job.wants_leases == (job in self.dispatcher.queue)
             assert not job.complete, "a complete job without an answer"
         assert self.clients.open.items() <= self.jobs.items()
-        assert self.clients.heard.keys() <= self.clients.finished.keys()
+        self.clients.answers.check_invariants()
         assert all(self.planned_at(number) < math.inf for number in self.sessions)
         for miner in self.roster.miners.values():
             assert self.sessions[miner.peer].miner is miner
             assert all(self.leases[number] is lease for number, lease in miner.leases.items())
-
-
-def report_of(statistics: PoolStatistics) -> messages.Report:
-    """The message for a client. With very long names, it describes fewer jobs, to fit a frame."""
-    while len(report := msgspec.json.encode(statistics)) > REPORT_BYTES_MAX:
-        jobs = statistics.jobs_described
-        statistics = msgspec.structs.replace(statistics, jobs_described=jobs[: len(jobs) // 2])
-        if not jobs:
-            break
-    return messages.Report(report)
 
 
 def _described(miner: MinerRecord, heard_seconds: float) -> MinerStatistics:

@@ -2,9 +2,10 @@
 
 The records of one job share a subject, the job's id. `JobOpened` comes first. Each finished shard
 adds a `ShardDone` of some ninety bytes, and each one that must be searched again a `ShardVoided`.
-From time to time a `JobSnapshot` replaces all earlier records of the job, so that a long job does
-not fill the disk. `JobClosed` replaces them when the job is done. `Life` counts the pool's starts,
-so that the lease numbers after a start are higher than all before.
+A pause or a new priority adds a `JobScheduled`. From time to time a `JobSnapshot` replaces all
+earlier records of the job, so that a long job does not fill the disk. `JobClosed` replaces them
+when the job is done, and `JobGone` when it is cancelled or its answer has expired. `Life` counts
+the pool's starts, so that the lease numbers after a start are higher than all before.
 """
 
 from __future__ import annotations
@@ -14,10 +15,13 @@ from collections.abc import Iterable
 import msgspec
 
 from nonsuch.errors import LocalError
-from nonsuch.networks.pool.messages import COUNT_MAX, Answer, PuzzleForm, Status
+from nonsuch.networks.pool.messages import COUNT_MAX, Answer, PuzzleForm, Status, Submit
 from nonsuch.protocols.frames import record_codec
 from nonsuch.work.ranges import RangeSet
 from nonsuch.work.templates import characters_of
+
+JOB_SUBJECT = "job:"
+LIFE_SUBJECT = "pool"
 
 
 class _Record(msgspec.Struct, frozen=True, array_like=True):
@@ -34,6 +38,7 @@ class JobOpened(_Record, frozen=True, tag=1):
     """A job was accepted: search [first, last]. Unless `stays`, it ends when its client leaves.
 
     `person` is the text by which the pool knows the person who has submitted it; empty if unknown.
+    `owner` is that person's name. For `count` and `priority` see `Submit`.
     """
 
     job: str
@@ -43,10 +48,23 @@ class JobOpened(_Record, frozen=True, tag=1):
     target: bytes | None
     stays: bool = True
     person: str = ""
+    owner: str = ""
+    count: int = 1
+    priority: int = 0
+
+    @property
+    def user(self) -> str:
+        """The key by which miners are divided. Some clients send no `person`."""
+        return self.person or self.owner
+
+    @property
+    def question(self) -> Submit:
+        """What was asked. The same question with another priority is the same job."""
+        return Submit(self.job, self.puzzle, self.first, self.last, self.target, self.count)
 
 
 class ShardDone(_Record, frozen=True, tag=2):
-    """[start, start + count) was searched; `nonce` is the job's best so far if it lies there.
+    """[start, start + count) was searched; `nonce` is a nonce of the answer so far that lies there.
 
     With a slow function, `digest` is that of the nonce, so that a start needs no hashing. The job
     has been open for `seconds`, without the times when the pool was down; 0 in earlier releases.
@@ -69,27 +87,34 @@ class ShardVoided(_Record, frozen=True, tag=3):
 
 
 class JobSnapshot(_Record, frozen=True, tag=4):
-    """The job and all ranges that are done, as starts and counts. See `ShardDone`."""
+    """The job and all ranges that are done, as starts and counts. See `ShardDone`.
+
+    `more` has the further proofs of a job that wants several, each with its `digest`.
+    """
 
     opened: JobOpened
     done: tuple[tuple[int, int], ...]
     nonce: int | None
     digest: bytes = b""
     seconds: float = 0.0
+    more: tuple[tuple[int, bytes], ...] = ()
+    scheduled: JobScheduled | None = None
 
 
 class JobClosed(_Record, frozen=True, tag=5):
-    """The answer, kept for clients that come back."""
+    """The answer, kept for clients that come back. It is `fetched` once a client was sent it."""
 
     opened: JobOpened
     nonce: int | None
     hashes: int
     seconds: float
+    more: tuple[int, ...] = ()
+    fetched: bool = False
 
     @property
     def answer(self) -> Answer:
         """The answer as a message."""
-        return Answer(self.opened.job, self.nonce, self.hashes, self.seconds)
+        return Answer(self.opened.job, self.nonce, self.hashes, self.seconds, self.more)
 
     @property
     def status(self) -> Status:
@@ -100,10 +125,28 @@ class JobClosed(_Record, frozen=True, tag=5):
             text = characters_of(opened.puzzle.encoding(), self.nonce)
         except LocalError:  # A later release has written this record.
             text = ""
-        return Status(opened.job, total, total, 0.0, 0, self.seconds, self.nonce, characters=text)
+        found = 0 if opened.target is None or self.nonce is None else 1 + len(self.more)
+        progress = opened.job, total, total, 0.0, 0, self.seconds, self.nonce
+        return Status(*progress, characters=text, count=opened.count, found=found)
 
 
-Record = Life | JobOpened | ShardDone | ShardVoided | JobSnapshot | JobClosed
+class JobScheduled(_Record, frozen=True, tag=6):
+    """From now on, the job is `paused` or not, and has this `priority`."""
+
+    job: str
+    paused: bool
+    priority: int
+
+
+class JobGone(_Record, frozen=True, tag=7):
+    """All that is left of a job. Its answer has `expired`; otherwise the job was cancelled."""
+
+    job: str
+    expired: bool
+
+
+_OfOpenJob = JobOpened | ShardDone | ShardVoided | JobScheduled | JobSnapshot
+Record = Life | _OfOpenJob | JobClosed | JobGone
 
 
 class OpenJob:
@@ -113,6 +156,7 @@ class OpenJob:
         self.opened = opened
         self.done = done
         self.nonces = nonces
+        self.scheduled: JobScheduled | None = None
         self.records = 0
         self.seconds = 0.0
         self.shards: list[tuple[int, int]] = []
@@ -132,6 +176,7 @@ class Replay:
         self.count = 0
         self.open: dict[str, OpenJob] = {}
         self.closed: dict[str, JobClosed] = {}
+        self.gone: dict[str, JobGone] = {}
         for record in records:
             self.count += 1
             self._read(record)
@@ -150,16 +195,22 @@ class Replay:
                 self.open[job].settle()
                 self.open[job].done.remove(start, start + count)
                 self.open[job].records += 1
+            case JobScheduled(job) if job in self.open:
+                self.open[job].scheduled = record
+                self.open[job].records += 1
             case JobOpened():
+                self.gone.pop(record.job, None)
                 self.open[record.job] = OpenJob(record, RangeSet(), {})
-            case JobSnapshot(opened, done, nonce, digest, seconds):
+            case JobSnapshot(opened, done, nonce, digest, seconds, more, scheduled):
                 ranges = RangeSet(range(start, start + count) for start, count in done)
-                nonces = {} if nonce is None else {nonce: digest}
-                self.open[opened.job] = OpenJob(opened, ranges, nonces)
-                self.open[opened.job].seconds = seconds
+                nonces = {} if nonce is None else {nonce: digest, **dict(more)}
+                state = self.open[opened.job] = OpenJob(opened, ranges, nonces)
+                state.seconds, state.scheduled = seconds, scheduled
             case JobClosed():
                 self.open.pop(record.opened.job, None)
                 self.closed[record.opened.job] = record
+            case JobGone():
+                self.gone[record.job] = record
             case Life(number):
                 self.life = number
             case _:

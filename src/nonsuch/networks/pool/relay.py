@@ -45,7 +45,7 @@ from nonsuch.core import BaseCore
 from nonsuch.errors import LocalError
 from nonsuch.networks.pool import facts, messages
 from nonsuch.networks.pool.miner import Miner, Reconsider, Unable
-from nonsuch.networks.pool.pool import Pool
+from nonsuch.networks.pool.pool import DESCRIBED_MAX, Pool
 from nonsuch.networks.pool.records import JobOpened
 from nonsuch.networks.pool.server.dispatch import Dispatcher
 from nonsuch.networks.pool.server.job import Job
@@ -266,18 +266,18 @@ class GatheringPool(Pool):
         """Begin or end a search. Raises `LocalError` if no pool could do it."""
         if isinstance(message, node.Search):
             job = self.gathers[message.task] = Gather(self, message)
-            first, last, text = job.opened.first, job.opened.last, described(job)[0]
+            first, last, text = job.opened.first, job.opened.last, described(job.puzzle)[0]
             self.reports.emit(facts.RelayLeased(job.id, first, last, text, job.function))
             self.open_job(job)
             self.wake()
         elif isinstance(message, node.Cancel) and message.task in self.gathers:
             self.end_job(self.gathers[message.task], "cancelled")
 
-    def statistics(self, now: float) -> PoolStatistics:
+    def statistics(self, now: float, jobs_max: int = DESCRIBED_MAX) -> PoolStatistics:
         """They also say whether the pool above answers."""
         above = self.upstream
         return msgspec.structs.replace(
-            super().statistics(now),
+            super().statistics(now, jobs_max),
             is_relay=True,
             upstream_reached=above is not None and above.hears_the_pool(now),
             upstream_silent_seconds=0.0 if above is None else above.silent_seconds(now),
@@ -350,8 +350,8 @@ class Gather(Job):
 
     def _searched(self) -> node.Searched:
         """With a target, the search has ended at the first nonce that meets it."""
-        stop = self.search.nonces.stop if self.found is None else self.found + 1
+        stop = self.proofs[0] + 1 if self.proofs else self.search.nonces.stop
         named = {nonce for nonce in self._shares if nonce < stop}
-        if self.so_far is not None and (self.share_limit is None or self.found is not None):
-            named.add(self.so_far)
+        if self.share_limit is None or self.proofs:
+            named.update(self.so_far)
         return node.Searched(self.search.task, stop, tuple(sorted(named)))

@@ -96,11 +96,12 @@ class PoolSettings(Settings, frozen=True):
     jobs_max: Annotated[int, COUNT.saying("Maximum number of unfinished jobs")] = 1000
     """Jobs that run or wait at once; the pool refuses further ones."""
 
-    jobs_per_client_max: Annotated[int, COUNT] = 100
-    """Jobs that one connection may have at once."""
+    jobs_per_client_max: Annotated[int, COUNT] = 250
+    """Jobs that one connection may have at once, so that one script does not fill the pool."""
 
-    finished_max: Annotated[int, Setting(least=0)] = 1000
-    """Answers kept for clients that come back; those already sent to one are deleted first."""
+    finished_max: Annotated[int, Setting(least=0)] = 20_000
+    """Answers kept for clients that come back; those already sent to one are deleted first.
+    `nonsuch pool` keeps at least as many answers as it accepts jobs."""
 
     error_budget: Annotated[int, COUNT] = 1000
     """What a peer's errors may cost before it is disconnected. This much is forgiven in an hour."""

@@ -19,6 +19,11 @@ class JobStatistics(msgspec.Struct, frozen=True, kw_only=True):
 
     `function` names its hash function. `why` says why it waits; it is empty if it runs.
     `characters` is the best `nonce` as it stands in the text, if that is not the plain number.
+
+    `text` is its message, shortened, and `wanted` its target in words. `owner` is the name of its
+    user, and it is `mine` if that user has asked. `seconds` is its age, without the pool's
+    downtime. A `finished` job has an answer that no client has fetched. For the last five fields
+    see `messages.Status`.
     """
 
     job: str
@@ -36,6 +41,16 @@ class JobStatistics(msgspec.Struct, frozen=True, kw_only=True):
     function: str = "sha256"
     why: str = ""
     characters: str = ""
+    text: str = ""
+    wanted: str = ""
+    owner: str = ""
+    mine: bool = False
+    finished: bool = False
+    paused: bool = False
+    priority: int = 0
+    count: int = 1
+    found: int = 0
+    expected: float = 0.0
 
 
 class MinerStatistics(msgspec.Struct, frozen=True, kw_only=True):
@@ -70,7 +85,7 @@ class PoolStatistics(msgspec.Struct, frozen=True, kw_only=True):
     it, and `upstream_silent_seconds` for how long it has not answered.
 
     `rates` has one sum for each hash function that miners have searched last, and `rate` is the
-    highest of them.
+    highest of them. If there are more jobs than described, `more_after` is above 0: see `Ask`.
     """
 
     metrics_prefix: ClassVar = "nonsuch_pool"
@@ -119,3 +134,4 @@ class PoolStatistics(msgspec.Struct, frozen=True, kw_only=True):
     results_unchecked: Annotated[int, Gauge("Results whose slow hashes are not yet checked")] = 0
     jobs_set_aside: Annotated[int, Gauge("Jobs of the journal that this pool cannot continue")] = 0
     rates: dict[str, float] = {}
+    more_after: int = 0

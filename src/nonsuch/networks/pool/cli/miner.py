@@ -14,7 +14,6 @@ from nonsuch.cli import options
 from nonsuch.cli.access import POOL_PORT, Access
 from nonsuch.cli.logs import Logger, fact_logger
 from nonsuch.cli.options import option
-from nonsuch.cli.person import own_name, own_person
 from nonsuch.cli.serving import (
     NAME_CHARACTERS_MAX,
     Searching,
@@ -26,6 +25,7 @@ from nonsuch.cli.serving import (
 )
 from nonsuch.cli.terminal import live_line
 from nonsuch.errors import check_text
+from nonsuch.live.person import own_name, own_person
 from nonsuch.live.sockets.dialling import OtherService
 from nonsuch.networks.contest.cli.player import play_contest
 from nonsuch.networks.pool import facts

@@ -138,6 +138,7 @@ def pool(
         blind_audit_fraction=audit_liteminer,
         connections_max=connections_possible(connections, log),
         jobs_max=jobs,
+        finished_max=max(jobs, PoolSettings().finished_max),
         hash_mebibytes_max=mebibytes_possible(hash_memory),
         hash_seconds_max=hash_seconds,
         watched=dashboard is not None,
@@ -238,7 +239,7 @@ class _Jobs(Fleet):
     async def submit(self, message: str, upto: int) -> str:
         """See `Fleet`."""
         from nonsuch.networks.pool.client import job_for
-        from nonsuch.networks.pool.submitting import submit_job
+        from nonsuch.networks.pool.submitting.requests import submit_job
 
         job = job_for(message, upto, random.Random())
         await submit_job(job, self._pool, self._token)

@@ -19,10 +19,10 @@ from nonsuch.cli.access import Access
 from nonsuch.cli.answers import Answer, Source
 from nonsuch.cli.inputs import MessageMissing
 from nonsuch.cli.options import flag
-from nonsuch.cli.person import own_name, own_person
 from nonsuch.cli.puzzles import Task, Wanted, read_subject
 from nonsuch.cli.terminal import errors, output, printable
 from nonsuch.live.driver import Node
+from nonsuch.live.person import own_account, own_person
 from nonsuch.live.run import run
 from nonsuch.networks.pool import facts, messages
 from nonsuch.networks.pool.cli.options import LiteMiner, PoolAddress
@@ -30,7 +30,8 @@ from nonsuch.networks.pool.cli.progress import job_progress
 from nonsuch.networks.pool.client import Client, Wish, request_of
 from nonsuch.networks.pool.liteminer import LiteMinerClientWire
 from nonsuch.networks.pool.messages import Hello, Submit, target_of
-from nonsuch.networks.pool.submitting import Verdict, check_answered, judge, new_job_id
+from nonsuch.networks.pool.submitting.requests import check_answered, new_job_id
+from nonsuch.networks.pool.submitting.verdicts import Verdict, judge
 from nonsuch.networks.pool.wire import PoolWire
 from nonsuch.node import FIRST_CONTACT_SECONDS
 from nonsuch.search.progress import expected_work
@@ -152,7 +153,8 @@ class _Jobs:
             return Outcome(None, None, RangeSet(), 0, 0.0, stopped=True)
         proof = None if answer.nonce is None else question.puzzle.prove(answer.nonce)
         # Once one job is trusted, the list of proofs is, and more searches would only take time.
-        verdict = judge(question, proof, self.access.place, may_search=not self.verdict.trusted)
+        proofs = [] if proof is None else [proof]
+        verdict = judge(question, proofs, self.access.place, may_search=not self.verdict.trusted)
         self.verdict = self.verdict.joined(verdict) if self.answered else verdict
         self.job, self.answered = answer.job, self.answered + 1
         covered = RangeSet([question.needed(proof)])
@@ -282,7 +284,7 @@ def ask_pool(
     The first connection is tried for `contact_seconds`. A caller that handles signals itself gives
     the list of `endings_noted`.
     """
-    hello = Hello("client", token=access.token, name=own_name(), person=own_person())
+    hello = Hello("client", token=access.token, name=own_account(), person=own_person())
     rng = random.Random(secrets.randbits(64))
     core = Client(hello, wish, rng, stays=stays, contact_seconds=contact_seconds)
     wire = LiteMinerClientWire if liteminer else lambda: PoolWire(accepts_puzzles=True)

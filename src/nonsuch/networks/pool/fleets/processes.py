@@ -18,7 +18,7 @@ from nonsuch.live.tcp import Address
 from nonsuch.networks.pool.fleets import AUDIT_FRACTION, PoolFleet, sleeping
 from nonsuch.networks.pool.messages import Hello, Submit
 from nonsuch.networks.pool.miner import Miner
-from nonsuch.networks.pool.submitting import wait_for_answer
+from nonsuch.networks.pool.submitting.requests import wait_for_answer
 from nonsuch.networks.pool.wire import PoolWire
 from nonsuch.scenarios.plans import Member
 from nonsuch.web.observations import observed_fact

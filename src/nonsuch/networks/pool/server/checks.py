@@ -77,15 +77,15 @@ class _Hashed(Puzzle):
 
 def learn(job: Job, digests: Mapping[int, bytes]) -> None:
     """Let the job's `hasher` know only these digests, and those of the answer so far."""
-    kept = job.best_nonce, job.found
+    kept = job.best_nonce, *job.proofs
     table = {nonce: job.hasher.digest(nonce) for nonce in kept if nonce is not None}
     parts = {each.name: getattr(job.puzzle, each.name) for each in fields(Puzzle)}
     job.hasher = _Hashed(**parts, table={**table, **digests})
 
 
-def kept_digest(job: Job) -> bytes:
-    """What the journal keeps beside the answer so far, so that a start needs no slow hash."""
-    return job.hasher.digest(job.so_far) if job.is_slow and job.so_far is not None else b""
+def kept_digest(job: Job, nonce: int | None) -> bytes:
+    """What the journal keeps beside a nonce of the answer, so that a start needs no slow hash."""
+    return job.hasher.digest(nonce) if job.is_slow and nonce is not None else b""
 
 
 class Check(msgspec.Struct, eq=False):

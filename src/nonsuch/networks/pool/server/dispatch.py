@@ -1,34 +1,27 @@
-"""Which job a miner works for next, and how many nonces it gets.
-
-**Fairness.** Each miner divides its time equally between the jobs that it can search, by *deficit
-round robin* (Shreedhar and Varghese, 1996). It visits the jobs in turn. Each visit gives the job a
-credit of one shard time, and each lease costs its expected time. A miner does not visit a job that
-it cannot search, so a job earns no credit while it waits for a suitable miner.
-
-**New jobs** get their first lease out of turn, as new flows do in FQ-CoDel (RFC 8290). A miner's
-next lease is then in turn again, so that a stream of new jobs cannot starve the others.
+"""The queue of jobs, and how many nonces a miner gets. `turns.py` chooses the job.
 
 **Short jobs** do not wait for a miner's present leases. A job is short if all miners together could
 finish it in one shard time. Each busy miner takes one small *express* lease of such a job, the
-shortest first, and searches it at once, beside its other leases. This costs the job no credit.
+shortest first, and searches it at once, beside its other leases. This costs the job no credit, but
+its user pays for the time.
 
 **Size.** A miner searches one shard in each of its *slots*; most miners have one. A shard should
 take `shard_seconds`, and longer on a slow line. Toward the end of a job shards shrink, down to
 `TAIL_SECONDS`: the miners divide half of the free nonces by their rates, so that they finish
 together. While many nonces are left, a miner also gets its next lease in advance, so that it is not
-idle while a result travels.
+idle while a result travels. A shard of a job with a target is not longer than the job's `reach`.
 """
 
 from __future__ import annotations
 
 import heapq
-from bisect import bisect_left, bisect_right, insort
+from bisect import bisect_left, insort
 from collections import Counter
-from operator import attrgetter
 
 from nonsuch.networks.pool.server.job import Job
 from nonsuch.networks.pool.server.profiles import LeaseRecord, MinerRecord, Speed
 from nonsuch.networks.pool.server.roster import Roster
+from nonsuch.networks.pool.server.turns import Turns, order_of
 from nonsuch.networks.pool.settings import PoolSettings
 
 FIRST_NONCES = 2**10
@@ -65,19 +58,12 @@ SMALL_PART = 0.4
 ROUND_TRIPS = 2.0
 """A shard takes at least this many round trips to its miner."""
 
-FIRST_CREDIT = 0.5
-"""A job's credit at the first visit, in shard times. With 1, a shard that is a little too short
-would earn a second one."""
-
-COST_MIN = 0.125
-COST_MAX = 8.0
-"""Limits for the cost of a lease, in shard times: its expected time may be unknown or wrong."""
-
-_order = attrgetter("order")
+EXPRESS_PART = 0.5
+"""The part of a busy miner's processors that an express lease gets."""
 
 
 class Dispatcher:
-    """The `queue` of the jobs that have free nonces, oldest first.
+    """The `queue` of the jobs that want leases, oldest first.
 
     `versions` counts them by the `puzzle_version` that they need. `short` is a heap of short ones.
     """
@@ -85,59 +71,59 @@ class Dispatcher:
     def __init__(self, settings: PoolSettings, roster: Roster) -> None:
         self._settings = settings
         self._roster = roster
+        self._turns = Turns()
         self.queue: list[Job] = []
         self.versions = Counter[int]()
         self.short: list[tuple[float, int, Job]] = []
-        self._new: dict[Job, bool] = {}
-        self._latest_turn = 0
 
     def update(self, job: Job) -> None:
-        """The job's free nonces have changed. A job that gets some back counts as new."""
-        if job.queued == (job.book.free > 0):
+        """The job may want leases now, or none any more. A job that returns counts as new."""
+        if job.queued == job.wants_leases:
             return
         job.queued = not job.queued
         self.versions[job.puzzle_version] += 1 if job.queued else -1
         if job.queued:
-            insort(self.queue, job, key=_order)
-            self._new[job] = True
+            insort(self.queue, job, key=order_of)
+            self._turns.add(job)
             self.note_if_short(job)
         else:
-            del self.queue[bisect_left(self.queue, job.order, key=_order)]
-            self._new.pop(job, None)
+            del self.queue[bisect_left(self.queue, job.order, key=order_of)]
+            self._turns.remove(job)
 
     # Whose turn it is.
 
     def next_job(self, miner: MinerRecord) -> Job | None:
         """The job of this miner's next lease; None if it can search none."""
-        if len(self.queue) == 1:
-            return self.queue[0] if miner.can_search(self.queue[0]) else None
-        new = None if miner.was_out_of_turn else next(filter(miner.can_search, self._new), None)
-        return new or self._next_in_turn(miner)
+        return self._turns.next_job(miner)
 
-    def _next_in_turn(self, miner: MinerRecord) -> Job | None:
-        """Visit the jobs from newer to older ones: so arrivals cannot make a cycle endless."""
-        queue, passed = self.queue, 0
-        # New miners begin with different jobs.
-        place = bisect_right(queue, miner.turn or self._latest_turn - 1, key=_order)
-        while passed < len(queue):
-            place, passed = (place - 1) % len(queue), passed + 1
-            if miner.can_search(job := queue[place]):
-                if miner.credits.get(job.id, FIRST_CREDIT) > 0:
-                    miner.turn = self._latest_turn = job.order
-                    return job
-                miner.credits[job.id] += 1
-                passed = 0
-        return None
+    def take_turn(self, job: Job, miner: MinerRecord, count: int) -> None:
+        """The miner gets up to `count` nonces of its `next_job`."""
+        seconds = miner.speed.slot_seconds(job, min(count, job.book.free))
+        shard_seconds = miner.account.shard_seconds = self.seconds(miner.speed)
+        self._turns.take_turn(job, miner, seconds / shard_seconds)
 
-    def charge(self, job: Job, miner: MinerRecord, count: int) -> None:
-        """The miner gets up to `count` nonces of its `next_job`. A lone job pays nothing."""
-        is_new, has_rivals = self._new.pop(job, False), len(self.queue) > 1
-        miner.was_out_of_turn = is_new and has_rivals
-        if has_rivals:
-            seconds = miner.speed.slot_seconds(job, min(count, job.book.free))
-            cost = seconds / self.seconds(miner.speed)
-            credit = miner.credits.get(job.id, FIRST_CREDIT) - max(COST_MIN, cost)
-            miner.credits[job.id] = max(-COST_MAX, credit)
+    def may_express(self, job: Job, miner: MinerRecord) -> bool:
+        """Whether an express lease leaves other users their part, and other jobs their priority."""
+        is_greedy = len(self._turns.users) > 1 and miner.account.is_far_ahead(job.user)
+        return not (is_greedy or self._turns.is_outranked(job))
+
+    def charge(self, lease: LeaseRecord) -> None:
+        """A lease is given: its user pays for its expected time."""
+        speed = lease.miner.speed
+        lease.charged = min(lease.expected_seconds, self.seconds(speed)) / max(1, speed.slots)
+        lease.miner.account.charge(lease.job.user, lease.charged)
+
+    def settle_charge(self, lease: LeaseRecord, now: float) -> None:
+        """A lease has left its miner: its user pays for its true time instead."""
+        miner, account = lease.miner, lease.miner.account
+        began = now if lease.began_at is None else lease.began_at
+        seconds = ((lease.returned_at or now) - began) / max(1, miner.speed.slots)
+        if lease.is_express and (slowed := next(iter(miner.leases.values()), None)):
+            seconds *= EXPRESS_PART
+            account.charge(slowed.job.user, -seconds)
+        else:
+            account.advance(seconds, len(self._turns.users))
+        account.charge(lease.job.user, seconds - lease.charged)
 
     # Short jobs.
 
@@ -155,7 +141,9 @@ class Dispatcher:
 
     def _seconds_left(self, job: Job) -> float:
         """How long all miners together would probably search the job's free nonces."""
-        nonces = job.book.free if job.target is None else min(job.book.free, job.target.work)
+        nonces = job.book.free
+        if job.target is not None:
+            nonces = min(nonces, job.target.work * max(1, job.opened.count - len(job.proofs)))
         rate = self._roster.crew(job.function).rate
         return nonces / rate if rate else nonces * job.hash_seconds
 
@@ -165,7 +153,9 @@ class Dispatcher:
         """How many nonces an express lease has, at most."""
         seconds = max(FIRST_SECONDS, job.shard_seconds_min, speed.delay_seconds)
         count = self._believed_rate(job, speed) * seconds or _first_nonces(job)
-        return _rounded(max(1, int(min(count, self._settings.shard_nonces or COUNT_MAX))))
+        return _rounded(
+            max(1, int(min(count, job.reach, self._settings.shard_nonces or COUNT_MAX)))
+        )
 
     def shard_nonces(self, job: Job, speed: Speed) -> int:
         """How many nonces of the job a miner of this speed should get now."""
@@ -187,7 +177,7 @@ class Dispatcher:
             if usual:  # Other miners have a measured rate: this one gets an equal part.
                 equal = self._free(job) * TAIL_PART / self._roster.slots
                 first = min(first, max(equal, usual * TAIL_SECONDS))
-            return max(1, int(first))
+            return max(1, int(min(first, job.reach)))
         everyone = self._everyone(job, speed)
         part = self._free(job) * TAIL_PART * rate / max(rate * speed.slots, everyone)
         # A lower bound, because a cheating miner that reconnects often would otherwise leave only
@@ -196,7 +186,7 @@ class Dispatcher:
             part = max(part, rate * max(self._tail_seconds(speed), job.shard_seconds_min / 2))
         seconds = self.seconds(speed) if speed.measured else FIRST_SECONDS
         wanted = rate * max(seconds, job.shard_seconds_min)
-        return _rounded(max(1, int(min(wanted, part, COUNT_MAX))))
+        return _rounded(max(1, int(min(wanted, part, job.reach, COUNT_MAX))))
 
     def _everyone(self, job: Job, speed: Speed) -> float:
         """Hashes per second of all miners for this kind of puzzle, estimated from this miner's."""
@@ -239,8 +229,15 @@ class Dispatcher:
             return self._free(job) > PLENTY * count * self._roster.slots
         if speed.measured and not speed.pace(job):
             return False  # Its first shard of this kind must show how long one takes.
+        if self._has_backlog(job):
+            return True
         # Count in usual shards, or a miner with long leases would be idle between its last ones.
-        return self._free(job) > PLENTY * self._shard_seconds(speed) * self._everyone(job, speed)
+        plenty = PLENTY * self._shard_seconds(speed) * self._everyone(job, speed)
+        return self._free(job) > plenty and job.reach * job.opened.count > plenty
+
+    def _has_backlog(self, job: Job) -> bool:
+        """Whether its user has enough jobs to keep all miners busy, however small the jobs are."""
+        return self._turns.rivals(job) > PLENTY * self._roster.slots
 
 
 def _first_nonces(job: Job) -> float:

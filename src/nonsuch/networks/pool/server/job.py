@@ -1,7 +1,7 @@
 """One job of a pool: which of its nonces are free, leased or done, and its answer so far.
 
 A job asks for the nonce with the lowest hash in a range; of equal hashes, the smallest nonce wins.
-With a target, it asks for the first nonce that meets the target.
+With a target, it asks for the first nonces that meet the target, its *proofs*: usually for one.
 
 A *shard* is a range of nonces that is cut for one *lease*. A result makes its nonces done. If the
 lease is lost, they are free again, and are leased before anything new is cut. Near the end of a job
@@ -14,6 +14,7 @@ lowest share of all results is the lowest hash of the job.
 from __future__ import annotations
 
 import math
+from bisect import bisect_left
 from collections import deque
 from collections.abc import Iterable, Sequence
 
@@ -38,6 +39,10 @@ RATE_MIN = 0.01
 SHARD_HASHES_MIN = 4
 """A shard takes at least as long as this many hashes, or its miner could not use all threads."""
 
+REACH_FACTOR = 8
+"""A job with a target leases this many times the expected work of its missing proofs at once. One
+search in 3,000 needs more; otherwise further leases would only keep miners from other jobs."""
+
 
 class Job:
     """A job that runs or waits. The ranges `done` were searched before a restart."""
@@ -52,6 +57,19 @@ class Job:
         self.puzzle: Puzzle = opened.puzzle.puzzle()
         target = opened.target
         self.target = None if target is None else target_of(target, self.puzzle.origin)
+        self.reach = math.inf if self.target is None else REACH_FACTOR * self.target.work
+        """Nonces in which a proof very likely lies."""
+        is_given = self.target is None or self.target.zero_bits >= min(
+            8 * self.puzzle.function.size, 256
+        )
+        self.expected = (
+            0.0 if is_given or not self.target else float(opened.count * self.target.work)
+        )
+
+        # Whose turn it is.
+        self.user = opened.user
+        self.priority = opened.priority
+        self.paused = False
 
         # What a miner must be able to do, and what a hash costs.
         self.puzzle_version = version_for(self.puzzle)
@@ -71,8 +89,8 @@ class Job:
         self.best: Proof | None = None
         self._merit: tuple[float, int] = (math.inf, 0)
         self.best_nonce: int | None = None
-        self.found: int | None = None
-        """The first known nonce that meets the target."""
+        self.proofs: list[int] = []
+        """The first known nonces that meet the target, ascending; as many as the job wants."""
         self.audits = 0
         """Open audits of its shards. The answer waits for them."""
         self.ended = ""
@@ -95,7 +113,7 @@ class Job:
     def merge(self, shares: Sequence[int], best: Merit | None) -> list[int]:
         """Take checked shares; `best` is the rank and the nonce of the lowest.
 
-        Nonces above one that meets the target are not needed. Returns the leases that have them.
+        Nonces above the last proof that it wants are not needed. Returns the leases that have them.
         """
         if best is None:
             return []
@@ -104,13 +122,39 @@ class Job:
             self.best, self.best_nonce, self._merit = proof, nonce, proof.merit
         if self.target is None or not self.target.admits(rank):
             return []
-        self.found = nonce if self.found is None else min(nonce, self.found)
-        return self.book.truncate(self.found + 1)
+        proofs, count = self.proofs, self.opened.count
+        index = bisect_left(proofs, nonce)
+        if proofs[index : index + 1] != [nonce]:
+            proofs.insert(index, nonce)
+            del proofs[count:]
+        return self.book.truncate(proofs[-1] + 1) if len(proofs) == count else []
 
     @property
-    def so_far(self) -> int | None:
-        """The best answer so far: the first nonce that meets the target, or the lowest hash."""
-        return self.best_nonce if self.target is None else self.found
+    def so_far(self) -> Sequence[int]:
+        """The best answer so far: its proofs, or without a target the nonce of the lowest hash."""
+        if self.target is not None:
+            return self.proofs
+        return () if self.best_nonce is None else (self.best_nonce,)
+
+    def so_far_in(self, start: int, stop: int) -> int | None:
+        """The nonce of that answer in a searched shard. A search ends at a proof, so it has one."""
+        nonces = self.so_far
+        index = bisect_left(nonces, start)
+        return nonces[index] if index < len(nonces) and nonces[index] < stop else None
+
+    @property
+    def unleased_need(self) -> int:
+        """How many of its free nonces it probably needs."""
+        book = self.book
+        if self.target is None or book.returned:
+            return book.free
+        reach = self.reach * max(1, self.opened.count - len(self.proofs))
+        return int(min(book.free, max(0, reach - book.leased)))
+
+    @property
+    def wants_leases(self) -> bool:
+        """Whether it belongs into the queue."""
+        return not self.paused and self.unleased_need > 0
 
     @property
     def complete(self) -> bool:
@@ -201,6 +245,11 @@ class LeaseBook:
     def returned(self) -> int:
         """How many shards were given back, and wait to be leased again."""
         return len(self._returned)
+
+    @property
+    def leased(self) -> int:
+        """How many nonces are neither free nor done."""
+        return self.stop - self.start - self.free - self.done.total
 
     @property
     def finished(self) -> bool:

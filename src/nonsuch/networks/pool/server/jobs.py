@@ -1,9 +1,8 @@
 """Jobs of clients: their requests, the journal, and the restart after a crash.
 
 The client chooses the job's id, so every request can be repeated. A `Submit` that arrives again,
-because the connection broke before the pool answered, is the same job. The pool keeps answers for
-clients that come back: up to `PoolSettings.finished_max`, those that a client has received are
-deleted first.
+because the connection broke before the pool answered, is the same job. `answers.py` keeps the
+answers for clients that come back.
 
 A job of the journal that this pool would refuse, because it lacks the hash function or has lower
 limits now, is *set aside*: its records stay, until a later start continues it or a client cancels
@@ -17,11 +16,11 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 
-from msgspec.structs import replace
-
 from nonsuch.errors import LocalError, RemoteError
 from nonsuch.networks.pool import facts, messages, records
 from nonsuch.networks.pool.liteminer.adapter import adapt_job
+from nonsuch.networks.pool.records import JOB_SUBJECT, LIFE_SUBJECT
+from nonsuch.networks.pool.server.answers import Answers
 from nonsuch.networks.pool.server.checks import kept_digest, learn
 from nonsuch.networks.pool.server.job import Job
 from nonsuch.networks.pool.server.lease_reports import best_so_far, described, wanted_by
@@ -30,9 +29,6 @@ from nonsuch.networks.pool.server.state import REASON_CHARACTERS_MAX, State
 from nonsuch.networks.pool.settings import PoolSettings
 from nonsuch.work.hashes import MissingHash
 from nonsuch.work.ranges import RangeSet
-
-JOB_SUBJECT = "job:"
-LIFE_SUBJECT = "pool"
 
 SNAPSHOT_RECORDS = 10_000
 """Fewest records of a running job on disk that a snapshot replaces."""
@@ -48,6 +44,13 @@ NOT_YOURS = (
     " token, the owner of the pool can cancel all"
 )
 
+EXPIRED = (
+    "the job has finished, but its answer has expired: the pool keeps only its latest answers, so"
+    " submit the job again"
+)
+
+_OfJob = messages.Submit | messages.Watch | messages.Schedule | messages.Withdraw
+
 
 class RequestRefused(RemoteError):
     """A well-formed request that the pool cannot grant. A peer may send a few of them."""
@@ -56,7 +59,10 @@ class RequestRefused(RemoteError):
 
 
 class NotNow(RequestRefused):
-    """A request that may be granted later. A thousand of them within an hour end the connection."""
+    """A request that may be granted later, or whose job has ended meanwhile.
+
+    A thousand of them within an hour end the connection.
+    """
 
     cost = 1
 
@@ -67,9 +73,7 @@ class Jobs:
     def __init__(self, pool: State) -> None:
         self.pool = pool
         self.open: dict[str, ClientJob] = {}
-        self.finished: dict[str, records.JobClosed] = {}
-        self.heard: dict[str, None] = {}
-        """The `finished` jobs whose answer was sent to a client since the pool started."""
+        self.answers = Answers(pool)
         self.aside: dict[str, tuple[records.JobOpened, str]] = {}
         """The jobs that are set aside, with the reasons."""
 
@@ -80,33 +84,27 @@ class Jobs:
         pool = self.pool
         if pool.settings.refuses_jobs:
             raise self.refusal(peer, submit, pool.settings.refuses_jobs)
-        opened = records.JobOpened(
-            submit.job,
-            submit.puzzle,
-            submit.first,
-            submit.last,
-            submit.target,
-            stays=peer.can_return,
-            person=peer.person,
-        )
+        opened = _opened(peer, submit)
         self._check_not_aside(peer, submit)
-        known = pool.jobs.get(submit.job) or self.finished.get(submit.job)
+        known = pool.jobs.get(submit.job) or self.answers.kept.get(submit.job)
         if known is not None:
-            if known.opened != replace(opened, person=known.opened.person):
+            if (known.opened.question, known.opened.stays) != (opened.question, opened.stays):
                 raise self.refusal(peer, submit, "another job already has this id")
             self.watch(peer, messages.Watch(submit.job))
             return
         if len(pool.jobs) >= pool.settings.jobs_max:
             reason = f"job limit reached ({len(pool.jobs)}); try again later"
-            raise self.refusal(peer, submit, reason, NotNow)
+            raise self.refusal(peer, submit, reason, "later")
         if peer.jobs >= pool.settings.jobs_per_client_max:
             reason = f"job limit for one client reached ({peer.jobs}); try again later"
-            raise self.refusal(peer, submit, reason, NotNow)
+            raise self.refusal(peer, submit, reason, "later")
         try:
             check_job(opened, pool.settings)
         except LocalError as error:
             raise self.refusal(peer, submit, str(error)) from None
         peer.jobs += 1
+        if self.answers.gone.pop(submit.job, None):
+            pool.replace(JOB_SUBJECT + submit.job, None)
         job = self.open[submit.job] = ClientJob(self, opened, owner=peer.number)
         prepare(job, {})
         pool.open_job(job, opened)
@@ -114,26 +112,36 @@ class Jobs:
     def watch(self, peer: Peer, watch: messages.Watch) -> None:
         """Send progress and the answer of a job to this peer; at once if the job is done."""
         pool = self.pool
-        finished = self.finished.get(watch.job)
-        if finished is not None:
-            pool.send(peer.number, finished.status)
-            pool.send(peer.number, finished.answer)
-            self.heard[watch.job] = None
-            return
-        self._check_not_aside(peer, watch)
-        job = self._client_job(peer, watch)
-        job.watchers[peer.number] = None
-        pool.send(peer.number, pool.reports.status(job))
-        pool.wake()
+        job = self.answers.kept.get(watch.job) or self._open_job(peer, watch)
+        if watch.describe:
+            pool.send(peer.number, job.opened.question)
+        if isinstance(job, records.JobClosed):
+            pool.send(peer.number, job.status)
+            pool.send(peer.number, job.answer)
+            self.answers.mark_fetched(watch.job)
+        else:
+            job.watchers[peer.number] = None
+            pool.send(peer.number, pool.reports.status(job))
+            pool.wake()
+
+    def schedule(self, peer: Peer, request: messages.Schedule) -> None:
+        """Pause or resume a job, or change its priority. That is on disk before the answer."""
+        job = self._open_job(peer, request)
+        self._check_right(peer, request, job.opened)
+        paused = job.paused if request.paused is None else request.paused
+        priority = job.priority if request.priority is None else request.priority
+        if (paused, priority) != (job.paused, job.priority):
+            self.pool.schedule(job, paused=paused, priority=priority)
+            job.keep(job.scheduled)
+            self.pool.emit(facts.JobScheduled(job.id, paused, priority, peer.name, peer.address))
+        self.watch(peer, messages.Watch(job.id))
 
     def withdraw(self, peer: Peer, withdraw: messages.Withdraw) -> None:
         """End a job that its client no longer needs."""
-        if withdraw.job in self.finished:
-            raise self.refusal(peer, withdraw, "this job is already done", NotNow)
         if withdraw.job in self.aside:
             self._withdraw_aside(peer, withdraw)
             return
-        job = self._client_job(peer, withdraw)
+        job = self._open_job(peer, withdraw)
         self._check_right(peer, withdraw, job.opened)
         job.watchers[peer.number] = None
         job.ended_by = peer.name, peer.address
@@ -143,26 +151,35 @@ class Jobs:
         pool, name = self.pool, withdraw.job
         self._check_right(peer, withdraw, self.aside[name][0])
         del self.aside[name]
-        pool.replace(JOB_SUBJECT + name, None)
-        pool.send(peer.number, messages.Ended(name, "withdrawn"))
+        self.answers.bury(records.JobGone(name, expired=False))
+        pool.send(peer.number, messages.Ended(name, "withdrawn", "cancelled"))
         pool.emit(facts.JobEnded(name, "withdrawn", peer.name, peer.address))
 
-    def _check_right(self, peer: Peer, withdraw: messages.Withdraw, job: records.JobOpened) -> None:
+    def _check_right(self, peer: Peer, request: _OfJob, job: records.JobOpened) -> None:
         if peer.right != "all" and not (peer.person and peer.person == job.person):
             self.pool.emit(facts.WithdrawalRefused(job.job, peer.name, peer.address))
-            raise self.refusal(peer, withdraw, NOT_YOURS)
+            is_withdrawal = isinstance(request, messages.Withdraw)
+            reason = NOT_YOURS if is_withdrawal else NOT_YOURS.replace("cancel", "change")
+            raise self.refusal(peer, request, reason, "forbidden")
 
-    def _check_not_aside(self, peer: Peer, request: messages.Submit | messages.Watch) -> None:
+    def _check_not_aside(self, peer: Peer, request: _OfJob) -> None:
         if request.job in self.aside:
             reason = f"the job is kept for a later start: {self.aside[request.job][1]}"
-            raise self.refusal(peer, request, reason, NotNow)
+            raise self.refusal(peer, request, reason, "aside")
 
-    def _client_job(self, peer: Peer, request: messages.Watch | messages.Withdraw) -> ClientJob:
+    def _open_job(self, peer: Peer, request: _OfJob) -> ClientJob:
         """The open job that a client names. Raises `RequestRefused` if clients have no such job."""
-        job = self.open.get(request.job)
-        if job is None:
-            raise self.refusal(peer, request, "this pool has no job with this id")
-        return job
+        if job := self.open.get(request.job):
+            return job
+        self._check_not_aside(peer, request)
+        if request.job in self.answers.kept:
+            raise self.refusal(peer, request, "this job is already done", "done")
+        gone = self.answers.gone.get(request.job)
+        if gone is None:
+            raise self.refusal(peer, request, "this pool has no job with this id", "unknown")
+        if gone.expired:
+            raise self.refusal(peer, request, EXPIRED, "expired")
+        raise self.refusal(peer, request, "this job was cancelled", "cancelled")
 
     def left(self, peer: Peer) -> None:
         """A client's connection has ended."""
@@ -174,28 +191,16 @@ class Jobs:
                 )
 
     def refusal(
-        self,
-        peer: Peer,
-        request: messages.Request,
-        reason: str,
-        error: type[RequestRefused] = RequestRefused,
+        self, peer: Peer, request: messages.Request, reason: str, cause: messages.Cause = "refused"
     ) -> RequestRefused:
         """Refuse a request in the order of the answers. Returns the error to raise."""
         reason = reason[:REASON_CHARACTERS_MAX]
         if isinstance(request, messages.Ask):
             self.pool.send(peer.number, messages.Refused(reason))
         else:
-            self.pool.send(peer.number, messages.Ended(request.job, reason))
-        return error(reason)
-
-    def keep_answer(self, closed: records.JobClosed) -> None:
-        """Keep an answer for clients that come back. If there are too many, delete the oldest."""
-        self.finished[closed.opened.job] = closed
-        if len(self.finished) > self.pool.settings.finished_max:
-            oldest = next(iter(self.heard or self.finished))
-            self.heard.pop(oldest, None)
-            del self.finished[oldest]
-            self.pool.replace(JOB_SUBJECT + oldest, None)
+            self.pool.send(peer.number, messages.Ended(request.job, reason, cause))
+        is_mistake = cause in ("refused", "unknown", "forbidden")
+        return RequestRefused(reason) if is_mistake else NotNow(reason)
 
     # Restart.
 
@@ -203,8 +208,9 @@ class Jobs:
         """Restore the jobs and answers that are on disk."""
         pool = self.pool
         pool.replace(LIFE_SUBJECT, records.Life(replay.life + 1))
+        self.answers.gone.update(replay.gone)
         for closed in replay.closed.values():
-            self.keep_answer(closed)
+            self.answers.keep(closed, pool.next_order())
         for left in replay.open.values():
             if not left.opened.stays:
                 pool.replace(JOB_SUBJECT + left.opened.job, None)
@@ -218,12 +224,14 @@ class Jobs:
                 self._continue(left)
         pool.record_and_answer()
         if replay.count:
-            pool.emit(facts.Restored(len(pool.jobs), len(self.finished), replay.count))
+            pool.emit(facts.Restored(len(pool.jobs), len(self.answers.kept), replay.count))
 
     def _continue(self, left: records.OpenJob) -> None:
         job = self.open[left.opened.job] = ClientJob(self, left.opened, left.done)
         job.written = left.records
         job.began_at -= left.seconds
+        if left.scheduled is not None:
+            job.paused, job.priority = left.scheduled.paused, left.scheduled.priority
         prepare(job, left.nonces)
         self.pool.reports.continued(job)
         self.pool.open_job(job)
@@ -242,6 +250,11 @@ class ClientJob(Job):
         self.watchers: dict[int, None] = {}
         self.ended_by = ("", "")
         self.written = 0
+
+    @property
+    def scheduled(self) -> records.JobScheduled:
+        """The record of its pause and its priority."""
+        return records.JobScheduled(self.id, self.paused, self.priority)
 
     def keep(self, record: records.Record) -> None:
         """Write one more record, or a snapshot that replaces them all."""
@@ -262,15 +275,32 @@ class ClientJob(Job):
                 done.remove(audit.entry.start, audit.entry.stop)
         parts = tuple((part.start, part.stop - part.start) for part in done)
         seconds = self._pool.now - self.began_at
-        return records.JobSnapshot(self.opened, parts, self.so_far, kept_digest(self), seconds)
+        nonces = [(nonce, kept_digest(self, nonce)) for nonce in self.so_far]
+        nonce, digest = nonces[0] if nonces else (None, b"")
+        more = tuple(nonces[1:])
+        return records.JobSnapshot(self.opened, parts, nonce, digest, seconds, more, self.scheduled)
 
     def _announce(self) -> None:
         """Tell people and the client of the new job."""
         pool, opened = self._pool, self.opened
         pool.counts["jobs"] += 1
-        miners, client = len(pool.roster.miners), pool.sessions[self.owner]
-        named = *described(self), client.name, client.address, self.function, wanted_by(self)
-        pool.emit(facts.JobAccepted(self.id, opened.first, opened.last, miners, *named))
+        client, (message, preset) = pool.sessions[self.owner], described(self.puzzle)
+        accepted = facts.JobAccepted(
+            self.id,
+            opened.first,
+            opened.last,
+            miners=len(pool.roster.miners),
+            message=message,
+            preset=preset,
+            client=client.name,
+            address=client.address,
+            function=self.function,
+            wanted=wanted_by(self),
+            owner=opened.owner,
+            count=opened.count,
+            priority=opened.priority,
+        )
+        pool.emit(accepted)
         self.report_best()
         self._jobs.watch(client, messages.Watch(self.id))
 
@@ -291,32 +321,38 @@ class ClientJob(Job):
         del self._jobs.open[self.id]
         if owner := pool.sessions.get(self.owner):
             owner.jobs -= 1
+            # The limit on requests is for those that the pool's work does not limit.
+            owner.words.refund(0 if self.ended else 1)
         if self.ended:
-            pool.replace(self._subject, None)
-            self._tell(messages.Ended(self.id, self.ended))
+            self._jobs.answers.bury(records.JobGone(self.id, expired=False))
+            self._tell(messages.Ended(self.id, self.ended, "cancelled"))
             pool.emit(facts.JobEnded(self.id, self.ended, *self.ended_by))
         else:
             self._answer()
 
     def _answer(self) -> None:
-        pool, nonce, hashes = self._pool, self.so_far, min(messages.COUNT_MAX, self.done)
-        closed = records.JobClosed(self.opened, nonce, hashes, pool.now - self.began_at)
+        pool, hashes = self._pool, min(messages.COUNT_MAX, self.done)
+        nonce, more = next(iter(self.so_far), None), self.so_far[1:]
+        seconds, fetched = pool.now - self.began_at, bool(self.watchers)
+        closed = records.JobClosed(self.opened, nonce, hashes, seconds, tuple(more), fetched)
         pool.replace(self._subject, closed)
         pool.counts["finished"] += 1
-        self._jobs.keep_answer(closed)
+        self._jobs.answers.keep(closed, self.order)
         status = closed.status
         self._tell(status, closed.answer)
-        if self.watchers and self.id in self._jobs.finished:
-            self._jobs.heard[self.id] = None
         digest = "" if nonce is None else self.hasher.prove(nonce).hexdigest
-        pool.emit(
-            facts.JobFinished(self.id, nonce, hashes, closed.seconds, digest, status.characters)
-        )
+        pool.emit(facts.JobFinished(self.id, nonce, hashes, seconds, digest, status.characters))
 
     def _tell(self, *news: object) -> None:
         for watcher in self.watchers:
             for message in news:
                 self._pool.send(watcher, message)
+
+
+def _opened(peer: Peer, submit: messages.Submit) -> records.JobOpened:
+    question = submit.job, submit.puzzle, submit.first, submit.last, submit.target
+    owner = peer.can_return, peer.person, peer.owner
+    return records.JobOpened(*question, *owner, submit.count, submit.priority)
 
 
 def check_job(opened: records.JobOpened, settings: PoolSettings) -> None:
@@ -341,6 +377,8 @@ def check_job(opened: records.JobOpened, settings: PoolSettings) -> None:
         )
     if opened.target is not None:
         messages.target_of(opened.target, puzzle.origin)
+    elif opened.count > 1:
+        raise LocalError(f"a job for {opened.count} proofs needs a target")
 
 
 def prepare(job: Job, best: Mapping[int, bytes]) -> None:
@@ -349,5 +387,5 @@ def prepare(job: Job, best: Mapping[int, bytes]) -> None:
         learn(job, best)
     else:
         adapt_job(job)
-    for nonce in best:
+    for nonce in sorted(best):
         job.merge((), job.hasher.prove(nonce).merit)

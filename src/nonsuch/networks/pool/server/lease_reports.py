@@ -12,8 +12,10 @@ from itertools import islice
 
 from nonsuch.chain.budget import Budget
 from nonsuch.core import BaseCore
+from nonsuch.errors import LocalError
 from nonsuch.networks.pool import facts
-from nonsuch.networks.pool.messages import CAUSES, COUNT_MAX, Status
+from nonsuch.networks.pool.messages import CAUSES, COUNT_MAX, Status, target_of
+from nonsuch.networks.pool.records import JobClosed
 from nonsuch.networks.pool.server.job import Job
 from nonsuch.networks.pool.server.profiles import LeaseRecord
 from nonsuch.networks.pool.server.roster import Roster
@@ -46,17 +48,17 @@ MESSAGE_CHARACTERS_MAX = 200
 """How much of a job's message is shown to people."""
 
 
-def described(job: Job) -> tuple[str, str]:
+def described(puzzle: Puzzle) -> tuple[str, str]:
     """The text that people know the job by, and the preset that makes the puzzle from it.
 
     A long text is shortened. The preset is empty if text and preset do not give the puzzle.
     """
-    prefix = job.puzzle.prefix
+    prefix = puzzle.prefix
     for preset, message in ((liteminer, prefix[:-1]), (plain, prefix)):
-        if preset(message) == job.puzzle:
+        if preset(message) == puzzle:
             text = message.decode(errors="replace")[:MESSAGE_CHARACTERS_MAX]
             return text, preset.__name__ if text.encode() == message else ""
-    form, suffix = form_of(job.puzzle.nonce).encode(), job.puzzle.suffix
+    form, suffix = form_of(puzzle.nonce).encode(), puzzle.suffix
     template = prefix + b"{nonce%s}" % form + suffix if form or suffix else prefix
     return template.decode(errors="replace")[:MESSAGE_CHARACTERS_MAX], ""
 
@@ -75,6 +77,40 @@ def target_words(puzzle: Puzzle, target: Target) -> str:
         return f"a hash that {side}"
     bounds = f"from {least} to {most}" if puzzle.origin else f"of at most {most}"
     return f"a {'reversed ' * puzzle.backwards}hash {bounds}"
+
+
+def finished_statistics(closed: JobClosed) -> JobStatistics:
+    """The entry in the pool's statistics for an answer that waits for the user that asks."""
+    opened, status = closed.opened, closed.status
+    try:
+        puzzle = opened.puzzle.puzzle()
+    except LocalError:  # A later release has written the record, or the function is missing now.
+        puzzle = Puzzle(opened.puzzle.prefix)
+    target = opened.target and target_of(opened.target, int.from_bytes(opened.puzzle.origin))
+    return JobStatistics(
+        job=opened.job,
+        first=opened.first,
+        last=opened.last,
+        done=closed.hashes,
+        total=opened.last + 1 - opened.first,
+        leases=0,
+        returned=0,
+        audits=0,
+        rate=0.0,
+        watchers=0,
+        nonce=closed.nonce,
+        seconds=closed.seconds,
+        function=opened.puzzle.function or opened.puzzle.hash,
+        characters=status.characters,
+        text=described(puzzle)[0],
+        wanted=target_words(puzzle, target) if target else "",
+        owner=opened.owner,
+        mine=True,
+        finished=True,
+        priority=opened.priority,
+        count=opened.count,
+        found=status.found,
+    )
 
 
 def best_so_far(job: Job) -> facts.BestImproved:
@@ -126,6 +162,12 @@ class Reports:
             fact = facts.ShardSearched(miner.name, job, lease.start, stop, seconds, rate)
             self._pool.emit(fact)
 
+    def released(self, lease: LeaseRecord) -> None:
+        """The pool has freed the shard of a lease, through no fault of its miner."""
+        if lease.is_reported:
+            miner, job = lease.miner.name, lease.job.id
+            self._pool.emit(facts.ShardReleased(miner, job, lease.start, lease.stop))
+
     # Jobs.
 
     def status(self, job: Job) -> Status:
@@ -137,7 +179,7 @@ class Reports:
             # While the job runs, show at least 1 as open: an audit may be all that is left.
             done=min(job.total - 1, tried, COUNT_MAX),
             total=min(job.total, COUNT_MAX),
-            rate=job.rate if able else 0.0,
+            rate=job.rate if able and not job.paused else 0.0,
             miners=len(roster.miners),
             seconds=now - job.began_at,
             nonce=job.best_nonce,
@@ -145,10 +187,18 @@ class Reports:
             unable=len(roster.miners) - roster.silent - able,
             why=self._why(job),
             characters=characters_of(job.puzzle.nonce, job.best_nonce),
+            paused=job.paused,
+            leases=len(job.book.open),
+            priority=job.priority,
+            count=job.opened.count,
+            found=len(job.proofs),
+            expected=job.expected,
         )
 
     def _why(self, job: Job) -> str:
         """Why no miner searches the job now; empty if one does, or if the pool has none."""
+        if job.paused:
+            return "the job is paused"
         roster = self._roster
         leases = [self._leases[each] for each in islice(job.book.open, LEASES_LOOK_MAX)]
         if not roster.able_for(job):
@@ -161,8 +211,8 @@ class Reports:
             return ""
         return "other work has its turn" if leases or job.book.free else "its last audits are open"
 
-    def statistics(self, job: Job, watchers: int, now: float) -> JobStatistics:
-        """The job's entry in the pool's statistics."""
+    def statistics(self, job: Job, watchers: int, now: float, user: str | None) -> JobStatistics:
+        """The job's entry in the pool's statistics, for the `user` that asks."""
         progress = facts.progress_of(self.status(job))
         return JobStatistics(
             job=job.id,
@@ -180,14 +230,24 @@ class Reports:
             function=job.puzzle.function.name,
             why=progress.why or progress.why_waiting,
             characters=progress.characters,
+            text=described(job.puzzle)[0],
+            wanted=wanted_by(job),
+            owner=job.opened.owner,
+            mine=job.user == user,
+            paused=job.paused,
+            priority=job.priority,
+            count=progress.count,
+            found=progress.found,
+            expected=progress.expected,
         )
 
     def continued(self, job: Job) -> None:
         """A job was read from the journal."""
         first, last = job.opened.first, job.opened.last
         done = _joined(job.book.done, 1)[:RANGES_MAX]
-        named = *described(job), tuple(done), job.function, wanted_by(job)
-        self.emit(facts.JobContinued(job.id, first, last, *named))
+        named = *described(job.puzzle), tuple(done), job.function, wanted_by(job)
+        wishes = job.opened.owner, job.opened.count, job.priority, job.paused
+        self.emit(facts.JobContinued(job.id, first, last, *named, *wishes))
         if job.best is not None:
             self.emit(best_so_far(job))
 

@@ -15,6 +15,7 @@ import msgspec
 
 from nonsuch.basics.recent import Recent
 from nonsuch.networks.pool.messages import Capacity
+from nonsuch.networks.pool.server.accounts import Account
 from nonsuch.networks.pool.server.evidence import Quota
 from nonsuch.networks.pool.server.job import Job, Shard
 from nonsuch.networks.pool.silence import DELAY_SECONDS_MAX
@@ -57,6 +58,7 @@ class LeaseRecord(msgspec.Struct, eq=False):
     `expected_seconds` is how long it should take, estimated when it was given. `tried` is how many
     of its nonces count in `Job.under_way`. `raced_at` is when another miner last got a copy of it
     because it was late. `returned_at` is when its result came, if that waits for its check.
+    `charged` is what it has cost its user in the miner's account.
     """
 
     number: int
@@ -75,6 +77,7 @@ class LeaseRecord(msgspec.Struct, eq=False):
     raced_at: float = -math.inf
     is_reported: bool = False
     returned_at: float | None = None
+    charged: float = 0.0
 
     @property
     def is_as_good_as_done(self) -> bool:
@@ -172,7 +175,8 @@ class Speed(msgspec.Struct, eq=False):
     A miner has one slot until it reports more. It may ask for leases of `lease_seconds`. The hint
     is for SHA-256 only. `by_function` has the latest measured rate of a slot by `Job.function`.
     `slot_rate` is for the `function` of its latest shard. Its line needs `delay_seconds` for a
-    round trip; this is 0 if the line is faster than its beats can show.
+    round trip; this is 0 if the line is faster than its beats can show. `lag_seconds` is how much
+    longer than its search its latest small lease took, which also shows shorter delays.
     """
 
     hint: float
@@ -184,6 +188,7 @@ class Speed(msgspec.Struct, eq=False):
     by_function: dict[str, float] = {}
     function: str = "sha256"
     delay_seconds: float = 0.0
+    lag_seconds: float = 0.0
     _delays: tuple[float, float] = (0.0, 0.0)
     _kind: str = ""
     _others: Recent[str, float] = msgspec.field(default_factory=lambda: Recent(KINDS_MAX))
@@ -321,8 +326,8 @@ class MinerRecord(msgspec.Struct, eq=False):
     beats said `reconsidered`. It has `returned` leases whose results wait for their check.
 
     For `evidence` and `can_stop` see `Peer`. It must still finish `draining` revoked leases. One of
-    its leases may be `express`, and needs no slot; `load` counts the others. `turn` and `credits`
-    belong to `dispatch`.
+    its leases may be `express`, and needs no slot; `load` counts the others. `account` and
+    `credits` belong to `turns`.
     """
 
     peer: int
@@ -336,8 +341,7 @@ class MinerRecord(msgspec.Struct, eq=False):
     takes_express: bool = False
     express: LeaseRecord | None = None
     load: int = 0
-    turn: int = 0
-    was_out_of_turn: bool = False
+    account: Account = msgspec.field(default_factory=Account)
     credits: dict[str, float] = {}
     _probe: tuple[int, float] | None = None
     standing: Standing = msgspec.field(default_factory=Standing)
@@ -506,5 +510,7 @@ class MinerRecord(msgspec.Struct, eq=False):
             oldest = next(iter(self.leases.values()))
             expected += self.speed.slot_seconds(oldest.job, oldest.shard.count)
             since = oldest.since
+        else:
+            expected += self.speed.lag_seconds
         elapsed = now - since
         return expected - elapsed if expected > elapsed else elapsed

@@ -105,7 +105,7 @@ class Racing:
     def race_slow(self, miner: MinerRecord) -> bool:
         """Give this idle miner the shard where a copy gains the most time, if there is one."""
         jobs = self._pool.jobs.values()
-        over = (job for job in jobs if not job.book.free and miner.can_search(job))
+        over = (job for job in jobs if not job.queued and job.book.open and miner.can_search(job))
         leases = self._oldest(islice(over, COPY_JOBS_MAX))
         best = max(leases, key=lambda lease: self._gain(lease, miner), default=None)
         if best is None or not self._gain(best, miner):
@@ -126,6 +126,7 @@ class Racing:
         remaining = holder.remaining_seconds(lease, self._pool.now)
         rate = miner.speed.pace(lease.job)
         needed = lease.shard.count / rate if rate else remaining / COPY_GAIN
+        needed += miner.speed.lag_seconds
         if needed * COPY_GAIN + TAIL_SECONDS / 2 > remaining:
             return 0.0
         return remaining - needed
@@ -136,7 +137,7 @@ class Racing:
         """Late leases of jobs that have nothing else left, one for each shard. O(n) of all jobs."""
         settings, leases = self._pool.settings, self._pool.leases
         late_at = self._pool.now - LATE_FACTOR * settings.shard_seconds - settings.lease_seconds
-        waiting = (job for job in self._pool.jobs.values() if job.book.open and not job.book.free)
+        waiting = (job for job in self._pool.jobs.values() if job.book.open and not job.queued)
         for job in waiting:
             oldest = leases[next(iter(job.book.open))]
             if min(oldest.given_at, job.progressed_at) < late_at:

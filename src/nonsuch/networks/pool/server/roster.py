@@ -8,8 +8,9 @@ A miner that is silent for too long stays in the list, but its rate and its slot
 
 from __future__ import annotations
 
+import math
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Callable, Iterable, Iterator
 from itertools import chain, islice
 
 import msgspec
@@ -27,6 +28,7 @@ from nonsuch.networks.pool.messages import (
 )
 from nonsuch.networks.pool.server.job import Job
 from nonsuch.networks.pool.server.profiles import KINDS_MAX, LeaseRecord, MinerRecord, Speed
+from nonsuch.networks.pool.silence import DELAY_SECONDS_MAX
 from nonsuch.protocols.tokens import Right
 from nonsuch.text.addresses import host_of
 
@@ -37,6 +39,9 @@ client may have hundreds of jobs."""
 
 EXPRESS_LOOK_MAX = 64
 """Miners that are considered for a short job at once. The next round considers further ones."""
+
+SMALL_SECONDS = 0.1
+"""A lease whose search takes less shows the lag of its miner. Smaller lags count as equal."""
 
 PEOPLE_MAX = 1_000
 """People whose names are remembered, for their clients: a client has no name of its own."""
@@ -51,8 +56,8 @@ class TooOften(RemoteError):
 class Peer(Session, eq=False, kw_only=True):
     """A connection to a miner, to a client, or to a peer that has not said hello.
 
-    `person` is the text by which the pool knows a person again, and `name` is for people. `right`
-    is what its token allows.
+    `person` is the text by which the pool knows a person again, and `name` is for people. Its
+    jobs have the `owner` that its hello names. `right` is what its token allows.
 
     Its wire may limit what it can do: whether a client `can_return` for its answer, whether a miner
     sends shares as `evidence` and `can_stop` a lease, and the highest `puzzle_version`.
@@ -60,6 +65,7 @@ class Peer(Session, eq=False, kw_only=True):
 
     wire: str
     name: str = ""
+    owner: str = ""
     person: str = ""
     right: Right = ""
     can_return: bool = True
@@ -86,6 +92,15 @@ class Crew(msgspec.Struct):
     def usual_rate(self) -> float:
         """Average rate of a slot; 0.0 without any."""
         return self.rate / self.slots if self.slots else 0.0
+
+
+def nearest_first(miners: Iterable[MinerRecord]) -> list[MinerRecord]:
+    """These miners by the delay of their results. Those that are about as near keep their order."""
+
+    def distance(miner: MinerRecord) -> float:
+        return max(miner.speed.lag_seconds, miner.speed.delay_seconds) // SMALL_SECONDS
+
+    return sorted(miners, key=distance)
 
 
 class Roster:
@@ -135,15 +150,18 @@ class Roster:
         kinds = (self.idle, self.idle_blind)
         return [miner for idle in kinds for miner in islice(idle.values(), count)]
 
-    def express_takers(self, job: Job) -> Iterator[MinerRecord]:
+    def express_takers(
+        self, job: Job, may_take: Callable[[MinerRecord], bool] = lambda _: True
+    ) -> Iterator[MinerRecord]:
         """Miners for an express lease of a job that they do not search now. Each must get one."""
         if not self.able_for(job):
             return
-        for miner in list(islice(self.express.values(), EXPRESS_LOOK_MAX)):
+        for miner in nearest_first(islice(self.express.values(), EXPRESS_LOOK_MAX)):
             self.express.pop(miner.peer)
             self.place(miner)
             oldest = next(iter(miner.leases.values()), None)
-            if miner.wants_express and miner.can_search(job) and not (oldest and oldest.job is job):
+            is_free = not (oldest and oldest.job is job)
+            if miner.wants_express and is_free and miner.can_search(job) and may_take(miner):
                 del self.express[miner.peer]
                 yield miner
 
@@ -279,6 +297,7 @@ class Roster:
         """Update the rates: a lease came back with `count` of its nonces searched."""
         miner = lease.miner
         miner.results += 1
+        self.follow_lag(lease, now, is_done=True)
         if miner.state == "overdue":
             miner.state = "ready"
         if lease.is_express:
@@ -287,6 +306,17 @@ class Roster:
             self._measure(lease, count, now)
         else:
             miner.speed.skip(now)
+
+    def follow_lag(self, lease: LeaseRecord, now: float, *, is_done: bool) -> None:
+        """A small lease has ended. If it was revoked, its result would have come even later."""
+        job, speed = lease.job, lease.miner.speed
+        # A slow line also lowers the measured rate, so the highest known one counts.
+        rate = max(speed.pace(job), self.crew(job.function).usual_rate)
+        rate = rate if job.function else max(rate, speed.hint / max(1, speed.slots))
+        seconds = (lease.stop - lease.start) / rate if rate else math.inf
+        if seconds < SMALL_SECONDS and lease.began_at == lease.given_at:
+            lag = min(now - lease.given_at - seconds, DELAY_SECONDS_MAX)
+            speed.lag_seconds = max(lag, 0.0 if is_done else speed.lag_seconds)
 
     def _measure(self, lease: LeaseRecord, count: int, now: float) -> None:
         speed, function = lease.miner.speed, lease.job.function

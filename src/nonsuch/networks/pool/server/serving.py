@@ -9,12 +9,14 @@ audit, the pool does it itself.
 from __future__ import annotations
 
 import heapq
+from functools import partial
 from itertools import chain, islice
 
 from nonsuch.networks.pool.server.audits import Audit
 from nonsuch.networks.pool.server.dispatch import TAIL_SECONDS
 from nonsuch.networks.pool.server.profiles import MinerRecord
 from nonsuch.networks.pool.server.racing import COPY_GAIN, Racing
+from nonsuch.networks.pool.server.roster import nearest_first
 from nonsuch.networks.pool.server.state import State
 from nonsuch.work.goals import Shares
 
@@ -62,7 +64,7 @@ class Serving:
         given = misses = 0
         blind = dispatcher.versions[0] or desk.waiting
         idle = chain(roster.idle.values(), roster.idle_blind.values() if blind else ())
-        for miner in list(islice(idle, SERVED_AT_ONCE + MISSES_MAX)):
+        for miner in nearest_first(islice(idle, SERVED_AT_ONCE + MISSES_MAX)):
             if not dispatcher.queue and not desk.waiting:
                 break
             leases = self.refill(miner)
@@ -82,7 +84,7 @@ class Serving:
         short, roster, misses = self._pool.dispatcher.short, self._pool.roster, 0
         while short and (roster.express or not short[0][2].queued):
             job = heapq.heappop(short)[2]
-            miners = roster.express_takers(job)
+            miners = roster.express_takers(job, partial(self._pool.dispatcher.may_express, job))
             while job.queued and (miner := next(miners, None)):
                 self._pool.lease_express(job, miner)
             misses += job.queued and roster.able_for(job) > 0
@@ -164,7 +166,8 @@ class Serving:
             for miner in pool.roster.first_idle(AUDITORS_LOOK_MAX):
                 if miner is not lease.miner and self._gains(miner, audit, remaining):
                     audit.losses += 1  # This limits how often the audit changes hands.
-                    is_late = pool.now - lease.since > lease.expected_seconds
+                    began_at = pool.now if lease.began_at is None else lease.began_at
+                    is_late = pool.now - began_at > lease.expected_seconds
                     if is_late and lease.returned_at is None:  # Or the miner would win it back.
                         pool.roster.slow_down(lease, pool.now)
                     pool.revoke(number)

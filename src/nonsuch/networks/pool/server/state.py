@@ -5,8 +5,8 @@
                   ├────── give_back ──────┘                  │
                   └────────────── search_again ──────────────┘
 
-1. **Cut and lease.** A miner with room gets a shard of a job's free nonces. `dispatch.py` chooses
-   the job and the size, and `job.py` keeps the nonces.
+1. **Cut and lease.** A miner with room gets a shard of a job's free nonces. `turns.py` chooses
+   the job, `dispatch.py` the size, and `job.py` keeps the nonces.
 2. **Give back.** A lease is lost if its miner disconnects, is silent for `patience_seconds`, omits
    it in a heartbeat, declines the job, or takes far too long. Its nonces are then free again, and
    the pool ignores a later result for it.
@@ -15,6 +15,8 @@
 4. **Search again.** Random shards, and those with too few shares, get an *audit*: another miner or
    the pool searches them too. If a miner has lied, its unconfirmed shards are free again.
 5. **Answer.** When all needed nonces are done and no audit is open, the job has its answer.
+
+Its owner may pause a job (`schedule`) or cancel it (`end_job`) at any time.
 
 Other files only decide when to call these methods: `jobs.py` for clients, `serving.py` for miners
 with room, and `trust.py` for results.
@@ -86,10 +88,28 @@ class State(Server[Peer]):
 
     def open_job(self, job: Job, record: JobOpened | None = None) -> None:
         """Add a job. Miners may get leases of it before its record is on disk."""
-        job.order = self._order = self._order + 1
+        job.order = self.next_order()
         self.jobs[job.id] = job
         self.dispatcher.update(job)
         self.changes.append((job, record))
+
+    def next_order(self) -> int:
+        """The number of the next job, in the order of arrival."""
+        self._order += 1
+        return self._order
+
+    def schedule(self, job: Job, *, paused: bool, priority: int) -> None:
+        """Pause or resume a job, and set its priority.
+
+        A paused job loses no work: miners finish the shards that they have begun.
+        """
+        job.paused = True  # It leaves the queue with its old priority.
+        self.dispatcher.update(job)
+        job.paused, job.priority = paused, priority
+        if paused:
+            leases = (self.leases[number] for number in job.book.open)
+            self._release([lease for lease in leases if lease.began_at is None])
+        self.dispatcher.update(job)
 
     # 1. Cut and lease.
 
@@ -106,7 +126,7 @@ class State(Server[Peer]):
         count = self.checks.checkable(job, miner, dispatcher.shard_nonces(job, miner.speed))
         if not miner.has_room and not dispatcher.is_plenty(job, miner.speed, count):
             return False
-        dispatcher.charge(job, miner, count)
+        dispatcher.take_turn(job, miner, count)
         self._send(job, self._cut(job, count), miner)
         return True
 
@@ -165,6 +185,7 @@ class State(Server[Peer]):
         )
         lease.is_express = is_express
         miner.hold(lease)
+        self.dispatcher.charge(lease)
         miner.spoken_at = now
         bits = 0 if quota is None else quota.bits
         puzzle = job.opened.puzzle if miner.learn(job, number) else None
@@ -205,6 +226,13 @@ class State(Server[Peer]):
         for lease in list(leases):
             self.send(lease.miner.peer, messages.Revoke(lease.number))
             self.give_back(lease, cause)
+
+    def _release(self, leases: Iterable[LeaseRecord]) -> None:
+        """Free the shards of these leases, through no fault of their miners."""
+        for lease in leases:
+            self.revoke(lease.number)
+            lease.job.book.give_back(lease.number)
+            self.reports.released(lease)
 
     def take_decline(self, miner: MinerRecord, decline: messages.Decline) -> bool:
         """A miner declines a job, which may have ended meanwhile. Returns whether it had leases."""
@@ -274,6 +302,10 @@ class State(Server[Peer]):
             for copy in job.book.finish(lease.number, scan.stop):
                 self.revoke(copy)
         self.merge_nonces(job, scan)
+        if scan.hit is not None and lease.shard.leases:
+            # Copies would end at the same proof, and keep the nonces behind it from other miners.
+            self._release([self.leases[number] for number in lease.shard.leases])
+            self.dispatcher.update(job)
         return audit
 
     def merge_nonces(self, job: Job, scan: Scan) -> None:
@@ -290,6 +322,7 @@ class State(Server[Peer]):
         """Tell a miner to stop a lease whose result is not needed any more."""
         lease = self.leases[number]
         audit, miner = self.close_lease(lease), lease.miner
+        self.roster.follow_lag(lease, self.now, is_done=False)
         if miner.state == "gone" or lease.returned_at is not None:
             return audit
         miner.owed += 1
@@ -308,6 +341,7 @@ class State(Server[Peer]):
         if lease.returned_at is not None:
             self.checks.remove(lease.number)
         lease.miner.release(lease)
+        self.dispatcher.settle_charge(lease, self.now)
         if lease.is_express and lease.job.queued:
             self.dispatcher.note_if_short(lease.job)
         return self.desk.given.pop(lease.number) if lease.is_audit else None

@@ -215,11 +215,12 @@ class Trust:
     def _keep(self, entry: Unaudited) -> None:
         """Write a shard to disk as done. If it is to be audited, that comes first."""
         job, start, stop = entry.job, entry.start, entry.stop
-        nonce, seconds = job.so_far, int(100 * (self._pool.now - job.began_at)) / 100
-        if nonce is not None and start <= nonce < stop:
-            done = records.ShardDone(job.id, start, stop - start, nonce, kept_digest(job), seconds)
-        else:
-            done = records.ShardDone(job.id, start, stop - start, None, b"", seconds)
+        nonce, seconds = (
+            job.so_far_in(start, stop),
+            int(100 * (self._pool.now - job.began_at)) / 100,
+        )
+        digest = kept_digest(job, nonce)
+        done = records.ShardDone(job.id, start, stop - start, nonce, digest, seconds)
         self._pool.changes.append((job, done))
 
     def _search_again(self, miner: MinerRecord, entry: Unaudited) -> None:

@@ -29,7 +29,6 @@ from nonsuch.cli.access import (
 from nonsuch.cli.joining import WITH_TOKEN, WITHOUT_TOKEN, Way, joined
 from nonsuch.cli.logs import Logger, fact_logger
 from nonsuch.cli.options import argument, flag, option
-from nonsuch.cli.person import own_person
 from nonsuch.cli.serving import (
     Job,
     Service,
@@ -42,6 +41,7 @@ from nonsuch.cli.serving import (
 )
 from nonsuch.cli.terminal import output, printable
 from nonsuch.cli.watching import Page, Watching, check_dashboard
+from nonsuch.live.person import own_person
 from nonsuch.live.tcp import Address, Listener
 from nonsuch.networks.race import facts, records
 from nonsuch.networks.race.cli.owner import LedgerOwner, LedgerUnusable

@@ -6,6 +6,7 @@ network. The text is as secret as a token: with a pool's key, its owner alone ca
 
 from __future__ import annotations
 
+import getpass
 import secrets
 import socket
 from contextlib import suppress
@@ -15,12 +16,22 @@ from nonsuch.system.storing import state_folder, write_private
 
 PERSON_BYTES = 16
 PERSON_CHARACTERS_MAX = 2 * PERSON_BYTES
+ACCOUNT_CHARACTERS_MAX = 128
 FILE_NAME = "person"
 
 
 def own_name() -> str:
-    """The name of a miner or client whose person has given none."""
+    """The name of a miner whose person has given none."""
     return socket.gethostname()
+
+
+def own_account() -> str:
+    """How others see the owner of a job: `login@host`."""
+    try:
+        login = f"{getpass.getuser()}@"
+    except (OSError, KeyError, ImportError):  # A container may run under an id without a name.
+        login = ""
+    return (login + own_name()).encode(errors="replace").decode()[:ACCOUNT_CHARACTERS_MAX]
 
 
 def own_person() -> str:

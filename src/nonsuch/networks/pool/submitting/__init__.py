@@ -8,20 +8,17 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import logging
-import math
 import random
 import secrets
 import socket
 import ssl
 from collections.abc import Callable, Iterator
 from functools import partial
-from typing import NamedTuple
 
 import msgspec
 
 from nonsuch.errors import LocalError, check_text
 from nonsuch.live.driver import Node
-from nonsuch.live.run import answered_in_time
 from nonsuch.live.solving import check_progress
 from nonsuch.live.tcp import STOPPING, Address
 from nonsuch.networks.pool import facts
@@ -29,43 +26,26 @@ from nonsuch.networks.pool.client import Client, request_of
 from nonsuch.networks.pool.messages import (
     NAME_CHARACTERS_MAX,
     Hello,
-    Submit,
     Withdraw,
 )
+from nonsuch.networks.pool.submitting.requests import check_answered, new_job_id
+from nonsuch.networks.pool.submitting.verdicts import judge
 from nonsuch.networks.pool.wire import PoolWire
 from nonsuch.node import FIRST_CONTACT_SECONDS
 from nonsuch.protocols import services
 from nonsuch.search.asking import first_question, question_of, stop_after, subject_of
 from nonsuch.search.engines.loop import run_beside
 from nonsuch.search.progress import Progress, search_observer
-from nonsuch.search.searcher import run_search
 from nonsuch.text.addresses import Place, read_place
 from nonsuch.work.hashes import OwnFunction
 from nonsuch.work.puzzle import Proof, Puzzle
 from nonsuch.work.questions import Question, Subject
-from nonsuch.work.shares import UNSEARCHED_ODDS, expected_lower, expected_shares
 from nonsuch.work.target import Target
 
-JOB_BYTES = 8
 PERSON_BYTES = 16
 
 WITHDRAW_SECONDS = 2.0
 """How long a call that is interrupted tries to tell the pool."""
-
-OWN_SEARCH_SECONDS = 1.05
-"""A client searches a range again if a plain loop would take at most this long: a million fast
-hashes, which generated code has in some hundredths of a second."""
-
-SUFFIX_BYTE_SECONDS = 4e-9
-"""What each byte after the nonce adds to a hash, with the slower functions of `hashlib`."""
-
-CHANCE_DIGITS_MAX = 99
-"""A warning names no smaller chance than 1e-99."""
-
-_UNKNOWN_NONCE = ("unknown nonce encoding", "no nonce is written")
-"""How pools of earlier releases refuse a puzzle that they do not know."""
-
-_TRUSTED = "the pool and its audits, that {}"
 
 _NOT_WITHDRAWN = "the job may go on; to end it: nonsuch cancel %s %s"
 
@@ -165,7 +145,7 @@ async def submit_async(
         assert answer is not None, "a client that stays ends with an answer or a failure"
         proof = None if answer.nonce is None else await _proved(question.puzzle, answer.nonce)
         watcher.report(answer.hashes, answer.seconds, proof)
-        verdict = await asyncio.to_thread(judge, question, proof, place)
+        verdict = await asyncio.to_thread(judge, question, [proof] if proof else [], place)
     if verdict.warning:
         _log.warning("the pool at %s: %s", place, verdict.warning)
     return proof
@@ -203,97 +183,6 @@ async def _proved(puzzle: Puzzle, nonce: int) -> Proof:
     if puzzle.function.is_slow:
         return await asyncio.to_thread(puzzle.prove, nonce)
     return puzzle.prove(nonce)
-
-
-class Verdict(NamedTuple):
-    """In words: what a client has checked of an answer, what it trusts, and why it doubts that."""
-
-    checked: str = ""
-    trusted: str = ""
-    warning: str = ""
-
-    def joined(self, later: Verdict) -> Verdict:
-        """The verdict on several proofs in order: the weaker one counts."""
-        if not (self.trusted or later.trusted):
-            return self
-        trusted = _TRUSTED.format("no proof is left out")
-        return Verdict("each hash meets the target", trusted, self.warning or later.warning)
-
-
-def judge(
-    question: Question, proof: Proof | None, place: Place, *, may_search: bool = True
-) -> Verdict:
-    """Judge an answer that a `Client` has accepted. Raises `LocalError` if a nonce is better."""
-    nonces, claim = question.needed(proof), _claim(question, proof)
-    if may_search and _loop_seconds(question.puzzle, nonces) <= OWN_SEARCH_SECONDS:
-        own = run_search(question.puzzle, nonces, question.goal, threads=1).proof
-        if own is not None and own != proof:
-            told = "no nonce" if proof is None else f"nonce {proof.nonce}"
-            raise LocalError(
-                f"the pool at {place}: the pool's answer is wrong: it names {told}, but a search on"
-                f" this machine finds nonce {own.nonce}; check its miners, or use another pool"
-            )
-        return Verdict("a search on this machine gives the same answer")
-    doubt = _doubt(question, proof)
-    if question.target is not None:
-        checked = "the hash meets the target" if proof else ""
-    else:
-        checked = "" if doubt else "the hash is about as low as a full search makes likely"
-    return Verdict(checked, _TRUSTED.format(claim), doubt)
-
-
-def _loop_seconds(puzzle: Puzzle, nonces: range) -> float:
-    function, before, after = puzzle.function, len(puzzle.prefix), len(puzzle.suffix)
-    each = function.seconds + function.byte_seconds * (before + after) + SUFFIX_BYTE_SECONDS * after
-    return each * (nonces.stop - nonces.start)
-
-
-def _claim(question: Question, proof: Proof | None) -> str:
-    if question.target is None:
-        return "this hash is the lowest of the range"
-    return f"no {'earlier ' if proof else ''}nonce of the range meets the target"
-
-
-def _doubt(question: Question, proof: Proof | None) -> str:
-    """Why a pool's answer is very likely not the best of its range; empty if it may well be.
-
-    Hashing one nonce cannot show that the others were searched. But if `better` nonces should beat
-    the answer on average, a full search finds none of them with a chance of at most e**-better.
-    """
-    nonces, claim = question.nonces, _claim(question, proof)
-    if question.target is not None:
-        stop = nonces.stop if proof is None else proof.nonce
-        better = expected_shares(stop - nonces.start, question.target)
-    else:
-        better = 0.0 if proof is None else expected_lower(nonces.stop - nonces.start, proof.rank)
-    if math.exp(-better) >= UNSEARCHED_ODDS:
-        return ""
-    digits = min(int(better / math.log(10)), CHANCE_DIGITS_MAX)
-    return (
-        f"the chance that {claim} is below 1e-{digits:02}; the pool has probably not searched all"
-        " nonces, so check its miners, or use another pool"
-    )
-
-
-def new_job_id() -> str:
-    """An id that others cannot guess."""
-    return secrets.token_hex(JOB_BYTES)
-
-
-def check_answered(core: Client, place: Place) -> None:
-    """Raise `LocalError` if this client of the pool at `place` has ended with a failure."""
-    if core.failure is None:
-        return
-    # The reason of a failed connection names the place already, and says what to check.
-    if str(place) in core.failure:
-        raise LocalError(core.failure)
-    if core.failure.startswith(_UNKNOWN_NONCE):
-        raise LocalError(
-            f"the pool at {place} is of an earlier release, and does not know this kind of nonce,"
-            f" target or hash function ({core.failure}): update the pool"
-        )
-    why = f"the pool at {place}: {core.failure}"
-    raise LocalError(why if core.heard else f"{why}; check that a pool runs there")
 
 
 def _question(
@@ -383,28 +272,3 @@ class _Watcher(msgspec.Struct, eq=False):
             self._is_told = True
             # A part of the text can be the pool's, and must not move the cursor.
             _log.warning("the pool at %s: %s", self._place, repr(text)[1:-1])
-
-
-# For dashboards and fleets.
-
-
-async def wait_for_answer(
-    job: Submit, host: str, port: int, token: str, observe: Callable[[object], None]
-) -> None:
-    """Submit a job to a pool and wait for its answer, without a time limit."""
-    core = Client(Hello("client", token=token), job, random.Random(), patient=True)
-    dial = Address(host, port, lambda: PoolWire(accepts_puzzles=True))
-    await Node(core, dial=dial, observe=observe).run()
-
-
-async def submit_job(job: Submit, pool: Address, token: str) -> None:
-    """Give a pool a job, without waiting for its answer.
-
-    Raises `LocalError` if the pool does not take it.
-    """
-    hello = Hello("client", token=token, name="dashboard")
-    core = Client(hello, job, random.Random(), stays=False)
-    async with answered_in_time():
-        await Node(core, dial=pool).run()
-    if core.failure is not None:
-        raise LocalError(core.failure)
