@@ -40,7 +40,7 @@ from nonsuch.cli.watching import Page, Watching, check_dashboard
 from nonsuch.live.tcp import Address, Listener
 from nonsuch.networks.pool import facts, records
 from nonsuch.networks.pool.cli.options import Verbose, mebibytes_possible
-from nonsuch.networks.pool.cli.progress import format_miners
+from nonsuch.networks.pool.cli.progress import describe_running, format_miners
 from nonsuch.networks.pool.liteminer import LiteMinerPoolWire
 from nonsuch.networks.pool.messages import Hello
 from nonsuch.networks.pool.pool import Pool
@@ -51,7 +51,7 @@ from nonsuch.networks.pool.wire import PoolWire
 from nonsuch.search.machine import thread_memory_limited
 from nonsuch.search.rehash import best_rehash
 from nonsuch.text.addresses import Place, is_loopback
-from nonsuch.text.words import format_part, format_rate, plural
+from nonsuch.text.words import format_rate, plural
 from nonsuch.web.fleet import Fleet
 from nonsuch.web.rows import About
 
@@ -269,5 +269,4 @@ def _line(now: PoolStatistics) -> str:
     parts.append(plural(now.jobs, "job"))
     if now.leases:
         parts.append(f"{plural(now.leases, 'lease')} · {format_rate(now.rate)}")
-    parts += [f"{job.job} {format_part(job.done, job.total)}" for job in now.jobs_described[:1]]
-    return " · ".join(parts)
+    return " · ".join([*parts, *describe_running(now.jobs_described)])

@@ -2,14 +2,21 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 
 from nonsuch.cli.terminal import printable
 from nonsuch.networks.pool.facts import Progressed
+from nonsuch.networks.pool.statistics import JobStatistics
 from nonsuch.search.progress import how_far
 from nonsuch.text.bars import Bar, State, command_bar
-from nonsuch.text.words import format_characters, format_duration, format_hashes, plural
+from nonsuch.text.words import (
+    format_characters,
+    format_duration,
+    format_hashes,
+    format_part,
+    plural,
+)
 
 
 def format_silence(seconds: float) -> str:
@@ -24,6 +31,11 @@ def format_miners(miners: int, silent: int, unable: int = 0) -> str:
     parts += [f"{silent} silent"] if silent else []
     parts += [f"{unable} cannot do this job"] if unable else []
     return ", ".join(parts)
+
+
+def describe_running(jobs: Sequence[JobStatistics]) -> list[str]:
+    """The part of a pool's own line that shows one job; empty without jobs."""
+    return [f"{job.job} {format_part(job.done, job.total)}" for job in jobs[:1]]
 
 
 @contextmanager
