@@ -1,55 +1,364 @@
-"""`nonsuch.solve` and `nonsuch.solve_async`: the command `nonsuch solve` for Python programs."""
+"""`nonsuch.solve` and `nonsuch.solve_async`: the command `nonsuch solve` for Python programs.
+
+They read their arguments, and run the same `Solver` as the command. A checkpoint, an engine, a pool
+and asyncio take long to import, so each is imported when a call needs it.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Callable
+import contextlib
+import inspect
+import os
+import re
+import time
+from collections.abc import Callable, Iterator
+from functools import partial
+from itertools import islice
+from typing import TYPE_CHECKING, Protocol, TypeAlias, Unpack, overload
 
-from nonsuch.search.asking import read_question
-from nonsuch.search.progress import Progress
-from nonsuch.search.searcher import run_search
+from nonsuch.errors import LocalError, NoProof, shown, whole_number
+from nonsuch.search.asking import OptionsBesideUpto, QuestionOptions, question_from
+from nonsuch.search.findings import Outcome
+from nonsuch.search.halt import Halt, SearchStopped, SearchTimeout
+from nonsuch.search.progress import Progress, search_observer
+from nonsuch.search.series import Series
+from nonsuch.search.solver import Solver, Workers, deadline_after, opened_workers
+from nonsuch.work.goals import Goal
 from nonsuch.work.hashes import OwnFunction
-from nonsuch.work.puzzle import Proof, Puzzle
+from nonsuch.work.puzzle import Proof, Puzzle, as_bytes
+from nonsuch.work.questions import Question
+from nonsuch.work.ranges import RangeSet
+from nonsuch.work.target import Target
+
+if TYPE_CHECKING:
+    import ssl
+    from concurrent.futures import Executor
+    from pathlib import Path
+
+    from nonsuch.search.engines.engine import PieceEngine
+    from nonsuch.search.saving import Saver
+
+Given: TypeAlias = Puzzle | bytes | str | None
+Watching: TypeAlias = Callable[[Progress], None] | bool | None
+File: TypeAlias = "str | os.PathLike[str]"
 
 
+class DaskClient(Protocol):
+    """What `engine=` needs of a `distributed.Client`."""
+
+    def nthreads(self) -> object:
+        """The threads of each worker."""
+
+    def get_executor(self) -> object:
+        """The client as a standard executor."""
+
+
+class SolveOptions(OptionsBesideUpto, total=False):
+    """The keyword arguments of `solve`, but for `count`, which changes the type of its result."""
+
+    file: File | None
+    hex: bool
+    binary: bool
+    threads: int | None
+    engine: str | Executor | PieceEngine | DaskClient | None
+    device: str | int | None
+    insecure: bool
+    pool: str | None
+    token: str
+    tls: bool | ssl.SSLContext
+    timeout: float | None
+    halt: Halt | None
+    progress: Watching
+    checkpoint: File | None
+
+
+@overload
 def solve(
-    subject: Puzzle | bytes | str,
-    upto: int,
+    subject: Given = None,
+    upto: int | None = None,
     *,
+    count: None = None,
+    **options: Unpack[SolveOptions],
+) -> Proof: ...
+@overload
+def solve(
+    subject: Given = None, upto: int | None = None, *, count: int, **options: Unpack[SolveOptions]
+) -> list[Proof]: ...
+def solve(
+    subject: Given = None,
+    upto: int | None = None,
+    *,
+    start: int | None = None,
+    count: int | None = None,
+    zeros: int | None = None,
+    zero_bits: int | None = None,
+    bits: int | str | None = None,
+    target: Target | int | str | None = None,
+    difficulty: float | None = None,
+    begins: str | None = None,
+    ends: str | None = None,
+    least: int | str | None = None,
+    equals: str | None = None,
+    template: bytes | str | None = None,
     preset: str = "plain",
-    hash: str | OwnFunction | None = None,  # noqa: A002  # as in `Puzzle`
+    hash: str | OwnFunction | None = None,  # noqa: A002  # as the command names it
+    file: File | None = None,
+    hex: bool = False,  # noqa: A002  # as the command names it
+    binary: bool = False,
     threads: int | None = None,
-    progress: Callable[[Progress], None] | bool | None = None,
-) -> Proof:
-    """The nonce up to `upto`, inclusive, whose hash is the lowest; on a tie the smallest nonce.
+    engine: str | Executor | PieceEngine | DaskClient | None = None,
+    device: str | int | None = None,
+    insecure: bool = False,
+    pool: str | None = None,
+    token: str = "",
+    tls: bool | ssl.SSLContext = False,
+    timeout: float | None = None,
+    halt: Halt | None = None,
+    progress: Watching = None,
+    checkpoint: File | None = None,
+) -> Proof | list[Proof]:
+    """Find a nonce, with the options of the command `nonsuch solve`.
 
-    `subject` is a message, or a `Puzzle` for anything that no preset describes. `hash` replaces
-    its function: a name such as "sha1" or "scrypt:n=1024", or a function from bytes to bytes.
-    `threads` defaults to the processors this process may use; `progress=True` shows a bar, and a
-    function is called some ten times a second.
+    **The question.** `subject` is a message or a `Puzzle`; `file` or `template` can replace it.
+    With a target, the answer is the first nonce that meets it. Give at most one of `zeros`,
+    `zero_bits`, `bits`, `target`, `difficulty`, `begins`, `ends`, `least` and `equals`; without
+    one, the target is that of the `preset`. With `upto` alone, the answer is the nonce with the
+    lowest hash, on a tie the smallest one. The range is from `start` to `upto`, inclusive. With
+    `count`, the answer is a list of the first proofs, which is shorter if the range has too few.
+    `hash` is a name such as "sha1" or "scrypt:n=1024", or a function from bytes to bytes.
 
-    Raises `LocalError` if `upto` is negative or does not fit the puzzle's nonce field.
+    **What searches.** `threads` defaults to the processors that this process may use. `engine` is a
+    name as for `--engine`, or your own executor or Dask client, which stays open. `device` chooses
+    a GPU. With `pool="HOST:PORT"` a pool searches, with `token` and `tls` as for `submit`.
+
+    **A long search.** `progress=True` shows a bar, and a function is called some ten times a
+    second. `halt.set()`, from any thread, raises `SearchStopped`; after `timeout` seconds the call
+    raises `SearchTimeout`. Both have what was found so far. With `checkpoint=FILE` the search saves
+    its progress there, the same call continues it, and its answer removes the file.
+
+    Raises `NoProof` if no nonce of the range meets the target, and `LocalError` for an invalid
+    argument.
     """
-    question = read_question(subject, upto=upto, preset=preset, hash=hash)
-    asked = question.puzzle, question.nonces, question.goal
-    proof = run_search(*asked, threads=threads, progress=progress).proof
-    assert proof is not None, "a range that is not empty has a lowest hash"
-    return proof
+    deadline, wanted = deadline_after(timeout), 1 if count is None else _count(count)
+    subject, template = _read(subject, template, file, is_hex=hex, is_binary=binary)
+    options = QuestionOptions(
+        start=start,
+        upto=upto,
+        zeros=zeros,
+        zero_bits=zero_bits,
+        bits=bits,
+        target=target,
+        difficulty=difficulty,
+        begins=begins,
+        ends=ends,
+        least=least,
+        equals=equals,
+        template=template,
+        preset=preset,
+        hash=hash,
+    )
+    question = question_from(subject, options, has_count=count is not None)
+    series, own_halt = Series(question, wanted), _own_halt(halt)
+    if pool is not None:
+        useless = {"threads": threads, "engine": engine, "device": device, "checkpoint": checkpoint}
+        _refuse({**useless, "insecure": insecure or None}, "the pool searches; remove it, or pool")
+        stopper = Solver(series, halt=own_halt, deadline=deadline)
+        is_due = None if halt is None and timeout is None else stopper.is_due
+        found = _at_pool(series, pool, token, tls, progress, is_due)
+        return _answer(series, found, halt, is_list=count is not None)
+    _refuse({"token": token or None, "tls": tls or None}, "it is for a pool; add pool=")
+    with contextlib.ExitStack() as stack:
+        saver = None
+        if checkpoint is not None:
+            saver, series = _saver(checkpoint, question, wanted, subject)
+            stack.enter_context(saver)
+        workers = stack.enter_context(_workers(engine, threads, device, insecure=insecure))
+        rehashes = workers.engine is not None
+        found = Solver(series, workers, own_halt, deadline, saver, rehashes).all_proofs(progress)
+        if saver is not None:
+            saver.is_delivered = not series.stopped
+    return _answer(series, found, halt, is_list=count is not None)
 
 
+@overload
 async def solve_async(
-    subject: Puzzle | bytes | str,
-    upto: int,
+    subject: Given = None,
+    upto: int | None = None,
     *,
-    preset: str = "plain",
-    hash: str | OwnFunction | None = None,  # noqa: A002  # as in `Puzzle`
-    threads: int | None = None,
-    progress: Callable[[Progress], None] | bool | None = None,
-) -> Proof:
-    """`nonsuch.solve`, awaited: the nonce up to `upto` whose hash is the lowest."""
-    from nonsuch.live.solving import search_async
+    count: None = None,
+    **options: Unpack[SolveOptions],
+) -> Proof: ...
+@overload
+async def solve_async(
+    subject: Given = None, upto: int | None = None, *, count: int, **options: Unpack[SolveOptions]
+) -> list[Proof]: ...
+async def solve_async(
+    subject: Given = None,
+    upto: int | None = None,
+    *,
+    count: int | None = None,
+    **options: Unpack[SolveOptions],
+) -> Proof | list[Proof]:
+    """`nonsuch.solve`, awaited. Cancelling the task stops the search.
 
-    question = read_question(subject, upto=upto, preset=preset, hash=hash)
-    asked = question.puzzle, question.nonces, question.goal
-    proof = (await search_async(*asked, threads=threads, progress=progress)).proof
-    assert proof is not None, "a non-empty range has a lowest hash"
-    return proof
+    A function for `progress` is called in the event loop.
+    """
+    from nonsuch.live.solving import awaited
+
+    def work(progress: Watching, halt: Halt) -> Proof | list[Proof]:
+        given: SolveOptions = {**options, "progress": progress, "halt": halt}
+        return solve(subject, upto, count=count, **given)
+
+    return await awaited(work, options.get("progress"), _own_halt(options.get("halt")))
+
+
+# So that `help` and a notebook show each argument.
+vars(solve_async)["__signature__"] = inspect.signature(solve)
+
+
+def _at_pool(
+    series: Series,
+    pool: str,
+    token: str,
+    tls: bool | ssl.SSLContext,
+    progress: Watching,
+    is_due: Callable[[], bool] | None,
+) -> list[Proof]:
+    """`submit_proofs` can be neither watched nor stopped: such a call has a job for each proof."""
+    from nonsuch.live.solving import Due, check_progress, until_due
+    from nonsuch.networks.pool.submitting import submit_async, submit_proofs
+    from nonsuch.search.engines.loop import run_beside
+
+    _, puzzle, target, whole = series.question
+    upto = whole.stop - 1
+    if series.missing > 1 and not (progress or is_due):
+        listed = partial(submit_proofs, pool, puzzle, target, token=token, tls=tls)
+        return list(islice(listed(start=whole.start, upto=upto), series.missing))
+
+    def watch(now: Progress) -> None:
+        so_far = series.progress(now)
+        if observe is not None:
+            observe(so_far)
+
+    def search(nonces: range, _goal: Goal) -> Outcome:
+        ask = partial(submit_async, pool, puzzle, target, upto=upto, token=token, tls=tls)
+        began = time.perf_counter()
+        try:
+            proof = run_beside(
+                lambda report: until_due(ask(start=nonces.start, progress=report), is_due), watch
+            )
+        except Due:
+            return Outcome(None, None, RangeSet(), 0, time.perf_counter() - began, stopped=True)
+        covered = RangeSet([series.question._replace(nonces=nonces).needed(proof)])
+        return Outcome(
+            proof, proof, covered, covered.total, time.perf_counter() - began, stopped=False
+        )
+
+    check_progress(progress)
+    with search_observer(progress, puzzle, target, series.missing) as observe:
+        return list(series.proofs(search, in_batches=False))
+
+
+def _answer(
+    series: Series, found: list[Proof], halt: Halt | None, *, is_list: bool
+) -> Proof | list[Proof]:
+    nonces = series.question.nonces
+    if series.stopped:
+        kind, why = (SearchStopped, "was halted") if halt else (SearchTimeout, "has timed out")
+        words = f"the search {why}; the first nonce that it has not searched is {series.next_nonce}"
+        raise kind(words, found, series.best, series.next_nonce)
+    if is_list:
+        return found
+    if not found:
+        raise NoProof(
+            f"no nonce from {nonces.start} to {nonces.stop - 1} meets the target: choose a longer"
+            " range or an easier target"
+        )
+    return found[0]
+
+
+def _read(
+    subject: Given,
+    template: bytes | str | None,
+    file: File | None,
+    *,
+    is_hex: bool,
+    is_binary: bool,
+) -> tuple[Given, bytes | str | None]:
+    """The subject and the template. As for the command, the template "-" is the file's text."""
+    if file is None and not is_hex:
+        return subject, template
+    from nonsuch.search.messages import MESSAGE_BYTES_MAX, hex_message, text_message
+    from nonsuch.text.encodings import decode_text, read_bytes
+
+    if is_hex and (is_binary or template is not None):
+        raise LocalError(f"use hex or {'binary' if is_binary else 'template'}, not both")
+    if file is None:
+        digits = as_bytes(subject, "a message in hex").decode(errors="replace")
+        return hex_message(digits, "the message"), None
+    if subject is not None or template not in (None, "-"):
+        raise LocalError('pass a message or file=, not both; template="-" reads a template there')
+    path = _path(file, "file")
+    content, source = read_bytes(path, MESSAGE_BYTES_MAX), str(path)
+    if is_hex:
+        content = hex_message(decode_text(content, source), source)
+    elif not is_binary:
+        content = text_message(content, source, "binary=True", is_file=True)
+    return (content, None) if template is None else (None, content)
+
+
+def _path(given: object, what: str) -> Path:
+    from pathlib import Path
+
+    name = os.fspath(given) if isinstance(given, os.PathLike) else given
+    if not isinstance(name, str) or not name or "\0" in name:
+        raise LocalError(f"{what} must be the name of a file, not {given!r:.40}")
+    return Path(os.path.expanduser(name))  # noqa: PTH111  # It never raises.
+
+
+def _count(given: object) -> int:
+    count = whole_number(given, "count")
+    if count < 1:
+        raise LocalError(f"count must be at least 1, not {shown(count)}")
+    return count
+
+
+def _own_halt(halt: object) -> Halt:
+    """A timeout must not set the caller's flag, which may be that of other searches too."""
+    if halt is not None and not isinstance(halt, Halt):
+        raise LocalError(f"halt must be a nonsuch.Halt(), not {halt!r:.40}")
+    return Halt(halt)
+
+
+def _refuse(arguments: dict[str, object], why: str) -> None:
+    for name, value in arguments.items():
+        if value is not None:
+            raise LocalError(f"{name} is of no use here: {why}")
+
+
+@contextlib.contextmanager
+def _workers(
+    engine: object, threads: int | None, device: str | int | None, *, insecure: bool
+) -> Iterator[Workers]:
+    """`opened_workers`, whose errors name the flags of the commands."""
+    threads = None if threads is None else whole_number(threads, "threads")
+    name = None if device is None else str(device)
+    with contextlib.ExitStack() as stack:
+        try:
+            workers = stack.enter_context(opened_workers(engine, threads, name, insecure=insecure))
+        except LocalError as error:
+            text = re.sub(r"--engine (\S*[^\s:,])", r'engine="\1"', str(error))
+            text = re.sub(r"--(threads|device)\b", r"\1=", text)
+            error.args = (text.replace("--insecure", "insecure=True"),)
+            raise
+        yield workers
+
+
+def _saver(file: File, question: Question, count: int, subject: Given) -> tuple[Saver, Series]:
+    from nonsuch.live.checkpoints import Checkpoint, key_of
+    from nonsuch.search.saving import Saver
+
+    key = key_of(question, count, as_bytes(subject) if question.subject.is_stamp else b"")
+    checkpoint = Checkpoint(_path(file, "checkpoint"), question, key)
+    series = Series(checkpoint.question, count)
+    return Saver(series, checkpoint), series

@@ -4,11 +4,14 @@ import hashlib
 import itertools
 import json
 from concurrent.futures import ThreadPoolExecutor
+from functools import partial
 
 import pytest
 
 import nonsuch
 from nonsuch import Outcome, RangeSet, Shares, Target
+from nonsuch.cli.answers import Answer, Source
+from nonsuch.cli.puzzles import Task, Wanted
 from nonsuch.search.series import Series
 from nonsuch.work.questions import Subject
 
@@ -45,6 +48,18 @@ def test_a_stopped_batch_gives_no_proof_behind_a_gap():
     nonces = [proof.nonce for proof in series.proofs(search)]
     before_gap, _behind_gap = series.covered
     assert nonces == list(before_gap)
+    assert series.next_nonce == before_gap.stop
+
+
+@pytest.mark.parametrize("is_json", [False, True])
+def test_a_stopped_search_reports_only_the_nonces_before_its_first_gap(capsys, is_json):
+    task = Task.to_search(Subject.of("x"), Wanted(zeros=1), None, None, None)
+    behind_gap = nonsuch.solve("x", zeros=1, start=8)
+    stopped = Outcome(behind_gap, behind_gap, RangeSet([range(4), range(8, 99)]), 95, 1.0, True)
+    series = Series(task.question, 1)
+    Answer(task, series, series.proofs(lambda *_: stopped), Source("", "")).print(json=is_json)
+    shown = '"covered":[[0,3]],"hashes":4,' if is_json else "covered  0 to 3\n"
+    assert shown in capsys.readouterr().out
 
 
 def test_a_range_with_too_few_proofs_gives_those_that_it_has(run):
@@ -87,5 +102,37 @@ class Forger(ThreadPoolExecutor):
 @pytest.mark.parametrize("goal", ["--upto 5", "--zero-bits 1 --count 60"])
 def test_solve_refuses_a_slow_hash_that_a_worker_has_forged(run, goal):
     done = run("solve", "x", "--hash", "scrypt", *goal.split(), "--engine", f"{__name__}:Forger")
-    assert (done.code, done.output) == (2, "")
+    assert done.code == 2
     assert "does not confirm it" in done.errors
+    # The proofs before the forged one are printed already.
+    hashes = [line.split()[1] for line in done.output.splitlines() if line.startswith("hash")]
+    assert all("0" * 64 < digits < "8" for digits in hashes)
+    assert bool(hashes) == ("--count" in goal)
+
+
+def test_a_proof_is_printed_before_the_next_search_and_then_forgotten(capsys):
+    task = Task.to_search(Subject.of("x"), Wanted(zeros=1), None, None, 500)
+    series, kept = Series(task.question, 500), []
+
+    class Counted(nonsuch.Proof):
+        def __del__(self):
+            kept.pop()
+
+    def proofs(mark):
+        for proof in series.proofs(partial(nonsuch.search, task.puzzle)):
+            kept.append(None)
+            yield Counted(proof.puzzle, proof.nonce, proof.digest)
+            assert mark % proof.nonce in capsys.readouterr().out
+            assert len(kept) <= 2, "only the first proof and the latest are in memory"
+
+    for is_json, mark in ((False, "nonce    %d\n"), (True, '"nonce":%d,')):
+        series = Series(task.question, 500)
+        assert Answer(task, series, proofs(mark), Source("", "")).print(json=is_json) == 0
+
+
+def test_an_error_after_some_proofs_leaves_valid_json(run):
+    goal = ("--zero-bits", "1", "--count", "60", "--json")
+    done = run("solve", "x", "--hash", "scrypt", *goal, "--engine", f"{__name__}:Forger")
+    report = json.loads(done.output)
+    assert (done.code, report["stopped"], report["found"]) == (2, True, False)
+    assert report["nonce"] == report["proofs"][0]["nonce"]

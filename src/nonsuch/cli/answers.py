@@ -1,8 +1,14 @@
-"""The answer of `solve` and `submit`, for people and as JSON, wherever it was searched."""
+"""The answer of `solve` and `submit`, for people and as JSON, wherever it was searched.
+
+Each proof is printed when it comes, and then forgotten. What is known only at the end comes last:
+so the JSON of `--count` begins with its list of proofs.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import suppress
+from dataclasses import dataclass
 from typing import NamedTuple
 
 import msgspec
@@ -10,11 +16,9 @@ import msgspec
 from nonsuch import Proof
 from nonsuch.cli import EXIT_NO
 from nonsuch.cli.puzzles import Task
-from nonsuch.cli.terminal import errors, output, print_json, print_result, warn
+from nonsuch.cli.terminal import errors, output, print_json, printable_json, warn
 from nonsuch.search.series import Series
 from nonsuch.text.words import format_count, format_duration, format_hashes, format_rate, plural
-
-COVERED_SHOWN_MAX = 8
 
 _ONLY_RANK = (
     "a search compares only the first 64 digits of a hash, and the other digits of this one miss"
@@ -81,28 +85,65 @@ class _Report(_Found, kw_only=True):
     proofs: list[_Found] | None = None
 
 
-class Answer(NamedTuple):
-    """The proofs that a series has found for a task."""
+@dataclass
+class Answer:
+    """The proofs of a series for a task. If they are still being searched, `source` is a function.
+
+    If an error ends the search after some proofs, they get their report as those of a stopped one.
+    """
 
     task: Task
     series: Series
-    proofs: Sequence[Proof]
-    source: Source
+    proofs: Iterable[Proof]
+    source: Source | Callable[[], Source]
+    _first: Proof | None = None
+    _count: int = 0
+    _are_admitted: bool = True
 
     def print(self, *, json: bool) -> int:
         """Print it. Returns the exit code, unless a signal has stopped the search."""
-        report = self.report()
-        print_result(report, lambda: self._print_lines(report), json=json)
+        for proof in self._until_error(json=json):
+            self._first, self._count = self._first or proof, self._count + 1
+            self._are_admitted = self._are_admitted and self.task.admits(proof)
+            if not json:
+                self._print_proof(self._found(proof))
+            elif self.task.proofs is not None:
+                text = printable_json(msgspec.json.encode(self._found(proof)).decode())
+                output.print(("," if self._count > 1 else '{"proofs":[') + text, end="")
+        return 0 if self._print_report(json=json).found else EXIT_NO
+
+    def _until_error(self, *, json: bool) -> Iterator[Proof]:
+        try:
+            yield from self.proofs
+        except (Exception, KeyboardInterrupt):
+            if self._count:
+                self.series.stopped = True
+                with suppress(OSError):
+                    self._print_report(json=json)
+            raise
+
+    def _print_report(self, *, json: bool) -> _Report:
+        source = self.source() if callable(self.source) else self.source
+        report = self._report(source)
+        if not json:
+            self._print_lines(report, source)
+        elif self._count and self.task.proofs is not None:
+            print_json("]," + msgspec.json.encode(report).decode().removeprefix("{"))
+        else:
+            print_json(msgspec.json.encode(report).decode())
         if report.warning:
             warn(report.warning)
-        return 0 if report.found else EXIT_NO
+        return report
 
-    def report(self) -> _Report:
+    def _report(self, source: Source) -> _Report:
         """Without a proof, it has the best nonce that the search has met."""
-        task, series, proofs, source = self
+        task, series = self.task, self.series
         subject, puzzle, target, nonces = task.question
-        first = proofs[0] if proofs else series.best
-        warning = source.warning if all(map(task.admits, proofs)) else _ONLY_RANK
+        first = self._first or series.best
+        warning = source.warning if self._are_admitted else _ONLY_RANK
+        # Threads leave gaps, and people who go on behind the last number would skip nonces.
+        covered = [range(nonces.start, series.next_nonce)] if series.stopped else series.covered
+        hashes = series.next_nonce - nonces.start if series.stopped else series.hashes
         return _Report(
             **msgspec.structs.asdict(self._found(first)),
             found=not series.missing,
@@ -113,10 +154,10 @@ class Answer(NamedTuple):
             preset=subject.preset.name,
             preimage=None if first is None else puzzle.preimage(first.nonce).hex(),
             range=(nonces.start, nonces.stop - 1),
-            covered=[(part.start, part.stop - 1) for part in series.covered],
-            hashes=series.hashes,
+            covered=[(part.start, part.stop - 1) for part in covered if part],
+            hashes=hashes,
             seconds=series.seconds,
-            hashes_per_second=series.hashes / series.seconds if series.seconds else 0.0,
+            hashes_per_second=hashes / series.seconds if series.seconds else 0.0,
             threads=source.threads,
             engine=source.engine,
             gpus=source.gpus,
@@ -126,7 +167,7 @@ class Answer(NamedTuple):
             job=source.job,
             trusted=source.trusted,
             warning=warning,
-            proofs=None if task.proofs is None else [*map(self._found, proofs)],
+            proofs=None if task.proofs is None or self._count else [],
         )
 
     def _found(self, proof: Proof | None) -> _Found:
@@ -137,33 +178,34 @@ class Answer(NamedTuple):
             nonce_text=str(proof.nonce),
             hash=proof.hexdigest,
             characters=self.task.characters(proof.nonce),
-            text=self.task.question.text(proof) if self.proofs else None,
+            text=self.task.question.text(proof) if self._count else None,
             id=self.task.question.id(proof),
         )
 
-    def _print_lines(self, report: _Report) -> None:
+    def _print_proof(self, found: _Found) -> None:
         """Documents stand alone on standard output, so that a file or a pipe can take them."""
+        if self.task.question.subject.preset.document is None:
+            output.print("\n".join([*self.task.text_lines(found.text), *self._nonce_lines(found)]))
+            return
+        errors.print("\n".join(self._nonce_lines(found)))
+        if found.text:
+            print_json(found.text)
+
+    def _print_lines(self, report: _Report, source: Source) -> None:
         if not report.found:
             errors.print(f"nonsuch: {self._why_not()}")
+        lines = [] if self._count else [*self._nonce_lines(report)]
+        lines += self._search_lines(report, source)
         document = self.task.question.subject.preset.document
-        found, lines = report.proofs or [report], []
-        for each in found:
-            lines += self.task.text_lines(each.text) if document is None else []
-            lines += self._nonce_lines(each)
-        lines += self._search_lines(report)
-        if document is None:
-            output.print("\n".join(lines))
-            return
-        advice = [f"next     {document.advice}"] if self.proofs and document.advice else []
-        errors.print("\n".join([*lines, *advice]))
-        for text in filter(None, (each.text for each in found)):
-            print_json(text)
+        if document is not None and document.advice and self._count:
+            lines.append(f"next     {document.advice}")
+        (output if document is None else errors).print("\n".join(lines))
 
     def _why_not(self) -> str:
         if self.series.stopped:
             return "stopped before the whole range was searched"
-        if self.proofs:
-            return f"this range has only {plural(len(self.proofs), 'proof')}"
+        if self._count:
+            return f"this range has only {plural(self._count, 'proof')}"
         return "no nonce of this range meets the target"
 
     def _nonce_lines(self, found: _Found) -> Iterator[str]:
@@ -172,25 +214,23 @@ class Answer(NamedTuple):
         lowest = "the lowest" if self.task.puzzle.prefers_low else "the lowest rank"
         which = "the best so far" if self.series.stopped else lowest
         yield from self.task.field_lines(found.nonce)
-        yield self.task.nonce_line(found.nonce) + ("" if self.proofs else f"   ({which})")
+        yield self.task.nonce_line(found.nonce) + ("" if self._count else f"   ({which})")
         yield from self.task.hash_lines(found.hash, found.id)
 
-    def _search_lines(self, report: _Report) -> Iterator[str]:
+    def _search_lines(self, report: _Report, source: Source) -> Iterator[str]:
         yield from self.task.target_lines()
         yield f"range    {_ranges([report.range])}"
         if report.stopped:
             yield f"covered  {_ranges(report.covered)}"
-        if self.source.checked:
-            yield f"checked  {self.source.checked}"
+        if source.checked:
+            yield f"checked  {source.checked}"
         if report.trusted:
             yield f"trusted  {report.trusted}"
         took = f" in {format_duration(report.seconds)}, {format_rate(report.hashes_per_second)}"
         work = format_hashes(report.hashes) + (took if report.seconds else "")
-        yield f"work     {work}, {self.source.words}"
+        yield f"work     {work}, {source.words}"
 
 
 def _ranges(ranges: list[tuple[int, int]]) -> str:
     parts = [f"{format_count(first)} to {format_count(last)}" for first, last in ranges]
-    more = len(parts) - COVERED_SHOWN_MAX
-    shown = ", ".join(parts[:COVERED_SHOWN_MAX]) or "nothing"
-    return f"{shown} and {more} more parts" if more > 0 else shown
+    return ", ".join(parts) or "nothing"

@@ -2,9 +2,7 @@
 
 from __future__ import annotations
 
-import binascii
 import os
-import re
 import sys
 from pathlib import Path
 from typing import BinaryIO
@@ -12,15 +10,13 @@ from typing import BinaryIO
 from nonsuch import LocalError, Target
 from nonsuch.cli.terminal import warn
 from nonsuch.errors import os_errors_told, shown
+from nonsuch.search.messages import MESSAGE_BYTES_MAX, hex_message, text_message
 from nonsuch.search.wanted import Wording, parse_target
-from nonsuch.text.encodings import Guess, decode_text, saved_here
+from nonsuch.text.encodings import decode_text
 from nonsuch.text.program import option_of
 from nonsuch.text.quantities import check_bounds, parse_number
 from nonsuch.work.mails import is_mail
 from nonsuch.work.puzzle import DIGEST_DIGITS
-
-MESSAGE_BYTES_MAX = 64 * 2**20
-"""A larger file is more likely the wrong file than a message."""
 
 PROCESSES_PER_PROCESSOR_MAX = 4
 """More processes need memory, and are not faster."""
@@ -73,17 +69,15 @@ def read_message(
     if message is not None and file is not None:
         raise LocalError("give a message or --file, not both")
     if message is not None and message != "-":
-        return _from_hex(message, "the message") if hexadecimal else _text_bytes(message)
+        return hex_message(message, "the message") if hexadecimal else _text_bytes(message)
     content, source = _read_source(file)
     if not content and message is None and file is None:
         raise MessageMissing(_NO_MESSAGE + '; use "" for an empty one')
     if binary or (mail and not hexadecimal and is_mail(content)):
         return content
     if hexadecimal:
-        return _from_hex(decode_text(content, source), source)
-    # A pipe from cmd has another code page than a file.
-    guess = None if file is None else saved_here(source)
-    return _decoded(content, source, guess).removesuffix("\n").removesuffix("\r").encode()
+        return hex_message(decode_text(content, source), source)
+    return text_message(content, source, "--binary", is_file=file is not None)
 
 
 def _read_source(file: Path | None) -> tuple[bytes, str]:
@@ -117,20 +111,6 @@ def _text_bytes(message: str) -> bytes:
             " use --binary for raw bytes from a file"
         ) from None
     return content
-
-
-def _decoded(content: bytes, source: str, guess: Guess | None) -> str:
-    try:
-        return decode_text(content, source, guess)
-    except LocalError as error:
-        raise LocalError(f"{error}, or use --binary to hash its bytes unchanged") from None
-
-
-def _from_hex(text: str, source: str) -> bytes:
-    try:
-        return binascii.unhexlify("".join(re.sub(r"(?<!\S)0[xX]", "", text).split()))
-    except ValueError:
-        raise LocalError(f"{source} must be hex digits, two for each byte") from None
 
 
 def chosen_target(target: str | None) -> Target | None:

@@ -24,7 +24,7 @@ if TYPE_CHECKING:
 S = TypeVar("S", bound="Settings")
 
 COUNT_MAX = 1_000_000
-"""Proofs of `--count`, which are all in memory. The iterator in Python has no limit."""
+"""Proofs of `--count`. A saved search has some bytes for each, which `--resume` reads at once."""
 
 
 def is_typed(context: typer.Context, name: str) -> bool:

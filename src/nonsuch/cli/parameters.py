@@ -45,19 +45,28 @@ LEDGER_PREFIX = "sqlite:"
 WITHOUT_VALUE = frozenset({"--dashboard"})
 """Options that may stand alone, or have a number as their value."""
 
+WITHOUT_FILE = frozenset({"--resume"})
+"""Options that may stand alone, or have a file as their value."""
+
 
 def completed(arguments: list[str]) -> list[str]:
     """Add an empty value to each option that has none but may have one: `--dashboard=`.
 
-    The next word is its value if it is a number. Typer only knows options that always have a value,
-    and options that never have one.
+    The next word is its value if it is a number, or for a file if it is not an option. Typer only
+    knows options that always have a value, and options that never have one.
     """
     end = arguments.index("--") if "--" in arguments else len(arguments)
     whole = [
-        f"{word}=" if word in WITHOUT_VALUE and not _is_number(after) else word
+        f"{word}=" if _stands_alone(word, after) else word
         for word, after in pairwise([*arguments[:end], ""])
     ]
     return whole + arguments[end:]
+
+
+def _stands_alone(word: str, after: str) -> bool:
+    if word in WITHOUT_FILE:
+        return after[:1] in ("", "-")
+    return word in WITHOUT_VALUE and not _is_number(after)
 
 
 def _is_number(word: str) -> bool:

@@ -148,6 +148,20 @@ class Task(NamedTuple):
         return [] if text is None else [f"text     {escaped(text)}"]
 
 
+class Typed(NamedTuple):
+    """A question of `solve` as it was typed: a stamp does not have its random field yet."""
+
+    subject: Subject
+    wanted: Wanted
+    start: str | None
+    upto: str | None
+    proofs: int | None
+
+    def task(self) -> Task:
+        """Read it. Raises `LocalError`."""
+        return Task.to_search(*self)
+
+
 def _warned(question: Question) -> Question:
     if question.too_many_zeros:  # Python's functions only warn: programs rely on their result.
         raise LocalError(question.too_many_zeros)

@@ -67,6 +67,14 @@ class Findings:
         """Whether everything before `needed` was searched."""
         return self.covered.covers(self.start, self.needed)
 
+    @property
+    def next_nonce(self) -> int:
+        """Where another search can go on: the nonces before it are searched, and end no search."""
+        if self.best is None and isinstance(self.goal, Lowest):
+            return self.start  # The first limit has hidden all hashes so far.
+        needed = self.needed
+        return next((gap.start for gap in self.covered.gaps(self.start, needed)), needed)
+
     def add_best(self, proof: Proof) -> None:
         """Keep the lowest hash."""
         if self.best is None or proof.merit < self.best.merit:

@@ -18,12 +18,16 @@ from nonsuch.work.target import Target
 
 @dataclass(frozen=True, slots=True)
 class Progress:
-    """The state of a search: nonces hashed, their total, the seconds so far, and the best proof."""
+    """The state of a search: nonces hashed, their total, the seconds so far, and the best proof.
+
+    All nonces before `next_nonce` are searched. A pool does not report that number.
+    """
 
     hashes: int
     total: int
     seconds: float
     best: Proof | None
+    next_nonce: int | None = None
 
     @property
     def rate(self) -> float:
@@ -32,13 +36,21 @@ class Progress:
 
 
 def search_observer(
-    progress: Callable[[Progress], None] | bool | None, puzzle: Puzzle, target: Target | None
+    progress: Callable[[Progress], None] | bool | None,
+    puzzle: Puzzle,
+    target: Target | None,
+    count: int = 1,
 ) -> AbstractContextManager[Callable[[Progress], None] | None]:
-    """`observer_of` for a search that a proof for `target` ends; None if no proof ends it."""
+    """`observer_of` for a search that `count` proofs for `target` end; None if no proof ends it."""
+
+    def expected() -> int | None:
+        work = expected_work(puzzle, target)
+        return work and work * count
+
     return observer_of(
         progress,
-        lambda now: describe_search(expected_work(puzzle, target), now),
-        lambda now: _summarize(expected_work(puzzle, target), now),
+        lambda now: describe_search(expected(), now),
+        lambda now: _summarize(expected(), now),
     )
 
 

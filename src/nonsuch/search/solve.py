@@ -1,14 +1,14 @@
-"""The questions that people ask, in one call each."""
+"""`first`, `proofs` and `stamp`: short forms of `nonsuch.solve` with arguments of their own."""
 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
-from functools import partial
 
 from nonsuch.search.asking import begun, first_question, subject_of
+from nonsuch.search.halt import Halt
 from nonsuch.search.progress import Progress
-from nonsuch.search.searcher import run_search
 from nonsuch.search.series import Series
+from nonsuch.search.solver import Solver, Workers
 from nonsuch.work.hashes import OwnFunction
 from nonsuch.work.puzzle import Proof, Puzzle
 from nonsuch.work.questions import Question, Subject
@@ -35,7 +35,7 @@ def first(
     Raises `LocalError` for a range that does not fit the nonce field.
     """
     question = first_question(subject_of(subject, preset, hash), target, start, stop)
-    return _answer(question, threads, progress)
+    return first_proof(question, threads, progress)
 
 
 def proofs(
@@ -53,7 +53,7 @@ def proofs(
     It searches only while the caller waits for the next proof, so a loop may end at any time.
     """
     question = first_question(subject_of(subject, preset, hash), target, start, stop)
-    return Series(question).proofs(partial(run_search, question.puzzle, threads=threads))
+    return Solver(Series(question), Workers(threads)).proofs()
 
 
 def stamp(
@@ -70,13 +70,17 @@ def stamp(
     """
     subject = begun(Subject.of(resource, "hashcash"))
     target = None if zero_bits is None else Target.from_zero_bits(zero_bits)
-    proof = _answer(first_question(subject, target, None, None), threads, progress)
+    proof = first_proof(first_question(subject, target, None, None), threads, progress)
     assert proof is not None, "a search of 2**64 nonces does not end without one"
     return proof.puzzle.preimage(proof.nonce).decode()
 
 
-def _answer(
-    question: Question, threads: int | None, progress: Callable[[Progress], None] | bool | None
+def first_proof(
+    question: Question,
+    threads: int | None,
+    progress: Callable[[Progress], None] | bool | None,
+    halt: Halt | None = None,
 ) -> Proof | None:
-    puzzle, nonces, goal = question.puzzle, question.nonces, question.goal
-    return run_search(puzzle, nonces, goal, threads=threads, progress=progress).proof
+    """The answer to a question; None if its range has none, or if `halt` was set."""
+    found = Solver(Series(question, 1), Workers(threads), Halt(halt)).all_proofs(progress)
+    return found[0] if found else None

@@ -1,15 +1,17 @@
-"""The signals that end a program: SIGINT (Ctrl-C) and SIGTERM.
+"""The signals that end a program: SIGINT (Ctrl-C), SIGTERM, and SIGHUP if its terminal is closed.
 
-On Windows no other process can send SIGTERM, and Ctrl-Break takes its place.
+On Windows no other process can send SIGTERM, and Ctrl-Break takes its place. It has no SIGHUP.
 """
 
 from __future__ import annotations
 
 import contextlib
+import math
 import os
 import signal
 import sys
 import threading
+import time
 from collections.abc import Callable, Iterable, Iterator
 
 ENDING = (signal.SIGINT, signal.SIGTERM)
@@ -31,15 +33,28 @@ def handle(number: int, handler: Callable[[int], object]) -> Callable[[], None]:
 
 @contextlib.contextmanager
 def endings_noted(
-    stop: Callable[[], object] = lambda: None, numbers: Iterable[int] = ENDING
+    stop: Callable[[], object] = lambda: None,
+    numbers: Iterable[int] = ENDING,
+    echo_seconds: float = 0.0,
 ) -> Iterator[list[int]]:
-    """Put the first of these signals into a list, and call `stop`; the next one acts as usual."""
+    """Put the first of these signals into a list, and call `stop`; the next one acts as usual.
+
+    Those within `echo_seconds` of the first do nothing.
+    """
     received: list[int] = []
+    echo_until = math.inf
 
     def note(number: int) -> None:
-        received.append(number)
-        stop()
-        restore()
+        nonlocal echo_until
+        if not received:
+            received.append(number)
+            echo_until = time.monotonic() + echo_seconds
+            stop()
+            if not echo_seconds:
+                restore()
+        elif time.monotonic() >= echo_until:
+            restore()
+            signal.raise_signal(number)
 
     def restore() -> None:
         for each in restores:
@@ -50,6 +65,33 @@ def endings_noted(
         yield received
     finally:
         restore()
+
+
+@contextlib.contextmanager
+def hangups_noted(stop: Callable[[], object]) -> Iterator[list[int]]:
+    """Put the first SIGHUP into a list, and call `stop`, unless `nohup` has set it to be ignored.
+
+    Later ones do nothing: both the shell and the system send one. What is written to the closed
+    terminal is discarded from then on, so that the program can still write its other output.
+    """
+    received: list[int] = []
+    if sys.platform == "win32":
+        yield received
+    else:
+        terminals = [stream for stream in (1, 2) if os.isatty(stream)]
+
+        def note(number: int) -> None:
+            received[:] = [number]
+            stop()
+            with open(os.devnull, "wb") as nothing:  # noqa: PTH123  # `pathlib` is slow to import.
+                for stream in terminals:
+                    if not os.isatty(stream):
+                        os.dup2(nothing.fileno(), stream)
+
+        with contextlib.ExitStack() as stack:
+            if signal.getsignal(signal.SIGHUP) != signal.SIG_IGN:
+                stack.callback(handle(signal.SIGHUP, note))
+            yield received
 
 
 @contextlib.contextmanager

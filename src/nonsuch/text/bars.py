@@ -107,6 +107,10 @@ class Bar(Generic[T]):
             self._next = monotonic() + self._place.pause_seconds
             self._place.draw(self._describe(report))
 
+    def hide(self) -> None:
+        """Take the bar off a terminal until the next report, so that other text can be printed."""
+        self._place.close(None)
+
     def __exit__(self, kind: type[BaseException] | None, *_: object) -> None:
         self._place.close(self._last_state(kind))
 

@@ -67,16 +67,16 @@ class Stream:
             return self.console.is_terminal
         return False
 
-    def print(self, text: str, *, dim: bool = False) -> None:
-        """Print a text and a line ending. No part of the text is markup."""
+    def print(self, text: str, *, dim: bool = False, end: str = "\n") -> None:
+        """Print a text and its `end`. No part of the text is markup."""
         if (dim or "console" in vars(self)) and self.is_terminal:
             # A console keeps its changing line below the text.
-            self.console.print(text, style="dim" if dim else None)
+            self.console.print(text, style="dim" if dim else None, end=end)
             return
         if (stream := self.file) is None:
             return
         try:
-            stream.write(f"{text}\n")
+            stream.write(text + end)
             stream.flush()
         except BrokenPipeError:
             self.console.on_broken_pipe()  # It raises SystemExit, which ends an event loop too.

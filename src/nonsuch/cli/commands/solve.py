@@ -3,35 +3,43 @@
 from __future__ import annotations
 
 import signal
-from collections.abc import Callable
-from contextlib import AbstractContextManager, nullcontext
+from collections.abc import Generator
+from contextlib import ExitStack, closing, suppress
 from dataclasses import dataclass
 from functools import partial
+from pathlib import Path
 from types import FunctionType
-from typing import Annotated
+from typing import Annotated, NamedTuple
 
 import typer
 
-from nonsuch import Goal, Halt, LocalError, Outcome, Progress, Proof, registry
+from nonsuch import Halt, Progress, Proof, registry
 from nonsuch.cli import EXIT_SIGNAL, options
 from nonsuch.cli.answers import Answer, Source
 from nonsuch.cli.options import option
-from nonsuch.cli.puzzles import Task, Wanted, read_subject
-from nonsuch.search.engines.engine import Engine, PieceEngine
-from nonsuch.search.engines.opening import GPU, THREADS, check_insecure, chosen_gpus
-from nonsuch.search.gpus import Gpus
+from nonsuch.cli.puzzles import Task, Typed, Wanted, read_subject
+from nonsuch.cli.terminal import errors, output, printable
 from nonsuch.search.progress import describe_search
-from nonsuch.search.searcher import Searcher
+from nonsuch.search.saving import Saver, Store
 from nonsuch.search.series import Series
-from nonsuch.system.signals import endings_noted
+from nonsuch.search.solver import Solver, opened_workers
+from nonsuch.system.signals import endings_noted, hangups_noted
 from nonsuch.text.bars import command_bar
 from nonsuch.text.words import plural
 
-_HERE = (None, THREADS, GPU)
-"""Engines with which this process searches."""
+OFF = "off"
+
+ECHO_SECONDS = 0.1
+"""`timeout` sends its signal twice at once. Only a later second signal drops the report."""
+
+_QUESTION = (
+    *("message", "template", "file", "preset", "function", "hexadecimal", "binary"),
+    *("start", "upto", "count", *Wanted._fields),
+)
+"""The parameters that say what is asked. Without them, `--resume` reads that from the file."""
 
 _POOL_USELESS = dict.fromkeys(
-    ("threads", "engine", "device", "insecure"),
+    ("threads", "engine", "device", "insecure", "resume", "checkpoint"),
     "the miners of the pool search; remove it, or --pool",
 )
 _ALONE_USELESS = dict.fromkeys(
@@ -65,6 +73,15 @@ def solve(
     engine: options.Engine = None,
     device: options.Device = None,
     insecure: options.InsecureEngine = False,
+    resume: Annotated[
+        str | None, option("FILE", "Saved search to continue; FILE may be left out")
+    ] = None,
+    checkpoint: Annotated[
+        str | None,
+        option(
+            "FILE", "File that keeps the progress, or 'off'", usual="in the user's state folder"
+        ),
+    ] = None,
     pool: Annotated[
         str | None, option("HOST:PORT", "Pool that searches instead, as with `submit`")
     ] = None,
@@ -77,105 +94,134 @@ def solve(
     """With --upto alone, the answer is the nonce from 0 to N with the lowest hash.
 
     With a target, from an option or from the preset, it is the first nonce that meets the target.
-    --count N asks for the first N such nonces. The exit code is 1 if the range has too few. Ctrl-C
-    prints the best nonce so far and the ranges that were searched; the exit code is then 130.
+    --count N asks for the first N such nonces. The exit code is 1 if the range has too few.
+
+    A long search saves its progress. Ctrl-C prints the best nonce so far, and the command that
+    continues the search; the exit code is then 130. After a crash, --resume alone continues it.
 
     Example: nonsuch solve "Your transaction data" --zeros 5
     """
     options.refuse_useless(context, _ALONE_USELESS if pool is None else _POOL_USELESS)
-    subject = read_subject(
-        message, template, preset, file, function, hexadecimal=hexadecimal, binary=binary
-    )
-    wanted = Wanted(zeros, zero_bits, bits, target, difficulty, begins, least, equals, ends)
-    task = Task.to_search(subject, wanted, start, upto, count)
-    if pool is not None:
+    if resume is not None:
+        options.refuse_useless(context, {"checkpoint": "--resume FILE saves in that file"})
+    typed = None
+    if resume is None or any(options.is_typed(context, name) for name in _QUESTION):
+        subject = read_subject(
+            message, template, preset, file, function, hexadecimal=hexadecimal, binary=binary
+        )
+        wanted = Wanted(zeros, zero_bits, bits, target, difficulty, begins, least, equals, ends)
+        typed = Typed(subject, wanted, start, upto, count)
+    if pool is not None and typed is not None:
         from nonsuch.cli.access import Access
 
+        task = typed.task()
         access = Access.found(pool, token_file, key=key, tls=tls, authority=tls_ca, what="--pool")
         network = registry.find(registry.USUAL)
         return int(network.load(network.solver, FunctionType)(task, access, json=json))
-    check_insecure(engine, insecure=insecure)
-    gpus = chosen_gpus(engine, threads, device) if engine in _HERE else None
-    halt, series = Halt(), Series(task.question, count or 1)
-    # A signal before the search ends the command: there is no result to print yet.
-    with (
-        _engine(engine, threads, device, insecure=insecure) as opened,
-        endings_noted(halt.set) as received,
-        command_bar(partial(describe_search, series.expected_work)) as show,
-    ):
-        searches = _Searches(series, opened, 0 if engine == GPU else threads, gpus, halt, show)
-        proofs = list(series.proofs(searches))
-    source = searches.source(engine or THREADS, _checked(series, proofs))
-    code = Answer(task, series, proofs, source).print(json=json)
-    return EXIT_SIGNAL + (received[0] if received else signal.SIGINT) if series.stopped else code
+    how = _How(engine, threads, device, insecure, json)
+    if resume is None and typed is not None and checkpoint in (None, OFF):
+        return _Run(typed, typed.task(), None, how).run(saves=checkpoint is None)
+    from nonsuch.cli import resuming
+
+    if checkpoint is not None and typed is not None:
+        return _Run(*resuming.opened(Path(checkpoint), typed, typed.task()), how).run()
+    return _Run(*resuming.resumed(Path(resume) if resume else None, typed), how).run()
+
+
+class _How(NamedTuple):
+    """The options that a saved search does not keep, because they do not change its answer."""
+
+    engine: str | None
+    threads: int | None
+    device: str | None
+    insecure: bool
+    json: bool
+
+    def words(self) -> list[str]:
+        """The same as the words of a command."""
+        words = []
+        for name, value in self._asdict().items():
+            if isinstance(value, bool):
+                words += [f"--{name}"] * value
+            elif value is not None:
+                words += [f"--{name}", str(value)]
+        return words
 
 
 @dataclass
-class _Searches:
-    """Runs the searches of a series, and notes which slots and GPUs take part."""
+class _Run:
+    """Searches for a task, prints the answer, and saves the search if it does not get that far."""
 
-    series: Series
-    engine: Engine | None
-    threads: int | None
-    gpus: Gpus | None
-    halt: Halt
-    show: Callable[[Progress], None]
-    slots: int = 0
-    gpu_names: tuple[str, ...] = ()
+    typed: Typed
+    task: Task
+    store: Store | None
+    how: _How
 
-    def __call__(self, nonces: range, goal: Goal) -> Outcome:
-        asked = self.series.question.puzzle, nonces, goal
-        if isinstance(self.engine, PieceEngine):
-            from nonsuch.search.engines.spread import search_on
+    def run(self, *, saves: bool = True) -> int:
+        """Returns the exit code."""
+        series, halt = Series(self.task.question, self.task.proofs or 1), Halt()
+        saver = Saver(series, self.store or self._new_store) if saves else None
+        engine, threads, device, insecure, json = self.how
+        with ExitStack() as stack:
+            hangups = stack.enter_context(hangups_noted(halt.set))
+            if saver is not None:
+                stack.callback(self._after_saving, saver, series)
+                stack.enter_context(saver)
+            workers = stack.enter_context(
+                opened_workers(engine, threads, device, insecure=insecure)
+            )
+            # A signal before the search ends the command: there is no result to print yet.
+            endings = stack.enter_context(endings_noted(halt.set, echo_seconds=ECHO_SECONDS))
+            solver = Solver(series, workers, halt, saver=saver, rehashes=True)
+            proofs = stack.enter_context(closing(self._proofs(solver)))
+            code = Answer(self.task, series, proofs, partial(self._source, solver)).print(json=json)
+            if saver is not None:
+                saver.is_delivered = not (series.stopped or hangups)
+        number = next(iter(endings + hangups), signal.SIGINT)
+        return EXIT_SIGNAL + number if series.stopped or hangups else code
 
-            outcome = search_on(self.engine, *asked, progress=self._progress, halt=self.halt)
-            self.slots = self.engine.slots()
-            return outcome
-        searcher = Searcher(*asked, threads=self.threads, halt=self.halt, gpus=self.gpus)
-        outcome = searcher.run(self._progress)
-        self.slots = max(self.slots, searcher.threads)
-        self.gpu_names = max(self.gpu_names, searcher.gpus, key=len)
-        return outcome
+    def _proofs(self, solver: Solver) -> Generator[Proof, None, None]:
+        """The bar must not stand in the lines of a proof, nor in the unfinished line of JSON."""
+        series, is_document = solver.series, self.task.question.subject.preset.document is not None
+        bar, is_tty = command_bar(partial(describe_search, series.expected_work)), output.is_tty
 
-    def _progress(self, now: Progress) -> None:
-        self.show(self.series.progress(now))
+        def show(now: Progress) -> None:
+            if not (is_tty and self.how.json and series.found):
+                bar(now)
 
-    def source(self, engine: str, checked: str) -> Source:
-        threads = [plural(self.slots, "thread")] if self.slots else []
-        words = " and ".join([*threads, *self.gpu_names])
-        if engine not in _HERE:
-            words = f"{plural(self.slots, 'slot')} of {engine}"
-        return Source(engine, words, self.slots, self.gpu_names, checked=checked)
+        with bar:
+            for proof in solver.proofs(show):
+                if is_tty or is_document:
+                    bar.hide()
+                yield proof
+        if series.stopped and solver.saver is not None:
+            solver.saver.save_if_long()  # To close an engine takes seconds, and a kill may follow.
+
+    def _source(self, solver: Solver) -> Source:
+        engine, function = self.how.engine or "threads", self.task.puzzle.function
+        threads = [plural(solver.slots, "thread")] if solver.slots else []
+        words = " and ".join([*threads, *solver.gpu_names]) or "no new search"
+        if solver.workers.engine is not None:
+            words = f"{plural(solver.slots, 'slot')} of {engine}"
+        has_nonce = solver.series.found or solver.series.best is not None
+        checked = f"{function.library}'s {function.name} gives the same hash" if has_nonce else ""
+        return Source(engine, words, solver.slots, solver.gpu_names, checked=checked)
+
+    def _new_store(self) -> Store:
+        from nonsuch.cli.resuming import new_checkpoint
+
+        return new_checkpoint(self.typed, self.task)
+
+    def _after_saving(self, saver: Saver, series: Series) -> None:
+        """Say how to go on, if there is still a terminal."""
+        if saver.store is not None and saver.is_needed:
+            from nonsuch.cli.resuming import resume_command
+
+            _say(f"to continue: {resume_command(saver.store.path, self.how.words())}")
+        elif series.stopped and not saver.failure:
+            _say("this search was too short to be saved; the same command begins it again")
 
 
-def _checked(series: Series, proofs: list[Proof]) -> str:
-    """Check what the search has reported, and say so. Raises `LocalError` if it is wrong.
-
-    A search believes the slow hashes and the shares of its workers. It also continues a stored
-    state of the hash function, so the first answer is hashed again as one whole text.
-    """
-    _, puzzle, target, _ = series.question
-    function, first = puzzle.function, proofs[0] if proofs else series.best
-    if first is None:
-        return ""
-    checker = f"{function.library}'s {function.name}"
-    is_same = function.digest(puzzle.preimage(first.nonce)) == first.digest
-    misses = (each for each in proofs if target and not target.admits(each.rank))
-    wrong = next(misses, None) if is_same else first
-    if wrong is not None:
-        raise LocalError(
-            f"the search has reported nonce {wrong.nonce}, but {checker} does not confirm it:"
-            " check the workers, or search with --engine threads"
-        )
-    return f"{checker} gives the same hash"
-
-
-def _engine(
-    name: str | None, threads: int | None, device: str | None, *, insecure: bool
-) -> AbstractContextManager[Engine | None]:
-    """None if this process searches: that needs no engine that cuts the search into pieces."""
-    if name in _HERE:
-        return nullcontext()
-    from nonsuch.cli.serving import opened_engine
-
-    return opened_engine(name, threads, insecure=insecure, device=device)
+def _say(text: str) -> None:
+    with suppress(OSError):
+        errors.print(f"nonsuch: {printable(text)}")

@@ -44,6 +44,7 @@ from nonsuch.search.engines.engine import (
     prepare_spawning,
     reason_of,
     starts_processes,
+    submitted,
 )
 from nonsuch.search.engines.reopening import Reopening, killer_of
 from nonsuch.search.machine import start_if_allowed
@@ -76,8 +77,9 @@ class ExecutorEngine:
     ) -> None:
         self.name = name
         self._slots = _slots_of(name, first) if slots is None else slots
-        self._workers = 0 if isinstance(first, ThreadPoolExecutor) else self._slots
-        self.shares_memory = starts_processes(first)
+        real = first.executor if isinstance(first, _Borrowed) else first
+        self._workers = 0 if isinstance(real, ThreadPoolExecutor) else self._slots
+        self.shares_memory = starts_processes(real)
         self._halts = HaltFolder()
         made = [first]
         self._reopening = Reopening(
@@ -126,6 +128,43 @@ class _Watched(Executor):
         return self._executor.submit(fn, *args, **kwargs)
 
 
+class _Borrowed(Executor):
+    """An executor of the program, which its `shutdown` leaves open."""
+
+    def __init__(self, executor: Executor) -> None:
+        self.executor = executor
+
+    def submit(self, fn: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> Future[T]:
+        return submitted(self.executor, fn, *args, **kwargs)
+
+
+def borrowed(given: object) -> ExecutorEngine:
+    """An engine of the program's own executor or Dask client. Raises `LocalError` for all else."""
+    name, slots = type(given).__name__, None
+    if hasattr(given, "get_executor") and hasattr(given, "nthreads"):
+        if getattr(given, "status", "") != "running":
+            raise LocalError("the Dask client is not connected: pass one that is open")
+        name, slots = "dask", min(sum(given.nthreads().values()), SLOTS_MAX)
+        if not slots:
+            raise LocalError("the Dask cluster has no workers: call client.wait_for_workers(1)")
+        given = given.get_executor(pure=False)
+    if not isinstance(given, Executor):
+        raise LocalError(
+            f'engine must be a name such as "processes", an Executor or a Dask client, not {name}'
+        )
+    slots = slots or _declared_slots(given)
+    if slots is None:
+        raise LocalError(
+            f"the executor {name} does not say how many pieces it works on at once: set its"
+            " attribute, as in executor.slots = 8"
+        )
+
+    def make() -> Executor:
+        raise LocalError("it is broken; pass a new one")
+
+    return ExecutorEngine(name, _Borrowed(given), make, slots)
+
+
 def _is_over_within(seconds: float, work: Callable[[], None]) -> bool:
     """Call `work` in its own thread, and return whether it ended within this time."""
     thread = threading.Thread(target=work, name="nonsuch-close", daemon=True)
@@ -135,11 +174,17 @@ def _is_over_within(seconds: float, work: Callable[[], None]) -> bool:
     return not thread.is_alive()
 
 
-def _slots_of(name: str, executor: Executor) -> int:
+def _declared_slots(executor: Executor) -> int | None:
     for attribute in ("slots", "max_workers", "_max_workers"):
         slots = getattr(executor, attribute, None)
         if isinstance(slots, int) and 1 <= slots <= SLOTS_MAX:
             return slots
+    return None
+
+
+def _slots_of(name: str, executor: Executor) -> int:
+    if slots := _declared_slots(executor):
+        return slots
     raise LocalError(
         f"the executor of {name} does not say how many pieces it works on at once; add the number:"
         f" {name}?slots=8"

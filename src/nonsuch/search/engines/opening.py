@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+from contextlib import closing, contextmanager
+
 from nonsuch.errors import LocalError, extra_advice, os_errors_told
-from nonsuch.search.engines.engine import Engine
-from nonsuch.search.engines.executors import open_custom
+from nonsuch.search.engines.engine import Engine, PieceEngine
+from nonsuch.search.engines.executors import borrowed, open_custom
 from nonsuch.search.engines.local import ProcessEngine, ThreadEngine
 from nonsuch.search.gpus import Gpus, gpus_of
 
@@ -41,6 +44,30 @@ def open_engine(
         return ThreadEngine(0 if name == GPU else threads, gpus)
     with os_errors_told(f"cannot open --engine {name}"):
         return _opened(name, threads, insecure=insecure)
+
+
+@contextmanager
+def opened_pieces(
+    engine: object, threads: int | None, device: str | None, *, insecure: bool
+) -> Iterator[PieceEngine]:
+    """An engine whose workers search pieces: by its name, or made of the program's own object.
+
+    That object stays open. Raises `LocalError` as `open_engine` does.
+    """
+    if isinstance(engine, str):
+        with closing(open_engine(engine, threads, insecure=insecure, device=device)) as opened:
+            assert isinstance(opened, PieceEngine), "the caller searches with threads itself"
+            yield opened
+        return
+    if threads is not None or device is not None or insecure:
+        raise LocalError("this engine has its own workers: leave out threads, device and insecure")
+    if isinstance(engine, PieceEngine):
+        yield engine
+        return
+    with os_errors_told("cannot use the engine"):
+        own = borrowed(engine)
+    with closing(own):
+        yield own
 
 
 def _opened(name: str, threads: int | None, *, insecure: bool) -> Engine:

@@ -142,8 +142,8 @@ class Spread:
         """The progress of the search, by the answers so far."""
         merged, seconds = self.merged, time.perf_counter() - self.began
         with self.lock:
-            total = merged.stop - merged.start
-            return Progress(merged.covered.total, total, seconds, merged.found or merged.best)
+            total, best = merged.stop - merged.start, merged.found or merged.best
+            return Progress(merged.covered.total, total, seconds, best, merged.next_nonce)
 
     # The methods below are called by the spreader, under its lock.
 

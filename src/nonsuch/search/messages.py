@@ -1,0 +1,33 @@
+"""A message from a file or from hex digits, as the commands and `nonsuch.solve` read it."""
+
+from __future__ import annotations
+
+import binascii
+import re
+
+from nonsuch.errors import LocalError
+from nonsuch.text.encodings import decode_text, saved_here
+
+MESSAGE_BYTES_MAX = 64 * 2**20
+"""A larger file is more likely the wrong file than a message."""
+
+
+def text_message(content: bytes, source: str, binary: str, *, is_file: bool) -> bytes:
+    """A text as UTF-8 without its last line ending, however it was saved.
+
+    `binary` is the option that an error recommends for what is not text.
+    """
+    try:
+        # A pipe from cmd has another code page than a file.
+        text = decode_text(content, source, saved_here(source) if is_file else None)
+    except LocalError as error:
+        raise LocalError(f"{error}, or use {binary} to hash its bytes unchanged") from None
+    return text.removesuffix("\n").removesuffix("\r").encode()
+
+
+def hex_message(text: str, source: str) -> bytes:
+    """The bytes of hex digits, which may have blanks and `0x`."""
+    try:
+        return binascii.unhexlify("".join(re.sub(r"(?<!\S)0[xX]", "", text).split()))
+    except ValueError:
+        raise LocalError(f"{source} must be hex digits, two for each byte") from None

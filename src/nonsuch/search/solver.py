@@ -1,0 +1,169 @@
+"""The one way from a question to its proofs: for `nonsuch solve`, `nonsuch.solve` and the others.
+
+A `Series` says which search comes next. A `Solver` runs it in threads or on an engine, reports its
+progress, stops it at a deadline, has it saved, and checks what it has found.
+"""
+
+from __future__ import annotations
+
+import math
+import numbers
+from collections.abc import Callable, Generator, Iterator
+from contextlib import closing, contextmanager
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING, NamedTuple
+
+from nonsuch.errors import LocalError
+from nonsuch.search.findings import Outcome
+from nonsuch.search.gpus import Gpus
+from nonsuch.search.halt import Halt
+from nonsuch.search.progress import Progress, search_observer
+from nonsuch.search.searcher import Searcher
+from nonsuch.search.series import Series
+from nonsuch.system.clock import monotonic
+from nonsuch.text.bars import Bar
+from nonsuch.work.goals import Goal
+from nonsuch.work.puzzle import Proof
+
+if TYPE_CHECKING:
+    from nonsuch.search.engines.engine import PieceEngine
+    from nonsuch.search.saving import Saver
+
+
+class Workers(NamedTuple):
+    """What searches: threads and GPUs of this process, or else an engine."""
+
+    threads: int | None = None
+    gpus: Gpus | None = None
+    engine: PieceEngine | None = None
+
+
+@contextmanager
+def opened_workers(
+    engine: object, threads: int | None, device: str | None, *, insecure: bool
+) -> Iterator[Workers]:
+    """`engine` may be a name, or the program's own executor, engine or client of Dask.
+
+    Raises `LocalError` as `open_engine` does.
+    """
+    if engine is None and device is None and not insecure:
+        yield Workers(threads)
+        return
+    from nonsuch.search.engines import opening
+
+    if engine in (None, opening.THREADS, opening.GPU):
+        name = None if engine is None else str(engine)
+        opening.check_insecure(name, insecure=insecure)
+        gpus = opening.chosen_gpus(name, threads, device)
+        yield Workers(0 if name == opening.GPU else threads, gpus)
+        return
+    with opening.opened_pieces(engine, threads, device, insecure=insecure) as opened:
+        yield Workers(engine=opened)
+
+
+def deadline_after(timeout: object) -> float:
+    """The `deadline` for a caller's timeout. Raises `LocalError` for an invalid one."""
+    if timeout is None:
+        return math.inf
+    if not isinstance(timeout, numbers.Real) or not float(timeout) >= 0:
+        raise LocalError(f"timeout must be a number of seconds, 0 or more, not {timeout!r:.40}")
+    return monotonic() + float(timeout)
+
+
+@dataclass
+class Solver:
+    """Runs a series, until `halt` is set or the monotonic clock reaches `deadline`.
+
+    Afterwards `slots` and `gpu_names` say what has taken part.
+    """
+
+    series: Series
+    workers: Workers = field(default_factory=Workers)
+    halt: Halt = field(default_factory=Halt)
+    deadline: float = math.inf
+    saver: Saver | None = None
+    rehashes: bool = False
+    """Whether to hash the first answer again as one whole text: a search continues a stored state
+    of the hash function, and believes the slow hashes of an engine."""
+    slots: int = 0
+    gpu_names: tuple[str, ...] = ()
+    _observe: Callable[[Progress], None] | None = None
+
+    def all_proofs(self, progress: Callable[[Progress], None] | bool | None) -> list[Proof]:
+        """All that the series finds, with the `progress` of Python's functions."""
+        _, puzzle, target, _ = self.series.question
+        with search_observer(progress, puzzle, target, self.series.missing) as observe:
+            with closing(self.proofs(observe)) as proofs:
+                found = list(proofs)
+            if self.series.stopped and isinstance(observe, Bar):
+                observe.end = "stopped"
+        return found
+
+    def proofs(
+        self, observe: Callable[[Progress], None] | None = None
+    ) -> Generator[Proof, None, None]:
+        """The proofs in order, beginning with those that were saved. Raises `LocalError`."""
+        series, saver, self._observe = self.series, self.saver, observe
+        saved = None if saver is None else saver.saved
+        for proof in series.proofs(self._search, saved=saved):
+            self._check(proof, is_first=series.found == 1)
+            if saver is not None:
+                saver.add(proof.nonce)
+            yield proof
+            # Saved proofs and those of a batch come without a search that would notice a stop.
+            if series.missing and self.is_due():
+                series.stopped = True
+                return
+        if not series.found and series.best is not None and self.rehashes:
+            self._rehash(series.best)
+
+    def is_due(self) -> bool:
+        """Whether the search must stop."""
+        return bool(self.halt) or monotonic() >= self.deadline
+
+    def _search(self, nonces: range, goal: Goal) -> Outcome:
+        threads, gpus, engine = self.workers
+        asked = self.series.question.puzzle, nonces, goal
+        is_watched = self._observe or self.saver or self.deadline < math.inf
+        report = self._report if is_watched else None
+        if engine is not None:
+            from nonsuch.search.engines.spread import search_on
+
+            outcome = search_on(engine, *asked, progress=report, halt=self.halt)
+            self.slots = engine.slots()
+            return outcome
+        searcher = Searcher(*asked, threads=threads, halt=self.halt, gpus=gpus)
+        outcome = searcher.run(report)
+        self.slots = max(self.slots, searcher.threads)
+        self.gpu_names = max(self.gpu_names, searcher.gpus, key=len)
+        return outcome
+
+    def _report(self, now: Progress) -> None:
+        whole = self.series.progress(now)
+        if self.is_due():
+            self.halt.set()
+        if self.saver is not None:
+            self.saver.save_if_due()
+        if self._observe is not None:
+            self._observe(whole)
+
+    def _check(self, proof: Proof, *, is_first: bool) -> None:
+        """A search believes the shares that an engine reports for a slow function."""
+        target = self.series.question.target
+        if target is not None and not target.admits(proof.rank):
+            raise _unconfirmed(proof)
+        if is_first and self.rehashes:
+            self._rehash(proof)
+
+    def _rehash(self, proof: Proof) -> None:
+        puzzle = proof.puzzle
+        if puzzle.function.digest(puzzle.preimage(proof.nonce)) != proof.digest:
+            raise _unconfirmed(proof)
+
+
+def _unconfirmed(proof: Proof) -> LocalError:
+    function = proof.puzzle.function
+    return LocalError(
+        f"the search has reported nonce {proof.nonce}, but {function.library}'s {function.name}"
+        " does not confirm it: check the workers, or search with the engine threads"
+    )
