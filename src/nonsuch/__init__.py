@@ -53,6 +53,8 @@ if TYPE_CHECKING:
     from nonsuch.fleets.stepped import Simulation
     from nonsuch.live.solving import first_async, search_async
     from nonsuch.networks.pool.submitting import submit, submit_async, submit_proofs
+    from nonsuch.networks.pool.submitting.client import Client
+    from nonsuch.networks.pool.submitting.job import Job
     from nonsuch.search.findings import Outcome
     from nonsuch.search.halt import Halt, SearchStopped, SearchTimeout
     from nonsuch.search.progress import Progress
@@ -64,11 +66,13 @@ __all__ = [
     "PRESETS",
     "Alphabet",
     "AnswerExpired",
+    "Client",
     "Decimal",
     "First",
     "Goal",
     "Halt",
     "Hex",
+    "Job",
     "JobCancelled",
     "KernelUnavailable",
     "LocalError",
@@ -109,7 +113,9 @@ __all__ = [
 ]
 
 _LATER = {
+    "Client": "nonsuch.networks.pool.submitting.client",
     "Halt": "nonsuch.search.halt",
+    "Job": "nonsuch.networks.pool.submitting.job",
     "Outcome": "nonsuch.search.findings",
     "Progress": "nonsuch.search.progress",
     "SearchStopped": "nonsuch.search.halt",

@@ -145,7 +145,9 @@ async def test_a_cancelled_call_withdraws_its_job_unless_the_job_has_an_id_of_it
         raise InterruptedError
 
     with pytest.raises(InterruptedError):
-        await submit(progress=kill_the_pool)
+        await nonsuch.submit_async(
+            network.address, "a", upto=2**60, progress=kill_the_pool, **access
+        )
     assert f"to end it: nonsuch cancel {network.address} " in caplog.text
 
 

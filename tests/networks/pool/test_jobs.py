@@ -9,6 +9,8 @@ import pytest
 
 from nonsuch.networks.pool import facts
 from nonsuch.networks.pool.messages import (
+    ASK_WORDS,
+    WORDS_MAX,
     Answer,
     Ask,
     Ended,
@@ -25,10 +27,9 @@ from nonsuch.networks.pool.messages import (
     Welcome,
     Withdraw,
 )
-from nonsuch.networks.pool.pool import ASK_WORDS, TOO_FAST
+from nonsuch.networks.pool.pool import TOO_FAST
 from nonsuch.networks.pool.records import JobGone, JobOpened, JobSnapshot, Life, ShardDone
 from nonsuch.networks.pool.server.jobs import EXPIRED, SNAPSHOT_RECORDS
-from nonsuch.networks.pool.server.roster import WORDS_MAX
 from nonsuch.networks.pool.settings import PoolSettings
 from nonsuch.node import Emit, Persist, Send
 from nonsuch.work.presets import liteminer

@@ -28,6 +28,7 @@ from nonsuch.networks.pool.liteminer.wire import (
     LiteMinerPoolWire,
 )
 from nonsuch.networks.pool.messages import (
+    WORDS_MAX,
     Answer,
     Ask,
     Beat,
@@ -46,7 +47,6 @@ from nonsuch.networks.pool.messages import (
 )
 from nonsuch.networks.pool.miner import Miner
 from nonsuch.networks.pool.pool import TOO_FAST, Pool
-from nonsuch.networks.pool.server.roster import WORDS_MAX
 from nonsuch.networks.pool.settings import PoolSettings
 from nonsuch.node import (
     Cancel,

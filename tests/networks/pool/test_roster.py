@@ -9,6 +9,7 @@ import pytest
 
 from nonsuch.networks.pool import facts
 from nonsuch.networks.pool.messages import (
+    WORDS_MAX,
     Ask,
     Beat,
     Capacity,
@@ -22,7 +23,6 @@ from nonsuch.networks.pool.messages import (
 )
 from nonsuch.networks.pool.pool import Pool
 from nonsuch.networks.pool.server.profiles import KINDS_MAX, Speed
-from nonsuch.networks.pool.server.roster import WORDS_MAX
 from nonsuch.networks.pool.settings import PoolSettings
 from nonsuch.node import (
     Advanced,

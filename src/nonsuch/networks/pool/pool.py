@@ -25,12 +25,13 @@ from msgspec.structs import replace
 from nonsuch.core import Unexpected
 from nonsuch.networks.pool import facts, messages, records
 from nonsuch.networks.pool.liteminer.adapter import adapt_peer
+from nonsuch.networks.pool.messages import ASK_WORDS, WORDS_MAX
 from nonsuch.networks.pool.server.checks import OWN
 from nonsuch.networks.pool.server.job import Job
 from nonsuch.networks.pool.server.jobs import ClientJob, Jobs
 from nonsuch.networks.pool.server.lease_reports import finished_statistics
 from nonsuch.networks.pool.server.profiles import MinerRecord
-from nonsuch.networks.pool.server.roster import WORDS_MAX, Peer
+from nonsuch.networks.pool.server.roster import Peer
 from nonsuch.networks.pool.server.serving import Serving
 from nonsuch.networks.pool.server.state import State
 from nonsuch.networks.pool.server.trust import Trust
@@ -48,10 +49,6 @@ from nonsuch.node import Connected, Searched, Started
 from nonsuch.protocols.tokens import right_of
 from nonsuch.text.addresses import host_of
 from nonsuch.work.shares import Rehash, hashed_extremes
-
-ASK_WORDS = 32
-"""How many messages a request for a report counts as: its hundreds of lines stay in memory until
-the client has read them."""
 
 TOO_FAST = (
     "too many requests: wait a second, and send this request again"

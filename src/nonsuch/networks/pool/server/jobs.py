@@ -44,6 +44,8 @@ NOT_YOURS = (
     " token, the owner of the pool can cancel all"
 )
 
+CANCELLED = "this job was cancelled"
+
 EXPIRED = (
     "the job has finished, but its answer has expired: the pool keeps only its latest answers, so"
     " submit the job again"
@@ -92,6 +94,8 @@ class Jobs:
                 raise self.refusal(peer, submit, "another job already has this id")
             self.watch(peer, messages.Watch(submit.job))
             return
+        if submit.again and (gone := self.answers.gone.get(submit.job)) and not gone.expired:
+            raise self.refusal(peer, submit, CANCELLED, "cancelled")
         if len(pool.jobs) >= pool.settings.jobs_max:
             reason = f"job limit reached ({len(pool.jobs)}); try again later"
             raise self.refusal(peer, submit, reason, "later")
@@ -179,7 +183,7 @@ class Jobs:
             raise self.refusal(peer, request, "this pool has no job with this id", "unknown")
         if gone.expired:
             raise self.refusal(peer, request, EXPIRED, "expired")
-        raise self.refusal(peer, request, "this job was cancelled", "cancelled")
+        raise self.refusal(peer, request, CANCELLED, "cancelled")
 
     def left(self, peer: Peer) -> None:
         """A client's connection has ended."""

@@ -23,6 +23,7 @@ from nonsuch.errors import RemoteError
 from nonsuch.networks.pool.messages import (
     CAUSES,
     PUZZLE_VERSION,
+    WORDS_MAX,
     Capacity,
     Hello,
 )
@@ -31,11 +32,6 @@ from nonsuch.networks.pool.server.profiles import KINDS_MAX, LeaseRecord, MinerR
 from nonsuch.networks.pool.silence import DELAY_SECONDS_MAX
 from nonsuch.protocols.tokens import Right
 from nonsuch.text.addresses import host_of
-
-WORDS_MAX = 512
-"""Messages other than results that a peer may send a second, and at once. One heartbeat a second is
-usual, but messages that were delayed arrive together, a cluster reports each of its workers, and a
-client may have hundreds of jobs."""
 
 EXPRESS_LOOK_MAX = 64
 """Miners that are considered for a short job at once. The next round considers further ones."""

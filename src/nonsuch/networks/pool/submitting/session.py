@@ -1,0 +1,395 @@
+"""The connection of a Python program to a pool: between its jobs and the `Tracker` core.
+
+The core runs in an event loop, and any thread may send requests. A further thread checks the
+answers and completes the jobs, so neither a slow hash nor a callback delays the connection.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import logging
+import math
+import random
+import ssl
+from collections import deque
+from collections.abc import Callable, Iterable
+from concurrent.futures import Future, InvalidStateError, ThreadPoolExecutor
+from typing import NamedTuple, TypeVar
+
+from nonsuch.errors import LocalError, NoProof, PoolUnavailable, WrongAnswer, check_text
+from nonsuch.live.driver import Node
+from nonsuch.live.person import own_account, own_person
+from nonsuch.live.tcp import STOPPING, Address
+from nonsuch.networks.pool import facts, messages
+from nonsuch.networks.pool.client import objection
+from nonsuch.networks.pool.submitting.job import Job, Ticket, completion_of
+from nonsuch.networks.pool.submitting.requests import error_of
+from nonsuch.networks.pool.submitting.verdicts import judge
+from nonsuch.networks.pool.tracker import Decided, Tracker
+from nonsuch.networks.pool.wire import PoolWire
+from nonsuch.node import LOCAL, Received
+from nonsuch.protocols import services
+from nonsuch.search.progress import Progress
+from nonsuch.system.clock import monotonic
+from nonsuch.system.waiting import result_of
+from nonsuch.text.addresses import read_place
+from nonsuch.work.puzzle import Proof
+from nonsuch.work.questions import Subject
+
+T = TypeVar("T")
+
+WITHDRAW_SECONDS = 2.0
+"""How long a session that closes tries to withdraw its jobs."""
+
+GRACE_SECONDS = 1.0
+"""How much longer than the core a caller waits: the core knows why the pool does not answer."""
+
+OWN_SEARCH_PART = 0.05
+OWN_SEARCH_SECONDS_FREE = 0.25
+"""The part of its time, and the time at first, that a client spends on searching short jobs again.
+If it searched all of them, a pool would be no faster than the client alone."""
+
+NAMED_JOBS_MAX = 10
+"""Ids in the warning about jobs that could not be withdrawn."""
+
+_OPENINGS = messages.Submit, messages.Watch
+_CHANGES = messages.Schedule, messages.Withdraw
+
+_log = logging.getLogger("nonsuch.networks.pool.submitting")
+
+
+class Patience(NamedTuple):
+    """Seconds until a session gives its jobs up: before its first contact, and after it.
+
+    It logs why a job waits once the job is `quiet` seconds old.
+    """
+
+    contact: float
+    outage: float
+    quiet: float = 0.0
+
+
+class Session:
+    """Call `run` once in an event loop, and `close` in the same loop.
+
+    `welcomed` is done when the pool has accepted the client, or will not.
+    """
+
+    def __init__(self, address: str, token: object, tls: object, patience: Patience) -> None:
+        self.pool = read_place(str(address), "the pool's address", services.POOL.port)
+        hello = messages.Hello(
+            "client", token=name_of(token, "a token"), name=own_account(), person=own_person()
+        )
+        self._core = Tracker(
+            hello, random.Random(), contact_seconds=patience.contact, outage_seconds=patience.outage
+        )
+        dial = Address(*self.pool, lambda: PoolWire(accepts_puzzles=True), _context(tls))
+        self._node = Node(
+            self._core, dial=dial, observe=self._hear, local=self._take, ready=self._begin
+        )
+        self._patience = patience
+        self.welcomed: Future[object] = Future()
+        self._jobs: dict[str, tuple[Job[object], Ticket]] = {}
+        self._requests: dict[str, deque[tuple[messages.Request, Future[object]]]] = {}
+        """What waits for the pool's reply, by job; a request for a report has no job."""
+        self._inbox: deque[tuple[messages.Request, Future[object] | None]] = deque()
+        self._loop: asyncio.AbstractEventLoop | None = None
+        self._is_called = False
+        self._error: BaseException | None = None
+        self._is_closed = False
+        self._is_over = asyncio.Event()
+        self._checker = ThreadPoolExecutor(1, thread_name_prefix="nonsuch-answers")
+        self._search_from = monotonic() - OWN_SEARCH_SECONDS_FREE / OWN_SEARCH_PART
+        """When the client may search a job again."""
+        self._warned: set[str] = set()
+
+    # For any thread.
+
+    def submit(self, tickets: Iterable[Ticket]) -> list[Job[object]]:
+        """Make a job of each ticket. An id that is open already gives the same job again."""
+        self._check_open()
+        jobs = []
+        for ticket in tickets:
+            job, known = self._jobs.setdefault(ticket.submit.job, (Job(self, ticket), ticket))
+            if known is ticket:
+                ticket.accepted = Future() if ticket.is_detached else None
+                self._post(ticket.submit, ticket.accepted)
+            elif (known.question[1:], known.count) != (ticket.question[1:], ticket.count):
+                raise LocalError(f"another job already has the id {job.id!r}: choose a new one")
+            jobs.append(job)
+        return jobs
+
+    def request(self, request: messages.Request) -> Future[object]:
+        """Send a request.
+
+        The result is the report for an `Ask`, and the job for a `Watch`, once the pool has it. For
+        a change it is whether the pool has made it.
+        """
+        reply: Future[object] = Future()
+        self._post(request, reply)
+        return reply
+
+    def wait_for(self, reply: Future[T]) -> T:
+        """Raises `PoolUnavailable` if the reply takes too long."""
+        seconds = self._patience.outage
+        try:
+            return result_of(reply, None if seconds == math.inf else seconds + GRACE_SECONDS)
+        except TimeoutError:
+            why = f"no reply within {seconds:g} s; it may be frozen or full, so try again later"
+            raise error_of(self.pool, why, "later") from None
+
+    def _check_open(self) -> None:
+        if self._is_closed:
+            raise LocalError("this client is closed: make a new one")
+        if self._error is not None:
+            raise self._error
+
+    def _post(self, request: messages.Request, reply: Future[object] | None) -> None:
+        self._inbox.append((request, reply))
+        if self._error is not None:
+            self._fail_all(self._error)
+        elif not self._is_called and self._loop is not None:
+            self._is_called = True
+            with contextlib.suppress(RuntimeError):  # `run` has just failed this request.
+                self._loop.call_soon_threadsafe(self._deliver)
+
+    # In the event loop.
+
+    async def run(self) -> None:
+        """Keep the connection until `close`, or until the pool refuses this client."""
+        error: BaseException = PoolUnavailable(
+            f"the client of the pool at {self.pool} is closed; a detached job goes on, and"
+            " Client.job(ID) gets its answer"
+        )
+        try:
+            await self._node.run()
+            if self._core.failure is not None:
+                error = error_of(self.pool, self._core.failure, "refused")
+        except Exception as failure:  # noqa: BLE001  # The jobs raise it.
+            error = failure
+        finally:
+            self._error = error
+            self._fail_all(error)
+            self._checker.shutdown(wait=False)
+            self._is_over.set()
+
+    async def close(self) -> None:
+        """Cancel the jobs that are not detached, and end the connection."""
+        self._is_closed = True
+        for job, ticket in list(self._jobs.values()):
+            if not ticket.is_detached:
+                Future.cancel(job)
+        withdrawals = [self.request(messages.Withdraw(name)) for name in self._undecided()]
+        with contextlib.suppress(TimeoutError):
+            async with asyncio.timeout(WITHDRAW_SECONDS if self._core.heard else 0):
+                for withdrawal in withdrawals:
+                    if not withdrawal.done():
+                        await completion_of(withdrawal).wait()
+        if self._core.heard and (names := self._undecided()):
+            ids = " ".join(names) if len(names) <= NAMED_JOBS_MAX else "--all"
+            _log.warning("work may go on; to end it: nonsuch cancel %s %s", self.pool, ids)
+        self._node.stop()
+        await self._is_over.wait()
+
+    def _undecided(self) -> list[str]:
+        return [name for name, (job, _) in list(self._jobs.items()) if job.cancelled()]
+
+    def _begin(self, _node: Node) -> None:
+        self._loop = asyncio.get_running_loop()
+        self._deliver()
+
+    def _deliver(self) -> None:
+        self._is_called = False
+        self._node.deliver(Received(LOCAL, request) for request in self._new_requests())
+
+    def _new_requests(self) -> Iterable[messages.Request]:
+        for _ in range(len(self._inbox)):
+            request, reply = self._inbox.popleft()
+            name = "" if isinstance(request, messages.Ask) else request.job
+            if reply is not None:
+                self._requests.setdefault(name, deque()).append((request, reply))
+            if isinstance(request, messages.Watch) and name in self._jobs:
+                self._reply(name, messages.Watch, self._jobs[name][0])
+            else:
+                yield request
+
+    def _take(self, message: object) -> None:
+        """Take a message of the core."""
+        match message:
+            case messages.Status():
+                self._take_status(message)
+            case messages.Answer():
+                self._take_answer(message)
+            case messages.Ended():
+                self._take_end(message)
+            case messages.Submit():
+                self._take_description(message)
+            case messages.Report():
+                _settle(self._requests[""].popleft()[1], message.statistics)
+            case messages.Welcome():
+                self._warned.clear()
+                _settle(self.welcomed, message)
+            case Decided(job=name, reason=""):
+                self._reply(name, _CHANGES, name in self._jobs)
+            case Decided(job=name):
+                error = self._error_of(message)
+                self._reply(name, (*_CHANGES, messages.Ask), error)
+                if not name:
+                    _settle(self.welcomed, error)
+            case _:
+                pass
+
+    def _error_of(self, failure: messages.Ended | Decided) -> LocalError:
+        return error_of(self.pool, failure.reason, failure.cause, was_heard=self._core.heard)
+
+    def _reply(self, name: str, kinds: type | tuple[type, ...], result: object) -> None:
+        """Complete the requests of these kinds that wait for a job."""
+        for request, reply in self._requests.pop(name, ()):
+            if isinstance(request, kinds):
+                _settle(reply, result)
+            else:
+                self._requests.setdefault(name, deque()).append((request, reply))
+
+    def _take_status(self, status: messages.Status) -> None:
+        if status.job not in self._jobs:
+            return
+        job, ticket = self._jobs[status.job]
+        ticket.status, ticket.is_paused, ticket.priority = status, status.paused, status.priority
+        self._reply(status.job, _OPENINGS, job)
+        if status.silent + status.unable < status.miners:
+            self._warned.discard("waits")
+        elif status.seconds >= self._patience.quiet and (
+            why := facts.progress_of(status).why_waiting
+        ):
+            self._warn_once("waits", f"{why}; the job waits for one")
+
+    def _take_description(self, submit: messages.Submit) -> None:
+        try:
+            puzzle = submit.puzzle.puzzle()
+            target = submit.target and messages.target_of(submit.target, puzzle.origin)
+            question = Subject.of(puzzle).ask(target or None, submit.first, submit.last + 1)
+        except LocalError as error:
+            self._reply(submit.job, messages.Watch, error)
+        else:
+            count = submit.count if submit.count > 1 else None
+            ticket = Ticket(question, submit, count, is_detached=True)
+            self._jobs.setdefault(submit.job, (Job(self, ticket), ticket))
+
+    def _take_answer(self, answer: messages.Answer) -> None:
+        job, ticket = self._jobs.pop(answer.job, (None, None))
+        if job is not None and ticket is not None:
+            self._reply(answer.job, _OPENINGS, job)
+            self._later(lambda: _settle(job, self._checked(ticket, answer)))
+        self._reply(answer.job, _CHANGES, result=False)
+
+    def _take_end(self, ended: messages.Ended) -> None:
+        job, ticket = self._jobs.pop(ended.job, (None, None))
+        error = self._error_of(ended)
+        if ticket and ticket.status and ended.cause == "later":
+            error = PoolUnavailable(f"{error}; job {ended.job} goes on when the pool is back")
+        if ended.cause == "cancelled":
+            self._reply(ended.job, messages.Withdraw, result=True)
+            self._reply(ended.job, messages.Schedule, result=False)
+        self._reply(ended.job, object, error)
+        if job is not None and not job.done():
+            is_cancelled = ended.cause == "cancelled"
+            self._later(lambda: Future.cancel(job) if is_cancelled else _settle(job, error))
+
+    def _fail_all(self, error: BaseException) -> None:
+        """The node has ended. Any thread may call this."""
+        _settle(self.welcomed, error)
+        with contextlib.suppress(IndexError):
+            while True:
+                if (reply := self._inbox.popleft()[1]) is not None:
+                    _settle(reply, error)
+        for name in list(self._requests):
+            self._reply(name, object, error)
+        with contextlib.suppress(KeyError):
+            while True:
+                _settle(self._jobs.popitem()[1][0], error)
+
+    def _hear(self, fact: object) -> None:
+        if isinstance(fact, facts.ConnectionLost) and fact.why != STOPPING:
+            self._warn_once("lost", f"{fact.why}; {fact.then}")
+        elif isinstance(fact, facts.PoolRefused):
+            self._warn_once("refused", f"{fact.reason}; trying again")
+
+    def _warn_once(self, kind: str, text: str) -> None:
+        if kind not in self._warned and not self._is_closed:
+            self._warned.add(kind)
+            # A part of the text can be the pool's, and must not move the cursor.
+            _log.warning("the pool at %s: %s", self.pool, repr(text)[1:-1])
+
+    # In the thread for answers.
+
+    def _later(self, work: Callable[[], object]) -> None:
+        try:
+            self._checker.submit(work)
+        except RuntimeError:  # The main thread has ended, or the system refuses a thread.
+            work()
+
+    def _checked(self, ticket: Ticket, answer: messages.Answer) -> object:
+        """The result of a job, or its error."""
+        try:
+            proofs = self._proofs(ticket, answer)
+        except Exception as error:  # noqa: BLE001  # The job raises it.
+            return error
+        nonces, best = ticket.question.nonces, proofs[0] if proofs else None
+        ticket.final = Progress(answer.hashes, nonces.stop - nonces.start, answer.seconds, best)
+        if ticket.count is not None:
+            return proofs
+        return best or NoProof(
+            f"no nonce from {nonces.start} to {nonces.stop - 1} meets the target: search a longer"
+            " range, or ask for an easier target"
+        )
+
+    def _proofs(self, ticket: Ticket, answer: messages.Answer) -> list[Proof]:
+        """Raises `WrongAnswer`."""
+        question, wrong = ticket.question, objection(ticket.submit, answer)
+        proofs = [] if wrong else [question.puzzle.prove(nonce) for nonce in answer.nonces]
+        for proof in proofs:
+            if question.target is not None and not question.target.admits(proof.rank):
+                wrong = f"nonce {proof.nonce} does not meet the target"
+        if wrong:
+            raise WrongAnswer(f"the pool at {self.pool}: the pool's answer is wrong: {wrong}")
+        began = monotonic()
+        may_search = began >= self._search_from
+        verdict = judge(question, proofs, self.pool, count=ticket.count or 1, may_search=may_search)
+        if may_search:
+            earliest = began - OWN_SEARCH_SECONDS_FREE / OWN_SEARCH_PART
+            self._search_from = (
+                max(self._search_from, earliest) + (monotonic() - began) / OWN_SEARCH_PART
+            )
+        if verdict.warning:
+            _log.warning("the pool at %s: %s", self.pool, verdict.warning)
+        return proofs
+
+
+def _settle(future: Future[object], result: object) -> None:
+    """Complete a future with a result or an error, unless it is done."""
+    with contextlib.suppress(InvalidStateError):
+        if isinstance(result, BaseException):
+            future.set_exception(result)
+        else:
+            future.set_result(result)
+
+
+def name_of(text: object, what: str, least: int = 0) -> str:
+    """The text, if the pool's messages have room for it. An error does not show a token."""
+    most = messages.NAME_CHARACTERS_MAX
+    if not isinstance(text, str) or not least <= len(text) <= most:
+        raise LocalError(f"{what} must be a text of {least} to {most} characters")
+    check_text(text, what)
+    return text
+
+
+def _context(tls: object) -> ssl.SSLContext | None:
+    if isinstance(tls, ssl.SSLContext):
+        return tls
+    if tls not in (True, False, None):
+        raise LocalError(
+            f"tls must be True or an SSLContext, not {tls!r:.80}: for a file with a certificate,"
+            " write ssl.create_default_context(cafile=…)"
+        )
+    return ssl.create_default_context() if tls else None
