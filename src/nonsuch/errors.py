@@ -18,6 +18,7 @@ import math
 import numbers
 import operator
 import os
+import re
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager, suppress
 from typing import TYPE_CHECKING, ClassVar, ParamSpec, SupportsIndex, TypeVar, cast
@@ -112,6 +113,13 @@ def extra_advice(extra: str) -> str:
         f"install the extra `{extra}` in Nonsuch's checkout, with `python3 dev.py setup`,"
         f' `pipx install --force ".[{extra}]"`, or in your environment `pip install ".[{extra}]"`'
     )
+
+
+def as_arguments(message: str) -> str:
+    """A command's error about an engine, with Python's arguments in place of the options."""
+    message = re.sub(r"--engine (\S*[^\s:,])", r'engine="\1"', message)
+    message = re.sub(r"--(threads|device)\b", r"\1=", message)
+    return message.replace("--insecure", "insecure=True")
 
 
 def check_text(text: str, what: str) -> None:

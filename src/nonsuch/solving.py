@@ -9,14 +9,13 @@ from __future__ import annotations
 import contextlib
 import inspect
 import os
-import re
 import time
 from collections.abc import Callable, Iterator
 from functools import partial
 from itertools import islice
 from typing import TYPE_CHECKING, Protocol, TypeAlias, Unpack, overload
 
-from nonsuch.errors import LocalError, NoProof, shown, whole_number
+from nonsuch.errors import LocalError, NoProof, as_arguments, shown, whole_number
 from nonsuch.search.asking import OptionsBesideUpto, QuestionOptions, question_from
 from nonsuch.search.findings import Outcome
 from nonsuch.search.halt import Halt, SearchStopped, SearchTimeout
@@ -347,9 +346,7 @@ def _workers(
         try:
             workers = stack.enter_context(opened_workers(engine, threads, name, insecure=insecure))
         except LocalError as error:
-            text = re.sub(r"--engine (\S*[^\s:,])", r'engine="\1"', str(error))
-            text = re.sub(r"--(threads|device)\b", r"\1=", text)
-            error.args = (text.replace("--insecure", "insecure=True"),)
+            error.args = (as_arguments(str(error)),)
             raise
         yield workers
 

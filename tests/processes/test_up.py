@@ -539,7 +539,8 @@ def test_a_folder_has_one_network_and_stays_as_that_has_left_it(
         second = start("up", "--network", network, "--data", str(data), "--port", str(free_port()))
         assert second.process.wait(HAPPENS_SECONDS) == 2
         second.close()
-        assert second.lines == [f"nonsuch: cannot use {data}: another `nonsuch up` uses it"]
+        why = "another `nonsuch up` uses it, or a LocalPool"
+        assert second.lines == [f"nonsuch: cannot use {data}: {why}"]
     assert (data / "network.json").read_bytes() == kept
     first.stop()
     again = start(*arguments)

@@ -16,6 +16,7 @@ from nonsuch.errors import check_text, os_errors_told
 from nonsuch.live.sockets.interfaces import Resolve, own_name_advice, resolved
 from nonsuch.live.tcp import Address, Wire, reason_of
 from nonsuch.protocols import services
+from nonsuch.protocols.tokens import TOKEN_VARIABLE as TOKEN_VARIABLE
 from nonsuch.protocols.tokens import bare
 from nonsuch.system import quoting
 from nonsuch.system.privacy import hiding_commands
@@ -30,7 +31,6 @@ TOKEN_CHARACTERS_MAX = 128
 SECRET_BYTES_MAX = 2**16
 """At most this much of a token's file is read: enough for a token and empty lines."""
 
-TOKEN_VARIABLE = "NONSUCH_TOKEN"  # the name of the variable, not a secret
 UPSTREAM_TOKEN_VARIABLE = "NONSUCH_UPSTREAM_TOKEN"  # A relay has its own token too.
 
 

@@ -13,6 +13,7 @@ import asyncio
 from abc import ABC, abstractmethod
 from collections.abc import Awaitable, Callable, Iterator
 from contextlib import contextmanager
+from functools import cached_property
 from pathlib import Path
 from typing import TYPE_CHECKING, Literal
 
@@ -21,17 +22,16 @@ import msgspec
 from nonsuch.errors import LocalError
 from nonsuch.fleets.message_counts import REPORT_SECONDS, Passed
 from nonsuch.fleets.payments import SENDER, Payment
-from nonsuch.fleets.recordings import Recordings
 from nonsuch.scenarios.plans import Member, Members, Plan
 from nonsuch.text.words import plural
 from nonsuch.web import fleet
-from nonsuch.web.feed import Feed
 from nonsuch.web.fleet import Fleet, UnknownNode, Unsupported
 from nonsuch.web.observations import Observation, observed_fact
-from nonsuch.web.picture import Picture
 from nonsuch.web.rows import About
 
 if TYPE_CHECKING:
+    from nonsuch.fleets.recordings import Recordings
+    from nonsuch.web.feed import Feed
     from nonsuch.web.mining import Mining
 
 NAMES_SHOWN = 12
@@ -65,7 +65,8 @@ class Controlled(Fleet, ABC):
 
     `clock` gives the time for observations. Recordings without a given path go to `folder`.
     `coming` yields the members, of which there may be `nodes_max`. `passed` counts the messages
-    between them, as far as the fleet sees them.
+    between them, as far as the fleet sees them. A fleet that is not `shown` neither draws a picture
+    nor records.
     """
 
     plan: Plan
@@ -80,15 +81,14 @@ class Controlled(Fleet, ABC):
         folder: Path,
         passed: Passed,
         hear: Callable[[Observation], None] | None = None,
+        shown: bool = True,
     ) -> None:
         super().__init__(about)
         self.kind = self.plan.title
         if about.virtual:
             self.kind = self.kind.replace("a ", "a simulated ", 1)
-        self.feed = Feed(Picture(about), clock=clock)
-        self.recordings = Recordings(
-            self.feed, folder, self._present, self.tell, lambda on: self._describe(recording=on)
-        )
+        self.is_shown = shown
+        self._folder = folder
         self._clock = clock
         self._hear = hear
         self._acting = asyncio.Lock()
@@ -102,6 +102,24 @@ class Controlled(Fleet, ABC):
         self._over = False
 
     # State.
+
+    @cached_property
+    def feed(self) -> Feed:
+        """The picture of the network, for browsers."""
+        from nonsuch.web.feed import Feed  # A fleet that is not shown starts sooner without them.
+        from nonsuch.web.picture import Picture
+
+        return Feed(Picture(self._about), clock=self._clock)
+
+    @cached_property
+    def recordings(self) -> Recordings:
+        """The recordings of the feed."""
+        from nonsuch.fleets.recordings import Recordings
+
+        def show(on: bool) -> None:
+            self._describe(recording=on)
+
+        return Recordings(self.feed, self._folder, self._present, self.tell, show)
 
     @property
     def members(self) -> list[Member]:
@@ -117,7 +135,8 @@ class Controlled(Fleet, ABC):
         """Pass on an observation."""
         if self._over:
             return  # The nodes end because the fleet ends: that is no event of the network.
-        self.feed.observe(observation)
+        if self.is_shown:
+            self.feed.observe(observation)
         if self._hear is not None:
             self._hear(observation)
 
@@ -320,6 +339,10 @@ class Controlled(Fleet, ABC):
 
     async def add(self, role: str) -> str:
         """See `Fleet`."""
+        return f"{await self._add(role)} was started."
+
+    async def _add(self, role: str) -> str:
+        """Start one more node, and return its name."""
         async with self._acting:
             member = await self._prepare(self._next(role))
             self._describe(title=self._title(self._count(role) + 1))
@@ -328,7 +351,7 @@ class Controlled(Fleet, ABC):
                 self._do_isolate(self._cut)
             self._describe(full=self._coming.is_full())
             self.tell(fleet.Asked(f"{member.name} was added."))
-        return f"{member.name} was started."
+        return member.name
 
     async def lose(self, share: float) -> str:
         """See `Fleet`."""
@@ -424,12 +447,14 @@ class Controlled(Fleet, ABC):
     def _describe(self, **changed: str | float) -> None:
         """Change these fields of the description, also for browsers."""
         self._about = msgspec.structs.replace(self._about, **changed)
-        self.feed.describe(self._about)
+        if self.is_shown:
+            self.feed.describe(self._about)
 
     async def close(self) -> None:
         """End all nodes, and write the recording to disk."""
         self._over = True
-        await self.recordings.close()
+        if self.is_shown:
+            await self.recordings.close()
 
 
 def _started(member: Member, *, lies: bool, again: bool = False) -> fleet.ProcessStarted:

@@ -6,7 +6,6 @@ datagrams. Otherwise they reach each other directly, except where relays are nee
 
 from __future__ import annotations
 
-import os
 import random
 import re
 import socket
@@ -19,9 +18,8 @@ from nonsuch.basics.recent import Recent
 from nonsuch.errors import KernelUnavailable, LocalError, os_errors_told
 from nonsuch.fleets.message_counts import Passed
 from nonsuch.live.sockets.relays import Relays
-from nonsuch.search.backends import calibration
 from nonsuch.search.machine import default_threads
-from nonsuch.system.sockets import OPEN_FILES_MODEST, open_files_max, reserved
+from nonsuch.system.sockets import OPEN_FILES_MODEST, held_port, open_files_max, reserved
 from nonsuch.system.storing import write_common, write_private
 from nonsuch.text.addresses import PORT_MAX
 from nonsuch.web.fleet import Unsupported
@@ -45,6 +43,8 @@ HASHLIB_RATE = 700_000.0
 
 def hash_rate(*, double: bool) -> float:
     """Hashes a second of one thread of this machine. Measured once, which may take a second."""
+    from nonsuch.search.backends import calibration  # A `LocalPool` starts sooner without it.
+
     try:
         measured = calibration(double)
     except KernelUnavailable:
@@ -79,13 +79,14 @@ class _Kept(msgspec.Struct, frozen=True):
 class LocalHost:
     """The folder, ports and links of one network.
 
-    The search for free ports begins at `port`. Each node uses `threads` threads. The miners of a
-    pool also use the GPUs that `device` names. With `datagrams` the nodes use UDP, otherwise TCP.
-    Each port is also reserved, so that two networks that start at the same time never share one.
+    The search for free ports begins at `port`; with 0, the system chooses TCP ports. Each port is
+    also reserved, so that two networks that start at the same time never share one. Each node uses
+    `threads` threads. The miners of a pool also use the GPUs that `device` names. With `datagrams`
+    the nodes use UDP, otherwise TCP.
 
-    `token_variable` is the environment variable with the network's token, if it has one. `moved`
-    are ports that were wanted, but taken. A hub that knows its callers only by their addresses
-    needs relays to `name_callers`, also without `control`. `passed` counts what the relays pass on.
+    `token` is empty if the network has none. `moved` are ports that were wanted, but taken. A hub
+    that knows its callers only by their addresses needs relays to `name_callers`, also without
+    `control`. `passed` counts what the relays pass on.
     """
 
     def __init__(
@@ -98,7 +99,7 @@ class LocalHost:
         rng: random.Random,
         device: str | None = None,
         datagrams: bool = False,
-        token_variable: str = "",
+        token: str = "",
         name_callers: bool = False,
     ) -> None:
         # Each node needs pipes, and each link sockets. On macOS a program begins with 256 files.
@@ -111,7 +112,7 @@ class LocalHost:
         self.passed = Passed()
         self.is_relayed = control or name_callers
         self.relays = Relays(rng, self._calls, self.passed.add)
-        self.token_variable = token_variable
+        self.token = token
         self.moved: list[int] = []
         self._port = port
         self._datagrams = datagrams
@@ -120,11 +121,6 @@ class LocalHost:
         self._relay_ports: dict[tuple[str, str], int] = {}
         self._names: dict[str, str] = {}
         self._callers: Recent[str, str] = Recent(CALLERS_MAX)
-
-    @property
-    def token(self) -> str:
-        """The network's token, or an empty string if it has none."""
-        return os.environ.get(self.token_variable, "")
 
     def file(self, name: str) -> Path:
         """The path of a file in the network's folder."""
@@ -168,6 +164,10 @@ class LocalHost:
         return self._ports[name]
 
     def _next_port(self) -> int:
+        if not self._port:
+            with os_errors_told(f"cannot get a port on {HOST}"):
+                self._held.append(held_port(HOST))
+            return int(self._held[-1].getsockname()[1])
         for port in range(self._port, min(self._port + PORTS_TRIED_MAX, PORT_MAX + 1)):
             try:
                 self._held.append(reserved(HOST, port))
@@ -195,6 +195,12 @@ class LocalHost:
         for port, ends in zip(ports, ((one, another), (another, one)), strict=False):
             self._relay_ports[ends] = port
             self._names[f"{HOST}:{port}"] = ends[1]
+
+    def forget(self, name: str) -> None:
+        """Free the relays through which a dead node has called others."""
+        self.relays.forget(name)
+        for ends in [ends for ends in self._relay_ports if ends[0] == name]:
+            del self._names[f"{HOST}:{self._relay_ports.pop(ends)}"]
 
     def name_of(self, address: str) -> str | None:
         """The name of the node that listens at this address or has called from it."""

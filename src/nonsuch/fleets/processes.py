@@ -25,6 +25,7 @@ from nonsuch.fleets.localhost import HOST, LocalHost, hash_rate
 from nonsuch.fleets.payments import payment
 from nonsuch.live.children import Child, Children
 from nonsuch.live.driver import Node
+from nonsuch.protocols.tokens import TOKEN_VARIABLE
 from nonsuch.reporting import Fact
 from nonsuch.scenarios.plans import Member, Members, Plan
 from nonsuch.search.interpreters import command_of
@@ -111,7 +112,7 @@ class ProcessFleet(Controlled):
     as often as the plan says, both on a laptop and on a server.
 
     Recordings without a given path go to `recordings`. With `traffic`, jobs or transactions are
-    generated.
+    generated. For `shown` see `Controlled`.
     """
 
     nodes_max = NODES_MAX
@@ -142,6 +143,7 @@ class ProcessFleet(Controlled):
         recordings: Path,
         traffic: bool = True,
         hear: Callable[[Observation], None] | None = None,
+        shown: bool = True,
     ) -> None:
         plan = self.plan = self.plan_on(host)
         about = About(
@@ -155,7 +157,13 @@ class ProcessFleet(Controlled):
         spare = SPARE_MEMBERS if host.control else 0
         coming = Members(plan, nodes, host.rng, spare)
         super().__init__(
-            about, time.time, coming=coming, folder=recordings, passed=host.passed, hear=hear
+            about,
+            time.time,
+            coming=coming,
+            folder=recordings,
+            passed=host.passed,
+            hear=hear,
+            shown=shown,
         )
         self._nodes = nodes
         self.host = host
@@ -252,18 +260,34 @@ class ProcessFleet(Controlled):
         name, host, is_member = member.name, self.host, member.role == self.plan.role
         ports = tuple([await host.port_to(name, each) for each in member.calls])
         reads = self.hub_reads and name == self.plan.hub
-        child, lying = Child(name, (*self.arguments(member, ports), "--json"), reads=reads), None
+        arguments, variables = (*self.arguments(member, ports), "--json"), self._variables()
+        child, lying = Child(name, arguments, reads=reads, variables=variables), None
         port = host.port(name) if self.members_listen or not is_member else 0
         if is_member and self._about.liar:
-            shared = host.threads, self.rate, self.target, host.token_variable
+            shared = host.threads, self.rate, self.target, TOKEN_VARIABLE
             order = Order(self.plan.network, name, port, ports, *shared)
-            lying = Child(name, (msgspec.json.encode(order).decode(),), LIAR)
+            lying = Child(name, (msgspec.json.encode(order).decode(),), LIAR, variables=variables)
         member = member._replace(
-            address=at(port) if port else "", rate=self.rate if is_member else None
+            address=at(port) if port else "", rate=(self.rate or None) if is_member else None
         )
         self._processes[name] = NodeProcess(member, child, lying)
         self._listening[name] = asyncio.Event()
         return member
+
+    def _variables(self) -> dict[str, str]:
+        """Environment variables of each node. Other users could read a token on a command line."""
+        return {TOKEN_VARIABLE: self.host.token}
+
+    def _forget(self, name: str) -> None:
+        """Forget a dead member, so that another one can be added."""
+        self._children.forget(name)
+        self.host.forget(name)
+        for known in (self._members, self._lives, self._processes, self._listening):
+            del known[name]
+        for texts in (self._last_lines, self._failed_starts):
+            texts.pop(name, None)
+        for names in (self._begun, self._cut, self.liars):
+            names.discard(name)
 
     async def wait_for(self, names: Iterable[str]) -> None:
         """Wait until these nodes listen or have ended, but not longer than `LISTENING_SECONDS`."""

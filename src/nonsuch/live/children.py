@@ -17,8 +17,8 @@ import os
 import signal
 import threading
 import time
-from collections.abc import Callable, Iterable
-from dataclasses import dataclass
+from collections.abc import Callable, Iterable, Mapping
+from dataclasses import dataclass, field
 from typing import cast
 
 from nonsuch.errors import LocalError
@@ -47,15 +47,22 @@ process."""
 OUTPUT_VARIABLES = {"PYTHONUNBUFFERED": "1", "PYTHONIOENCODING": "utf-8"}
 """Children write each line at once, and in UTF-8 whatever the locale is."""
 
+EVENTS_VARIABLE = "_NONSUCH_EVENTS"
+"""If the parent reads only some events of a child's log: their names, with commas between them."""
+
 
 @dataclass(frozen=True, slots=True)
 class Child:
-    """A process to start: `nonsuch ARGUMENTS…`, and its name. If it `reads`, it has an input."""
+    """A process to start: `nonsuch ARGUMENTS…`, and its name. If it `reads`, it has an input.
+
+    It gets the environment of this process, changed by `variables`.
+    """
 
     name: str
     arguments: tuple[str, ...]
     program: tuple[str, ...] = command_of("nonsuch")
     reads: bool = False
+    variables: Mapping[str, str] = field(default_factory=dict)
 
 
 class Children:
@@ -88,6 +95,16 @@ class Children:
         processes = self._processes.items()
         return {name: each.number for name, each in processes if not each.ended.is_set()}
 
+    def number(self, name: str) -> int | None:
+        """The process number of a child; None unless it runs. Any thread may ask."""
+        process = self._processes.get(name)
+        return None if process is None or process.ended.is_set() else process.number or None
+
+    def forget(self, name: str) -> None:
+        """Make room for another name, if the child of this name has ended."""
+        if name not in self.running:
+            self._processes.pop(name, None)
+
     async def start(self, child: Child) -> None:
         """Start a process. Raises `LocalError` if that is impossible."""
         self._check_room(child.name)
@@ -99,7 +116,7 @@ class Children:
                     process,
                     [*child.program, *child.arguments],
                     stdin=asyncio.subprocess.PIPE if child.reads else asyncio.subprocess.DEVNULL,
-                    env={**environment(), **OUTPUT_VARIABLES},
+                    env={**environment(), **OUTPUT_VARIABLES, **child.variables},
                 )
         except BaseException as error:
             process.ended.set()

@@ -20,6 +20,7 @@ from pathlib import Path
 
 from nonsuch.errors import LocalError, os_errors_told
 from nonsuch.system.files import open_file, remove_folder, replace
+from nonsuch.system.forks import close_unshared, keep_from_forks
 from nonsuch.system.locks import try_lock, try_to_hold
 from nonsuch.system.privacy import create_private, create_private_folder, is_ours, private_folder
 from nonsuch.system.storing import discard, draft_of
@@ -46,11 +47,13 @@ def temporary_folder(parent: Path | None = None) -> Iterator[Path]:
         # On Windows, `tempfile` tries two billion names in a folder that it may not write.
         folder = parent.absolute() / f"{PREFIX}{secrets.token_hex(6)}"
         create_private_folder(folder)
+    owner = os.getpid()
     try:
         with _owned(folder):
             yield folder
     finally:
-        remove_folder(folder, LOCK)
+        if os.getpid() == owner:  # A fork also leaves this block when it exits.
+            remove_folder(folder, LOCK)
 
 
 @contextlib.contextmanager
@@ -65,23 +68,25 @@ def kept_folder(folder: Path) -> Iterator[Path]:
         discard(probe)
         handle = try_to_hold(folder / KEPT_LOCK, is_private=True)
     if handle is None:
-        raise LocalError(f"cannot use {folder}: another `nonsuch up` uses it")
+        raise LocalError(f"cannot use {folder}: another `nonsuch up` uses it, or a LocalPool")
+    keep_from_forks(handle)
     try:
         yield folder.absolute()
     finally:
-        os.close(handle)
+        close_unshared(handle)
 
 
 @contextlib.contextmanager
 def _owned(folder: Path) -> Iterator[None]:
     handle = open_file(folder / NEW_LOCK, os.O_CREAT, is_private=True, others_may="rename")
+    keep_from_forks(handle)
     try:
         with contextlib.suppress(OSError):  # Without locks, the folder only stays after a kill.
             if try_lock(handle):
                 replace(folder / NEW_LOCK, folder / LOCK)
         yield
     finally:
-        os.close(handle)
+        close_unshared(handle)
 
 
 def remove_abandoned(parent: Path) -> None:

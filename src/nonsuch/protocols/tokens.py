@@ -16,6 +16,8 @@ import hashlib
 import hmac
 from typing import Literal
 
+TOKEN_VARIABLE = "NONSUCH_TOKEN"  # the name of the variable, not a secret
+
 KEY_BYTES = 5
 """Eight characters, which people can type. Guessing it takes years, even at a thousand attempts a
 second."""

@@ -32,6 +32,8 @@ from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from nonsuch.system.forks import close_unshared, keep_from_forks
+
 if TYPE_CHECKING:
     import asyncio
 
@@ -110,11 +112,12 @@ class Lifeline:
     def __init__(self) -> None:
         take_children_along()
         self.reading, self._writing = os.pipe()
+        keep_from_forks(self._writing)
 
     def close(self) -> None:
         """Close both ends."""
         os.close(self.reading)
-        os.close(self._writing)
+        close_unshared(self._writing)
 
 
 class Group:

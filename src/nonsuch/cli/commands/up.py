@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import os
 import random
 import secrets
 from collections.abc import Callable, Iterator, Sequence
@@ -18,7 +17,7 @@ import typer
 
 from nonsuch import LocalError, registry
 from nonsuch.cli import EXIT_SIGNAL, importing, options
-from nonsuch.cli.access import TOKEN_VARIABLE, read_token
+from nonsuch.cli.access import read_token
 from nonsuch.cli.dashboards import (
     HEADLESS_USELESS,
     Aliases,
@@ -169,8 +168,6 @@ def up(
     def processes(folder: Path) -> Controlled:
         assert issubclass(kind, ProcessFleet)
         count = _checked_nodes(nodes or kind.plan.nodes or default_threads(), device)
-        # The nodes inherit the variable. Other users could read the token on a command line.
-        os.environ[TOKEN_VARIABLE] = token
         local = LocalHost(
             folder,
             kind.plan.port,
@@ -179,7 +176,7 @@ def up(
             control=control,
             rng=random.Random(secrets.randbits(64)),
             datagrams=kind.plan.datagrams is not None,
-            token_variable=TOKEN_VARIABLE,
+            token=token,
             name_callers=kind.names_callers,
         )
         return kind(count, local, recordings=recordings, traffic=traffic, hear=hear)

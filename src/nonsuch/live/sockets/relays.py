@@ -62,7 +62,7 @@ class _RelayPort:
     def __init__(self, relays: Relays, link: _Link, caller: str, listener: str, port: int) -> None:
         self._relays = relays
         self._link = link
-        self._caller = caller
+        self.caller = caller
         self._listener = listener
         self._port = port
         self._held = held_port(HOST)
@@ -144,12 +144,12 @@ class _RelayPort:
         far.bind((HOST, 0))
         host, number = far.getsockname()
         # Before connecting, because the neighbour reports the connection at once.
-        self._relays.calls(self._caller, f"{host}:{number}")
+        self._relays.calls(self.caller, f"{host}:{number}")
         await asyncio.get_running_loop().sock_connect(far, (HOST, self._port))
 
     async def _pass_both_on(self, near: socket.socket, far: socket.socket) -> None:
         """Pass both directions on, until both have ended or one of the two nodes is gone."""
-        there, back = (self._caller, self._listener), (self._listener, self._caller)
+        there, back = (self.caller, self._listener), (self._listener, self.caller)
         with contextlib.ExitStack() as opened:  # The link may close while the second one opens.
             near_reader, near_writer = await asyncio.open_connection(sock=near, limit=READ_BYTES)
             opened.callback(near_writer.transport.abort)
@@ -226,6 +226,16 @@ class Relays:
         self._running.discard(name)
         for relay_port in self._ports.get(name, ()):
             relay_port.shut()
+
+    def forget(self, caller: str) -> None:
+        """Free the TCP ports at which a dead node has called others, and end its links."""
+        for ports in self._ports.values():
+            for relay_port in [port for port in ports if port.caller == caller]:
+                relay_port.close()
+                ports.remove(relay_port)
+        for pair in [pair for pair in self._links if caller in pair]:
+            for connection in self._links.pop(pair).connections:
+                connection.cancel()
 
     async def join(self, one: str, one_port: int, another: str, another_port: int) -> list[int]:
         """The UDP ports at which `one` reaches `another`, and `another` reaches `one`.
