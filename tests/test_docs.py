@@ -172,7 +172,7 @@ OPTIONS = options_by_command()
 
 def test_the_program_s_options_are_really_found() -> None:
     alone = {"solve", "verify", "bench", "info", "simulate", "study", "check"}
-    pool = {"pool", "miner", "submit", "status", "cancel"}
+    pool = {"pool", "miner", "submit", "status", "cancel", "pause", "resume"}
     race = {"race", "race node", "race keeper", "race ledger", "race send"}
     alone |= {"up", "replay", "learn", "contest", "contest check", "contest students", "files"}
     alone |= {"journal", "journal backup", "journal mend", "journal restore", "token"}

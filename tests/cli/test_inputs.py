@@ -135,6 +135,12 @@ REFUSED: list[tuple[Sequence[str], str]] = [
     (("submit", "1", "ff", "--hex", "--liteminer", *UPTO), "needs a UTF-8 message"),
     (("submit", "1", "x", "--liteminer", *UPTO, "--start", "1"), "remove --start"),
     (("submit", "1", "x", "--liteminer", *UPTO, "--detach"), "remove --detach"),
+    (("submit", "1", "x", "--liteminer", *UPTO, "--priority", "1"), "remove --priority"),
+    (("resume", "1", "x", "--priority", "1e7"), "--priority must lie between"),
+    (("cancel",), "no JOB to cancel"),
+    (("pause", "127.0.0.1:1"), "'127.0.0.1:1' is taken for the pool's address"),
+    (("resume", "1", "x", "--all"), "give JOB or --all, not both"),
+    (("status", "0123456789abcdef", "x"), "status shows one JOB"),
     (("bitcoin", "--headless", "--token-file", "x"), "--token-file is of no use here: --headless"),
     ((*DOCTOR, "--cookie", "a", "--password-file", "b"), "give --cookie or --password-file"),
     (("gossip", "127.0.0.1", "--payload", "/"), "cannot read payloads from /: it is a folder"),
@@ -297,11 +303,6 @@ def test_all_numeric_parameters_of_all_commands_refuse_a_misplaced_comma_by_thei
                     assert str(refusal.value).split()[0] in (*each.opts, each.metavar)
                     refused += 1
     assert refused > 40
-
-
-def test_a_forgotten_pool_is_told_from_a_forgotten_message(run: Run) -> None:
-    why = "'hello' is taken for the pool's address: nonsuch submit HOST:PORT MESSAGE"
-    check_refusal(*run("submit", "hello", *UPTO), why=why)
 
 
 def test_a_tilde_is_the_user_s_folder_in_whatever_names_a_file(

@@ -78,7 +78,7 @@ def test_each_document_has_a_line_of_its_own(run):
     [
         ("solve x --upto 9 --count 2", "--count needs a target"),
         ("solve x --zeros 1 --count 0", "--count"),
-        ("submit 127.0.0.1:1 x --zeros 1 --count 2 --detach", "remove --detach"),
+        ("submit 127.0.0.1:1 x --zeros 1 --count 10001 --detach", "remove --detach"),
     ],
 )
 def test_a_count_without_a_meaning_is_refused(run, line, why):

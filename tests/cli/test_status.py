@@ -1,4 +1,4 @@
-"""What `nonsuch status` shows of a pool and its miners."""
+"""What `nonsuch status` shows of a pool, its jobs and its miners."""
 
 from __future__ import annotations
 
@@ -7,16 +7,21 @@ import random
 import msgspec
 import pytest
 from msgspec.structs import replace
+from rich.cells import cell_len
 
 from nonsuch import LocalError
 from nonsuch.cli.access import Place
 from nonsuch.networks.pool.cli import pool, status
+from nonsuch.networks.pool.cli.job_table import table_lines, waiting_lines
+from nonsuch.networks.pool.cli.progress import _describe_job
+from nonsuch.networks.pool.cli.reports import Report, read_page
 from nonsuch.networks.pool.facts import Progressed
 from nonsuch.networks.pool.messages import Capacity, Hello
 from nonsuch.networks.pool.pool import Pool
 from nonsuch.networks.pool.settings import PoolSettings
-from nonsuch.networks.pool.statistics import PoolStatistics
+from nonsuch.networks.pool.statistics import JobStatistics, PoolStatistics
 from nonsuch.node import Connected, Received, Started
+from nonsuch.text.words import format_age
 from tests.networks.pool.table import Table
 
 PLACE = Place("127.0.0.1", 7000)
@@ -140,7 +145,7 @@ def test_what_a_miner_calls_itself_cannot_move_the_cursor(
     now = core.statistics(1.0)
     status._print_pool(PLACE, now)
     assert r"\u001bcRE\u009bSET\u202e" in capsys.readouterr().out
-    json = status._as_json(msgspec.json.encode(now))
+    json = Report(now, [], [msgspec.json.encode(now)]).as_json()
     assert json.isascii()
     assert json.isprintable()
     assert msgspec.json.decode(json, type=PoolStatistics) == now
@@ -151,12 +156,105 @@ def test_what_a_miner_calls_itself_cannot_move_the_cursor(
 )
 def test_an_invalid_report_is_an_error_that_says_so(junk: bytes) -> None:
     with pytest.raises(LocalError, match="cannot read the report of the pool"):
-        status._read(junk, PLACE)
+        read_page(junk, PLACE)
 
 
 def test_a_pool_that_is_older_knows_no_slots(capsys: pytest.CaptureFixture[str]) -> None:
     core = Pool(PoolSettings(), random.Random(1))
     report = msgspec.json.decode(msgspec.json.encode(core.statistics(1.0)), type=dict[str, object])
     del report["slots"], report["workers"]
-    status._print_pool(PLACE, status._read(msgspec.json.encode(report), PLACE))
+    status._print_pool(PLACE, read_page(msgspec.json.encode(report), PLACE))
     assert "slots" not in capsys.readouterr().out
+
+
+# Jobs.
+
+IDLE = Pool(PoolSettings(), random.Random(1)).statistics(1.0)
+RARE = {"total": 2**64, "expected": 4000.0}
+"""A job with a target, and without --upto."""
+
+
+def job(number=0, **fields):
+    counts = dict.fromkeys(("first", "last", "leases", "returned", "audits", "watchers"), 0)
+    usual = {"job": f"{number:016x}", "done": 1000, "total": 8000, "rate": 0.0, "nonce": None}
+    return JobStatistics(**counts | usual | {"seconds": 250.0} | fields)
+
+
+def test_the_table_has_the_state_owner_age_and_text_of_each_job():
+    jobs = [
+        job(1, text="hello", owner="anna@lab", mine=True, priority=5, **RARE),
+        job(2, text="block 7", owner="ben@lab", why="other work has its turn"),
+        job(3, text="later", owner="ben@lab", paused=True, why="the job is paused", seconds=9.9),
+        job(4, text="ready", mine=True, finished=True, nonce=7),
+    ]
+    assert [*table_lines(jobs, 80)] == [
+        "job               state      done    age  priority  owner    best nonce  text",
+        "0000000000000001  runs       ~25%  4 min         5  you                  hello",
+        "0000000000000002  waits     12.5%  4 min         0  ben@lab              block 7",
+        "0000000000000003  paused    12.5%    9 s         0  ben@lab              later",
+        "0000000000000004  finished                       0  you               7  ready",
+        "~ of the expected work; a job with a target may need more than 100%",
+    ]
+    assert [*waiting_lines(jobs)] == ["waits    0000000000000002: other work has its turn"]
+
+
+@pytest.mark.parametrize(
+    "text", ["x" * 200, "王小明🍕" * 50, "\x1b[2J\n\t\u202e" * 30, "e\u0301" * 99]
+)
+def test_200_jobs_with_any_text_fit_a_terminal(text, capsys, monkeypatch):
+    monkeypatch.setenv("COLUMNS", "80")
+    fields = {"text": text, "owner": text, "nonce": 2**63, "function": "argon2id", **RARE}
+    jobs = [job(n, why="other work has its turn", priority=-n, **fields) for n in range(200)]
+    status._print_pool(PLACE, IDLE, jobs)
+    lines = capsys.readouterr().out.split("\n")
+    assert max(map(cell_len, lines)) <= 80
+    assert all(map(str.isprintable, lines))
+    assert sum(line.endswith("…") for line in lines) == 200
+    waits = [line for line in lines if line.startswith("waits")]
+    assert waits == ["waits    200 jobs: other work has its turn"]
+
+
+def test_a_long_id_is_shown_whole_and_does_not_widen_the_table():
+    lines = [*table_lines([job(job="my own id " * 7), job(job="short")], 80)]
+    assert lines[1:] == [
+        "my own id " * 7,
+        "       runs   12.5%  4 min   8,000",
+        "short  runs   12.5%  4 min   8,000",
+    ]
+
+
+def test_status_says_what_an_earlier_pool_leaves_out(capsys):
+    table = Table()
+    for number in range(103):
+        table.miner(f"m{number}")
+    jobs = [job(number, total=2**64) for number in range(100)]
+    status._print_pool(PLACE, replace(table.statistics, jobs=120), jobs, is_earlier=True)
+    text = capsys.readouterr().out
+    assert "100 of 120 jobs are listed" in text
+    assert "100 of 103 miners are listed" in text
+    assert "%" not in text, "it does not say which work it expects"
+
+
+def test_a_job_with_a_target_is_measured_against_the_expected_work(capsys):
+    latest = Progressed("job", 5000, 2**64 - 1, 10.0, 1, 7, expected=4000.0)
+    status._print_job(latest)
+    assert "done     5,000 hashes, 125% of the expected work\n" in capsys.readouterr().out
+    assert "125% of the expected work" in _describe_job(latest, None).text
+    assert "%" not in _describe_job(replace(latest, expected=0.0), None).text
+    line = pool._line(replace(IDLE, jobs_described=(job(1, paused=True), job(2, **RARE))))
+    assert line.endswith("0000000000000002 25% of the expected work")
+
+
+def test_each_proof_of_a_job_shortens_the_wait():
+    latest = Progressed("job", 3000, 2**64 - 1, 100.0, 1, 7, count=4, found=3, expected=4000.0)
+    part, text = _describe_job(latest, None)
+    assert part == 0.75
+    assert text.startswith("about 10.0 s left on average · 75% of the expected work · 3 of 4 proo")
+
+
+@pytest.mark.parametrize(
+    ("seconds", "age"),
+    [(59.9, "59 s"), (60, "1 min"), (3599, "59 min"), (3600, "1 h"), (172_800, "2 days")],
+)
+def test_an_age_has_one_unit(seconds, age):
+    assert format_age(seconds) == age

@@ -24,6 +24,7 @@ from nonsuch.cli.facts import Listening
 from nonsuch.cli.logs import fact_logger
 from nonsuch.networks.bitcoin.pool import facts as bitcoin
 from nonsuch.networks.pool.cli import submit
+from nonsuch.networks.pool.cli.asking import Asked
 from nonsuch.networks.pool.cli.progress import _describe_job, format_miners, format_silence
 from nonsuch.networks.pool.client import Client, request_of
 from nonsuch.networks.pool.facts import (
@@ -164,7 +165,7 @@ def _unseen(_progress: object, _silent_seconds: float) -> None:
 
 def test_a_client_that_stops_waiting_says_what_became_of_the_job() -> None:
     wish = request_of(Subject.of("hello").ask(None, stop=10), "job")
-    asked = submit.Asked(Client(Hello("client"), Watch("a"), random.Random(1)), PLACE, _unseen)
+    asked = Asked(Client(Hello("client"), Watch("a"), random.Random(1)), PLACE, _unseen)
 
     access = Access(PLACE, options=("--token-file", "the token"))
 
@@ -182,7 +183,7 @@ def test_a_client_that_stops_waiting_says_what_became_of_the_job() -> None:
 
 def test_a_client_says_once_why_there_is_no_answer_yet(capsys: pytest.CaptureFixture[str]) -> None:
     core = Client(Hello("client"), Watch("a"), random.Random(1), contact_seconds=30)
-    asked = submit.Asked(core, PLACE, _unseen)
+    asked = Asked(core, PLACE, _unseen)
     asked(ConnectionLost("refused"))
     asked(ConnectionLost("refused"))
     asked(PoolRefused("too many clients", False))

@@ -88,13 +88,16 @@ async def test_proofs_of_nano_and_bitmessage_come_from_a_pool_and_its_journal(ne
 def test_a_signal_during_or_between_jobs_keeps_the_proofs_so_far(network, number) -> None:
     pool = network.pool()
     network.miner()
-    client = network.start("submit", network.address, "a", "--zeros", "3", "--count", "1e6")
+    lower = "import nonsuch.networks.pool.cli.submit as s; s.PROOFS_MAX = 2"
+    script = f"import sys, nonsuch.cli; {lower}; nonsuch.cli.main(sys.argv[4:])"
+    asked = "submit", network.address, "a", "--zeros", "3", "--count", "1e6"
+    client = network.start(*asked, before=(sys.executable, "-c", script))
     for _ in range(4):
         pool.wait_for("job accepted")
     client.signal(number)
     assert client.wait() == 128 + number, client.errors
     nonces = [int(each) for each in re.findall(r"nonce +(\d+)", client.output)]
-    assert len(nonces) >= 3
+    assert len(nonces) >= 6
     assert nonces == [each.nonce for each in nonsuch.proofs("a", EASY, stop=nonces[-1] + 1)]
 
 

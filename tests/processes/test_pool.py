@@ -273,6 +273,7 @@ def test_clients_report_a_pool_that_does_not_answer(network: Network) -> None:
         ("status",): "has not answered",
         ("status", "a job", "--wait"): "has not answered",
         ("cancel", "a job"): "has not said that it withdrew a job",
+        ("cancel", "--all"): "has not answered",
     }
     with (
         contextlib.ExitStack() as stack,

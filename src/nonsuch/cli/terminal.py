@@ -39,6 +39,11 @@ def warn(text: str) -> None:
     errors.print(f"nonsuch: warning: {printable(text)}")
 
 
+def note(text: str) -> None:
+    """Print a dim message on standard error."""
+    errors.print(f"nonsuch: {printable(text)}", dim=True)
+
+
 def print_json(text: str) -> None:
     """Print JSON on standard output."""
     output.print(printable_json(text))

@@ -10,6 +10,7 @@ import unicodedata
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from html import escape
 from importlib import import_module
+from itertools import accumulate
 from typing import Generic, NamedTuple, Protocol, Self, SupportsIndex, TypeAlias, TypeVar, overload
 
 from nonsuch.errors import LocalError
@@ -141,18 +142,26 @@ def _column(cells: Sequence[str], *, is_left: bool) -> Iterator[str]:
     """The cells with the same width."""
     # `escape_controls` keeps tabs and line feeds, which would move the other cells.
     cells = [printable(escape_controls(cell)) for cell in cells]
-    width = max(map(_width, cells))
+    width = max(map(width_of, cells))
     for cell in cells:
-        blanks = " " * (width - _width(cell))
+        blanks = " " * (width - width_of(cell))
         yield cell + blanks if is_left else blanks + cell
 
 
-def _width(text: str) -> int:
+def width_of(text: str) -> int:
     """The width in a terminal: 2 for a Chinese character or an emoji, 0 for an accent (UAX #11)."""
     if text.isascii():
         return len(text)
     spacing = (each for each in text if unicodedata.category(each) not in ("Mn", "Me"))
     return sum(2 if unicodedata.east_asian_width(each) in ("W", "F") else 1 for each in spacing)
+
+
+def shortened(text: str, width: int) -> str:
+    """The text, or its beginning and an ellipsis if it is wider than `width` in a terminal."""
+    if width_of(text) <= width:
+        return text
+    widths = accumulate(map(width_of, text))
+    return text[: sum(so_far < width for so_far in widths)] + GAP
 
 
 def table_html(table: Table) -> str:

@@ -56,3 +56,10 @@ def format_duration(seconds: float) -> str:
     if seconds < 86400 * 729.5:
         return plural(round(seconds / 86400), "day")
     return f"{seconds / (86400 * 365.25):,.0f} years"
+
+
+def format_age(seconds: float) -> str:
+    """A duration in its largest whole unit, for a narrow column: `59 s`, `4 min`, `2 days`."""
+    if seconds < 3600:
+        return f"{seconds // 60:.0f} min" if seconds >= 60 else f"{seconds // 1:.0f} s"
+    return f"{seconds // 3600:.0f} h" if seconds < 2 * 86400 else f"{seconds // 86400:.0f} days"

@@ -90,6 +90,7 @@ class Client(Caller):
 
     If it fails, `cause` is a `messages.Cause`, "wrong" for a wrong answer, or "later" if it has
     reached no pool. `job_version` is that of the pool: with 1, an answer has one proof at most.
+    A later pool sends the job's `description` if a `Watch` asks for it.
     """
 
     link: Link
@@ -106,13 +107,14 @@ class Client(Caller):
     ) -> None:
         super().__init__()
         self.link = Link(self, hello, rng)
-        self._request = wish
+        self.request = wish
         self._stays = stays
         self.contact_seconds = math.inf if patient else contact_seconds
         self._give_up_at = math.inf
         self.failure: str | None = None
         self.cause = ""
         self.job_version = 1
+        self.description: messages.Submit | None = None
         self.status: messages.Status | None = None
         self.answer: messages.Answer | None = None
         self.heard = False
@@ -134,11 +136,20 @@ class Client(Caller):
         """Send the request."""
         self.heard |= event.wire == LITEMINER  # Such a pool sends no greeting.
         super().on_connected(event)
-        if not isinstance(self._request, messages.Schedule):  # That needs a pool that knows it.
+        if not self._new_feature:
             self._ask()
 
+    @property
+    def _new_feature(self) -> str:
+        """What an earlier pool could not do. Such a request waits for the pool's welcome."""
+        request = self.request
+        if isinstance(request, messages.Submit) and request.count > 1 and not self._stays:
+            return "find several proofs for a client that does not wait"
+        is_schedule = isinstance(request, messages.Schedule)
+        return "pause a job or change its priority" if is_schedule else ""
+
     def _ask(self) -> None:
-        self.link.send(self._request)
+        self.link.send(self.request)
         self.at(self.now + RESEND_SECONDS, self._ask)
 
     def on_disconnected(self, event: Disconnected) -> None:
@@ -168,11 +179,8 @@ class Client(Caller):
                 self._take_status(status)
             case messages.Answer() as answer:
                 self._take_answer(answer)
-            case messages.Ended(reason=reason) as ended:
-                if isinstance(self._request, messages.Withdraw) and reason == "withdrawn":
-                    self._finish()
-                else:
-                    self._fail(reason, cause_of(ended))
+            case messages.Ended() as ended:
+                self._take_end(ended)
             case messages.Report(statistics=statistics):
                 self.emit(facts.Reported(statistics))
                 self._finish()
@@ -183,21 +191,29 @@ class Client(Caller):
                 self.link.close(reason)
             case messages.Welcome(job_version=version):
                 self._take_welcome(version)
+            case messages.Submit() if self.request == messages.Watch(message.job, describe=True):
+                self.description = message
             case _:
                 raise Unexpected(message, "from the pool")
 
+    def _take_end(self, ended: messages.Ended) -> None:
+        if isinstance(self.request, messages.Withdraw) and ended.reason == "withdrawn":
+            self._finish()
+        else:
+            self._fail(ended.reason, cause_of(ended))
+
     def _take_welcome(self, job_version: int) -> None:
         self.job_version = job_version
-        if not isinstance(self._request, messages.Schedule):
+        if not self._new_feature:
             return
         if job_version < messages.JOB_VERSION:
-            self._fail(TOO_OLD.format("pause a job or change its priority"), "refused")
+            self._fail(TOO_OLD.format(self._new_feature), "refused")
         else:
             self._ask()
 
     def _take_status(self, status: messages.Status) -> None:
         self.link.settled()
-        self.status, request = status, self._request
+        self.status, request = status, self.request
         if status.is_last and (self._stays or isinstance(request, messages.Watch)):
             return  # The answer follows, and says how many nonces were needed.
         self.emit(facts.progress_of(status))
@@ -206,7 +222,7 @@ class Client(Caller):
             self._finish()
 
     def _take_answer(self, answer: messages.Answer) -> None:
-        wish = self._request
+        wish = self.request
         if isinstance(wish, messages.Ask) or answer.job != wish.job:
             self._reject("it belongs to another job")
         elif not isinstance(wish, messages.Submit):
@@ -231,7 +247,7 @@ class Client(Caller):
 
     def on_searched(self, event: Searched) -> None:
         """The driver has hashed a nonce of the answer."""
-        wish, answer = self._request, self._unchecked
+        wish, answer = self.request, self._unchecked
         if answer is not None and isinstance(wish, messages.Submit) and wish.target is not None:
             proof = Proof(wish.puzzle.puzzle(), event.nonces[0], event.digest)
             if self._meets(proof, wish.target):
@@ -263,7 +279,7 @@ class Client(Caller):
 
     def _fail(self, reason: str, cause: str) -> None:
         self.failure, self.cause = reason, cause
-        job = "" if isinstance(self._request, messages.Ask) else self._request.job
+        job = "" if isinstance(self.request, messages.Ask) else self.request.job
         self.emit(facts.SubmitRefused(job, reason))
         self._finish()
 

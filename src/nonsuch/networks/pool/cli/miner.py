@@ -11,7 +11,7 @@ import msgspec
 
 from nonsuch import KernelUnavailable
 from nonsuch.cli import options
-from nonsuch.cli.access import POOL_PORT, Access
+from nonsuch.cli.access import Access
 from nonsuch.cli.logs import Logger, fact_logger
 from nonsuch.cli.options import option
 from nonsuch.cli.serving import (
@@ -29,7 +29,13 @@ from nonsuch.live.person import own_name, own_person
 from nonsuch.live.sockets.dialling import OtherService
 from nonsuch.networks.contest.cli.player import play_contest
 from nonsuch.networks.pool import facts
-from nonsuch.networks.pool.cli.options import LiteMiner, PoolAddress, Verbose, mebibytes_possible
+from nonsuch.networks.pool.cli.options import (
+    LOCAL_POOL,
+    LiteMiner,
+    PoolAddress,
+    Verbose,
+    mebibytes_possible,
+)
 from nonsuch.networks.pool.cli.progress import format_silence
 from nonsuch.networks.pool.liteminer import LiteMinerMinerWire
 from nonsuch.networks.pool.messages import WORKERS_MAX, Hello
@@ -49,7 +55,7 @@ LIMITS = options.options_of(HashLimits())
 
 
 def miner(
-    pool: PoolAddress = f"127.0.0.1:{POOL_PORT}",
+    pool: PoolAddress = LOCAL_POOL,
     threads: options.SlotThreads = None,
     engine: options.Engine = None,
     device: options.Device = None,

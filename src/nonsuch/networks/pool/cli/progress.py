@@ -15,8 +15,12 @@ from nonsuch.text.words import (
     format_duration,
     format_hashes,
     format_part,
+    format_rate,
     plural,
 )
+
+ENDLESS_NONCES_MIN = 10**19
+"""A job with this many nonces was submitted without --upto, and has nearly all 2**64."""
 
 
 def format_silence(seconds: float) -> str:
@@ -33,14 +37,34 @@ def format_miners(miners: int, silent: int, unable: int = 0) -> str:
     return ", ".join(parts)
 
 
+def expected_of(job: Progressed | JobStatistics) -> int | None:
+    """The expected work of a job; None if its range, which may end sooner, is the measure."""
+    return int(job.expected) if 1 <= job.expected < job.total else None
+
+
+def has_end(job: Progressed | JobStatistics) -> bool:
+    """Whether a part of the job's range says anything."""
+    return job.total < ENDLESS_NONCES_MIN
+
+
+def format_done(job: Progressed | JobStatistics) -> str:
+    """How far a job is: `37% of the expected work`, `99.9%`, or else `1,000 hashes`."""
+    if expected := expected_of(job):
+        return f"{format_part(job.done, expected, 0)} of the expected work"
+    return format_part(job.done, job.total) if has_end(job) else format_hashes(job.done)
+
+
 def describe_running(jobs: Sequence[JobStatistics]) -> list[str]:
-    """The part of a pool's own line that shows one job; empty without jobs."""
-    return [f"{job.job} {format_part(job.done, job.total)}" for job in jobs[:1]]
+    """The part of a pool's own line that shows one job: the oldest that runs, if one does."""
+    if not jobs:
+        return []
+    job = min(jobs, key=lambda job: (job.paused, bool(job.why)))
+    return [f"{job.job} {'paused at ' * job.paused}{format_done(job)}"]
 
 
 @contextmanager
 def job_progress(expected: int | None) -> Iterator[Callable[[Progressed | None, float], None]]:
-    """A callback that shows the bar of a job; `expected` is its `expected_work`.
+    """A callback that shows the bar of a job; `expected` is for a pool that does not report it.
 
     The callback takes the pool's last report, if there is one, and for how many seconds the pool
     has not answered; 0.0 if it answers.
@@ -60,7 +84,21 @@ def _describe_job(progress: Progressed, expected: int | None) -> State:
     details = [printable(progress.why) or miners, format_hashes(progress.done)]
     if progress.nonce is not None:
         details.append(f"best nonce {format_characters(progress.characters) or progress.nonce}")
-    state = how_far(progress.done, progress.total, progress.rate, expected, details)
+    if progress.count > 1:
+        details.insert(0, f"{progress.found:,} of {progress.count:,} proofs")
+    state = _how_far(progress, expected, details)
     if why := progress.why_waiting:
         return State(state.part, f"{printable(why)}; the job waits for one")
     return state
+
+
+def _how_far(progress: Progressed, expected: int | None, details: list[str]) -> State:
+    expected = expected_of(progress) if progress.expected else expected
+    if expected is None and not has_end(progress):
+        return State(None, " · ".join([format_rate(progress.rate), *details]))
+    if expected is not None and progress.count > 1 and progress.rate > 0:
+        # Each proof that is found shortens the wait, which the hashes alone do not.
+        seconds = expected * (1 - progress.found / progress.count) / progress.rate
+        words = [f"about {format_duration(seconds)} left on average", format_done(progress)]
+        return State(progress.found / progress.count, " · ".join([*words, *details]))
+    return how_far(progress.done, progress.total, progress.rate, expected, details)

@@ -1,27 +1,30 @@
-"""`nonsuch status` shows a pool or a job; `nonsuch cancel` withdraws a job."""
+"""`nonsuch status` shows a pool or a job."""
 
 from __future__ import annotations
 
+import shutil
+from collections.abc import Iterator, Sequence
+from contextlib import suppress
 from functools import partial
-from json import dumps, loads
-from typing import Annotated
+from typing import Annotated, NamedTuple
 
-import msgspec
 from msgspec.structs import asdict
 
 from nonsuch import LocalError
 from nonsuch.cli import EXIT_NO, options
-from nonsuch.cli.access import POOL_PORT, Access
-from nonsuch.cli.logs import add_nonce_text
+from nonsuch.cli.access import Access
 from nonsuch.cli.options import argument, flag
 from nonsuch.cli.terminal import output, print_result, printable
-from nonsuch.errors import check_text
 from nonsuch.networks.pool import facts
-from nonsuch.networks.pool.cli.options import JobName, PoolAddress
-from nonsuch.networks.pool.cli.progress import format_miners
-from nonsuch.networks.pool.cli.submit import ask_pool
-from nonsuch.networks.pool.messages import Ask, JobId, Watch, Withdraw
-from nonsuch.networks.pool.statistics import PoolStatistics
+from nonsuch.networks.pool.cli.arguments import split_jobs, unknown_host_explained
+from nonsuch.networks.pool.cli.asking import ask_pool
+from nonsuch.networks.pool.cli.job_table import table_lines, waiting_lines
+from nonsuch.networks.pool.cli.options import OptionalPool
+from nonsuch.networks.pool.cli.progress import expected_of, format_done, format_miners, has_end
+from nonsuch.networks.pool.cli.reports import fetch_report
+from nonsuch.networks.pool.client import Client
+from nonsuch.networks.pool.messages import Watch
+from nonsuch.networks.pool.statistics import JobStatistics, PoolStatistics
 from nonsuch.node import FIRST_CONTACT_SECONDS
 from nonsuch.text.addresses import Place
 from nonsuch.text.rows import aligned
@@ -29,15 +32,14 @@ from nonsuch.text.words import (
     format_characters,
     format_count,
     format_duration,
-    format_part,
+    format_hashes,
     format_rate,
 )
-
-JOB_CHARACTERS_SHOWN = 40
+from nonsuch.work.templates import characters_of
 
 
 def status(
-    pool: PoolAddress = f"127.0.0.1:{POOL_PORT}",
+    pool: OptionalPool = None,
     job: Annotated[str | None, argument("JOB", "Job id that `submit` printed")] = None,
     wait: Annotated[bool, flag("Wait until the job is finished", "--wait")] = False,
     token_file: options.TokenFile = None,
@@ -46,87 +48,37 @@ def status(
     tls_ca: options.TlsAuthority = None,
     json: options.Json = False,
 ) -> int:
-    """Without JOB, the command shows the miners and jobs of the pool.
+    """Without JOB, the command shows the miners and jobs of the pool, and your unfetched answers.
 
     With JOB it shows the progress of that job, or its answer if it is finished. The exit code is 1
-    if the job is finished and no nonce meets its target.
+    if the job is finished and its range has too few proofs.
 
     Example: nonsuch status 192.0.2.7
     """
+    pool, jobs = split_jobs([word for word in (pool, job) if word is not None], needs_job=wait)
+    if len(jobs) > 1:
+        raise LocalError("status shows one JOB, or all jobs: give one id, or none")
+    if wait and not jobs:
+        raise LocalError("--wait needs a JOB to wait for")
     access = Access.found(pool, token_file, key=key, tls=tls, authority=tls_ca)
-    if job is None:
-        if wait:
-            raise LocalError("--wait needs a JOB to wait for")
-        return _pool_status(access, json=json)
-    _check_job(job)
-    return _job_status(access, job, wait=wait, json=json)
-
-
-def cancel(
-    pool: PoolAddress,
-    job: JobName,
-    token_file: options.TokenFile = None,
-    key: options.Key = None,
-    tls: options.Tls = False,
-    tls_ca: options.TlsAuthority = None,
-) -> int:
-    """The pool stops the job and forgets it.
-
-    Example: nonsuch cancel 192.0.2.7 0123456789abcdef
-    """
-    access = Access.found(pool, token_file, key=key, tls=tls, authority=tls_ca)
-    _check_job(job)
-    asked = ask_pool(Withdraw(job), access, stays=True)
-    if asked.signal:
-        return asked.left(
-            f"stopped; the pool at {access.place} has not said that it withdrew {job}"
-        )
-    output.print(f"withdrawn {job}")
-    return 0
-
-
-def _check_job(job: str) -> None:
-    """Raise `LocalError` for an invalid job id: the pool would close the connection."""
-    check_text(job, "JOB")
-    try:
-        msgspec.convert(job, JobId)
-    except msgspec.ValidationError:
-        raise LocalError(
-            f"JOB must be an id that `submit` printed; {job[:JOB_CHARACTERS_SHOWN]!r}, with"
-            f" {len(job)} characters, is too long"
-        ) from None
-
-
-def _pool_status(access: Access, *, json: bool) -> int:
-    asked = ask_pool(Ask(), access, stays=False)
-    if not asked.report:
-        return asked.left(f"stopped; the pool at {access.place} has not answered")
-    now = _read(asked.report, access.place)
+    if jobs:
+        return _job_status(access, jobs[0], wait=wait, json=json)
+    with unknown_host_explained(pool, "a job"):
+        report = fetch_report(access, answers=True)
     if json:
-        output.print(_as_json(asked.report))
+        output.print(report.as_json())
     else:
-        _print_pool(access.place, now)
+        _print_pool(access.place, report.statistics, report.jobs, is_earlier=report.is_earlier)
     return 0
 
 
-def _read(report: bytes, place: Place) -> PoolStatistics:
-    """Read the statistics of a pool. Raises `LocalError` if they are invalid."""
-    try:
-        report.decode()  # msgspec does not check the text of unknown fields.
-        return msgspec.json.decode(report, type=PoolStatistics)
-    except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
-        raise LocalError(f"cannot read the report of the pool at {place}: {error}") from None
-
-
-def _as_json(report: bytes) -> str:
-    """The report as JSON. It is ASCII, so names of miners cannot move the cursor."""
-    values = loads(report)
-    for job in values.get("jobs_described", ()):
-        add_nonce_text(job)
-    return dumps(values, separators=(",", ":"))
-
-
-def _print_pool(place: Place, now: PoolStatistics) -> None:
+def _print_pool(
+    place: Place,
+    now: PoolStatistics,
+    jobs: Sequence[JobStatistics] = (),
+    *,
+    is_earlier: bool = False,
+) -> None:
     output.print(f"pool     {place}, up {format_duration(now.seconds)}")
     if now.is_relay:
         output.print(f"relay    the pool above {_upstream(now)}")
@@ -143,16 +95,19 @@ def _print_pool(place: Place, now: PoolStatistics) -> None:
         output.print(
             f"aside    {now.jobs_set_aside} kept for a later start; the pool's log says why"
         )
-    for job in now.jobs_described:
-        if job.why:
-            output.print(f"waits    {printable(job.job)}: {printable(job.why)}")
+    for line in waiting_lines(jobs):
+        output.print(line)
     output.print(f"shards   {lines['shards']}")
     output.print(f"lost     {printable(lost) or 'nothing'}")
     output.print(f"audits   {lines['audits']}")
-    if now.jobs_described:
-        output.print(_jobs_table(now))
+    if jobs:
+        output.print("\n".join(["", *table_lines(jobs, shutil.get_terminal_size().columns)]))
+    if is_earlier and len(jobs) < now.jobs:
+        output.print(f"{len(jobs)} of {now.jobs:,} jobs are listed; update the pool to see all")
     if now.miners_described:
-        output.print(_miners_table(now))
+        output.print("\n" * bool(jobs) + _miners_table(now))
+    if len(now.miners_described) < now.miners:
+        output.print(f"{len(now.miners_described)} of {now.miners:,} miners are listed")
 
 
 def _rates(now: PoolStatistics) -> str:
@@ -168,16 +123,6 @@ def _upstream(now: PoolStatistics) -> str:
         return "is reached"
     silent = now.upstream_silent_seconds
     return "is not reached" + (f", for {format_duration(silent)}" if silent else "")
-
-
-def _jobs_table(now: PoolStatistics) -> str:
-    named = any(job.function != "sha256" for job in now.jobs_described)
-    lines = [["job", "done", "nonces", "best nonce", *(["hash"] if named else [])]]
-    for job in now.jobs_described:
-        best = "" if job.nonce is None else format_characters(job.characters) or str(job.nonce)
-        done, total = format_part(job.done, job.total), format_count(job.total)
-        lines.append([job.job, done, total, best, *([job.function] if named else [])])
-    return aligned(lines, left=["job"])
 
 
 def _miners_table(now: PoolStatistics) -> str:
@@ -202,40 +147,84 @@ _JSON_NAMES = {"rate": "hashes_per_second", "silent": "miners_silent", "unable":
 """Names in the output of `--json` that are clearer than those of the fields of `Progressed`."""
 
 
+class _Proof(NamedTuple):
+    """A nonce of an answer, and its `characters` in the text unless they are the plain number."""
+
+    nonce: int
+    characters: str = ""
+
+
 def _job_status(access: Access, job: str, *, wait: bool, json: bool) -> int:
     contact_seconds = FIRST_CONTACT_SECONDS if wait else 0.0
-    asked = ask_pool(Watch(job), access, stays=wait, contact_seconds=contact_seconds)
+    asked = ask_pool(Watch(job, describe=True), access, stays=wait, contact_seconds=contact_seconds)
     latest = asked.progress
     if latest is None:
         return asked.left(f"stopped; the pool at {access.place} has not answered")
     if wait and asked.core.answer is None:
         return asked.left(f"job {job} goes on")
-    print_result(_as_values(latest), partial(_print_job, latest), json=json)
-    return EXIT_NO if latest.finished and latest.nonce is None else 0
+    proofs = _proofs(asked.core) if latest.count > 1 else []
+    print_result(_as_values(latest, proofs), partial(_print_job, latest, proofs), json=json)
+    has_too_few = latest.nonce is None or 0 < len(proofs) < latest.count
+    return EXIT_NO if latest.finished and has_too_few else 0
 
 
-def _as_values(latest: facts.Progressed) -> dict[str, object]:
+def _proofs(core: Client) -> list[_Proof]:
+    nonces = () if core.answer is None else core.answer.nonces
+    if core.description is not None:
+        with suppress(LocalError):  # A later release may have other encodings.
+            encoding = core.description.puzzle.encoding()
+            return [_Proof(nonce, characters_of(encoding, nonce)) for nonce in nonces]
+    return [*map(_Proof, nonces)]
+
+
+def _as_values(latest: facts.Progressed, proofs: Sequence[_Proof] = ()) -> dict[str, object]:
     """The output of `--json` for a job."""
     values = {_JSON_NAMES.get(name, name): value for name, value in asdict(latest).items()}
     first: dict[str, object] = {name: values[name] for name in ("job", "finished", "nonce")}
     first["nonce_text"] = None if latest.nonce is None else str(latest.nonce)
     if not latest.characters:
         del values["characters"]
+    if latest.finished and latest.count > 1:
+        values["proofs"] = [*map(_proof_values, proofs)]
     return first | values
 
 
-def _print_job(latest: facts.Progressed) -> None:
-    output.print(f"job      {latest.job}, {'finished' if latest.finished else 'running'}")
-    name = "nonce" if latest.finished else "best"
-    nonce = "none" if latest.nonce is None else latest.nonce
-    output.print(f"{name:9}{nonce}")
-    if latest.characters:
-        output.print(f"written  {format_characters(latest.characters)}")
-    is_early = latest.finished and latest.done < latest.total
-    part = "the rest is not needed" if is_early else format_part(latest.done, latest.total)
-    output.print(f"done     {format_count(latest.done)} of {format_count(latest.total)}, {part}")
-    if not latest.finished:
+def _proof_values(proof: _Proof) -> dict[str, object]:
+    values = {"nonce": proof.nonce, "nonce_text": str(proof.nonce)}
+    return values | ({"characters": proof.characters} if proof.characters else {})
+
+
+def _print_job(latest: facts.Progressed, proofs: Sequence[_Proof] = ()) -> None:
+    state = "finished" if latest.finished else "paused" if latest.paused else "running"
+    priority = f", priority {latest.priority}" if latest.priority else ""
+    output.print(f"job      {printable(latest.job)}, {state}{priority}")
+    output.print("\n".join(_nonce_lines(latest, proofs)))
+    if latest.count > 1:
+        output.print(f"found    {latest.found:,} of {latest.count:,} proofs")
+    output.print(f"done     {_done(latest)}")
+    if state == "running":
         miners = format_miners(latest.miners, latest.silent, latest.unable)
         output.print(f"rate     {format_rate(latest.rate)}, {miners}")
         if why := latest.why_waiting or latest.why:
             output.print(f"waits    {printable(why)}")
+
+
+def _nonce_lines(latest: facts.Progressed, proofs: Sequence[_Proof]) -> Iterator[str]:
+    name = "nonce" if latest.finished else "best"
+    if latest.nonce is None:
+        yield f"{name:9}none"
+        return
+    for nonce, characters in proofs or [_Proof(latest.nonce, latest.characters)]:
+        yield f"{name:9}{nonce}"
+        if characters:
+            yield f"written  {format_characters(characters)}"
+
+
+def _done(latest: facts.Progressed) -> str:
+    if not latest.finished and expected_of(latest):
+        return f"{format_hashes(latest.done)}, {format_done(latest)}"
+    if not has_end(latest):
+        return format_hashes(latest.done)
+    is_early = latest.finished and latest.done < latest.total
+    part = "the rest is not needed" if is_early else format_done(latest)
+    return f"{format_count(latest.done)} of {format_count(latest.total)}, {part}"

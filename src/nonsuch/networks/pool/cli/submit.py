@@ -2,54 +2,40 @@
 
 from __future__ import annotations
 
-import asyncio
-import random
-import secrets
-from collections.abc import Callable, Sequence
-from contextlib import nullcontext
+from collections.abc import Iterator
 from dataclasses import dataclass, field
-from functools import partial
+from itertools import chain, islice
 from typing import Annotated
 
 import msgspec
 
-from nonsuch import Goal, LocalError, Outcome, Proof, RangeSet
+from nonsuch import LocalError, Outcome, RangeSet
 from nonsuch.cli import EXIT_SIGNAL, options
 from nonsuch.cli.access import Access
 from nonsuch.cli.answers import Answer, Source
-from nonsuch.cli.inputs import MessageMissing
 from nonsuch.cli.options import flag
 from nonsuch.cli.puzzles import Task, Wanted, read_subject
-from nonsuch.cli.terminal import errors, output, printable
-from nonsuch.live.driver import Node
-from nonsuch.live.person import own_account, own_person
-from nonsuch.live.run import run
-from nonsuch.networks.pool import facts, messages
-from nonsuch.networks.pool.cli.options import LiteMiner, PoolAddress
-from nonsuch.networks.pool.cli.progress import job_progress
-from nonsuch.networks.pool.client import Client, Wish, request_of
-from nonsuch.networks.pool.liteminer import LiteMinerClientWire
-from nonsuch.networks.pool.messages import Hello, Submit, target_of
-from nonsuch.networks.pool.submitting.requests import check_answered, new_job_id
+from nonsuch.cli.terminal import errors, output
+from nonsuch.networks.pool import messages
+from nonsuch.networks.pool.cli.arguments import split_submit
+from nonsuch.networks.pool.cli.asking import Asked, ask_pool
+from nonsuch.networks.pool.cli.options import LiteMiner, OptionalPool, priority_option
+from nonsuch.networks.pool.client import request_of
+from nonsuch.networks.pool.messages import JOB_VERSION, PROOFS_MAX, Submit
+from nonsuch.networks.pool.submitting.requests import new_job_id
 from nonsuch.networks.pool.submitting.verdicts import Verdict, judge
-from nonsuch.networks.pool.wire import PoolWire
 from nonsuch.node import FIRST_CONTACT_SECONDS
-from nonsuch.search.progress import expected_work
 from nonsuch.search.series import Series
 from nonsuch.system import quoting
 from nonsuch.system.signals import endings_noted
-from nonsuch.text.addresses import Place
 from nonsuch.text.program import program
 from nonsuch.text.words import plural
 from nonsuch.work.presets import liteminer as liteminer_puzzle
-from nonsuch.work.questions import Question
-
-LOOK_SECONDS = 0.1
-"""How often to check for a signal, and whether the pool still answers."""
+from nonsuch.work.questions import Question, Subject
 
 
 def submit(
-    pool: PoolAddress,
+    pool: OptionalPool = None,
     message: options.Message = None,
     upto: options.Upto = None,
     start: options.Start = None,
@@ -72,6 +58,7 @@ def submit(
     detach: Annotated[
         bool, flag("Print the job id without waiting for the answer", "--detach")
     ] = False,
+    priority: Annotated[int, priority_option()] = 0,
     token_file: options.TokenFile = None,
     key: options.Key = None,
     tls: options.Tls = False,
@@ -81,84 +68,105 @@ def submit(
 ) -> int:
     """With --upto alone, the answer is the nonce with the lowest hash.
 
-    With a target it is the first nonce that meets the target; --count N asks for the first N, with
-    one job for each. The exit code is 1 if the range has too few. The command checks the target,
-    and searches a short range itself. For a longer one it trusts the pool, and warns if the pool
-    has very likely missed a better nonce.
+    With a target it is the first nonce that meets the target; --count N asks for the first N. The
+    exit code is 1 if the range has too few. The command checks the target, and searches a short
+    range itself. For a longer one it trusts the pool, and warns if the pool has very likely missed
+    a better nonce.
 
     If the pool cannot be reached, the command tries for 30 seconds; if the connection breaks later,
     it waits for the pool. Ctrl-C does not stop the job, and prints the command that shows its
     answer.
 
-    Example: nonsuch submit 192.0.2.7 "Your transaction data" --upto 1e9
+    Example: nonsuch submit "Your transaction data" --upto 1e9
     """
     if liteminer and preset == "plain" and template is None:
         preset = "liteminer"
-    try:
-        subject = read_subject(
-            message, template, preset, file, function, hexadecimal=hexadecimal, binary=binary
+
+    def read(text: str | None) -> Subject:
+        return read_subject(
+            text, template, preset, file, function, hexadecimal=hexadecimal, binary=binary
         )
-    except MessageMissing as error:
-        raise LocalError(
-            f"{error}; {pool[:80]!r} is taken for the pool's address: nonsuch submit HOST:PORT"
-            " MESSAGE"
-        ) from None
+
+    has_source = template is not None or file is not None
+    pool, subject = split_submit(pool, message, read, has_source=has_source)
     wanted = Wanted(zeros, zero_bits, bits, target, difficulty, begins, least, equals, ends)
     task = Task.to_search(subject, wanted, start, upto, count)
     access = Access.found(pool, token_file, key=key, tls=tls, authority=tls_ca)
     if liteminer:
-        _check_liteminer(task.question, detach=detach)
-    if detach and count not in (None, 1):
-        raise LocalError("each job of --count begins at the answer to the last: remove --detach")
-    return submit_question(task, access, json=json, detach=detach, liteminer=liteminer)
+        _check_liteminer(task.question, detach=detach, priority=priority)
+    if detach and (count or 1) > PROOFS_MAX:
+        raise LocalError(
+            f"one job finds at most {PROOFS_MAX:,} proofs, not {count:,}: lower --count, or"
+            " remove --detach"
+        )
+    return submit_question(
+        task, access, json=json, detach=detach, liteminer=liteminer, priority=priority
+    )
 
 
 def submit_question(
-    task: Task, access: Access, *, json: bool = False, detach: bool = False, liteminer: bool = False
+    task: Task,
+    access: Access,
+    *,
+    json: bool = False,
+    detach: bool = False,
+    liteminer: bool = False,
+    priority: int = 0,
 ) -> int:
-    """Submit a job for each proof, wait for the answers, and print them. Returns the exit code."""
+    """Submit the job, wait for its answer, and print it. Returns the exit code."""
     series = Series(task.question, task.proofs or 1)
-    jobs, proofs = _Jobs(task, access, json, detach, liteminer), list[Proof]()
-    try:
-        with endings_noted() as jobs.signals:  # Also between two jobs, when no event loop runs.
-            proofs.extend(series.proofs(jobs, in_batches=False))
-    except (LocalError, KeyboardInterrupt):
-        if proofs:  # Those of the earlier jobs may have taken hours.
-            series.stopped = True
-            Answer(task, series, proofs, jobs.source).print(json=json)
-        raise
-    has_answer = proofs or not series.stopped
-    code = Answer(task, series, proofs, jobs.source).print(json=json) if has_answer else 0
+    jobs, code = _Jobs(task, access, json, detach, liteminer, priority, PROOFS_MAX), 0
+    outcomes = jobs.outcomes(series)
+    proofs = series.proofs(lambda _nonces, _goal: next(outcomes), in_batches=False)
+    with endings_noted() as jobs.signals:  # Also between two jobs, when no event loop runs.
+        first = [*islice(proofs, 1)]
+        if first or not series.stopped:
+            code = Answer(task, series, chain(first, proofs), jobs.source).print(json=json)
     return EXIT_SIGNAL + jobs.signals[0] if series.stopped and jobs.signals else code
 
 
 @dataclass
 class _Jobs:
-    """Has a pool run the searches of a series. A job that goes on without the client stops it."""
+    """Has a pool find the proofs of a series: in one job, unless they are more than `count_max`."""
 
     task: Task
     access: Access
     json: bool
     detach: bool
     liteminer: bool
+    priority: int
+    count_max: int
     signals: list[int] = field(default_factory=list)
     answered: int = 0
     job: str = ""
     verdict: Verdict = field(default_factory=Verdict)
 
-    def __call__(self, nonces: range, _goal: Goal) -> Outcome:
-        question = self.task.question._replace(nonces=nonces)
-        answer = None if self.signals else self._answer(request_of(question, new_job_id()))
-        if answer is None:
-            return Outcome(None, None, RangeSet(), 0, 0.0, stopped=True)
-        proof = None if answer.nonce is None else question.puzzle.prove(answer.nonce)
+    def outcomes(self, series: Series) -> Iterator[Outcome]:
+        """One for each search of the series. A job that goes on without the client stops it."""
+        while not self.signals:
+            question = self.task.question
+            question = question._replace(nonces=range(series.next_nonce, question.nonces.stop))
+            count = min(series.missing, self.count_max)
+            answer = self._answer(request_of(question, new_job_id(), count, self.priority))
+            if answer is None:
+                break
+            yield from self._outcomes_of(question, answer, min(count, self.count_max))
+        yield Outcome(None, None, RangeSet(), 0, 0.0, stopped=True)
+
+    def _outcomes_of(
+        self, question: Question, answer: messages.Answer, count: int
+    ) -> Iterator[Outcome]:
+        """One for each proof, and one without a proof if the range has fewer than `count`."""
+        proofs = [*map(question.puzzle.prove, answer.nonces)]
         # Once one job is trusted, the list of proofs is, and more searches would only take time.
-        proofs = [] if proof is None else [proof]
-        verdict = judge(question, proofs, self.access.place, may_search=not self.verdict.trusted)
+        may_search = not self.verdict.trusted
+        verdict = judge(question, proofs, self.access.place, count=count, may_search=may_search)
         self.verdict = self.verdict.joined(verdict) if self.answered else verdict
         self.job, self.answered = answer.job, self.answered + 1
-        covered = RangeSet([question.needed(proof)])
-        return Outcome(proof, proof, covered, answer.hashes, answer.seconds, stopped=False)
+        work = answer.hashes, answer.seconds
+        for proof in [*proofs, None][:count]:
+            yield Outcome(proof, proof, RangeSet([question.needed(proof)]), *work, stopped=False)
+            work = 0, 0.0
 
     def _answer(self, wish: Submit) -> messages.Answer | None:
         asked = ask_pool(
@@ -170,6 +178,8 @@ class _Jobs:
             signals=self.signals,
         )
         if asked.core.answer is not None:
+            if asked.core.job_version < JOB_VERSION:  # That pool ignores both.
+                self.count_max, self.priority = 1, 0
             return asked.core.answer
         if not asked.signal:
             _print_job(wish, self.access, self.task, json=self.json)
@@ -179,8 +189,8 @@ class _Jobs:
                 _print_prefix(self.task)
         return None
 
-    @property
     def source(self) -> Source:
+        """What has searched so far."""
         words = f"job {self.job}" if self.answered == 1 else plural(self.answered, "job")
         return Source("pool", words, job=self.job, **self.verdict._asdict())
 
@@ -203,111 +213,7 @@ def _status_command(wish: Submit, access: Access) -> str:
     return f"{program()} {quoting.join(['status', str(access.place), wish.job, *access.options])}"
 
 
-class Asked:
-    """A request to a pool: the client after its end, and what the pool has answered."""
-
-    def __init__(
-        self, core: Client, place: Place, show: Callable[[facts.Progressed | None, float], None]
-    ) -> None:
-        self.core = core
-        self.signal = 0
-        self.report = b""
-        self.progress: facts.Progressed | None = None
-        self.reached = False
-        self._place = place
-        self._show = show
-        self._is_told = False
-
-    def __call__(self, fact: object) -> None:
-        """Take a fact of the client."""
-        match fact:
-            case facts.PoolReached():
-                self.reached = True
-            case facts.Progressed(finished=True):
-                self.progress = fact
-            case facts.Progressed():
-                self.progress, self._is_told = fact, False
-                self._show(fact, 0.0)
-            case facts.Reported(statistics=statistics):
-                self.report = statistics
-            case facts.ConnectionLost(why=why, then=then):
-                lost = f"the connection to the pool is lost: {why}; {then}"
-                self._tell_once(lost if self.core.heard else self._missing)
-            case facts.PoolRefused(reason=why):
-                _say(f"{why}; trying again")
-            case _:
-                pass
-
-    def left(self, text: str) -> int:
-        """Print why there is no answer after a signal. Returns the exit code."""
-        errors.print(f"nonsuch: {text}")
-        return EXIT_SIGNAL + self.signal
-
-    @property
-    def _missing(self) -> str:
-        seconds = self.core.contact_seconds
-        return f"no pool at {self._place} yet; trying for {seconds:g} s"
-
-    async def tell_silence(self, signals: Sequence[int] = ()) -> None:
-        """Until there is a signal, show how long the pool has not answered, if that is unusual."""
-        clock = asyncio.get_running_loop().time
-        while not signals:
-            await asyncio.sleep(LOOK_SECONDS)
-            silent_seconds = self.core.silent_seconds(clock())
-            if silent_seconds:
-                self._tell_once(f"the pool at {self._place} does not answer; waiting")
-                self._show(self.progress, silent_seconds)
-
-    def _tell_once(self, text: str) -> None:
-        """Print why there is no news, unless that was done since the last news."""
-        if not self._is_told:
-            self._is_told = True
-            _say(text)
-
-
-def _say(text: str) -> None:
-    """Print a dim message. A part of it can be the pool's text."""
-    errors.print(f"nonsuch: {printable(text)}", dim=True)
-
-
-def ask_pool(
-    wish: Wish,
-    access: Access,
-    *,
-    stays: bool,
-    liteminer: bool = False,
-    contact_seconds: float = 0.0,
-    signals: list[int] | None = None,
-) -> Asked:
-    """Send one request to a pool, and show the progress. Raises `LocalError` if the pool refuses.
-
-    The first connection is tried for `contact_seconds`. A caller that handles signals itself gives
-    the list of `endings_noted`.
-    """
-    hello = Hello("client", token=access.token, name=own_account(), person=own_person())
-    rng = random.Random(secrets.randbits(64))
-    core = Client(hello, wish, rng, stays=stays, contact_seconds=contact_seconds)
-    wire = LiteMinerClientWire if liteminer else lambda: PoolWire(accepts_puzzles=True)
-    address = access.address(wire)
-    noting = endings_noted() if signals is None else nullcontext(signals)
-    with noting as received, job_progress(_expected_work(wish)) as show:
-        asked = Asked(core, access.place, show)
-        watch = partial(asked.tell_silence, received)
-        run(lambda: Node(core, dial=address, observe=asked), watch, takes_signals=False)
-    asked.signal = received[0] if received else 0
-    check_answered(core, access.place)
-    return asked
-
-
-def _expected_work(wish: Wish) -> int | None:
-    """The average number of hashes until the target is met; None without a target."""
-    if not isinstance(wish, Submit) or wish.target is None:
-        return None
-    puzzle = wish.puzzle.puzzle()
-    return expected_work(puzzle, target_of(wish.target, puzzle.origin))
-
-
-def _check_liteminer(question: Question, *, detach: bool) -> None:
+def _check_liteminer(question: Question, *, detach: bool, priority: int) -> None:
     _, puzzle, target, nonces = question
     if puzzle != liteminer_puzzle(puzzle.prefix[:-1]) or target is not None:
         raise LocalError(
@@ -322,6 +228,8 @@ def _check_liteminer(question: Question, *, detach: bool) -> None:
         raise LocalError("a LiteMiner pool always begins at nonce 0: remove --start")
     if detach:
         raise LocalError("a LiteMiner pool drops the job when its client leaves: remove --detach")
+    if priority:
+        raise LocalError("a LiteMiner pool has no priorities: remove --priority")
 
 
 def _print_job(wish: Submit, access: Access, task: Task, *, json: bool) -> None:

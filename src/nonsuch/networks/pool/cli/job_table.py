@@ -1,0 +1,114 @@
+"""The jobs of a pool as a table that fits the terminal, with one line for each job."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterator, Sequence
+
+from nonsuch.cli.terminal import printable
+from nonsuch.networks.pool.cli.progress import expected_of, has_end
+from nonsuch.networks.pool.statistics import JobStatistics
+from nonsuch.text.rows import aligned, shortened, width_of
+from nonsuch.text.words import format_age, format_characters, format_count, format_part, plural
+
+JOB_WIDTH_MAX = 16
+"""That of the ids of `submit`. People copy ids, so a longer one is never shortened: if the table is
+too wide with it, it gets a line of its own."""
+
+OWNER_WIDTH_MAX = 14
+TEXT_WIDTH_MIN = 8
+TEXT_WIDTH_WANTED = 24
+"""The table has further columns only if this much of the texts remains."""
+
+_GAP_WIDTH = 2
+_EXPECTED = "~"
+
+Columns = dict[str, list[str]]
+
+
+def waiting_lines(jobs: Sequence[JobStatistics]) -> Iterator[str]:
+    """One line for each reason why jobs wait."""
+    waiting = defaultdict[str, list[str]](list)
+    for job in jobs:
+        if _state(job) == "waits":
+            waiting[job.why].append(job.job)
+    for why, ids in waiting.items():
+        yield printable(f"waits    {ids[0] if len(ids) == 1 else plural(len(ids), 'job')}: {why}")
+
+
+def table_lines(jobs: Sequence[JobStatistics], width: int) -> Iterator[str]:
+    """The table and its notes, for a terminal of this `width`."""
+    columns = _fitted(jobs, width)
+    cells = [[*columns], *zip(*columns.values(), strict=True)]
+    titles, *lines = aligned(cells, left=["job", "owner", "text"]).split("\n")
+    yield titles
+    for job, cell, line in zip(jobs, columns["job"], lines, strict=True):
+        yield from [line] if cell else [printable(job.job), line]
+    if any(cell.startswith(_EXPECTED) for cell in columns.get("done", ())):
+        yield f"{_EXPECTED} of the expected work; a job with a target may need more than 100%"
+
+
+def _fitted(jobs: Sequence[JobStatistics], width: int) -> Columns:
+    columns, texts = _main_columns(jobs), [printable(job.text) for job in jobs]
+    if _width(columns) + _GAP_WIDTH + TEXT_WIDTH_MIN > width:
+        columns["job"] = [job if width_of(job) <= JOB_WIDTH_MAX else "" for job in columns["job"]]
+    text_width = _GAP_WIDTH + min(TEXT_WIDTH_WANTED, max(map(width_of, texts)))
+    for title, cells in _further_columns(jobs).items():
+        if _width(columns | {title: cells}) + text_width <= width:
+            columns[title] = cells
+    room = max(TEXT_WIDTH_MIN, width - _width(columns) - _GAP_WIDTH)
+    return columns | _used({"text": [shortened(text, room) for text in texts]})
+
+
+def _main_columns(jobs: Sequence[JobStatistics]) -> Columns:
+    owners = ["you" if job.mine else printable(job.owner) for job in jobs]
+    has_priorities = any(job.priority for job in jobs)
+    return _used(
+        {
+            "job": [printable(job.job) for job in jobs],
+            "state": [*map(_state, jobs)],
+            "done": [*map(_done, jobs)],
+            # The seconds of a finished job say how long it took, not how old it is.
+            "age": ["" if job.finished else format_age(job.seconds) for job in jobs],
+            "priority": [str(job.priority) for job in jobs if has_priorities],
+            "owner": [shortened(owner, OWNER_WIDTH_MAX) for owner in owners],
+        }
+    )
+
+
+def _further_columns(jobs: Sequence[JobStatistics]) -> Columns:
+    has_functions = any(job.function != "sha256" for job in jobs)
+    return _used(
+        {
+            "hash": [printable(job.function) for job in jobs if has_functions],
+            "best nonce": [*map(_best, jobs)],
+            "nonces": [format_count(job.total) if has_end(job) else "" for job in jobs],
+        }
+    )
+
+
+def _used(columns: Columns) -> Columns:
+    return {title: cells for title, cells in columns.items() if any(cells)}
+
+
+def _width(columns: Columns) -> int:
+    widths = (max(map(width_of, [title, *cells])) for title, cells in columns.items())
+    return sum(widths) + _GAP_WIDTH * (len(columns) - 1)
+
+
+def _state(job: JobStatistics) -> str:
+    if job.finished:
+        return "finished"
+    return "paused" if job.paused else "waits" if job.why else "runs"
+
+
+def _done(job: JobStatistics) -> str:
+    if job.finished:
+        return ""
+    if expected := expected_of(job):
+        return _EXPECTED + format_part(job.done, expected, 0)
+    return format_part(job.done, job.total) if has_end(job) else ""
+
+
+def _best(job: JobStatistics) -> str:
+    return "" if job.nonce is None else format_characters(job.characters) or str(job.nonce)
