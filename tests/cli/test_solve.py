@@ -393,6 +393,7 @@ def test_another_error_of_the_system_is_not_blamed_on_the_output(tmp_path: Path)
             ("--pool", "127.0.0.1", "--insecure"),
             "--insecure is of no use here: the miners of the pool",
         ),
+        (("--pool", "127.0.0.1", "--resume"), "--resume is of no use here: the miners of the pool"),
         (("--token-file", "token"), "--token-file is of no use here: it is for the connection"),
         (("--tls",), "--tls is of no use here: it is for the connection to a pool; add --pool"),
         (("--tls-ca", "pool.crt"), "--tls-ca is of no use here: it is for the connection"),
@@ -405,3 +406,16 @@ def test_options_that_mean_nothing_with_a_pool_or_without_are_refused(
     answer = run("solve", "hello", "--upto", "9", *options)
     assert answer.code == 2
     assert complaint in answer.errors
+
+
+@pytest.mark.parametrize(
+    ("line", "complaint"),
+    [
+        ("--resume hello --zeros 3", "if it is the message, put it before --resume"),
+        ("--resume missing.search", "there is no such file"),
+        ("--resume --checkpoint off", "--checkpoint is of no use here"),
+    ],
+)
+def test_a_search_that_cannot_be_resumed_is_refused(run: Run, line: str, complaint: str) -> None:
+    answer = run("solve", *line.split())
+    assert (answer.code, complaint in answer.errors) == (2, True)

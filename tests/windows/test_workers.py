@@ -22,7 +22,10 @@ from tests.windows import consoles
 
 PATIENCE_SECONDS = 100
 
-SAID = b"nonsuch: kept", b"nonsuch: stopped before"
+SAID = (
+    *(b"nonsuch: kept", b"nonsuch: stopped before", b"nonsuch: to continue"),
+    *(b"nonsuch: this search was too short", b"nonsuch: another run has saved"),
+)
 
 COMMANDS = {
     "solve": "solve x --zeros 16 --engine processes --threads 2",

@@ -127,9 +127,10 @@ class Task(NamedTuple):
     def nonce_line(self, nonce: int) -> str:
         """The line that shows a nonce, as `verify --nonce` takes it."""
         encoding = self.puzzle.nonce
+        if not isinstance(encoding, Alphabet | Hex):
+            return f"nonce    {nonce}"
         characters = format_characters(characters_of(encoding, nonce))
-        shown = {Alphabet: characters, Hex: f"0x{characters}"}.get(type(encoding), nonce)
-        return f"nonce    {shown}"
+        return f"nonce    {'0x' if isinstance(encoding, Hex) else ''}{characters}"
 
     def target_lines(self) -> list[str]:
         """The line that says which hashes count, if there is a target."""

@@ -25,6 +25,8 @@ _ALPHABET = re.compile(r":\[(.*)\]\{([0-9]+)(?:,([0-9]+))?\}", re.DOTALL)
 _CHARACTER = r"(\\x[0-9a-fA-F]{2}|\\.|.)"
 _RANGE = re.compile(rf"\\d|{_CHARACTER}(?:-{_CHARACTER})?", re.DOTALL)
 
+_PLAIN = Decimal()
+
 _FORMS = (
     "write {nonce} for decimal digits, or {nonce:08x} for 8 lower-case hex digits; other forms are"
     " {nonce:06d}, {nonce:x}, {nonce:08X}, {nonce:[a-zA-Z0-9]{4}} and {nonce:[a-z]{1,6}}"
@@ -106,7 +108,7 @@ def characters_of(encoding: NonceEncoding, nonce: int | None) -> str:
 
     It is empty without a nonce, for plain decimal digits, and for an encoding that writes no text.
     """
-    if nonce is None or not isinstance(encoding, Decimal | Hex | Alphabet) or encoding == Decimal():
+    if nonce is None or not isinstance(encoding, Decimal | Hex | Alphabet) or encoding == _PLAIN:
         return ""
     return encoding.encode(nonce).decode("latin-1")
 

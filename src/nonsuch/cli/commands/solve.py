@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import signal
 from collections.abc import Generator
 from contextlib import ExitStack, closing, suppress
@@ -13,7 +14,7 @@ from typing import Annotated, NamedTuple
 
 import typer
 
-from nonsuch import Halt, Progress, Proof, registry
+from nonsuch import Halt, LocalError, Progress, Proof, registry
 from nonsuch.cli import EXIT_SIGNAL, options
 from nonsuch.cli.answers import Answer, Source
 from nonsuch.cli.options import option
@@ -106,6 +107,11 @@ def solve(
         options.refuse_useless(context, {"checkpoint": "--resume FILE saves in that file"})
     typed = None
     if resume is None or any(options.is_typed(context, name) for name in _QUESTION):
+        if resume and not os.path.lexists(resume):  # Before the command waits for a message.
+            raise LocalError(
+                f"there is no file {resume[:200]!r} to continue: if it is the message, put it"
+                " before --resume"
+            )
         subject = read_subject(
             message, template, preset, file, function, hexadecimal=hexadecimal, binary=binary
         )
