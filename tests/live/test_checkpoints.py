@@ -235,6 +235,15 @@ def test_the_stored_file_continues_in_python_and_in_the_command(file):
     assert [proof["nonce"] for proof in report["proofs"]] == [proof.nonce for proof in unbroken]
 
 
+def test_a_stop_at_the_last_saved_proof_keeps_the_nonces_behind_it(file, monkeypatch):
+    shutil.copy(STORED, file)
+    halt, proofs, saved = Halt(), itertools.count(1), read_search(STORED).position
+    monkeypatch.setattr(saving.Saver, "add", lambda *_: next(proofs) < saved.found or halt.set())
+    with pytest.raises(SearchStopped):
+        nonsuch.solve(**ASKED, checkpoint=file, halt=halt)
+    assert read_search(file).position == saved
+
+
 @pytest.mark.slow
 def test_a_cut_or_changed_file_gives_the_right_answer_or_a_refusal(file):
     whole, unbroken, refused = STORED.read_bytes(), nonsuch.solve(**ASKED), 0

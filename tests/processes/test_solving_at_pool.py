@@ -20,6 +20,7 @@ def test_a_pool_answers_each_kind_of_question(network):
         {"zeros": 2, "count": 30, "upto": 1000, "timeout": 300},
     ):
         assert nonsuch.solve("x", **options, pool=network.address) == nonsuch.solve("x", **options)
+    assert seen[-1].hashes > 0
     with pytest.raises(NoProof):
         nonsuch.solve("x", 99, zeros=9, pool=network.address)
 
