@@ -52,6 +52,7 @@ from nonsuch.work.target import Target
 if TYPE_CHECKING:
     from nonsuch.fleets.stepped import Simulation
     from nonsuch.live.solving import first_async, search_async
+    from nonsuch.networks.pool.fleets.local import LocalPool
     from nonsuch.networks.pool.submitting import submit, submit_async, submit_proofs
     from nonsuch.networks.pool.submitting.client import Client
     from nonsuch.networks.pool.submitting.job import Job
@@ -76,6 +77,7 @@ __all__ = [
     "JobCancelled",
     "KernelUnavailable",
     "LocalError",
+    "LocalPool",
     "Lowest",
     "NoProof",
     "NonceEncoding",
@@ -116,6 +118,7 @@ _LATER = {
     "Client": "nonsuch.networks.pool.submitting.client",
     "Halt": "nonsuch.search.halt",
     "Job": "nonsuch.networks.pool.submitting.job",
+    "LocalPool": "nonsuch.networks.pool.fleets.local",
     "Outcome": "nonsuch.search.findings",
     "Progress": "nonsuch.search.progress",
     "SearchStopped": "nonsuch.search.halt",
