@@ -19,6 +19,7 @@ from nonsuch.networks.pool.liteminer import (
 from nonsuch.networks.pool.messages import Hello, PuzzleForm, Submit
 from nonsuch.networks.pool.miner import Miner
 from nonsuch.networks.pool.pool import Pool
+from nonsuch.networks.pool.records import JobOpened
 from nonsuch.networks.pool.scenarios import pool as scenario
 from nonsuch.networks.pool.scenarios.cheats import CHEATS, Cheat
 from nonsuch.networks.pool.scenarios.pool import Broken, Play, Story
@@ -268,6 +269,16 @@ def test_a_pool_whose_oldest_job_always_goes_first_is_found(monkeypatch):
     monkeypatch.setattr(Dispatcher, "next_job", oldest)
     monkeypatch.setattr(Dispatcher, "note_if_short", lambda *_: None)
     assert str(_first_failure(monkeypatch, Pool)).startswith(("no progress", "11 nonces take"))
+
+
+def test_a_pool_that_shares_its_miners_between_jobs_and_not_users_is_found(monkeypatch):
+    monkeypatch.setattr(scenario, "SHARED_PART", 1.0)
+    monkeypatch.setattr(scenario, "CROWDED_PART", 1.0)
+    monkeypatch.setattr(scenario, "GREEDY_JOBS", (3,))
+    Play(14).run()
+    monkeypatch.setattr(JobOpened, "user", "everybody")
+    with pytest.raises(Broken, match="jobs of one user, another gets only"):
+        Play(14).run()
 
 
 def test_a_pool_without_audits_is_found_by_an_answer(

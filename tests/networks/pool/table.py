@@ -108,9 +108,11 @@ def submit(
     target: Target | None = None,
     job: str = "job",
     puzzle: Puzzle = PUZZLE,
+    count: int = 1,
+    priority: int = 0,
 ) -> Submit:
     data = None if target is None else target.value.to_bytes(32, "big")
-    return Submit(job, PuzzleForm.of(puzzle), first, last, data)
+    return Submit(job, PuzzleForm.of(puzzle), first, last, data, count, priority)
 
 
 # A pool, and who sits around it.

@@ -216,13 +216,13 @@ def test_a_job_is_withdrawn_and_its_miner_gets_another() -> None:
     watcher.says(Watch("unwanted"))
     held = miner.lease
     assert client.says(Withdraw("unwanted")) == [
-        Send(miner.number, Revoke(held.lease)),
-        Send(miner.number, miner.lease),
+        Send(miner.number, Revoke(held.lease), at_once=True),
+        Send(miner.number, miner.lease, at_once=True),
         Persist("job:unwanted", JobGone("unwanted", expired=False), replaces=True),
         Send(client.number, Ended("unwanted", "withdrawn", "cancelled")),
         Send(watcher.number, Ended("unwanted", "withdrawn", "cancelled")),
         Emit(facts.JobEnded("unwanted", "withdrawn", address="host-1:1")),
-        Send(miner.number, Retire("unwanted")),
+        Send(miner.number, Retire("unwanted"), at_once=True),
     ]
     assert miner.lease.job == "wanted"
     client.says(Watch("unwanted"))
@@ -280,6 +280,48 @@ def test_an_answer_that_nobody_has_heard_outlives_those_that_were_told() -> None
     again.says(Watch("left"))
     assert again.heard[-1] == Ended("left", EXPIRED, "expired")
     assert table.statistics.answers_kept == 3
+
+
+def test_a_restarted_pool_knows_which_answers_were_fetched_and_which_jobs_are_gone() -> None:
+    settings = PoolSettings(finished_max=3, audit_fraction=0)
+    table = Table(settings)
+    client, miner = table.client(), table.miner()
+    client.says(submit(0, job="expired"))
+    client.says(submit(10**9, job="cancelled"))
+    client.says(Withdraw("cancelled"))
+    for job in ("waits", "fetched later"):
+        client.says(submit(10, job=job))
+    client.leaves()
+    table.finish(miner)
+    client = table.client()
+    client.says(Watch("fetched later"))
+    for job in ("fetched", "one more"):
+        client.says(submit(0, job=job))
+
+    again = Table(settings, records=table.disk.read())
+    client = again.client()
+    for number in range(5):
+        client.says(submit(0, job=f"{number}"))
+    for job in ("expired", "cancelled", "fetched later", "never"):
+        client.says(Watch(job))
+    causes = [ended.cause for ended in client.of(Ended)]
+    assert causes == ["expired", "cancelled", "expired", "unknown"]
+    client.says(Watch("waits"))
+    assert client.answers[-1] == lowest(PUZZLE, 0, 10)
+
+    client.says(submit(0, job="cancelled"))
+    assert client.heard[-1] == Answer("cancelled", 0, 1, 0.0), "its id can be used again"
+
+
+def test_long_texts_and_ids_that_are_gone_have_bounds(monkeypatch) -> None:
+    monkeypatch.setattr("nonsuch.networks.pool.server.answers.ANSWERS_BYTES_MAX", 10)
+    monkeypatch.setattr("nonsuch.networks.pool.server.answers.GONE_MAX", 2)
+    table = Table(PoolSettings(jobs_max=3))
+    client = table.client()
+    for number in range(9):
+        client.says(submit(0, job=f"{number}"))
+    assert table.statistics.answers_kept == 3, "as many answers as jobs, whatever their size"
+    assert [record.job for record in table.disk.read() if isinstance(record, JobGone)] == ["4", "5"]
 
 
 @pytest.mark.parametrize("kept", [0, 1])

@@ -33,7 +33,7 @@ def test_a_miner_hangs_up_and_an_idle_one_has_its_shard_at_once() -> None:
     assert busy.leaves("connection reset") == [
         Emit(facts.MinerLeft("miner-2", "connection reset", 1, 1)),
         Emit(facts.LeaseLost("miner-2", "left", "job", 0, 1000)),
-        Send(idle.number, Lease(held.lease + 1, "job", 0, 1000, limit, puzzle=FORM)),
+        Send(idle.number, Lease(held.lease + 1, "job", 0, 1000, limit, puzzle=FORM), at_once=True),
     ]
 
 
@@ -190,7 +190,7 @@ def test_a_blind_miner_comes_to_the_end_of_a_revoked_lease_first() -> None:
     client.says(submit(400, puzzle=puzzle, job="next"))
     client.says(Withdraw("job"))
     assert blind.leases == {}  # "next" waits: there is no word for "stop" on its wire.
-    assert blind.says(late) == [Send(blind.number, blind.lease)]
+    assert blind.says(late) == [Send(blind.number, blind.lease, at_once=True)]
     assert blind.lease.job == "next"
     assert blind.lease.lease > held.lease
     table.finish(blind)

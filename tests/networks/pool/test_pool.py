@@ -81,16 +81,16 @@ def test_a_job_from_beginning_to_end() -> None:
     bits = [share_limit(count).bits for count in (600, 400)]
     first = Lease(LIFE + 1, "job", 0, 600, bits[0], puzzle=FORM)
     assert pool.handle(Received(2, Hello("miner", name="m")), 2.0) == [
-        Send(2, Welcome(1.0, "pool")),
+        Send(2, Welcome(1.0, "pool"), at_once=True),
         Emit(facts.MinerJoined("m", "miner:1", "nonsuch", 1)),
-        Send(2, first),
+        Send(2, first, at_once=True),
     ]
     # The rest is one nonce short of 1001: the last is done. The puzzle does not come again.
     second = Lease(LIFE + 2, "job", 600, 400, bits[1])
     best = [lowest(PUZZLE, 0, 599), lowest(PUZZLE, 0, 1000)]
     assert pool.handle(Received(2, scanned(PUZZLE, first)), 3.0) == [
         Emit(best_so_far(best[0])),
-        Send(2, second),  # It does not wait for the disk.
+        Send(2, second, at_once=True),
         Persist("job:job", ShardDone("job", 0, 600, best[0], seconds=2.0)),
     ]
     closed = JobClosed(opened, best[1], 1001, 3.0, fetched=True)
@@ -104,7 +104,7 @@ def test_a_job_from_beginning_to_end() -> None:
         Send(1, Status("job", 1001, 1001, 0.0, 0, 3.0, nonce=best[1])),
         Send(1, Answer("job", best[1], 1001, 3.0)),
         Emit(facts.JobFinished("job", best[1], 1001, 3.0, best_so_far(best[1]).hash)),
-        Send(2, Retire("job")),
+        Send(2, Retire("job"), at_once=True),
     ]
     pool.check_invariants()
 

@@ -163,7 +163,7 @@ def test_an_idle_miner_hears_an_answer_to_each_beat_and_an_earlier_version_hears
     assert earlier.heard == [Welcome(1.0, "pool")]
     for seconds in (4.0, 8.0):
         table.passes(seconds)
-        assert new.beats() == [Send(new.number, Beat())]
+        assert new.beats() == [Send(new.number, Beat(), at_once=True)]
         assert earlier.beats() == []
 
 

@@ -340,7 +340,7 @@ def test_the_pools_own_audit_goes_to_an_idle_miner() -> None:
     helper = table.connects()
     effects = helper.says(Hello("miner", name="helper"))
     taken = [each for each in effects if isinstance(each, Cancel) or sends([each], Lease)]
-    assert taken == [Cancel(1), Send(helper.number, helper.lease)]
+    assert taken == [Cancel(1), Send(helper.number, helper.lease, at_once=True)]
     assert helper.ranges == [(0, 500)]
     helper.works()
     assert client.answers == [lowest(PUZZLE, 0, 500)]

@@ -104,7 +104,7 @@ class Pool(State):
         self._trust.take_own(event)
 
     def settle(self) -> None:
-        """The end of each event. Leases come before records, so that none waits for the disk."""
+        """What follows at the end of each event."""
         self.give_back_abandoned()
         self._serving.serve_idle()
         self.checks.go_on(self.now)

@@ -120,7 +120,7 @@ class Tracker(Caller):
         self._outbox: deque[messages.Request] = deque()
         self._asks: deque[messages.Ask] = deque()
         self._words = Budget(WORDS_MAX, WORDS_MAX)
-        self._room = self._room_max = EARLIER_JOBS_MAX
+        self._room = self._room_max = 1  # The welcome has the number.
         self._full = Backoff()
         self._sent = self._sent_proofs = 0
         self._is_waiting = True

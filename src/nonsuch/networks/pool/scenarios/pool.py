@@ -12,8 +12,9 @@ faults end, some workers a little later, and these must hold:
 If there are liars and only some shards are audited, the answer must be valid, but need not be the
 best: random audits cannot guarantee more.
 
-Some runs then get endless jobs, of which not all miners can search all, and a job of a few nonces.
-During the whole run, no job may stand still for `STILL_SECONDS`.
+Some runs then get endless jobs of one user, of which not all miners can search all, and a job of a
+few nonces. Until then, no job may stand still for `STILL_SECONDS`. Finally that user may add up to
+200 jobs, and another user's job must still get `FAIR_PART` of the hash rate.
 """
 
 from __future__ import annotations
@@ -21,6 +22,7 @@ from __future__ import annotations
 import functools
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from functools import partial
+from itertools import islice
 from typing import NamedTuple
 
 from nonsuch.networks.pool import facts
@@ -34,6 +36,7 @@ from nonsuch.networks.pool.messages import Hello, PuzzleForm, Submit, target_byt
 from nonsuch.networks.pool.miner import Miner
 from nonsuch.networks.pool.plan import PLAN
 from nonsuch.networks.pool.pool import Pool
+from nonsuch.networks.pool.relay import SHARDS_A_LEASE
 from nonsuch.networks.pool.scenarios.cheats import CHEATS, Cheat
 from nonsuch.networks.pool.settings import PoolSettings
 from nonsuch.node import Core, Wire
@@ -60,9 +63,24 @@ CROWDED_PART = 0.25
 CROWDED_SECONDS = 8.0
 """Share of runs that get endless jobs, and how long these run before the job of a few nonces."""
 
+FAIR_PART = 0.45
+FAIR_SECONDS = 60.0
+"""The least part of all hashes that the second of two users gets in this time, on a good network
+without liars. With relays the time is as many times longer as their leases."""
+
+SHARED_PART = 0.25
+GREEDY_JOBS = (3, 20, 200)
+"""Share of the good runs with endless jobs in which the first user adds jobs, and how many. Such a
+run is slow, so with relays the number is at most the second."""
+
+GREEDY = "greedy"
+
 QUICK_CLIENT = "client-quick"
 
 CONDITIONS: Mapping[str, Conditions] = {**STREAMS, "torture": TORTURE}
+
+PROOFS_MAX = 4
+"""Proofs that a job with a target asks for. The seed chooses the number."""
 
 MESSAGES = 8
 """Number of different messages. With few, many seeds can share computed hashes."""
@@ -115,7 +133,8 @@ class _Job(NamedTuple):
 
     client: str
     submit: Submit
-    answer: int | None
+    answer: tuple[int, ...]
+    person: str = ""
 
 
 @functools.cache
@@ -147,12 +166,13 @@ class Play(Scenario[Story]):
         self._has_liteminer = rng.random() < LITEMINER_PART
         few = rng.choice([None, SHARD_NONCES]) if self._has_liteminer else None
         self._settings = PoolSettings(
-            shard_nonces=few, audit_fraction=audit, blind_audit_fraction=audit, jobs_max=10
+            shard_nonces=few, audit_fraction=audit, blind_audit_fraction=audit, jobs_max=250
         )
         if self._has_liteminer:
             self._jobs.append(self._liteminer_job())
         self._above: dict[str, str] = {"pool": ""}
         self._clusters: dict[str, list[float]] = {}
+        self._is_shared = False
         self._add_nodes()
 
     def play(self) -> Story:
@@ -164,6 +184,8 @@ class Play(Scenario[Story]):
         self.wait_until(lambda: not self.progress(), seconds, "clients have no answer")
         if self.rng.random() < CROWDED_PART:
             self._crowd()
+            if self._is_good and self.rng.random() < SHARED_PART:
+                self._share()
         self._judge()
         return Story(
             *self.story_fields(), tuple(self._clusters), self.count_facts(facts.SearchGivenUp)
@@ -173,15 +195,36 @@ class Play(Scenario[Story]):
         """Add endless jobs for all miners and for some, and later a job of a few nonces."""
         for number, puzzle in enumerate((self._puzzle()[0], liteminer(b"message 0"))):
             name = f"client-endless-{number}"
-            self._start(_Job(name, Submit(name, PuzzleForm.of(puzzle), 0, 2**60), None))
+            self._start(_Job(name, Submit(name, PuzzleForm.of(puzzle), 0, 2**60), (), GREEDY))
         self.world.run(self.world.seconds + CROWDED_SECONDS)
         puzzle = plain(b"message 0 ")
-        answer = min(range(11), key=_ranks(puzzle).__getitem__)
+        answer = (min(range(11), key=_ranks(puzzle).__getitem__),)
         self._jobs.append(_Job(QUICK_CLIENT, Submit("quick", PuzzleForm.of(puzzle), 0, 10), answer))
         self._start(self._jobs[-1])
-        is_good = self._conditions in ("perfect", "lan") and not self.cheats
-        seconds = QUICK_SECONDS if is_good else STILL_SECONDS
+        seconds = QUICK_SECONDS if self._is_good else STILL_SECONDS
         self.wait_until(lambda: not self.progress(), seconds, f"11 nonces take over {seconds:g} s")
+
+    @property
+    def _is_good(self) -> bool:
+        return self._conditions in ("perfect", "lan") and not self.cheats
+
+    def _share(self) -> None:
+        """Give the first user more jobs, and a second user one. All miners can search these."""
+        world, form = self.world, PuzzleForm.of(liteminer(b"message 0"))
+        world.run(max(world.seconds, self.trouble_seconds + STUCK_SECONDS))
+        self._is_shared = True
+        has_relays = len({*self._above.values()} - {""}) > 1
+        for number in range(self.rng.choice(GREEDY_JOBS[:2] if has_relays else GREEDY_JOBS)):
+            name = f"client-greedy-{number}"
+            self._start(_Job(name, Submit(name, form, 0, 2**60), (), GREEDY), stays=False)
+        self._start(_Job("client-modest", Submit("modest", form, 0, 2**60), ()), stays=False)
+        world.run(world.seconds + 1.0)
+        pool = world.core_of("pool", Pool)
+        before = {job: job.tried for job in pool.jobs.values()}
+        world.run(world.seconds + FAIR_SECONDS * (SHARDS_A_LEASE if has_relays else 1))
+        hashes = {job.id: job.tried - tried for job, tried in before.items()}
+        if (part := hashes["modest"] / sum(hashes.values())) < FAIR_PART:
+            raise Broken(f"beside {len(hashes) - 1} jobs of one user, another gets only {part:.0%}")
 
     # Nodes.
 
@@ -191,13 +234,15 @@ class Play(Scenario[Story]):
         first = rng.choice([0, 0, rng.randint(0, last)])
         work = (len(ranks) // 400, len(ranks) // 4)
         target = Target.from_work(rng.randint(*work)) if rng.random() < 0.3 else None
-        nonces = range(first, last + 1)
+        nonces, count = range(first, last + 1), 1 if target is None else 1 + self.seed % PROOFS_MAX
         if target is None:
-            answer: int | None = min(nonces, key=ranks.__getitem__)
+            answer: tuple[int, ...] = (min(nonces, key=ranks.__getitem__),)
         else:
-            answer = next((nonce for nonce in nonces if target.admits(ranks[nonce])), None)
+            answer = tuple(
+                islice((nonce for nonce in nonces if target.admits(ranks[nonce])), count)
+            )
         data = None if target is None else target_bytes(target)
-        submit = Submit(f"job-{client}", PuzzleForm.of(puzzle), first, last, data)
+        submit = Submit(f"job-{client}", PuzzleForm.of(puzzle), first, last, data, count)
         return _Job(client, submit, answer)
 
     def _puzzle(self) -> tuple[Puzzle, Sequence[int], int]:
@@ -215,7 +260,7 @@ class Play(Scenario[Story]):
         puzzle, last = liteminer(b"message %d" % self.rng.randrange(MESSAGES)), self._last()
         ranks = _ranks(puzzle)
         submit = Submit("job", PuzzleForm.of(puzzle), 0, last)
-        return _Job(LITEMINER_CLIENT, submit, min(range(last + 1), key=ranks.__getitem__))
+        return _Job(LITEMINER_CLIENT, submit, (min(range(last + 1), key=ranks.__getitem__),))
 
     def _add_nodes(self) -> None:
         world, rng = self.world, self.rng
@@ -294,10 +339,11 @@ class Play(Scenario[Story]):
         new_rng = self.world.new_rng
         return lambda: Cheat(Miner(hello, new_rng()), kind, new_rng())
 
-    def _start(self, job: _Job) -> None:
+    def _start(self, job: _Job, *, stays: bool = True) -> None:
         """Add the client of a job."""
         wires = self._wires(LiteMinerClientWire) if job.client == LITEMINER_CLIENT else None
-        client = partial(Client, Hello("client"), job.submit, patient=True)
+        hello = Hello("client", person=job.person)
+        client = partial(Client, hello, job.submit, stays=stays, patient=True)
         self._add(job.client, lambda: client(self.world.new_rng()), CLIENT_RATE, wires=wires)
 
     # Faults.
@@ -359,11 +405,14 @@ class Play(Scenario[Story]):
         return [job.client for job in self._jobs if self._client(job).answer is None]
 
     def _standing_still(self) -> Iterator[str]:
-        """The jobs, except while a shard is audited: a slow miner may need minutes for that."""
+        """The jobs, except while a shard is audited: a slow miner may need minutes for that.
+
+        Of hundreds of jobs each has a rare turn, so `_share` has the bound for these.
+        """
         pool = self.world.core_of("pool", Pool)
         audited = {audit.job for audit in pool.desk if audit not in pool.desk.waiting}
         for job in pool.jobs.values():
-            if job not in audited:
+            if job not in audited and not (self._is_shared and job.user == GREEDY):
                 yield f"job {job.id} stays at {job.done} nonces"
 
     def _judge(self) -> None:
@@ -374,10 +423,9 @@ class Play(Scenario[Story]):
         for job in self._jobs:
             answer = self._client(job).answer
             assert answer is not None
-            if exact and answer.nonce != job.answer:
-                raise Broken(
-                    f"{job.client} got {answer.nonce}, but the answer is {job.answer}: {job.submit}"
-                )
+            if exact and answer.nonces != job.answer:
+                wrong = f"{job.client} got {answer.nonces}, but the answer is {job.answer}"
+                raise Broken(f"{wrong}: {job.submit}")
 
     def _is_honest(self, name: str) -> bool:
         """Whether this miner has done nothing for which it may be accused."""

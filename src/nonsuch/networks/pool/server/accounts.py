@@ -6,9 +6,9 @@ from collections.abc import Collection
 
 import msgspec
 
-LEAD_MAX = 3.0
-"""Shard times that a user may be ahead of the clock: two for the leases that the miner holds, and
-one to spare. A user with this lead gets no express leases."""
+LEAD_MAX = 2.0
+"""Shard times that a user may be ahead of the clock, and still get express leases. Its usual leases
+alone put it ahead by less."""
 
 LAG_MAX = 1.0
 """Shard times that a user may be behind the clock, and so may later take from others."""

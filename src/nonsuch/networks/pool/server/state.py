@@ -408,6 +408,10 @@ class State(Server[Peer]):
 
     # The driver.
 
+    def send(self, peer: int, message: object, *, at_once: bool = False) -> None:
+        """Nothing that a miner gets depends on a record, so it does not wait for the disk."""
+        super().send(peer, message, at_once=at_once or peer in self.roster.miners)
+
     def search(self, puzzle: Puzzle, nonces: range, goal: Goal) -> int:
         """Have the driver search these nonces. Returns the number of the task."""
         self._task += 1

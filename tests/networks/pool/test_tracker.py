@@ -1,0 +1,224 @@
+"""A client with many jobs on one connection, against whole pools in virtual time."""
+
+from __future__ import annotations
+
+import random
+from dataclasses import replace
+
+import msgspec
+import pytest
+
+from nonsuch.networks.pool import facts
+from nonsuch.networks.pool.messages import Answer, Ask, Ended, Report, Schedule, Welcome, Withdraw
+from nonsuch.networks.pool.settings import PoolSettings
+from nonsuch.networks.pool.tracker import Decided
+from nonsuch.sim.conditions import HOSTILE, LAN, PERFECT
+from nonsuch.work.target import Target
+from tests.networks.pool.table import PUZZLE, hits, lowest
+from tests.networks.pool.test_fairness import RANKS
+from tests.networks.pool.test_sharing import pool_of
+from tests.networks.pool.users import User
+
+EASY = Target.from_work(60)
+
+
+def dropped(network):
+    return [fact for _, _, fact in network.world.facts if isinstance(fact, facts.PeerDropped)]
+
+
+@pytest.mark.slow
+def test_more_jobs_than_the_pool_takes_at_once_or_in_a_second():
+    network = pool_of(settings=PoolSettings(jobs_per_client_max=20))
+    for miner in ("miner-0", "miner-1"):
+        network.world.set_hash_rate(miner, 1e6)
+    anna, jobs = User(network, "anna"), [f"{number}" for number in range(1200)]
+    for job in jobs:
+        anna.submits(job, 3)
+    answers = anna.waits_for(*jobs, seconds=1.5)
+    assert {answer.nonce for answer in answers} == {lowest(PUZZLE, 0, 3)}
+    assert network.statistics.errors == 0
+
+
+def test_jobs_that_wait_in_the_client_follow_priorities_pauses_and_cancels():
+    network = pool_of(1, settings=PoolSettings(jobs_per_client_max=1))
+    anna = User(network, "anna")
+    network.runs(1)
+    for job, priority in {"first": 0, "low": -1, "held": 9, "gone": 9, "raised": -2}.items():
+        anna.submits(job, 100, priority=priority)
+    anna.asks(Schedule("held", paused=True))
+    anna.asks(Schedule("raised", priority=5))
+    anna.asks(Withdraw("gone"))
+    network.runs(10)
+    assert list(anna.ends) == ["gone", "first", "raised", "low"]
+    anna.asks(Schedule("held", paused=False))
+    assert anna.waits_for("held")[0].nonce == lowest(PUZZLE, 0, 100)
+    assert network.statistics.jobs_accepted == 4
+
+
+def test_a_client_waits_politely_while_others_fill_the_pool():
+    network = pool_of(0, settings=PoolSettings(jobs_max=3))
+    anna, ben = User(network, "anna"), User(network, "ben")
+    for number in range(3):
+        anna.submits(f"anna {number}")
+    network.runs(1)
+    jobs = [f"ben {number}" for number in range(30)]
+    for job in jobs:
+        ben.submits(job, 50)
+    network.runs(900)
+    assert (ben.ends, dropped(network)) == ({}, [])
+    network.miner()
+    anna.asks(Withdraw("anna 0"))
+    assert all(isinstance(end, Answer) for end in ben.waits_for(*jobs))
+
+
+def test_a_client_without_jobs_stays_connected():
+    network = pool_of(0)
+    anna = User(network, "anna")
+    network.runs(200)
+    assert (len(anna.of(Welcome)), anna.of(Report), dropped(network)) == (1, [], [])
+
+
+def test_jobs_end_if_the_pool_stays_away_and_later_ones_run_when_it_is_back():
+    network = pool_of(1)
+    anna = User(network, "anna", outage_seconds=10)
+    anna.submits("survives", 8000)
+    network.runs(2)
+    network.world.crash("pool")
+    network.runs(7)
+    network.world.restart("pool")
+    assert isinstance(anna.waits_for("survives")[0], Answer)
+
+    anna.submits("lost")
+    network.runs(2)
+    network.world.freeze("pool")
+    anna.asks(Ask())
+    assert anna.waits_for("lost", seconds=20)[0].cause == "later"
+    assert [(decided.job, decided.cause) for decided in anna.of(Decided)] == [("", "later")]
+    network.world.thaw("pool")
+    anna.submits("next", 10)
+    assert isinstance(anna.waits_for("next")[0], Answer)
+    assert not anna.of(Report)
+
+
+def test_a_job_that_was_cancelled_while_its_client_was_away_does_not_begin_again():
+    network = pool_of(1)
+    anna, owner = User(network, "anna"), User(network, "owner", person="anna")
+    anna.submits("job")
+    network.runs(1)
+    network.world.freeze("anna")
+    network.world.restart("pool")
+    owner.submits("job")
+    owner.asks(Withdraw("job"))
+    owner.waits_for("job")
+    network.world.restart("pool")
+    network.world.thaw("anna")
+    assert anna.waits_for("job")[0].cause == "cancelled"
+    assert network.statistics.jobs == 0
+
+
+def test_a_pool_of_an_earlier_release_gets_no_request_that_it_would_misread(monkeypatch):
+    def earlier(welcome, **fields):
+        return welcome if "job_version" in fields else msgspec.structs.replace(welcome, **fields)
+
+    monkeypatch.setattr("nonsuch.networks.pool.pool.replace", earlier)
+    network = pool_of(1)
+    anna = User(network, "anna")
+    network.runs(1)
+    anna.submits("several", target=EASY, count=2)
+    anna.submits("plain", 2000)
+    anna.asks(Schedule("plain", paused=True))
+    several, plain = anna.waits_for("several", "plain")
+    assert "earlier release, and cannot find several proofs" in several.reason
+    assert "cannot pause" in anna.of(Decided)[0].reason
+    assert (plain.nonce, network.statistics.jobs_accepted) == (lowest(PUZZLE, 0, 2000), 1)
+
+
+# Several proofs in one job.
+
+
+@pytest.mark.parametrize(("kind", "relays"), [("express", 0), ("earlier", 0), ("express", 1)])
+def test_one_job_finds_several_proofs_with_little_needless_work(kind, relays):
+    network = pool_of(3, kind, relays=relays)
+    anna = User(network, "anna")
+    anna.submits("job", first=500, target=EASY, count=100)
+    (answer,) = anna.waits_for("job")
+    proofs = hits(PUZZLE, EASY, 500, 10_000)[:100]
+    assert (list(answer.nonces), answer.hashes) == (proofs, proofs[-1] + 1 - 500 + 1)
+    worked = [
+        fact
+        for _, name, fact in network.world.facts
+        if isinstance(fact, facts.Worked) and "miner" in name
+    ]
+    assert sum(fact.stop - fact.start for fact in worked) < 1.5 * answer.hashes
+
+
+@pytest.mark.parametrize("snapshots", [False, True])
+@pytest.mark.parametrize("function", ["sha256", "scrypt:n=16"])
+def test_proofs_survive_restarts(function, snapshots, monkeypatch):
+    if snapshots:
+        monkeypatch.setattr("nonsuch.networks.pool.server.jobs.SNAPSHOT_RECORDS", 3)
+        monkeypatch.setattr("nonsuch.networks.pool.server.jobs.SNAPSHOT_FACTOR", 0)
+    network, puzzle = pool_of(), replace(PUZZLE, hash=function)
+    anna = User(network, "anna")
+    anna.submits("job", 3000, puzzle=puzzle, target=EASY, count=1000)
+    for found in (10, 20, 30):
+        assert network.world.run_until(lambda n=found: _found(network) >= n, 60)
+        network.world.restart("pool")
+    ranks = map(puzzle.rank, RANKS.digests(puzzle, range(3001)))
+    expected = tuple(nonce for nonce, rank in enumerate(ranks) if EASY.admits(rank))
+    assert anna.waits_for("job")[0].nonces == expected
+
+
+def _found(network):
+    return sum(job.found for job in network.statistics.jobs_described)
+
+
+def test_several_proofs_need_a_target():
+    anna = User(pool_of(0), "anna")
+    anna.submits("job", 100, count=2)
+    assert anna.waits_for("job") == [Ended("job", "a job for 2 proofs needs a target", "refused")]
+
+
+# All of it at once.
+
+
+def _act(network, user, step, rng, expected, withdrawn):
+    own = [job for job in expected if job.startswith(user.name)]
+    match rng.choices(["submit", "change", "withdraw", "cut", "restart"], [8, 8, 2, 1, 1])[0]:
+        case "submit":
+            job, last, count = f"{user.name} {step}", rng.randrange(2000), rng.choice([0, 1, 9])
+            user.submits(job, last, target=EASY if count else None, count=count or 1)
+            proofs = hits(PUZZLE, EASY, 0, last)[:count]
+            expected[job] = proofs if count else [lowest(PUZZLE, 0, last)]
+        case "change" if own:
+            paused, priority = rng.choice([None, True, False]), rng.choice([None, -1, 0, 1])
+            user.asks(Schedule(rng.choice(own), paused, priority))
+        case "withdraw" if own:
+            withdrawn.add(job := rng.choice(own))
+            user.asks(Withdraw(job))
+        case "cut":
+            network.world.cut(user.name, "pool")
+        case "restart":
+            network.world.restart("pool", keep_disk=rng.random() < 0.7)
+
+
+@pytest.mark.parametrize("seed", range(12))
+def test_each_job_ends_once_and_exactly_whatever_happens(seed):
+    rng = random.Random(seed)
+    settings = PoolSettings(jobs_max=6, jobs_per_client_max=4, audit_fraction=0.2)
+    network = pool_of(conditions=(PERFECT, LAN, HOSTILE)[seed % 3], settings=settings)
+    users = [User(network, "anna"), User(network, "ben")]
+    expected, withdrawn = {}, set()
+    for step in range(60):
+        _act(network, rng.choice(users), f"{step}", rng, expected, withdrawn)
+        network.runs(rng.choice([0, 0.01, 1]))
+    for user in users:
+        for job in filter(lambda job, name=user.name: job.startswith(name), expected):
+            user.asks(Schedule(job, paused=False))
+    for job, nonces in expected.items():
+        (end,) = users[job.startswith("ben")].waits_for(job, seconds=300)
+        if isinstance(end, Answer):
+            assert list(end.nonces) == nonces
+        else:
+            assert (job in withdrawn, end.cause) == (True, "cancelled")
+    assert network.statistics.jobs == 0
