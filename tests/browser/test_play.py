@@ -29,6 +29,7 @@ from nonsuch.play.shows import network_show
 from nonsuch.study.experiments import EXPERIMENTS
 from tests.browser.conftest import NO_STORAGE, TWO_ROWS
 from tests.browser.test_access import AXE, _violations
+from tests.browser.test_pool_jobs import press_each_button, submit_endless
 from tests.needs import lacks
 from tests.test_docs import ROOT
 
@@ -279,6 +280,15 @@ def test_each_network_obeys_its_buttons(student, name):
     expect(student.play.locator("#problem")).to_be_hidden()
     expect(student.dashboard.locator("#failed")).to_be_hidden()
     expect(student.dashboard.get_by_role("button", name="Record")).to_be_hidden()
+
+
+def test_a_pools_job_is_paused_resumed_and_cancelled(student):
+    student.go("Networks")
+    student.play.get_by_label("Network", exact=True).select_option("pool")
+    student.rows("about", "rows[0]?.network === 'pool'")
+    submit_endless(student.dashboard, "in a tab")
+    press_each_button(student.dashboard, "in a tab")
+    assert student.questions.pop() == "confirm"
 
 
 def test_scenarios_have_the_same_traces_as_here(student):

@@ -167,7 +167,7 @@ async def test_jobs_have_one_client_however_many_there_are(tmp_path: Path) -> No
     pool = await watched("pool", 2, tmp_path, traffic=False)
     for number in range(16):
         await pool.fleet.submit(f"job {number}", 100)
-    with pytest.raises(LocalError, match="16 jobs are running"):
+    with pytest.raises(LocalError, match="16 jobs are open"):
         await pool.fleet.submit("one too many", 100)
     pool.pass_time(60)
     await pool.fleet.submit("now there is room", 100)

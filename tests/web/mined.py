@@ -14,11 +14,11 @@ from msgspec.structs import replace
 from nonsuch.live.driver import Node
 from nonsuch.live.tcp import Address, Listener
 from nonsuch.networks.pool import facts
-from nonsuch.networks.pool.client import job_for
 from nonsuch.networks.pool.messages import PuzzleForm
 from nonsuch.networks.pool.pool import Pool
 from nonsuch.networks.pool.settings import PoolSettings
 from nonsuch.networks.pool.submitting.requests import wait_for_answer
+from nonsuch.networks.pool.web.actions import job_for
 from nonsuch.networks.pool.wire import PoolWire
 from nonsuch.search.generators.graph import WORD_BITS
 from nonsuch.search.searcher import search

@@ -454,14 +454,14 @@ def test_a_number_that_a_browser_would_round_is_a_text() -> None:
 
 def test_the_shards_of_the_latest_jobs_are_shown() -> None:
     story = pool_story()
-    for number in range(300):
+    for number in range(400):
         name = f"job-{number}"
         story.tells("pool", pool.JobAccepted(name, 0, 999, 2, MESSAGE, "liteminer"))
         story.tells("miner-1", pool.Worked(name, 0, 999, 0.5))
         story.tells("pool", pool.JobFinished(name, 7, 1000, 3.0, ""))
-    assert len(story.table("jobs", pool_rows.Job)) == 200
+    assert len(story.table("jobs", pool_rows.Job)) == 350
     assert {row.job for row in story.table("shards", pool_rows.Shard).values()} == {
-        f"job-{number}" for number in range(292, 300)
+        f"job-{number}" for number in range(392, 400)
     }
     # What is told of one that has gone does not bring it back.
     story.tells("miner-1", pool.Worked("job-0", 0, 999, 0.5))

@@ -10,7 +10,7 @@ import math
 import numbers
 import warnings
 from collections import deque
-from collections.abc import Coroutine, Iterable, Mapping, Sequence
+from collections.abc import Callable, Coroutine, Iterable, Mapping, Sequence
 from itertools import islice
 from pathlib import Path
 from typing import NoReturn, TypeVar, cast
@@ -23,8 +23,9 @@ from nonsuch.system.signals import interrupt_postponed
 from nonsuch.text.drawing import Drawing
 from nonsuch.text.rows import Rows, markup
 from nonsuch.text.words import format_duration
-from nonsuch.web.actions import UPTO_MAX
+from nonsuch.web.actions import NAME_CHARACTERS_MAX, UPTO_MAX
 from nonsuch.web.observations import Observation
+from nonsuch.work.target import ZERO_DIGITS_MAX
 
 NODES = 5
 
@@ -181,12 +182,42 @@ class Simulation:
         """Start one more miner or peer."""
         return _done(self._fleet.add(self._fleet.plan.role))
 
-    def submit(self, text: str, upto: int) -> str:
-        """Give a pool a job: the lowest hash of the nonces 0 to `upto`."""
-        last = whole_number(upto, "upto")
-        if not 0 <= last <= UPTO_MAX:
-            raise LocalError(f"upto must be from 0 to {UPTO_MAX:,}, not {shown(last)}")
-        return _done(self._fleet.submit(_text(text, "the text"), last))
+    def submit(self, text: str, upto: int | None = None, *, zeros: int | None = None) -> str:
+        """Give a pool a job: the lowest hash of the nonces 0 to `upto`.
+
+        With `zeros`, the job wants the first hash that begins with this many hex zeros, and `upto`
+        is optional.
+        """
+        last = None if upto is None else _within(upto, "upto", 0, UPTO_MAX)
+        message = _text(text, "the text")
+        if zeros is not None:
+            digits = _within(zeros, "zeros", 1, ZERO_DIGITS_MAX)
+            return _done(self._fleet.submit_target(message, digits, last))
+        if last is None:
+            raise LocalError("a job needs upto or zeros, as in submit(text, upto=10_000)")
+        return _done(self._fleet.submit(message, last))
+
+    def pause(self, job: str) -> str:
+        """Pause the pool's job with this id; `table("jobs")` has the ids.
+
+        Like `resume` and `cancel`, this lets virtual time pass until the pool has replied.
+        """
+        return self._change_job(self._fleet.pause_job, job)
+
+    def resume(self, job: str) -> str:
+        """Let a paused job continue."""
+        return self._change_job(self._fleet.resume_job, job)
+
+    def cancel(self, job: str) -> str:
+        """End a job without an answer."""
+        return self._change_job(self._fleet.cancel_job, job)
+
+    def _change_job(self, action: Callable[[str], Coroutine[object, None, str]], job: str) -> str:
+        name = _text(job, "a job's id")
+        if not 1 <= len(name) <= NAME_CHARACTERS_MAX:
+            raise LocalError(f'there is no job {_shown(name)}: table("jobs") has the ids')
+        with interrupt_postponed():
+            return _done(action(name))
 
     def transact(self, text: str) -> str:
         """Send a transaction to a peer, or to every node of a race.
@@ -314,6 +345,13 @@ def _amount(value: object, what: str, least: float = 0, most: float = AMOUNT_MAX
         limit = f"most {most:g}" if number > most else f"least {least:g}"
         raise LocalError(f"{what} must be a number of at {limit}, not {_shown(value)}")
     return float(number)
+
+
+def _within(value: object, what: str, least: int, most: int) -> int:
+    number = whole_number(value, what)
+    if not least <= number <= most:
+        raise LocalError(f"{what} must be from {least} to {most:,}, not {shown(number)}")
+    return number
 
 
 def _interval(value: object) -> float:

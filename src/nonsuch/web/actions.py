@@ -16,10 +16,11 @@ from typing import Annotated, Any, Literal, NamedTuple
 import msgspec
 from msgspec import Meta
 
-from nonsuch.errors import LocalError, check_text, shown
+from nonsuch.errors import LocalError, UnknownJob, check_text, shown
 from nonsuch.web.feed import TooManyClients
-from nonsuch.web.fleet import Fleet, NotAdmitted, UnknownNode, Unsupported
+from nonsuch.web.fleet import Fleet, JobOver, NotAdmitted, UnknownNode, Unsupported
 from nonsuch.web.rows import Direction
+from nonsuch.work.target import ZERO_DIGITS_MAX
 
 NAME_CHARACTERS_MAX = 128
 MESSAGE_BYTES_MAX = 65_536
@@ -32,6 +33,7 @@ UPTO_MAX = 2**64 - 2
 Number = Annotated[float, Meta(ge=-sys.float_info.max, le=sys.float_info.max)]
 Text = Annotated[str, Meta(min_length=1, max_length=MESSAGE_BYTES_MAX)]
 Name = Annotated[str, Meta(min_length=1, max_length=NAME_CHARACTERS_MAX)]
+Upto = Annotated[int, Meta(ge=0, extra_json_schema={"maximum": UPTO_MAX})]
 
 
 class Invalid(LocalError):
@@ -75,12 +77,34 @@ class NewJob(Wish, frozen=True):
     """A job for the pool. `upto` is its last nonce."""
 
     message: Text
-    upto: Annotated[int, Meta(ge=0, extra_json_schema={"maximum": UPTO_MAX})]
+    upto: Upto
 
     def __post_init__(self) -> None:
         super().__post_init__()
-        if self.upto > UPTO_MAX:  # msgspec has no bounds above 2**63.
-            raise Invalid(f"upto: at most {UPTO_MAX:,}, not {shown(self.upto)}")
+        _check_upto(self.upto)
+
+
+class NewTargetJob(Wish, frozen=True):
+    """A job for the first hash that begins with `zeros` hex zeros. `upto` limits its nonces."""
+
+    message: Text
+    zeros: Annotated[int, Meta(ge=1, le=ZERO_DIGITS_MAX)]
+    upto: Upto | None = None
+
+    def __post_init__(self) -> None:
+        super().__post_init__()
+        _check_upto(self.upto or 0)
+
+
+def _check_upto(upto: int) -> None:
+    if upto > UPTO_MAX:  # msgspec has no bounds above 2**63.
+        raise Invalid(f"upto: at most {UPTO_MAX:,}, not {shown(upto)}")
+
+
+class OnJob(Wish, frozen=True):
+    """The id of a job. It is not part of the path, because it may have any characters."""
+
+    job: Name
 
 
 class Transaction(Wish, frozen=True):
@@ -156,6 +180,21 @@ ACTIONS = {
         NewJob,
         lambda fleet, wish: fleet.submit(wish.message, wish.upto),
     ),
+    "/api/jobs/target": Action(
+        "search",
+        "Submit a job with a target to the pool.",
+        NewTargetJob,
+        lambda fleet, wish: fleet.submit_target(wish.message, wish.zeros, wish.upto),
+    ),
+    "/api/jobs/pause": Action(
+        "pause", "Pause a job of the pool.", OnJob, lambda fleet, wish: fleet.pause_job(wish.job)
+    ),
+    "/api/jobs/resume": Action(
+        "resume", "Resume a paused job.", OnJob, lambda fleet, wish: fleet.resume_job(wish.job)
+    ),
+    "/api/jobs/cancel": Action(
+        "cancel", "Cancel a job of the pool.", OnJob, lambda fleet, wish: fleet.cancel_job(wish.job)
+    ),
     "/api/transactions": Action(
         "transact",
         "Send a transaction.",
@@ -200,7 +239,9 @@ _NODE = re.compile(NODE_PATH.format(name="(?P<name>[^/]+)", action="(?P<action>[
 _STATUSES: dict[type[BaseException], HTTPStatus] = {
     NotAdmitted: HTTPStatus.FORBIDDEN,
     UnknownNode: HTTPStatus.NOT_FOUND,
+    UnknownJob: HTTPStatus.NOT_FOUND,
     Unsupported: HTTPStatus.CONFLICT,
+    JobOver: HTTPStatus.CONFLICT,
     Invalid: HTTPStatus.UNPROCESSABLE_ENTITY,
     TooManyClients: HTTPStatus.SERVICE_UNAVAILABLE,
 }

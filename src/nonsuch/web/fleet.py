@@ -25,6 +25,10 @@ class UnknownNode(LocalError):
     """There is no node with that name."""
 
 
+class JobOver(LocalError):
+    """The job has finished or was cancelled, so it cannot be changed any more."""
+
+
 class _NodeFact(Fact, frozen=True):
     """Base of the facts about one node."""
 
@@ -172,6 +176,25 @@ class Fleet:
     async def submit(self, message: str, upto: int) -> str:
         """Give the pool a job: the lowest hash of nonces 0 to `upto`, both included."""
         raise self._unsupported("take jobs")
+
+    async def submit_target(self, message: str, zeros: int, upto: int | None) -> str:
+        """Give the pool a job: the first nonce whose hash begins with `zeros` hex zeros.
+
+        With `upto`, the job ends at that nonce at the latest.
+        """
+        raise self._unsupported("take jobs with a target")
+
+    async def pause_job(self, job: str) -> str:
+        """Pause the pool's job with this id. It keeps its progress."""
+        raise self._unsupported("pause jobs")
+
+    async def resume_job(self, job: str) -> str:
+        """Undo `pause_job`."""
+        raise self._unsupported("resume jobs")
+
+    async def cancel_job(self, job: str) -> str:
+        """End the pool's job with this id without an answer."""
+        raise self._unsupported("cancel jobs")
 
     async def transact(self, text: str) -> str:
         """Send a transaction to a peer, or to every node of a race."""

@@ -405,7 +405,7 @@ def test_a_pool_begins_again_where_it_stopped() -> None:
     for effect in table.persisted:
         disk.commit(effect)
     life = Table(PoolSettings(audit_fraction=0, shard_nonces=500), records=disk.read(), begin=9.0)
-    assert life.facts == [facts.Restored(1, 0, 4)]
+    assert life.told(facts.Restored) == [facts.Restored(1, 0, 4)]
     again, other = life.client(), life.miner()
     again.says(Watch("job"))
     assert other.ranges[0] == (1000, 1500)

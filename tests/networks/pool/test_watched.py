@@ -6,9 +6,11 @@ import msgspec
 import pytest
 
 from nonsuch.networks.pool import facts
+from nonsuch.networks.pool.messages import target_bytes
 from nonsuch.networks.pool.server import lease_reports as watched
 from nonsuch.node import LOCAL, Received, Search
 from nonsuch.work.goals import Lowest
+from nonsuch.work.target import Target
 from tests.networks.bench import Disk
 from tests.networks.pool.table import PUZZLE, TRUSTING, RelayTable, Seat, Table, submit
 
@@ -86,7 +88,7 @@ def test_short_gaps_are_left_out_of_an_outline() -> None:
     assert watched._joined(done, 5) == [(0, 20), (25, 30)]
 
 
-def test_a_watched_pool_says_what_its_journal_has() -> None:
+def test_a_pool_says_what_its_journal_has() -> None:
     table = Table(WATCHED)
     disk = Disk()
     client, miner = table.client(), table.miner()
@@ -100,7 +102,21 @@ def test_a_watched_pool_says_what_its_journal_has() -> None:
     )
     best = min(map(PUZZLE.prove, [*range(400), 999]), key=lambda each: each.merit)
     assert again.facts[:2] == [continued, facts.BestImproved("job", best.nonce, best.hexdigest)]
-    assert not Table(TRUSTING, records=disk.read()).told(facts.JobContinued)
+    assert Table(TRUSTING, records=disk.read()).told(facts.JobContinued) == [continued]
+
+
+def test_each_pool_reports_the_proofs_of_a_job_when_their_number_changes() -> None:
+    table = Table(msgspec.structs.replace(TRUSTING, shard_nonces=400))
+    client, miner = table.client(), table.miner()
+    target = target_bytes(Target.from_zero_digits(1))
+    client.says(msgspec.structs.replace(submit(99_999), target=target, count=3))
+    client.says(submit(999, job="no target"))
+    table.passes(1.2)
+    miner.works()
+    table.passes(2.4)
+    assert table.told(facts.ProofsCounted) == [
+        facts.ProofsCounted("job", found, 48.0) for found in (0, 1)
+    ]
 
 
 def test_a_watched_relay_reports_its_leases_as_jobs() -> None:

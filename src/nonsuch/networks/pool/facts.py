@@ -131,6 +131,27 @@ class JobAccepted(_OfJob, frozen=True):
     priority: int = 0
 
 
+class JobContinued(_OfJob, frozen=True):
+    """A job from the journal continues. The ranges `done` are searched: first nonce, end.
+
+    For the other fields see `JobAccepted`.
+    """
+
+    is_frequent = True
+
+    first: int
+    last: int
+    message: str
+    preset: str
+    done: tuple[tuple[int, int], ...]
+    function: str = ""
+    wanted: str = ""
+    owner: str = ""
+    count: int = 1
+    priority: int = 0
+    paused: bool = False
+
+
 class JobScheduled(_OfJob, frozen=True):
     """A `client` has paused or resumed a job, or changed its priority. These are the new values."""
 
@@ -138,6 +159,15 @@ class JobScheduled(_OfJob, frozen=True):
     priority: int
     client: str = ""
     address: str = ""
+
+
+class ProofsCounted(_OfJob, frozen=True):
+    """A job with a target has `found` proofs so far. For `expected` see `messages.Status`."""
+
+    is_frequent = True
+
+    found: int
+    expected: float
 
 
 class BestImproved(_OfJob, frozen=True):
@@ -257,27 +287,6 @@ class ShardSearched(_Shard, frozen=True):
 
     seconds: float
     rate: float
-
-
-class JobContinued(_OfJob, frozen=True):
-    """A job from the journal continues. The ranges `done` are searched: first nonce, end.
-
-    For the other fields see `JobAccepted`.
-    """
-
-    is_frequent = True
-
-    first: int
-    last: int
-    message: str
-    preset: str
-    done: tuple[tuple[int, int], ...]
-    function: str = ""
-    wanted: str = ""
-    owner: str = ""
-    count: int = 1
-    priority: int = 0
-    paused: bool = False
 
 
 class JobOutlined(_OfJob, frozen=True):

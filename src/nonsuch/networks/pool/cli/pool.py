@@ -41,18 +41,19 @@ from nonsuch.live.tcp import Address, Listener
 from nonsuch.networks.pool import facts, records
 from nonsuch.networks.pool.cli.options import Verbose, mebibytes_possible
 from nonsuch.networks.pool.cli.progress import describe_running, format_miners
+from nonsuch.networks.pool.client import Client
 from nonsuch.networks.pool.liteminer import LiteMinerPoolWire
-from nonsuch.networks.pool.messages import Hello
+from nonsuch.networks.pool.messages import Hello, Submit
 from nonsuch.networks.pool.pool import Pool
 from nonsuch.networks.pool.relay import Relay
 from nonsuch.networks.pool.settings import PoolSettings
 from nonsuch.networks.pool.statistics import PoolStatistics
+from nonsuch.networks.pool.web.actions import Change, JobActions
 from nonsuch.networks.pool.wire import PoolWire
 from nonsuch.search.machine import thread_memory_limited
 from nonsuch.search.rehash import best_rehash
 from nonsuch.text.addresses import Place, is_loopback
 from nonsuch.text.words import format_rate, plural
-from nonsuch.web.fleet import Fleet
 from nonsuch.web.rows import About
 
 if TYPE_CHECKING:
@@ -119,7 +120,8 @@ def pool(
     With --upstream the pool is a relay. It accepts no jobs from clients and keeps no journal. It
     connects to the upstream pool as one large miner, and divides that work among its own miners.
 
-    --dashboard shows the miners and jobs in a browser; with --control, the page can submit jobs.
+    --dashboard shows the miners and jobs in a browser. With --control, the page can submit, pause
+    and cancel jobs.
 
     Example: nonsuch pool --host 0.0.0.0 --token-file token.txt
     """
@@ -228,22 +230,26 @@ def _check_liteminer(host: str, liteminer: int | None, *, insecure: bool) -> Non
         )
 
 
-class _Jobs(Fleet):
-    """A pool that takes jobs from its dashboard."""
+class _Jobs(JobActions):
+    """A pool whose dashboard submits and changes jobs."""
 
     def __init__(self, about: About, pool: Address, token: str) -> None:
         super().__init__(about)
         self._pool = pool
         self._token = token
 
-    async def submit(self, message: str, upto: int) -> str:
-        """See `Fleet`."""
-        from nonsuch.networks.pool.client import job_for
-        from nonsuch.networks.pool.submitting.requests import submit_job
+    @property
+    def _job_rng(self) -> random.Random:
+        return random.Random()
 
-        job = job_for(message, upto, random.Random())
-        await submit_job(job, self._pool, self._token)
-        return f"Job {job.job} was submitted: nonces 0 to {upto:,}."
+    async def _submit(self, job: Submit) -> None:
+        if (failure := (await self._send(job)).failure) is not None:
+            raise LocalError(failure)
+
+    async def _send(self, change: Submit | Change) -> Client:
+        from nonsuch.networks.pool.submitting.requests import send_request
+
+        return await send_request(change, self._pool, self._token)
 
 
 def _mining(pool: Address, token: str) -> Mining:

@@ -15,10 +15,12 @@ from nonsuch.fleets.processes import Arguments, Order, Ports, ProcessFleet, Tell
 from nonsuch.fleets.simulated import CLIENT
 from nonsuch.live.driver import Node
 from nonsuch.live.tcp import Address
+from nonsuch.networks.pool.client import Client
 from nonsuch.networks.pool.fleets import AUDIT_FRACTION, PoolFleet, sleeping
-from nonsuch.networks.pool.messages import Hello, Submit
+from nonsuch.networks.pool.messages import Hello, Submit, Withdraw
 from nonsuch.networks.pool.miner import Miner
-from nonsuch.networks.pool.submitting.requests import wait_for_answer
+from nonsuch.networks.pool.submitting.requests import send_request, wait_for_answer
+from nonsuch.networks.pool.web.actions import Change
 from nonsuch.networks.pool.wire import PoolWire
 from nonsuch.scenarios.plans import Member
 from nonsuch.web.observations import observed_fact
@@ -79,27 +81,36 @@ class Processes(PoolFleet, ProcessFleet):
         return self.host.rng
 
     @cached_property
-    def _tasks(self) -> set[asyncio.Future[None]]:
-        return set()
+    def _tasks(self) -> dict[str, asyncio.Future[None]]:
+        """The clients that wait for the fleet's own jobs, by the ids of the jobs."""
+        return {}
 
-    def _submit(self, job: Submit) -> None:
+    async def _submit(self, job: Submit) -> None:
         if "pool" not in self.running:
             raise LocalError("the pool is not running: restart it, then submit the job again")
         if len(self._tasks) >= TASKS_MAX:
-            raise LocalError(f"{TASKS_MAX} jobs are running: wait until one ends")
+            raise LocalError(f"{TASKS_MAX} jobs are open: cancel one, or wait until one ends")
 
         def observe(fact: object) -> None:
             self.observe(observed_fact(fact, CLIENT, time.time()))
 
         answer = wait_for_answer(job, HOST, self.host.port("pool"), self.host.token, observe)
-        task = asyncio.ensure_future(answer)
-        self._tasks.add(task)
-        task.add_done_callback(self._tasks.discard)
+        task = self._tasks[job.job] = asyncio.ensure_future(answer)
+        task.add_done_callback(lambda _: self._tasks.pop(job.job))
+
+    async def _send(self, change: Change) -> Client:
+        self._check_awake("pool")
+        await self.wait_for(["pool"])
+        client = await send_request(change, _address(self.host.port("pool")), self.host.token)
+        if isinstance(change, Withdraw) and client.failure is None and change.job in self._tasks:
+            # If that client is between two connections, it would submit the job again.
+            self._tasks[change.job].cancel()
+        return client
 
     async def close(self) -> None:
         """Wait for no more answers, then end all processes."""
         self._over = True
-        for task in self._tasks:
+        for task in self._tasks.values():
             task.cancel()
-        await asyncio.gather(*self._tasks, return_exceptions=True)
+        await asyncio.gather(*self._tasks.values(), return_exceptions=True)
         await super().close()

@@ -122,7 +122,7 @@ def best_so_far(job: Job) -> facts.BestImproved:
 
 
 class Reports:
-    """Emits the facts for a dashboard, if the pool `is_watched`."""
+    """Emits the facts for a dashboard; those about leases only if the pool `is_watched`."""
 
     def __init__(
         self, pool: BaseCore, roster: Roster, leases: Mapping[int, LeaseRecord], *, is_watched: bool
@@ -135,6 +135,8 @@ class Reports:
         # Jobs with leases that are not reported.
         self._outlined: dict[str, None] = {}
         self._outline_at = 0.0
+        # The proofs of each open job with a target, as last reported.
+        self._found: dict[str, int] = {}
 
     def emit(self, fact: Fact) -> None:
         """Emit a fact that only a dashboard needs."""
@@ -242,17 +244,26 @@ class Reports:
         )
 
     def continued(self, job: Job) -> None:
-        """A job was read from the journal."""
+        """A job was read from the journal. The dashboard of `nonsuch up` needs this too."""
         first, last = job.opened.first, job.opened.last
         done = _joined(job.book.done, 1)[:RANGES_MAX]
         named = *described(job.puzzle), tuple(done), job.function, wanted_by(job)
         wishes = job.opened.owner, job.opened.count, job.priority, job.paused
-        self.emit(facts.JobContinued(job.id, first, last, *named, *wishes))
+        self._pool.emit(facts.JobContinued(job.id, first, last, *named, *wishes))
         if job.best is not None:
-            self.emit(best_so_far(job))
+            self._pool.emit(best_so_far(job))
+        self._count_proofs(job)
+
+    def _count_proofs(self, job: Job) -> None:
+        if job.target is not None and self._found.get(job.id) != len(job.proofs):
+            self._found[job.id] = len(job.proofs)
+            self._pool.emit(facts.ProofsCounted(job.id, len(job.proofs), job.expected))
 
     def outline(self, jobs: Mapping[str, Job]) -> None:
-        """Report how far the jobs are whose leases are not all reported, if it is time."""
+        """Report new proofs and, if it is time, the jobs whose leases are not all reported."""
+        self._found = {name: found for name, found in self._found.items() if name in jobs}
+        for open_job in jobs.values():
+            self._count_proofs(open_job)
         if self._pool.now < self._outline_at:
             return
         self._outline_at = self._pool.now + OUTLINE_SECONDS

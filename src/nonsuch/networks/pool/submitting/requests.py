@@ -12,11 +12,14 @@ from nonsuch.live.driver import Node
 from nonsuch.live.run import answered_in_time
 from nonsuch.live.tcp import Address
 from nonsuch.networks.pool.client import Client
-from nonsuch.networks.pool.messages import Hello, Submit
+from nonsuch.networks.pool.messages import Hello, Schedule, Submit, Withdraw
 from nonsuch.networks.pool.wire import PoolWire
 from nonsuch.text.addresses import Place
 
 JOB_BYTES = 8
+
+DASHBOARD = "dashboard"
+"""The name of a dashboard as a client, and so the owner of its jobs."""
 
 _UNKNOWN_NONCE = ("unknown nonce encoding", "no nonce is written")
 """How pools of earlier releases refuse a puzzle that they do not know."""
@@ -63,19 +66,18 @@ async def wait_for_answer(
     job: Submit, host: str, port: int, token: str, observe: Callable[[object], None]
 ) -> None:
     """Submit a job to a pool and wait for its answer, without a time limit."""
-    core = Client(Hello("client", token=token), job, random.Random(), patient=True)
+    core = Client(Hello("client", token=token, name=DASHBOARD), job, random.Random(), patient=True)
     dial = Address(host, port, lambda: PoolWire(accepts_puzzles=True))
     await Node(core, dial=dial, observe=observe).run()
 
 
-async def submit_job(job: Submit, pool: Address, token: str) -> None:
-    """Give a pool a job, without waiting for its answer.
+async def send_request(request: Submit | Schedule | Withdraw, pool: Address, token: str) -> Client:
+    """Send a dashboard's request, and return its client after the pool's first reply.
 
-    Raises `LocalError` if the pool does not take it.
+    Raises `LocalError` if the pool does not reply in time.
     """
-    hello = Hello("client", token=token, name="dashboard")
-    core = Client(hello, job, random.Random(), stays=False)
+    hello = Hello("client", token=token, name=DASHBOARD)
+    core = Client(hello, request, random.Random(), stays=False)
     async with answered_in_time():
         await Node(core, dial=pool).run()
-    if core.failure is not None:
-        raise errors.LocalError(core.failure)
+    return core

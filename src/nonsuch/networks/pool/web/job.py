@@ -5,12 +5,13 @@ The same shard may be reported twice, by its miner and by the pool. So finished 
 
 from __future__ import annotations
 
+import math
 from collections import deque
 from typing import NamedTuple
 
 from nonsuch.errors import LocalError
 from nonsuch.networks.pool.facts import Answered
-from nonsuch.networks.pool.web.rows import Job, Shard
+from nonsuch.networks.pool.web.rows import Job, JobState, Shard
 from nonsuch.networks.pool.web.spans import Spans
 from nonsuch.web.tables import Table, whole
 from nonsuch.work.presets import PRESETS
@@ -25,6 +26,13 @@ JOB_RATE_SECONDS_MIN = 1.0
 
 JOB_RATE_SHARDS_MAX = 1_000
 """Most shards from which a job's rate is computed."""
+
+MAPPED_WORK_FACTOR = 2
+"""The shard map of a job with a target has this many times its expected work. Six of seven searches
+for one proof end within it. The map doubles whenever a shard lies beyond it."""
+
+MAPPED_SHARDS = 64
+"""If the expected work has more shards than this, the map begins smaller, to keep them visible."""
 
 
 class Searched(NamedTuple):
@@ -48,7 +56,8 @@ class WatchedJob:
         self.ranges = RangeSet()
         self.done = 0
         self.spans = Spans(row.job, shards)
-        self.painted = True
+        self.painted = False
+        self._reached = self._shard_nonces = 0
         self.outlined = False
         self.latest: deque[Searched] = deque()
         self.latest_nonces = 0
@@ -60,10 +69,56 @@ class WatchedJob:
         """Whether the job has ended."""
         return self.row.state != "running"
 
-    @property
-    def worth(self) -> int:
-        """What people lose without its row: 0 for no answer, 1 for an answer, 2 if it runs."""
-        return 2 if not self.over else int(self.row.hash is not None)
+    def end(self, state: JobState, at: float) -> None:
+        """Mark the job as ended at this time."""
+        self.row.state, self.row.finished, self.row.paused = state, at, False
+        self.forget_rate()
+        self.spans.drop("leased")
+
+    def schedule(self, *, paused: bool, priority: int) -> None:
+        """Set whether it is paused, and its priority."""
+        row = self.row
+        row.priority = whole(priority)
+        if paused != row.paused and not self.over:
+            row.paused, row.why = paused, ""
+            self.forget_rate()
+
+    def count_proofs(self, found: int, expected: float) -> None:
+        """Set the number of its proofs so far, and the average work for all."""
+        if not self.over:
+            self.row.found = whole(found)
+        self.row.expected = expected if 0 < expected < math.inf else 0.0
+        self.show_map()
+
+    # The shard map.
+
+    def begin_painting(self) -> None:
+        """Draw its shards from now on. The nonces that are done already get no miner's colour."""
+        self.painted = True
+        for part in self.ranges:
+            self.spans.paint(part.start, part.stop, "done", "", self.row.submitted or 0.0, ())
+
+    def reach(self, stop: int, shard_nonces: int = 0) -> None:
+        """Make room in the map for the nonces before `stop`, and for shards of this size."""
+        if stop > self._reached or shard_nonces > self._shard_nonces:
+            self._reached = max(self._reached, stop)
+            self._shard_nonces = max(self._shard_nonces, shard_nonces)
+            self.show_map()
+
+    def show_map(self) -> None:
+        """Update the number of nonces in its shard map."""
+        row, mapped = self.row, self.total
+        if row.wanted:
+            usual = max(1, MAPPED_WORK_FACTOR * int(row.expected))
+            least = min(usual, MAPPED_SHARDS * self._shard_nonces)
+            needed = max(self._reached - int(row.first), least, 0) or usual
+            if needed > usual:
+                mapped = min(mapped, usual << ((needed - 1) // usual).bit_length())
+            else:
+                mapped = min(mapped, usual >> (usual // needed).bit_length() - 1)
+        row.mapped = whole(mapped)
+
+    # Progress.
 
     def add(self, start: int, stop: int) -> int:
         """Add a range of finished nonces. Returns how many were not finished before."""
@@ -98,15 +153,28 @@ class WatchedJob:
             self.row.rate = self.latest_nonces / seconds
         self.show_done()
 
+    def forget_rate(self) -> None:
+        """The search has stopped, so the earlier shards say nothing about its later speed."""
+        self.row.rate, self.row.seconds_left = 0.0, None
+        self.latest.clear()
+        self.latest_nonces = 0
+
     def show_done(self) -> None:
         """Update the job's progress in its row."""
         self.row.done = whole(self.done)
         self.show_left(self.done)
 
     def show_left(self, done: int) -> None:
-        """Update the expected time until all nonces are done."""
-        left, rate = max(0, self.total - done), self.row.rate
-        self.row.seconds_left = left / rate if rate > 0 and not self.over else None
+        """Update the expected time until the job ends."""
+        row, left = self.row, float(max(0, self.total - done))
+        if row.paused:
+            self.forget_rate()
+        if row.expected:
+            # The work for a missing proof does not depend on the hashes that were tried in vain.
+            count = max(1, int(row.count))
+            left = min(left, max(0, count - max(0, int(row.found or 0))) / count * row.expected)
+        is_known = row.rate > 0 and not self.over and bool(row.expected or not row.wanted)
+        row.seconds_left = left / row.rate if is_known else None
 
     def compare_reports(self) -> None:
         """Set `verified` of the row. The reports of pool and client come in any order."""

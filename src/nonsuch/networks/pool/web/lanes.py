@@ -5,8 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from nonsuch.networks.pool.web.rows import Job, Shard
+from nonsuch.networks.pool.web.words import progress_of, state_of
 from nonsuch.text import svg
-from nonsuch.text.words import format_part, plural
+from nonsuch.text.words import plural
 from nonsuch.web.rows import Node
 
 WIDTH, LEFT, RIGHT, TOP = 896, 124, 880, 76
@@ -37,18 +38,18 @@ def job_svg(title: str, job: Job, shards: Sequence[Shard], miners: Sequence[Node
         body.append(f'<path {svg.GRID} d="M{LEFT},{y}H{RIGHT}"/>')
     for shard in shards:
         body += _bars(job, shard, lanes)
-    if job.best_nonce is not None:
+    last = int(job.first) + int(job.mapped) - 1
+    if job.best_nonce is not None and int(job.best_nonce) <= last:
         x = _x(job, int(job.best_nonce) + 0.5)
         body.append(f'<path class="t" fill="{svg.FILLS["t"]}" d="M{x:.1f},{TOP - 3}l-5,-9h10z"/>')
     body.append(svg.label(LEFT, bottom + 10, f"nonce {int(job.first):,}", "q"))
-    body.append(svg.label(RIGHT, bottom + 10, f"{int(job.last):,}", "q", "end"))
+    body.append(svg.label(RIGHT, bottom + 10, f"{last:,}", "q", "end"))
     body.append(svg.label(8, bottom + 32, KEY, "q"))
     return svg.page(WIDTH, bottom + 42, title, summary, body)
 
 
 def _sentences(job: Job) -> tuple[str, str]:
-    done = f"{format_part(int(job.done), int(job.total), 0)} searched"
-    state = done if job.state == "running" else job.state
+    state = progress_of(job, "searched") if job.state == "running" else state_of(job)
     summary = f"Job {job.job}, {job.message[:MESSAGE_CHARACTERS]!r}: {state}"
     if job.best_nonce is None:
         return summary, ""
@@ -57,8 +58,7 @@ def _sentences(job: Job) -> tuple[str, str]:
 
 
 def _x(job: Job, nonce: float) -> float:
-    first, last = int(job.first), int(job.last)
-    return LEFT + (nonce - first) / max(1, last + 1 - first) * (RIGHT - LEFT)
+    return LEFT + (nonce - int(job.first)) / max(1, int(job.mapped)) * (RIGHT - LEFT)
 
 
 def _bars(job: Job, shard: Shard, lanes: dict[str, int]) -> Iterator[str]:

@@ -14,31 +14,28 @@ from __future__ import annotations
 import math
 from collections import deque
 
-from nonsuch.basics.recent import Recent
+from nonsuch.chain.budget import Budget
 from nonsuch.errors import LocalError
 from nonsuch.networks.pool import facts
+from nonsuch.networks.pool.client import cause_of
+from nonsuch.networks.pool.messages import Ended
 from nonsuch.networks.pool.statistics import PoolStatistics
 from nonsuch.networks.pool.web import rows
-from nonsuch.networks.pool.web.job import DONE_RANGES_MAX, Searched, WatchedJob
+from nonsuch.networks.pool.web.job import Searched, WatchedJob
+from nonsuch.networks.pool.web.job_list import JobList
 from nonsuch.networks.pool.web.lanes import WIDTH, job_svg
-from nonsuch.networks.pool.web.spans import SPANS_MAX
+from nonsuch.networks.pool.web.words import progress_of
 from nonsuch.text import svg
-from nonsuch.text.words import format_duration, format_part, format_rate, plural
+from nonsuch.text.words import format_duration, format_rate, plural
 from nonsuch.web.observations import Observation
 from nonsuch.web.pictures.board import Board, Part, Rates
 from nonsuch.web.pictures.sentences import Again, general
 from nonsuch.web.pictures.tree import quoted
 from nonsuch.web.rows import GONE, Kind, Node, NodeState, PoolTotals, Weight
-from nonsuch.web.tables import TOTALS, Table, whole
+from nonsuch.web.tables import TOTALS, Table, Whole, whole
 
-JOBS_MAX = 200
-"""Jobs with a row. Finished jobs are removed first, and of these the ones without an answer."""
-
-JOBS_PAINTED_MAX = 8
-"""Jobs whose shards are shown. They fit a screen, and take a dozen megabytes."""
-
-JOBS_GONE_MAX = 200
-"""Removed jobs to remember, so that a late fact does not create their rows again."""
+JOB_NEWS_A_SECOND, JOB_NEWS_AT_ONCE = 0.5, 20
+"""Sentences about single jobs. Further ones are merged, or they would push out all other news."""
 
 BEST_MAX = 2_000
 """Improvements to keep, for all jobs together. A job has some twenty (a harmonic number)."""
@@ -86,18 +83,17 @@ class PoolPart(Part):
 
     def __init__(self, board: Board) -> None:
         super().__init__(board)
-        self._jobs: dict[str, WatchedJob] = {}
-        self._gone = Recent[str, WatchedJob](JOBS_GONE_MAX)
+        self._jobs = JobList()
+        self._job_news = Budget(JOB_NEWS_A_SECOND, JOB_NEWS_AT_ONCE)
         self._speeds: dict[str, deque[Searched]] = {}
         self._caught = ""
         self._cheater = ""
-        self.jobs = Table("jobs", rows.Job, JOBS_MAX)
-        # Each job keeps within its limit, but may exceed it for a moment during a change.
-        self.shards = Table("shards", rows.Shard, 2 * JOBS_PAINTED_MAX * SPANS_MAX)
+        self.jobs, self.shards = self._jobs.table, self._jobs.shards
         self.best = Table("best", rows.Best, BEST_MAX)
         self.rates = Rates()
         self.audits = Table("audits", rows.Audit, AUDITS_MAX)
         self.totals = Table("pool_totals", PoolTotals, 1)
+        self.job_totals = self._jobs.totals
 
     def summary(self) -> str:
         """See `Part`."""
@@ -107,12 +103,14 @@ class PoolPart(Part):
         running = [job for job in self.jobs.rows.values() if job.state == "running"]
         if not running:
             return f"No job is running; {who}."
-        more = f"; {plural(len(running) - 1, 'other job')}" if len(running) > 1 else ""
-        return f"{_progress(running[-1])}; {who}{more}."
+        others = len(running) - 1 + self.job_totals.row.unlisted
+        more = f"; {plural(others, 'other job')}" if others else ""
+        newest = next((job for job in reversed(running) if not job.paused), running[-1])
+        return f"{_progress(newest)}; {who}{more}."
 
     def drawn(self, title: str, which: range | str | None) -> str:
         """See `Part`."""
-        jobs = [name for name, job in self._jobs.items() if job.painted]
+        jobs = [name for name, job in self._jobs.listed.items() if job.painted]
         if which is None and not jobs:
             return svg.page(WIDTH, 48, title, "", [svg.label(8, 38, self.summary(), "t")])
         name = jobs[-1] if which is None else which
@@ -120,7 +118,7 @@ class PoolPart(Part):
             raise LocalError(f"there is no picture of a job {quoted(which)}: choose from {jobs}")
         shards = [row for row in self.shards.rows.values() if row.job == name]
         miners = [row for row in self._board.nodes.rows.values() if row.role == "miner"]
-        return job_svg(title, self._jobs[name].row, shards, miners)
+        return job_svg(title, self.jobs.rows[name], shards, miners)
 
     # Facts of the pool.
 
@@ -194,13 +192,60 @@ class PoolPart(Part):
             self._board.tell_of(now, after, "fault", of=fact.miner)
 
     def _job_accepted(self, now: Observation, fact: facts.JobAccepted) -> None:
-        job = self._job(fact.job)
-        job.preset, job.row.wanted = fact.preset, fact.wanted
+        job = self._jobs.get_open(fact.job)
+        self._describe_request(job, fact)
+        job.schedule(paused=False, priority=fact.priority)
         self._describe(job, fact, now.at)
-        named = f"{fact.message[:40]!r}" if fact.message else fact.job
         sender = f", from {fact.client}" if fact.client else ""
-        text = f"New job {named}: nonces {fact.first:,} to {fact.last:,}{sender}."
-        self._board.tell(now.at, now.node, text)
+        goal = fact.wanted or f"nonces {fact.first:,} to {fact.last:,}"
+        proofs = f"{plural(fact.count, 'nonce')} with " if fact.count > 1 else ""
+        self._announce(now, f"New job {_name(job.row)}: {proofs}{goal}{sender}.")
+
+    def _job_continued(self, now: Observation, fact: facts.JobContinued) -> None:
+        job = self._jobs.get_open(fact.job)
+        self._describe_request(job, fact)
+        job.schedule(paused=fact.paused, priority=fact.priority)
+        job.spans.drop("leased")
+        for start, stop in fact.done:
+            job.add(start, stop)
+            job.reach(stop)
+            if job.painted:
+                # In `nonsuch up` the picture outlives the pool, and knows the miners of the shards.
+                job.spans.paint(start, stop, "done", "", now.at, _OVER["leased"])
+        self._jobs.limit_shards()
+        self._describe(job, fact, now.at if job.row.submitted is None else job.row.submitted)
+
+    def _job_scheduled(self, now: Observation, fact: facts.JobScheduled) -> None:
+        job = self._job(fact.job)
+        changes = []
+        if fact.paused != job.row.paused:
+            changes.append("paused" if fact.paused else "resumed")
+        if whole(fact.priority) != job.row.priority:
+            changes.append(f"given priority {fact.priority}")
+        job.schedule(paused=fact.paused, priority=fact.priority)
+        if changes:
+            text = f"Job {_name(job.row)} was {' and '.join(changes)}{_by(fact.client)}."
+            self._announce(now, text, weight=Weight.NOTABLE)
+
+    def _proofs_counted(self, now: Observation, fact: facts.ProofsCounted) -> None:
+        self._job(fact.job).count_proofs(fact.found, fact.expected)
+
+    def _announce(
+        self, now: Observation, text: str, kind: Kind = "info", weight: Weight | None = None
+    ) -> None:
+        """Add a sentence about a job."""
+        if self._job_news.spend(now.at):
+            self._board.tell(now.at, now.node, text, kind, weight)
+        else:
+            self._board.sentences.tell_frequent(now.at, now.node, text, "more job events")
+
+    def _describe_request(
+        self, job: WatchedJob, fact: facts.JobAccepted | facts.JobContinued
+    ) -> None:
+        """Set what only the job of a client has."""
+        row = job.row
+        job.preset, row.wanted = fact.preset, fact.wanted
+        row.owner, row.count = fact.owner, whole(fact.count)
 
     def _describe(self, job: WatchedJob, fact: _Begun, at: float) -> None:
         """Set the message and the range of a job that began at this time."""
@@ -210,6 +255,7 @@ class PoolPart(Part):
         job.total = max(0, fact.last + 1 - fact.first)
         row.total = whole(job.total)
         row.submitted = at
+        job.show_map()
         job.show_done()
 
     def _best_improved(self, now: Observation, fact: facts.BestImproved) -> None:
@@ -229,7 +275,9 @@ class PoolPart(Part):
         row.nonce = None if fact.nonce is None else whole(fact.nonce)
         row.hash = fact.hash or None
         job.compare_reports()
-        self._end(job, "done", now.at)
+        self._jobs.end(job, "done", now.at)
+        if row.wanted:
+            row.found = _proofs_of(job, fact)
         row.done = whole(min(job.total, fact.hashes) if job.total else fact.hashes)
         after = f"after {plural(fact.hashes, 'nonce')} in {fact.seconds:.1f} s"
         if fact.nonce is None:
@@ -238,19 +286,15 @@ class PoolPart(Part):
             row.characters = _quoted(fact.characters)
             nonce = row.characters or f"{fact.nonce:,}"
             text = f"Job {row.message[:40]!r} has its answer {after}: nonce {nonce}."
-        self._board.tell(now.at, now.node, text, "good")
+        self._announce(now, text, "good")
 
     def _job_ended(self, now: Observation, fact: facts.JobEnded) -> None:
         job = self._job(fact.job)
-        self._end(job, "ended", now.at)
-        sender = f" by {fact.client}" if fact.client else ""
-        text = f"Job {job.row.message[:40]!r} has ended: {fact.reason}{sender}."
-        self._board.tell(now.at, now.node, text)
-
-    def _end(self, job: WatchedJob, state: rows.JobState, at: float) -> None:
-        job.row.state, job.row.finished = state, at
-        job.row.rate, job.row.seconds_left = 0.0, None
-        job.spans.drop("leased")
+        self._jobs.end(job, "ended", now.at)
+        job.row.cancelled = True
+        why = "" if fact.reason == "withdrawn" else f": {fact.reason}"
+        text = f"Job {_name(job.row)} was cancelled{_by(fact.client)}{why}."
+        self._announce(now, text, weight=Weight.NOTABLE)
 
     def _audit_passed(self, now: Observation, fact: facts.AuditPassed) -> None:
         self._paint(fact.job, fact.start, fact.stop, "audited", fact.miner, now.at)
@@ -323,16 +367,24 @@ class PoolPart(Part):
         row = PoolTotals(fact.miners, fact.rate)
         if row != self.totals.get(TOTALS):
             self.totals.put(TOTALS, row)
-        for each in fact.jobs_described:
-            job = self._jobs.get(each.job)
-            if job is not None and job.row.why != each.why:
-                self._job(each.job).row.why = each.why
+        for described in fact.jobs_described:
+            job = self._jobs.listed.get(described.job)
+            why = "" if described.paused else described.why
+            if job is not None and job.row.why != why:
+                self._job(described.job).row.why = why
 
     # Facts of a pool that has its own dashboard.
 
     def _shard_leased(self, now: Observation, fact: facts.ShardLeased) -> None:
         self._board.travel(now, "", fact.miner, "work")
         self._paint(fact.job, fact.start, fact.stop, "leased", fact.miner, now.at)
+
+    def _shard_released(self, now: Observation, fact: facts.ShardReleased) -> None:
+        job = self._job(fact.job)
+        if job.painted and not job.over:
+            # Without a miner, the shard is not marked as lost.
+            job.spans.paint(fact.start, fact.stop, "returned", "", now.at, {"leased"})
+            self._jobs.limit_shards()
 
     def _shard_searched(self, now: Observation, fact: facts.ShardSearched) -> None:
         if fact.start >= fact.stop:
@@ -344,14 +396,6 @@ class PoolPart(Part):
         self._board.travel(now, fact.miner, "", "answer")
         self._finish(now.at, fact, fact.miner)
 
-    def _job_continued(self, now: Observation, fact: facts.JobContinued) -> None:
-        job = self._job(fact.job)
-        job.preset, job.row.wanted = fact.preset, fact.wanted
-        for start, stop in fact.done:
-            job.add(start, stop)
-            self._paint(fact.job, start, stop, "done", "", now.at)
-        self._describe(job, fact, now.at)
-
     def _job_outlined(self, now: Observation, fact: facts.JobOutlined) -> None:
         job = self._job(fact.job)
         if job.over:
@@ -360,17 +404,19 @@ class PoolPart(Part):
         row = job.row
         row.done, row.rate = whole(fact.nonces), fact.rate
         job.show_left(fact.nonces)
+        job.reach(fact.leased)
         if job.painted:
             # Shards that are known keep their state and their miner.
             job.spans.paint(int(row.first), fact.leased, "leased", "", now.at, ())
             for start, stop in fact.done:
                 job.spans.paint(start, stop, "done", "", now.at, _OVER["leased"])
+            self._jobs.limit_shards()
 
     def _relay_leased(self, now: Observation, fact: facts.RelayLeased) -> None:
         self._describe(self._job(fact.job), fact, now.at)
 
     def _relay_returned(self, now: Observation, fact: facts.RelayReturned) -> None:
-        self._end(self._job(fact.job), "ended" if fact.why else "done", now.at)
+        self._jobs.end(self._job(fact.job), "ended" if fact.why else "done", now.at)
 
     # Facts of miners.
 
@@ -474,11 +520,9 @@ class PoolPart(Part):
         everybody = self._board.nodes.rows.values()
         if any(row.role == "miner" and row.state == "up" and row.linked for row in everybody):
             return
-        for job in self._jobs.values():
+        for job in self._jobs.listed.values():
             if not job.over:
-                job.row.rate, job.row.seconds_left = 0.0, None
-                job.latest.clear()
-                job.latest_nonces = 0
+                job.forget_rate()
                 self.jobs.touch(job.row.job)
 
     # Facts of clients.
@@ -486,6 +530,12 @@ class PoolPart(Part):
     def _progressed(self, now: Observation, fact: facts.Progressed) -> None:
         job = self._job(fact.job)
         job.row.why = fact.why if fact.why_waiting else ""
+        if job.row.submitted is None:
+            # Otherwise the pool's own facts decide: this report may be older than they are.
+            job.row.count = whole(fact.count)
+            job.schedule(paused=fact.paused, priority=fact.priority)
+        if fact.expected and not job.row.expected:
+            job.count_proofs(fact.found, fact.expected)
         # The pool itself hashes one nonce, which says nothing about the speed of the miners.
         if not job.over and fact.done > max(1, job.done):
             job.row.done, job.row.rate = whole(fact.done), fact.rate
@@ -497,43 +547,16 @@ class PoolPart(Part):
         job.compare_reports()
 
     def _submit_refused(self, now: Observation, fact: facts.SubmitRefused) -> None:
+        if cause_of(Ended(fact.job, fact.reason)) == "cancelled":
+            return  # The pool has reported that.
         text = f"The pool refused a job: {fact.reason}."
         self._board.tell(now.at, now.node, text, "bad", Weight.NOTABLE)
 
     # Jobs.
 
     def _job(self, name: str) -> WatchedJob:
-        """The job with this name, created if necessary. Its row is marked as changed.
-
-        The row may have been removed.
-        """
-        job = self._jobs.get(name) or self._gone.get(name)
-        if job is None:
-            self._make_room()
-            job = self._jobs[name] = WatchedJob(rows.Job(name), self.shards)
-            self.jobs.put(name, job.row)
-            self._hide_shards()
-        self.jobs.touch(name)
-        return job
-
-    def _make_room(self) -> None:
-        if len(self._jobs) < JOBS_MAX:
-            return
-        # The oldest of those that are the least loss; `min` returns the first.
-        name = min(self._jobs, key=lambda name: self._jobs[name].worth)
-        self._gone[name] = self._jobs.pop(name)
-        self._hide(self._gone[name])
-        self.jobs.drop(name)
-
-    def _hide_shards(self) -> None:
-        """If the shards of too many jobs are shown, hide those of a finished or the oldest job."""
-        painted = [job for job in self._jobs.values() if job.painted]
-        if len(painted) > JOBS_PAINTED_MAX:
-            self._hide(next((job for job in painted if job.over), painted[0]))
-
-    def _hide(self, job: WatchedJob) -> None:
-        job.painted = False
-        job.spans.forget()
+        """The job with this id. Its row, if it has one, is marked as changed."""
+        return self._jobs.get(name)
 
     def _paint(
         self,
@@ -548,20 +571,32 @@ class PoolPart(Part):
     ) -> None:
         job = self._job(name)
         is_late = job.over and state in ("leased", "returned")
-        if job.painted and not is_late:
+        if is_late:
+            return
+        job.reach(stop, stop - start)
+        if job.painted:
             job.spans.paint(start, stop, state, node, at, _OVER[state], lied=lied)
+            self._jobs.limit_shards()
 
     def check_invariants(self) -> None:
         """Assert every invariant."""
-        assert self._jobs.keys() == self.jobs.rows.keys()
-        painted = [job for job in self._jobs.values() if job.painted]
-        assert len(painted) <= JOBS_PAINTED_MAX
-        assert len(self.shards.rows) == sum(job.spans.check_invariants() for job in painted)
-        for job in self._jobs.values():
-            assert len(job.ranges) <= DONE_RANGES_MAX + 1
-            if len(job.ranges) < DONE_RANGES_MAX:
-                assert job.done == job.ranges.total
-        assert self._speeds.keys() <= self._board.nodes.rows.keys() | self._gone.keys()
+        self._jobs.check_invariants()
+        assert self._speeds.keys() <= self._board.nodes.rows.keys()
+
+
+def _name(job: rows.Job) -> str:
+    return repr(job.message[:SUMMARY_CHARACTERS]) if job.message else job.job
+
+
+def _by(client: str) -> str:
+    return f" by {client}" if client else ""
+
+
+def _proofs_of(job: WatchedJob, finished: facts.JobFinished) -> Whole | None:
+    """The number of proofs in an answer. It is unknown if the range has ended before the job."""
+    if finished.nonce is None:
+        return 0
+    return job.row.count if finished.hashes < job.total or job.row.count == 1 else None
 
 
 def _shard(start: int, stop: int) -> str:
@@ -574,7 +609,6 @@ def _quoted(characters: str) -> str:
 
 
 def _progress(job: rows.Job) -> str:
-    done = format_part(int(job.done), int(job.total), 0)
     rate = f" at {format_rate(job.rate)}" if job.rate else ""
     left = f", {format_duration(job.seconds_left)} left" if job.seconds_left else ""
-    return f"Job {job.message[:SUMMARY_CHARACTERS]!r}: {done} done{rate}{left}"
+    return f"Job {job.message[:SUMMARY_CHARACTERS]!r}: {progress_of(job, 'done')}{rate}{left}"

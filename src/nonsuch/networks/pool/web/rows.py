@@ -21,6 +21,11 @@ class Job(msgspec.Struct):
     `prefers_low` is false if the job wants another hash than a low one. `wanted` is its target in
     words, if it has one.
 
+    A `paused` job is still "running", and a `cancelled` one has "ended". `owner` names its user.
+    It has `found` of the `count` proofs that it wants; None if the dashboard does not know that.
+    These need `expected` hashes on average; 0 if that is unknown, or if it has no target. Its
+    shard map has `mapped` nonces: with a target, only the beginning of its range.
+
     `verified` says only that the reports of the answer agree, as far as they can be compared: the
     hash is that of the message and the nonce, and the client got the same nonce. It is also true
     if a miner has hidden a better nonce, so the page does not show it.
@@ -47,6 +52,20 @@ class Job(msgspec.Struct):
     characters: str = ""
     prefers_low: bool = True
     wanted: str = ""
+    paused: bool = False
+    cancelled: bool = False
+    owner: str = ""
+    priority: Whole = 0
+    count: Whole = 1
+    found: Whole | None = 0
+    expected: float = 0.0
+    mapped: Whole = 0
+
+
+class JobTotals(msgspec.Struct):
+    """The number of open jobs that have no row, because too many are open."""
+
+    unlisted: int = 0
 
 
 class Shard(msgspec.Struct):

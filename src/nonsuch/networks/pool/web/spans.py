@@ -38,6 +38,9 @@ class Spans:
         self._table = table
         self._starts: list[int] = []
 
+    def __len__(self) -> int:
+        return len(self._starts)
+
     def paint(
         self,
         start: int,

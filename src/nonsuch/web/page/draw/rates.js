@@ -84,7 +84,7 @@ export function rates(page) {
 
 /** @param {import("../views.js").Page} page @param {number} second @returns {Layer[]} */
 function stack({ store, colours }, second) {
-  const jobs = [...store.table("jobs").values()].filter((job) => job.state === "running");
+  const jobs = [...store.table("jobs").values()].filter((job) => job.state === "running" && !job.paused);
   const busySince = Math.min(...jobs.map((job) => Math.floor(job.submitted)));
   const all = [...store.table("nodes")].map(([name, node]) => {
     const values = new Float64Array(SECONDS);

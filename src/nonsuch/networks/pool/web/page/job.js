@@ -3,11 +3,12 @@
 
 import { mayAct } from "nonsuch/actions.js";
 import { html, put, say } from "nonsuch/dom.js";
-import { count, percent, rate, seconds, speed } from "nonsuch/format.js";
+import { count, rate, seconds, speed } from "nonsuch/format.js";
 import { crowdOf } from "nonsuch/members.js";
 import { program } from "nonsuch/program.js";
 import { largeHash, sayCut } from "nonsuch/draw/glance.js";
 import { shards } from "./shards.js";
+import { isOpen, mappedOf, nonceOf, progressOf, proofsOf } from "./words.js";
 
 /** @typedef {import("nonsuch/store.js").Row} Row @typedef {import("nonsuch/store.js").Store} Store */
 
@@ -41,8 +42,8 @@ export function jobPicture(page) {
     digits.show(job?.hash ?? job?.best_hash ?? "–");
     put(result.root, { class: job?.hash ? "result done" : "result" });
     sayCut(result.words, resultOf(store, job));
-    say(progress.value, job ? percent(doneOf(job), 0) : "–");
-    sayCut(progress.words, progressOf(job));
+    say(progress.value, job ? progressOf(job).value : "–");
+    sayCut(progress.words, job ? progressWords(job) : "searched");
     const [miners, how] = crewOf(page, job);
     say(crew.value, miners);
     sayCut(crew.words, how);
@@ -58,18 +59,24 @@ function figure(name, value = html("b")) {
 }
 
 /** @param {Row} job */
-function ideaOf({ first, last, function: hash, wanted }) {
-  const nonces = `Nonces ${count(first)} to ${count(last)}${hash ? ` with ${hash}` : ""}`;
-  if (!wanted) return `${nonces}, cut into shards. Each shard has its miner's colour.`;
-  return `Wanted: ${wanted.replace(LONG_DIGITS, "$1…$2")}. ${nonces}.`;
+function ideaOf(job) {
+  const { first, function: hash, wanted } = job;
+  const isPart = mappedOf(job) < Number(job.total);
+  const last = isPart ? String(BigInt(first) + BigInt(job.mapped) - 1n) : job.last;
+  const nonces = `${count(first)} to ${count(last)}${hash ? ` with ${hash}` : ""}`;
+  if (!wanted) return `Nonces ${nonces}, cut into shards. Each shard has its miner's colour.`;
+  const goal = `Wanted: ${wanted.replace(LONG_DIGITS, "$1…$2")}.`;
+  return `${goal} ${isPart ? "Shown: nonces" : "Nonces"} ${nonces}.`;
 }
 
 /** What to do first, or why the job does not go on. @param {Store} store @param {Row | undefined} job */
 function adviceOf(store, job) {
   if (!job && mayAct(store.about)) return "No job yet. Submit one: the form is below.";
   if (!job) return `No job yet. The command \`${program} submit\` gives the pool one.`;
-  if (job.state === "running" && job.why) return `The job waits: ${job.why}.`;
-  if (job.state !== "running" || workingMiners(store).length) return "";
+  if (job.paused) return "The job is paused, and keeps its progress.";
+  if (job.cancelled) return "The job was cancelled.";
+  if (isOpen(job) && job.why) return `The job waits: ${job.why}.`;
+  if (!isOpen(job) || workingMiners(store).length) return "";
   const how = store.about.reporter ? ` The command \`${program} miner\` starts one.` : "";
   return `The job waits, because no miner is connected.${how}`;
 }
@@ -83,24 +90,21 @@ function resultOf(store, job) {
   const shard = [...store.owned("shards", job.job).values()].find(isThere);
   const isFinder = shard?.node && !shard.lost_by;
   const found = `nonce ${nonceOf(job)}${isFinder ? `, in a shard of ${shard.node}` : ""}`;
-  if (job.hash) return `★ Answer: ${found}`;
+  const proofs = proofsOf(job);
+  if (job.hash) return proofs ? `${proofs}. ★ The first: ${found}` : `★ Answer: ${found}`;
   const best = job.prefers_low ? "Lowest" : "Closest";
   if (job.state === "done") return `No nonce meets the target. ★ ${best} hash: ${found}`;
-  return `★ ${best} hash so far: ${found}`;
+  return `${proofs && `${proofs}. `}★ ${best} hash so far: ${found}`;
 }
 
-/** The answer, or else the best nonce, as it stands in the text. @param {Row} job */
-export const nonceOf = (job) => job.characters || count(job.nonce ?? job.best_nonce);
-
-/** Rounded down, so that only the whole is 100 %. @param {Row} job */
-export const doneOf = (job) =>
-  Number(job.total) ? Math.floor((100 * Number(job.done)) / Number(job.total)) / 100 : 1;
-
-/** @param {Row | undefined} job */
-function progressOf(job) {
-  if (job?.state === "ended") return "ended before it was done";
-  if (job?.finished && job.submitted != null) return `searched in ${seconds(job.finished - job.submitted)}`;
-  return job?.seconds_left ? `searched, ${seconds(job.seconds_left)} left` : "searched";
+/** The words below the progress. @param {Row} job */
+function progressWords(job) {
+  const { of } = progressOf(job);
+  if (of === "expected") return "of the expected work";
+  const what = of === "hashes" ? "hashes" : "searched";
+  if (job.state === "ended" && !job.cancelled) return "ended before it was done";
+  if (job.state === "done" && job.submitted != null) return `${what} in ${seconds(job.finished - job.submitted)}`;
+  return job.seconds_left ? `${what}, ${seconds(job.seconds_left)} left` : what;
 }
 
 /** The miners that can search. @param {Store} store */

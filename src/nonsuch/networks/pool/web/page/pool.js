@@ -1,20 +1,20 @@
 // @ts-check
 /** A pool: the large picture of the selected job; below it the form, all jobs, charts and audits. */
 
-import { mayAct } from "nonsuch/actions.js";
-import { html, panel, put, say, sync, table } from "nonsuch/dom.js";
-import { count, percent, plural, speedOf, wholeOf } from "nonsuch/format.js";
+import { html, panel, say, sync, table } from "nonsuch/dom.js";
+import { count, plural } from "nonsuch/format.js";
 import { paced } from "nonsuch/frames.js";
 import { moment } from "nonsuch/moment.js";
 import { rates } from "nonsuch/draw/rates.js";
 import { hash } from "nonsuch/draw/words.js";
 import { best } from "./best.js";
-import { doneOf, jobPicture, nonceOf, workingMiners } from "./job.js";
-import { rangeFor } from "./range.js";
+import { form } from "./form.js";
+import { jobPicture } from "./job.js";
+import { jobTable } from "./jobs.js";
+import { isOpen, nonceOf } from "./words.js";
 
 const DRAWN_SECONDS = 0.1; // drawing thousands of shards takes long
 const MESSAGE_CHARACTERS = 80; // of a job that is not on top
-const UPTO = 100_000_000; // while the pool's speed is not known
 
 /** @type {import("nonsuch/views.js").Part} */
 export function pool(page, root) {
@@ -38,19 +38,17 @@ export function pool(page, root) {
   );
   const ask = form(page, () => (chosen = ""));
   page.hero.append(picture.root);
-  root.append(ask.root, before, others.root, pair, audits.root);
+  root.append(ask.root, others.root, before, pair, audits.root);
   let shown = "";
 
   return paced(page.ask, DRAWN_SECONDS, (changes) => {
     const current = jobNow(store, chosen);
     const id = current?.job ?? "";
+    others.draw(changes, id); // before the reset below, which would bypass the table's slower pace
     if (id !== shown) changes = { ...changes, reset: true, any: () => true };
     shown = id;
     if (changes.any("nodes", "pool_totals", "about")) ask.draw();
-    if (changes.any("jobs")) {
-      showBefore(before, latestAnswer(store, id));
-      others.draw(id);
-    }
+    if (changes.any("jobs")) showBefore(before, latestAnswer(store, id));
     picture.draw(changes, current);
     record.draw(changes, current);
     speeds.draw(changes);
@@ -59,13 +57,14 @@ export function pool(page, root) {
   });
 }
 
-/** The selected job, or else the newest that runs, or else that of the latest answer.
+/** The selected job, or else the newest that runs, the newest that is paused, or that of the latest answer.
  * @param {import("nonsuch/store.js").Store} store @param {string} chosen */
 function jobNow(store, chosen) {
   const jobs = store.table("jobs");
   if (jobs.has(chosen)) return jobs.get(chosen);
   const rows = [...jobs.values()].sort((left, right) => right.submitted - left.submitted);
-  return rows.find((row) => row.state === "running") ?? latestAnswer(store) ?? rows[0];
+  const open = rows.filter(isOpen);
+  return open.find((row) => !row.paused) ?? open[0] ?? latestAnswer(store) ?? rows[0];
 }
 
 /** The job that got its answer last. @param {import("nonsuch/store.js").Store} store @param {string} [but] a job to leave out */
@@ -85,111 +84,6 @@ function showBefore(box, job) {
     html("b", {}, `nonce ${nonceOf(job)}`),
     job.prefers_low ? hash(job.hash) : html("span", { class: "hash" }, html("code", {}, job.hash)),
   );
-}
-
-/** The pool's speed in hashes a second. @param {import("nonsuch/store.js").Store} store */
-const speedNow = (store) => store.totals("pool").rate || speedOf(workingMiners(store)).sum;
-
-/**
- * Without a text, each field counts as what it shows. The range it shows takes about a minute.
- * @param {import("nonsuch/views.js").Page} page @param {() => void} sent
- */
-function form({ store, act, ask }, sent) {
-  const message = html("input", {
-    name: "message",
-    maxlength: 65536,
-    placeholder: "Your transaction data",
-    autocomplete: "off",
-  });
-  const upto = html("input", {
-    name: "upto",
-    inputmode: "numeric",
-    placeholder: count(UPTO),
-    title: "A whole number such as 1000000, 1,000,000, 1e6 or 2**20",
-    autocomplete: "off",
-  });
-  const typed = (/** @type {HTMLInputElement} */ field) => field.value.trim() || field.placeholder;
-  const root = html(
-    "form",
-    { class: "ask", "aria-label": "Submit a job" },
-    html("label", { class: "grow" }, "Message", message),
-    html("label", {}, "Highest nonce, N", upto),
-    html("button", { type: "submit", class: "main" }, "Submit"),
-  );
-  upto.addEventListener("input", () =>
-    upto.setCustomValidity(
-      Number.isSafeInteger(wholeOf(typed(upto)))
-        ? ""
-        : "Write a whole number such as 1000000, 1,000,000, 1e6 or 2**20, below 2**53.",
-    ),
-  );
-  root.addEventListener("submit", async (event) => {
-    event.preventDefault();
-    const job = { message: message.value || message.placeholder, upto: wholeOf(typed(upto)) };
-    if (!(await act("/api/jobs", job))) return;
-    message.value = "";
-    sent();
-    ask();
-  });
-  return {
-    root,
-    draw: () => {
-      root.hidden = !mayAct(store.about);
-      const shown = wholeOf(upto.placeholder);
-      put(upto, { placeholder: count(rangeFor(speedNow(store), shown)) });
-    },
-  };
-}
-
-/** @param {import("nonsuch/views.js").Page} page @param {(job: string) => void} choose */
-function jobTable({ store }, choose) {
-  const { box, body } = table("Jobs", ["Message", "#Last nonce", "State", "#Done", "#Answer", "#"]);
-  const root = panel("Jobs", box);
-  /** @param {import("nonsuch/store.js").Row} job */
-  const make = (job) => {
-    const show = html(
-      "button",
-      {
-        type: "button",
-        class: "plain",
-        click: () => choose(job.job),
-        "aria-label": `Show the job “${job.message.slice(0, 40)}”`,
-      },
-      "Show",
-    );
-    const cells = [0, 1, 2, 3, 4].map((index) =>
-      html("td", { class: index === 0 ? "wide" : index === 2 ? null : "number" }),
-    );
-    return html("tr", {}, ...cells, html("td", { class: "number" }, show));
-  };
-  return {
-    root,
-    /** @param {string} current */
-    draw: (current) => {
-      const rows = [...store.table("jobs").values()].sort(
-        (left, right) => right.submitted - left.submitted,
-      );
-      root.hidden = rows.length < 2;
-      sync(
-        body,
-        rows,
-        (job) => job.job,
-        make,
-        (row, job) => {
-          const done = percent(doneOf(job), 0);
-          const texts = [
-            job.message,
-            count(job.last),
-            job.state,
-            done,
-            job.nonce == null ? "–" : nonceOf(job),
-          ];
-          texts.forEach((text, index) => say(row.children[index], text));
-          put(row, { "aria-current": job.job === current ? "true" : null });
-        },
-      );
-    },
-  };
 }
 
 /** @param {import("nonsuch/views.js").Page} page */

@@ -8,6 +8,7 @@ import { html, put, say, svg, sync } from "nonsuch/dom.js";
 import { count, percent, plural } from "nonsuch/format.js";
 import { clamp } from "nonsuch/scale.js";
 import { fitting } from "nonsuch/draw/words.js";
+import { isOpen, mappedOf } from "./words.js";
 
 const LINES = 4;
 const LINE_GAP_EM = 0.2;
@@ -91,7 +92,7 @@ export function shards(page) {
     if (!changes.any("shards", "jobs") && !isResized) return;
     isResized = false;
     const first = Number(job?.first ?? 0);
-    const total = Math.max(1, Number(job?.last ?? 0) + 1 - first);
+    const total = Math.max(1, job ? mappedOf(job) : 0);
     const pitch = (size.height + LINE_GAP_EM * size.em) / LINES;
     sheet = { ...size, first, perLine: total / LINES, pitch };
     rows = job ? shardsOf(store, job) : [];
@@ -100,8 +101,9 @@ export function shards(page) {
     put(ground, { d: all, class: isWhole ? "shards done" : "shards free" });
     drawShards();
     drawLosses(job);
-    const rest = isWhole ? "done" : job?.state === "running" ? "free" : "unneeded";
-    const range = job && `The range ${count(job.first)} to ${count(job.last)} of the job`;
+    const rest = isWhole ? "done" : job && isOpen(job) ? "free" : "unneeded";
+    const last = total < Number(job?.total) ? first + total - 1 : job?.last;
+    const range = job && `The range ${count(job.first)} to ${count(last)} of the job`;
     put(drawing, { "aria-label": job ? `${range}: ${parts(rows, total, rest)}.` : "No range yet" });
   }
 
@@ -148,7 +150,8 @@ export function shards(page) {
       }
     });
     const best = job?.nonce ?? job?.best_nonce;
-    if (best != null) list.push({ kind: "best", sign: "★", ...placeOf(Number(best), sheet) });
+    const isMapped = best != null && Number(best) < sheet.first + LINES * sheet.perLine;
+    if (isMapped) list.push({ kind: "best", sign: "★", ...placeOf(Number(best), sheet) });
     sync(pins, list, ({ kind, x, y }) => `${kind} ${x} ${y}`, pinOf, (pin, { x, y }) => {
       const inside = clamp(x, sheet.em / 2, sheet.width - sheet.em / 2);
       put(pin, { transform: `translate(${inside} ${y})` });

@@ -16,6 +16,7 @@ export default {
     [maySteer, "Kill a miner with the button ⋯ beside its name. Another miner gets its part."],
     [maySteer, "Make a miner cheat (⋯). How long does it take until an audit detects it?"],
     [mayAct, "Submit a text of your own: the pool finds the nonce with the lowest hash."],
+    [mayAct, "Submit two jobs, and pause one. The other gets all miners."],
     "Point at a part of the job: the page says what became of it.",
     "Compare two miners: the faster one gets larger parts.",
     "Wait for a lower hash. In half of the cases, it takes longer than the whole search so far.",

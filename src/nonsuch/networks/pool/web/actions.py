@@ -1,0 +1,94 @@
+"""The actions on jobs that every dashboard of a pool has: submit, pause, resume and cancel.
+
+A dashboard is a client of its pool, so the pool checks its requests as it does all others. The
+fleets differ only in how they reach the pool.
+"""
+
+from __future__ import annotations
+
+import random
+from abc import ABC, abstractmethod
+
+from nonsuch.errors import LocalError, UnknownJob
+from nonsuch.networks.pool.client import Client, request_of
+from nonsuch.networks.pool.messages import Schedule, Submit, Withdraw
+from nonsuch.web.fleet import Fleet, JobOver
+from nonsuch.work.questions import Subject
+from nonsuch.work.target import Target
+
+JOB_BYTES = 4
+"""Random bytes in the id of a dashboard's job: eight hex digits are enough for one pool."""
+
+_OVER = {"done": "has finished", "expired": "has finished", "cancelled": "was cancelled"}
+"""What has become of a job, by the `cause` of the pool's refusal."""
+
+Change = Schedule | Withdraw
+
+
+def job_for(
+    message: str, upto: int | None, rng: random.Random, target: Target | None = None
+) -> Submit:
+    """A job for the nonces 0 to `upto`, or for all. Without a target, it wants the lowest hash."""
+    stop = None if upto is None else upto + 1
+    question = Subject.of(message.encode(errors="replace")).ask(target, stop=stop)
+    return request_of(question, rng.randbytes(JOB_BYTES).hex())
+
+
+class JobActions(Fleet, ABC):
+    """A fleet with a pool. It can change the jobs of all clients."""
+
+    @property
+    @abstractmethod
+    def _job_rng(self) -> random.Random:
+        """The generator for the ids of jobs."""
+
+    @abstractmethod
+    async def _submit(self, job: Submit) -> None:
+        """Submit a job to the pool. Raises `LocalError` if that is impossible."""
+
+    @abstractmethod
+    async def _send(self, change: Change) -> Client:
+        """Send a request, and return its client after the pool's reply.
+
+        Raises `LocalError` if the pool does not reply.
+        """
+
+    async def submit(self, message: str, upto: int) -> str:
+        """See `Fleet`."""
+        job = job_for(message, upto, self._job_rng)
+        await self._submit(job)
+        return f"Job {job.job} was submitted: nonces 0 to {upto:,}."
+
+    async def submit_target(self, message: str, zeros: int, upto: int | None) -> str:
+        """See `Fleet`."""
+        target = Target.from_zero_digits(zeros)
+        job = job_for(message, upto, self._job_rng, target)
+        await self._submit(job)
+        wanted = f"a hash that begins with {'0' * zeros}"
+        nonces = "" if upto is None else f", in the nonces 0 to {upto:,}"
+        return f"Job {job.job} was submitted: {wanted}{nonces}."
+
+    async def pause_job(self, job: str) -> str:
+        """See `Fleet`."""
+        await self._change(Schedule(job, paused=True), "pause")
+        return f"Job {job} was paused. Miners finish the shards that they have begun."
+
+    async def resume_job(self, job: str) -> str:
+        """See `Fleet`."""
+        await self._change(Schedule(job, paused=False), "resume")
+        return f"Job {job} was resumed."
+
+    async def cancel_job(self, job: str) -> str:
+        """See `Fleet`."""
+        await self._change(Withdraw(job), "cancel")
+        return f"Job {job} was cancelled."
+
+    async def _change(self, change: Change, verb: str) -> None:
+        client = await self._send(change)
+        if client.failure is None:
+            return
+        if client.cause in _OVER:
+            raise JobOver(f"Job {change.job} {_OVER[client.cause]}, so there is nothing to {verb}.")
+        if client.cause == "unknown":
+            raise UnknownJob(f"The pool has no job {change.job!r}: check the id.")
+        raise LocalError(f"Cannot {verb} job {change.job}: {client.failure}.")
