@@ -55,6 +55,22 @@ def test_jobs_that_wait_in_the_client_follow_priorities_pauses_and_cancels():
     assert network.statistics.jobs_accepted == 4
 
 
+@pytest.mark.parametrize("is_paused", [False, True])
+def test_an_urgent_job_passes_long_ones_that_fill_the_connection(is_paused):
+    network = pool_of(1, settings=PoolSettings(jobs_per_client_max=10))
+    anna = User(network, "anna")
+    for number in range(30):
+        anna.submits(f"long {number}")
+    network.runs(5)
+    for number in range(30 * is_paused):
+        anna.asks(Schedule(f"long {number}", paused=True))
+        network.runs(0.1)
+    for job in ("urgent", "next"):
+        anna.submits(job, 100, priority=0 if is_paused else 1)
+        assert isinstance(anna.waits_for(job, seconds=5)[0], Answer)
+    assert network.statistics.errors == 0
+
+
 def test_a_client_waits_politely_while_others_fill_the_pool():
     network = pool_of(0, settings=PoolSettings(jobs_max=3))
     anna, ben = User(network, "anna"), User(network, "ben")

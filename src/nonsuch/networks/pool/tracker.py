@@ -5,7 +5,8 @@ Its user sends the protocol's own requests from `LOCAL`, and gets the pool's `We
 `Withdraw` with a `Decided` or with the end of its job. The user must check each answer.
 
 **Room.** A pool takes only some hundred jobs of a connection. The others wait here, by priority.
-If the pool is full, the tracker waits, and then offers one job after the other.
+A tenth of the room is kept for jobs that should run before those at the pool. If the pool is full,
+the tracker waits, and then offers one job after the other.
 
 **Repeats.** On a new connection it sends all open requests again. That does no harm, because the
 client has chosen the ids of its jobs.
@@ -32,6 +33,9 @@ from nonsuch.node import LOCAL, Backoff, Connected, Disconnected, Started
 
 EARLIER_JOBS_MAX = 100
 """Jobs of one connection that a pool takes if its welcome names no number."""
+
+RESERVE_PART = 0.1
+"""The part of a connection's jobs that is kept for urgent ones."""
 
 WORDS_MAX = messages.WORDS_MAX * 3 // 4
 """Requests in a second. The margin to the pool's limit is for those that arrive together."""
@@ -71,6 +75,7 @@ class Tracked(msgspec.Struct, eq=False):
 
     The pool may have the job if it `was_sent`, and has it if it `is_accepted`. A job that
     `is_held` is paused before it was sent. A `Schedule` `is_applied` once a status has shown it.
+    `rank` is its priority at the pool, and below all priorities while it is paused there.
     """
 
     opening: messages.Submit | messages.Watch
@@ -80,6 +85,7 @@ class Tracked(msgspec.Struct, eq=False):
     is_accepted: bool = False
     is_held: bool = False
     is_applied: bool = False
+    rank: float = 0.0
 
     @property
     def proofs(self) -> int:
@@ -120,7 +126,7 @@ class Tracker(Caller):
         self._outbox: deque[messages.Request] = deque()
         self._asks: deque[messages.Ask] = deque()
         self._words = Budget(WORDS_MAX, WORDS_MAX)
-        self._room = self._room_max = 1  # The welcome has the number.
+        self._room = self._room_max = self._jobs_max = 1  # The welcome has the number.
         self._full = Backoff()
         self._sent = self._sent_proofs = 0
         self._is_waiting = True
@@ -149,9 +155,32 @@ class Tracker(Caller):
     def _line_up(self, job: Tracked) -> None:
         if isinstance(job.opening, messages.Watch):
             self._send_opening(job)
+            return
+        job.number, job.rank = next(self._numbers), job.opening.priority
+        if not job.is_held and self._is_urgent(job):
+            self._send_opening(job)
         else:
-            job.number = next(self._numbers)
             heapq.heappush(self._unsent, (-job.opening.priority, job.number, job.opening.job))
+
+    def _is_urgent(self, job: Tracked) -> bool:
+        """Whether it may use the reserve: it would wait for jobs that should not run before it."""
+        is_refused = self.planned_at(self._offer_one) < math.inf
+        if is_refused or not self._room_max <= self._sent < self._jobs_max:
+            return False
+        if (first := self._first_unsent()) and first.rank >= job.rank:
+            return False
+        ranks = [other.rank for other in self._jobs.values() if other.was_sent and other.proofs]
+        return max(ranks) == -math.inf or any(-math.inf < rank < job.rank for rank in ranks)
+
+    def _first_unsent(self) -> Tracked | None:
+        """The job that is sent next."""
+        while self._unsent:
+            _, number, name = self._unsent[0]
+            job = self._jobs.get(name)
+            if job is not None and job.number == number and not (job.is_held or job.was_sent):
+                return job
+            heapq.heappop(self._unsent)
+        return None
 
     def _change(self, change: messages.Schedule | messages.Withdraw) -> None:
         job = self._jobs.get(change.job)
@@ -187,11 +216,10 @@ class Tracker(Caller):
         """Send what the pool has room for."""
         if not self.link.peer:
             return
-        while self._unsent and self._sent < self._room and self._sent_proofs < PROOFS_OPEN_MAX:
-            _, number, name = heapq.heappop(self._unsent)
-            job = self._jobs.get(name)
-            if job is not None and job.number == number and not (job.is_held or job.was_sent):
-                self._send_opening(job)
+        while self._sent < self._room and self._sent_proofs < PROOFS_OPEN_MAX:
+            if (job := self._first_unsent()) is None:
+                break
+            self._send_opening(job)
         while self._outbox and self._send_next(self._outbox[0]):
             self._outbox.popleft()
         is_waiting = self._welcome is None or bool(self._asks) or self._sent > 0
@@ -307,7 +335,8 @@ class Tracker(Caller):
 
     def _take_welcome(self, welcome: messages.Welcome) -> None:
         self._welcome, self.heard = welcome, True
-        self._room = self._room_max = welcome.jobs_max or EARLIER_JOBS_MAX
+        self._jobs_max = welcome.jobs_max or EARLIER_JOBS_MAX
+        self._room = self._room_max = self._jobs_max - int(RESERVE_PART * self._jobs_max)
         self._patience_seconds, self._give_up_at = self._outage_seconds, math.inf
         self._why_lost = ""
         self.cancel(self._give_up)
@@ -329,6 +358,7 @@ class Tracker(Caller):
         if job is None or status.is_last:  # The answer follows the last one.
             return
         self.send(LOCAL, status)
+        job.rank = -math.inf if status.paused else status.priority
         if not job.is_accepted:
             job.is_accepted = True
             self._widen()
@@ -369,7 +399,7 @@ class Tracker(Caller):
                 self._outbox.append(request)
         elif job.was_sent and not job.is_accepted:
             self._count_sent(job, -1)
-            self._room = self._sent
+            self._room = min(self._sent, self._room_max)
             if self.planned_at(self._offer_one) == math.inf:
                 self.at(self.now + self._full.next_seconds(self._rng.random()), self._offer_one)
                 self.emit(facts.PoolRefused("it has too many jobs", False))
