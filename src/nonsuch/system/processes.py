@@ -30,7 +30,7 @@ import subprocess
 import sys
 from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, TypedDict
 
 from nonsuch.system.forks import close_unshared, keep_from_forks
 
@@ -51,6 +51,19 @@ the number that a shell shows after `kill -9`."""
 
 _CRASHED = 0xC0000000
 """On Windows, an exit status from here on is the code of an exception."""
+
+
+class _Options(TypedDict):
+    """Arguments of `subprocess.Popen`."""
+
+    stdin: int
+    stdout: int
+    stderr: int
+    env: Mapping[str, str] | None
+    cwd: Path | None
+    pass_fds: Sequence[int]
+    process_group: int | None
+    start_new_session: bool
 
 
 def start_child(
@@ -171,30 +184,33 @@ class Group:
         cwd: Path | None = None,
     ) -> None:
         """The same for an event loop. Standard output and standard error are one pipe."""
+        import asyncio  # A search needs this file, and no event loop.
+
+        from nonsuch.system.pipes import Piped
+
         stdout, stderr = subprocess.PIPE, subprocess.STDOUT
         if sys.platform == "win32":
-            from nonsuch.system.pipes import Piped
-
             process = self.start(
                 command, stdin=stdin, stdout=stdout, stderr=stderr, env=env, cwd=cwd
             )
             Piped(process, protocol)
         else:
-            import asyncio  # A search needs this file, and no event loop.
-
             passed = () if self._lifeline is None else (self._lifeline.reading,)
-            transport, _ = await asyncio.get_running_loop().subprocess_exec(
-                lambda: protocol,
-                *command,
-                stdin=stdin,
-                stdout=stdout,
-                stderr=stderr,
-                env=self._with_parent(env, "".join(map(str, passed))),
-                cwd=cwd,
-                pass_fds=passed,
-                process_group=0 if passed else None,
-                start_new_session=not passed,
-            )
+            options: _Options = {
+                "stdin": stdin,
+                "stdout": stdout,
+                "stderr": stderr,
+                "env": self._with_parent(env, "".join(map(str, passed))),
+                "cwd": cwd,
+                "pass_fds": passed,
+                "process_group": 0 if passed else None,
+                "start_new_session": not passed,
+            }
+            loop = asyncio.get_running_loop()
+            if isinstance(loop, asyncio.BaseEventLoop):
+                transport, _ = await loop.subprocess_exec(lambda: protocol, *command, **options)
+            else:  # The user's program has chosen uvloop, which cannot start a process group.
+                transport = Piped(subprocess.Popen(command, **options), protocol)  # noqa: ASYNC220
             self.number = transport.get_pid()
 
     def _with_parent(self, env: Mapping[str, str] | None, value: str) -> Mapping[str, str] | None:
