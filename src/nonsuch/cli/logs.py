@@ -7,7 +7,6 @@ both can be found in the code. Frequent facts, such as a searched shard, are onl
 
 from __future__ import annotations
 
-import os
 import time
 from collections.abc import Callable, Collection
 from datetime import UTC, datetime
@@ -15,7 +14,6 @@ from decimal import Decimal
 from json import JSONEncoder
 
 from nonsuch.cli.terminal import errors, printable
-from nonsuch.live.children import EVENTS_VARIABLE
 from nonsuch.reporting import Fact
 from nonsuch.web.observations import MICROSECONDS, event_name, text_of, values_of
 
@@ -40,17 +38,10 @@ def add_nonce_text(values: dict[str, object]) -> None:
 
 
 def fact_logger(*, json: bool, verbose: bool = False, rare: Collection[type[Fact]] = ()) -> Logger:
-    """A function that logs facts; frequent ones only if `verbose`, or if they are `rare` here.
-
-    If the parent of this process names the events that it reads, the function logs no others.
-    """
+    """A function that logs facts; frequent ones only if `verbose`, or if they are `rare` here."""
     log = _for_programs if json else _for_people
-    events = os.environ.get(EVENTS_VARIABLE)
-    wanted = None if events is None else frozenset(events.split(","))
 
     def tell(fact: object) -> None:
-        if wanted is not None and event_name(type(fact)) not in wanted:
-            return
         if verbose or type(fact) in rare or not (isinstance(fact, Fact) and fact.is_frequent):
             try:
                 log(fact)

@@ -16,8 +16,6 @@ from contextlib import AbstractContextManager, closing
 from pathlib import Path
 from typing import TYPE_CHECKING, Protocol, TypeVar
 
-import msgspec
-
 from nonsuch.cli.access import parse_address
 from nonsuch.cli.facts import ConnectionsLimited, Listening, MetricsServed, Stopped
 from nonsuch.cli.joining import invite
@@ -27,14 +25,14 @@ from nonsuch.errors import LocalError
 from nonsuch.live.driver import Node
 from nonsuch.live.journal import Journal, JournalUsed, JournalWithoutLocks
 from nonsuch.live.run import open_files_max, run
+from nonsuch.live.searching import Searching as Searching
+from nonsuch.live.searching import tell_capacity as tell_capacity
 from nonsuch.live.tcp import Address, Listener, reason_of
 from nonsuch.live.udp import Datagrams
-from nonsuch.node import LOCAL, Capacity, Clock, Core, Received
+from nonsuch.node import LOCAL, Clock, Core, Received
 from nonsuch.reporting import Measured
 from nonsuch.search.engines.engine import Engine
-from nonsuch.search.engines.local import ThreadEngine
 from nonsuch.search.engines.opening import open_engine
-from nonsuch.search.engines.spread import REVIEW_SECONDS
 from nonsuch.system.clock import monotonic
 from nonsuch.system.storing import state_folder
 from nonsuch.text.addresses import Place
@@ -330,35 +328,8 @@ def open_journal(
 # The engine.
 
 
-class Searching(msgspec.Struct, frozen=True):
-    """The engine, its slots and its workers; logged again when they change."""
-
-    engine: str
-    slots: int
-    workers: int
-
-
 def opened_engine(
     name: str | None, threads: int | None, *, insecure: bool = False, device: str | None = None
 ) -> AbstractContextManager[Engine]:
     """Open the engine of this name, and close it at the end."""
     return closing(open_engine(name, threads, insecure=insecure, device=device))
-
-
-def capacity_of(engine: Engine) -> Capacity:
-    """The searches that an engine runs at once. Threads run one, which uses all of them."""
-    if isinstance(engine, ThreadEngine):
-        return Capacity(1)
-    return Capacity(engine.slots(), engine.workers())
-
-
-async def tell_capacity(node: Node, engine: Engine, tell: Callable[[object], None]) -> None:
-    """Report the size of an engine to a core and to the log, now and after each change."""
-    told: Searching | None = None
-    while True:
-        now = Searching(engine.name, engine.slots(), engine.workers())
-        if now != told:
-            told = now
-            tell(now)
-            node.deliver((Received(LOCAL, capacity_of(engine)),))
-        await asyncio.sleep(REVIEW_SECONDS)

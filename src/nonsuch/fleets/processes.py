@@ -13,6 +13,7 @@ import contextlib
 import time
 from abc import abstractmethod
 from collections.abc import Callable, Iterable, Sequence
+from dataclasses import replace
 from pathlib import Path
 from typing import ClassVar, Literal, NamedTuple
 
@@ -259,9 +260,8 @@ class ProcessFleet(Controlled):
     async def _prepare(self, member: Member) -> Member:
         name, host, is_member = member.name, self.host, member.role == self.plan.role
         ports = tuple([await host.port_to(name, each) for each in member.calls])
-        reads = self.hub_reads and name == self.plan.hub
-        arguments, variables = (*self.arguments(member, ports), "--json"), self._variables()
-        child, lying = Child(name, arguments, reads=reads, variables=variables), None
+        variables = {TOKEN_VARIABLE: host.token}  # Other users could read it on a command line.
+        child, lying = replace(self._child(member, ports), variables=variables), None
         port = host.port(name) if self.members_listen or not is_member else 0
         if is_member and self._about.liar:
             shared = host.threads, self.rate, self.target, TOKEN_VARIABLE
@@ -274,9 +274,10 @@ class ProcessFleet(Controlled):
         self._listening[name] = asyncio.Event()
         return member
 
-    def _variables(self) -> dict[str, str]:
-        """Environment variables of each node. Other users could read a token on a command line."""
-        return {TOKEN_VARIABLE: self.host.token}
+    def _child(self, member: Member, ports: Ports) -> Child:
+        """The process of an honest member."""
+        reads = self.hub_reads and member.name == self.plan.hub
+        return Child(member.name, (*self.arguments(member, ports), "--json"), reads=reads)
 
     def _forget(self, name: str) -> None:
         """Forget a dead member, so that another one can be added."""

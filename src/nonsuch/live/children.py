@@ -47,9 +47,6 @@ process."""
 OUTPUT_VARIABLES = {"PYTHONUNBUFFERED": "1", "PYTHONIOENCODING": "utf-8"}
 """Children write each line at once, and in UTF-8 whatever the locale is."""
 
-EVENTS_VARIABLE = "_NONSUCH_EVENTS"
-"""If the parent reads only some events of a child's log: their names, with commas between them."""
-
 
 @dataclass(frozen=True, slots=True)
 class Child:

@@ -20,17 +20,20 @@ import math
 from collections.abc import Callable, Coroutine, Iterable, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
-from typing import TypeVar
+from typing import TYPE_CHECKING, TypeVar
 
 from nonsuch import node
 from nonsuch.effects import EffectQueue
 from nonsuch.errors import LocalError
-from nonsuch.live.journal import CHECK_SECONDS, Journal
-from nonsuch.live.searching import Searches
 from nonsuch.live.tcp import Address, Listener, Network
-from nonsuch.live.udp import DatagramNetwork, Datagrams
-from nonsuch.search.engines.engine import Engine
 from nonsuch.system.clock import monotonic
+
+if TYPE_CHECKING:
+    # A node imports these when it needs them. Together they take a third of a small one's start.
+    from nonsuch.live.journal import Journal
+    from nonsuch.live.searching import Searches
+    from nonsuch.live.udp import DatagramNetwork, Datagrams
+    from nonsuch.search.engines.engine import Engine
 
 __all__ = ["Node"]
 
@@ -86,15 +89,22 @@ class Node:
         self._over = asyncio.Event()
         self._closed = False
         self._held = False
+        self._may_search = True
         self._error: BaseException | None = None
         self._loop: asyncio.AbstractEventLoop  # from `run` on
         book = {"": replace(dial, needed=True)} if isinstance(dial, Address) else dial
         self._datagram_peers = 0 if datagrams is None else len(datagrams.peers)
-        self._datagrams = None if datagrams is None else DatagramNetwork(self.deliver, datagrams)
+        self._datagrams = None if datagrams is None else self._datagram_network(datagrams)
         self._network = Network(
             self.deliver, {} if book is None else book, self._datagram_peers, fail=self._fail
         )
-        self._searches = Searches(engine, threads, self._deliver_of_search, self._fail)
+        self._engine, self._threads = engine, threads
+        self._searches: Searches | None = None
+
+    def _datagram_network(self, datagrams: Datagrams) -> DatagramNetwork:
+        from nonsuch.live.udp import DatagramNetwork
+
+        return DatagramNetwork(self.deliver, datagrams)
 
     @property
     def addresses(self) -> list[tuple[str, int]]:
@@ -154,6 +164,8 @@ class Node:
 
     async def _keep(self, journal: Journal) -> None:
         """Notice that the journal was moved or changed, also while nothing is written."""
+        from nonsuch.live.journal import CHECK_SECONDS
+
         try:
             while True:
                 await asyncio.sleep(CHECK_SECONDS)
@@ -183,7 +195,9 @@ class Node:
     async def _close(self) -> None:
         if self._timer is not None:
             self._timer.cancel()
-        self._searches.close()
+        self._may_search = False
+        if self._searches is not None:
+            self._searches.close()
         if self._datagrams is not None:
             await self._datagrams.close()
         await self._network.close(STOP_SECONDS)
@@ -303,9 +317,9 @@ class Node:
                 if self._observe is not None:
                     self._observe(fact)
             case node.Search():
-                self._searches.start(effect)
+                self._start_search(effect)
             case node.Cancel(task=task):
-                self._searches.cancel(task)
+                self._cancel_search(task)
             case node.Close(peer=peer, why=why):
                 self._network.hang_up(peer, why)
             case node.Dial(address=address):
@@ -314,6 +328,19 @@ class Node:
                 self._over.set()
             case node.Persist():
                 pass  # Without a journal there is nothing to do.
+
+    def _start_search(self, effect: node.Search) -> None:
+        if self._searches is None and self._may_search:
+            from nonsuch.live.searching import Searches
+
+            deliver = self._deliver_of_search
+            self._searches = Searches(self._engine, self._threads, deliver, self._fail)
+        if self._searches is not None:
+            self._searches.start(effect)
+
+    def _cancel_search(self, task: int) -> None:
+        if self._searches is not None:
+            self._searches.cancel(task)
 
     def _send(self, peer: int, message: object) -> None:
         if peer > self._datagram_peers:

@@ -9,11 +9,14 @@ was told how many slots there are.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from concurrent.futures import Future
+from typing import Protocol
+
+import msgspec
 
 from nonsuch.errors import LocalError
-from nonsuch.node import Advanced, Event, Search, Searched
+from nonsuch.node import LOCAL, Advanced, Capacity, Event, Received, Search, Searched
 from nonsuch.search.engines.engine import Engine, PieceEngine
 from nonsuch.search.engines.local import ThreadEngine, ThreadSearch, ThreadSearches
 from nonsuch.search.engines.pieces import Spread
@@ -134,3 +137,40 @@ def _searched(effect: Search, outcome: Outcome) -> Searched:
         ended = proof.nonce + 1
     digest = proof.digest if proof is not None and effect.puzzle.function.is_slow else b""
     return Searched(effect.task, ended, tuple(nonces), digest)
+
+
+# The size of an engine.
+
+
+class Searching(msgspec.Struct, frozen=True):
+    """The engine, its slots and its workers; logged again when they change."""
+
+    engine: str
+    slots: int
+    workers: int
+
+
+class Delivering(Protocol):
+    """What `tell_capacity` needs of a `Node`."""
+
+    def deliver(self, events: Iterable[Event]) -> None:
+        """Hand events to the core."""
+
+
+def capacity_of(engine: Engine) -> Capacity:
+    """The searches that an engine runs at once. Threads run one, which uses all of them."""
+    if isinstance(engine, ThreadEngine):
+        return Capacity(1)
+    return Capacity(engine.slots(), engine.workers())
+
+
+async def tell_capacity(node: Delivering, engine: Engine, tell: Callable[[object], None]) -> None:
+    """Report the size of an engine to a core and to the log, now and after each change."""
+    told: Searching | None = None
+    while True:
+        now = Searching(engine.name, engine.slots(), engine.workers())
+        if now != told:
+            told = now
+            tell(now)
+            node.deliver((Received(LOCAL, capacity_of(engine)),))
+        await asyncio.sleep(REVIEW_SECONDS)

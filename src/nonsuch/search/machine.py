@@ -103,6 +103,11 @@ def hash_memory() -> int:
     return int(MEMORY_SHARE * memory_limit())
 
 
+def mebibytes_possible(asked: int) -> int:
+    """The limit for one hash, or less on a small machine: a search above it would end the node."""
+    return max(1, min(asked, (hash_memory() >> 20) - 1))
+
+
 def hashes_at_once(function: HashFunction) -> int:
     """How many hashes of a memory-hard function fit. Raises `LocalError` if not even one does."""
     if function.memory > hash_memory():

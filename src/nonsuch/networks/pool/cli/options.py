@@ -5,7 +5,7 @@ from typing import Annotated
 from nonsuch.cli.access import POOL_PORT
 from nonsuch.cli.options import argument, flag, option, verbose
 from nonsuch.networks.pool.messages import PRIORITY_MAX
-from nonsuch.search.machine import hash_memory
+from nonsuch.search.machine import mebibytes_possible as mebibytes_possible
 
 LOCAL_POOL = f"127.0.0.1:{POOL_PORT}"
 """The pool of a command without an address."""
@@ -24,8 +24,3 @@ def priority_option(usual: str | bool = True) -> object:
     """The option for the priority of a job."""
     text = "Priority among your own jobs; the highest runs first"
     return option("N", text, usual=usual, least=-PRIORITY_MAX, most=PRIORITY_MAX)
-
-
-def mebibytes_possible(asked: int) -> int:
-    """The limit for one hash, or less on a small machine: a search above it would end the node."""
-    return max(1, min(asked, (hash_memory() >> 20) - 1))

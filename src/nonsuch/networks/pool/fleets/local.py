@@ -1,7 +1,7 @@
 """`LocalPool`: a pool and its miners on this machine, which a Python program starts and uses.
 
-The processes are those of `nonsuch up`, and `supervised.py` controls them in an event loop of its
-own. They run the package's commands, not the user's script, so that needs no `__main__` guard.
+`supervised.py` controls the processes, in an event loop of its own. They run `nodes.py`, and never
+import the user's script, so that script needs no `__main__` guard.
 """
 
 from __future__ import annotations
@@ -17,11 +17,12 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Literal, Protocol, TypeVar
 
-from nonsuch.errors import LocalError, shown, whole_number
+from nonsuch.errors import LocalError, check_text, shown, whole_number
 from nonsuch.fleets.controlled import Life
 from nonsuch.fleets.localhost import LocalHost
-from nonsuch.fleets.processes import NODES_MAX, Arguments, at
+from nonsuch.fleets.processes import NODES_MAX, at
 from nonsuch.live.folders import kept_folder, temporary_folder
+from nonsuch.networks.pool.fleets.nodes import Search
 from nonsuch.networks.pool.fleets.supervised import POOL, START_SECONDS, Supervised
 from nonsuch.networks.pool.submitting.client import Client
 from nonsuch.networks.pool.submitting.session import name_of
@@ -102,7 +103,7 @@ class LocalPool(Client):
         usual = _usual_miners(threads) if engine is None and device is None else 1
         count = usual if miners is None else _bounded(miners, "miners", 0, NODES_MAX)
         share = math.ceil(default_threads() / (count or usual))
-        options = _miner_options(threads, share, engine, device, insecure=insecure)
+        search = _search(engine, threads, device, insecure=insecure, share=share)
         port, kept, token = _dashboard_port(dashboard), _path(data), name_of(token, "a token")
         self._owner = os.getpid()
         self._ending = threading.Lock()
@@ -115,7 +116,7 @@ class LocalPool(Client):
             )
             # Recordings from the dashboard never go to the temporary folder.
             recordings = Path() if kept is None else folder
-            self._fleet = Supervised(count, host, options, dashboard=port, recordings=recordings)
+            self._fleet = Supervised(count, host, search, dashboard=port, recordings=recordings)
             stack.callback(lambda: self._wait_for(self._fleet.close()))
             self._act(self._fleet.start_all())
             super().__init__(at(host.port(POOL)), token=token, timeout=timeout)
@@ -270,18 +271,19 @@ def _path(data: object) -> Path | None:
     return Path(data)
 
 
-def _miner_options(
-    threads: int | None, share: int, engine: object, device: object, *, insecure: bool
-) -> Arguments:
-    """The options of `nonsuch miner`, which checks them. A miner has a `share` of processors."""
+def _search(
+    engine: object, threads: int | None, device: object, *, insecure: bool, share: int
+) -> Search:
+    """What each miner searches with, if it has this `share` of the processors. It checks that."""
     if engine is not None and not isinstance(engine, str):
         engine = _scheduler_of(engine)
         insecure = engine.startswith("dask://")  # The caller uses it without encryption already.
     if threads is None and engine in _LOCAL_ENGINES:
         threads = share
-    values = {"threads": threads, "engine": engine, "device": device}
-    options = [f"--{name}={value}" for name, value in values.items() if value is not None]
-    return *options, *(("--insecure",) if insecure else ())
+    gpu = None if device is None else str(device)
+    for what, name in (("engine", engine), ("device", gpu)):
+        check_text(name or "", what)
+    return Search(engine, threads, gpu, bool(insecure))
 
 
 def _scheduler_of(engine: object) -> str:

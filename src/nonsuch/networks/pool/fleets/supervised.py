@@ -1,4 +1,4 @@
-"""The processes of a `LocalPool`: those of `nonsuch up`, for a program in place of a person.
+"""The processes of a `LocalPool`: the fleet of `nonsuch up`, for a program in place of a person.
 
 A program cannot look at a dashboard. So each start waits until the node works, and raises an error
 if it does not. A pool that dies is started again, and continues from its journal.
@@ -9,20 +9,25 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import logging
-import time
+import os
 from collections import deque
 from collections.abc import Coroutine
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+import msgspec
+
 from nonsuch.errors import LocalError, as_arguments
 from nonsuch.fleets.controlled import Life, Meanwhile
 from nonsuch.fleets.localhost import HOST, LocalHost
-from nonsuch.fleets.processes import ERROR_PREFIX, Arguments, Ports, at
-from nonsuch.live.children import EVENTS_VARIABLE
+from nonsuch.fleets.processes import Ports
+from nonsuch.live.children import Child
 from nonsuch.networks.pool import facts
+from nonsuch.networks.pool.fleets.nodes import MinerOrder, PoolOrder, Search
 from nonsuch.networks.pool.fleets.processes import Processes
 from nonsuch.scenarios.plans import Member
+from nonsuch.search.interpreters import command_of
+from nonsuch.system.clock import monotonic
 from nonsuch.system.processes import ending_of
 from nonsuch.web.observations import Observation, event_name
 
@@ -31,6 +36,8 @@ if TYPE_CHECKING:
 
 POOL = "pool"
 MINER = "miner"
+
+NODE = command_of("nonsuch.networks.pool.fleets.nodes")
 
 START_SECONDS = 120.0
 """How long a node may take until it works. The first start on a machine compiles, and a miner may
@@ -48,7 +55,7 @@ _log = logging.getLogger("nonsuch")
 
 
 class Supervised(Processes):
-    """A pool and `miners` miners, which get these `options`. Call `start_all`, then `close`.
+    """A pool and `miners` miners, each with this `search`. Call `start_all`, then `close`.
 
     With a `dashboard`, which is a port, it also serves one. Other threads may call `life`, `number`
     and `names`.
@@ -58,7 +65,7 @@ class Supervised(Processes):
         self,
         miners: int,
         host: LocalHost,
-        options: Arguments,
+        search: Search,
         *,
         dashboard: int | None,
         recordings: Path,
@@ -66,7 +73,7 @@ class Supervised(Processes):
         shown = dashboard is not None
         super().__init__(miners, host, recordings=recordings, traffic=False, shown=shown)
         self.served: Serving | None = None
-        self._options = options
+        self._search = search
         self._dashboard = dashboard
         self._starts: dict[str, asyncio.Future[str]] = {}
         """The latest start of each node. Its result says why it has failed, or is empty."""
@@ -90,17 +97,15 @@ class Supervised(Processes):
 
     # Starting.
 
-    def arguments(self, member: Member, ports: Ports) -> Arguments:
-        """See `ProcessFleet`. The pool has its usual settings, with or without a dashboard."""
-        verbose = ("--verbose",) if self.is_shown else ()
-        if member.role == MINER:
-            return MINER, at(ports[0]), "--name", member.name, *self._options, *verbose
-        return POOL, *self.listens(POOL), *self.kept("--journal", "pool.journal"), *verbose
-
-    def _variables(self) -> dict[str, str]:
+    def _child(self, member: Member, ports: Ports) -> Child:
         """Without a dashboard, the nodes log only that they have started, and nothing for a job."""
-        events = {EVENTS_VARIABLE: ",".join((*self.listening, _JOINED, _RENAMED))}
-        return super()._variables() | ({} if self.is_shown else events)
+        order: PoolOrder | MinerOrder
+        if member.role == MINER:
+            order = MinerOrder(ports[0], self.is_shown, member.name, self._search)
+        else:
+            journal = os.fsencode(self.host.file("pool.journal"))
+            order = PoolOrder(self.host.port(POOL), self.is_shown, journal)
+        return Child(member.name, (msgspec.json.encode(order).decode(),), NODE)
 
     async def _start(self, meanwhile: Meanwhile) -> None:
         """Start all nodes at once: the port is known, and a miner calls until the pool listens."""
@@ -194,7 +199,7 @@ class Supervised(Processes):
 
     def _died(self, name: str, status: int) -> None:
         was_alive = self._lives[name] != "dead"
-        words = self._last_lines.get(name, "").removeprefix(ERROR_PREFIX)
+        words = self._last_lines.get(name, "")
         super()._died(name, status)
         if self._end_start(name, words or ending_of(status)) or not was_alive:
             return
@@ -207,14 +212,14 @@ class Supervised(Processes):
     async def _restart_pool(self) -> None:
         """If this fails, the clients give their jobs up after their timeout."""
         restarts = self._restarts
-        while len(restarts) < RESTARTS_MAX or time.monotonic() > restarts[0] + RESTARTS_SECONDS:
-            restarts.append(time.monotonic())
+        while len(restarts) < RESTARTS_MAX or monotonic() > restarts[0] + RESTARTS_SECONDS:
+            restarts.append(monotonic())
             try:
                 await self.restart(POOL)
                 await self._wait_until_working(POOL)
             except LocalError as error:
                 _log.warning("%s", error)
-                if time.monotonic() > restarts[-1] + RESTARTS_SECONDS / RESTARTS_MAX:
+                if monotonic() > restarts[-1] + RESTARTS_SECONDS / RESTARTS_MAX:
                     break  # Such slow failures would never reach the limit.
             else:
                 _log.warning("the pool was restarted, and continues its jobs")
