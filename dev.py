@@ -25,10 +25,10 @@
     python3 dev.py check [--fix]   run ruff, mypy (also as for Windows), deno for the JavaScript,
                                    and actionlint if it is installed; --fix corrects what they can
     python3 dev.py bench ARGS...   measure the search kernel on this machine
-    python3 dev.py bench pool      measure the pool; likewise bitcoin, chain, check, coordinator,
-                                   engines, flood, forms, functions, gossip, gpu, hashes, journal,
-                                   peer, play, scale, slow_paths, start, stratum2, study, tabs and
-                                   web
+    python3 dev.py bench pool      measure the pool; likewise bitcoin, chain, check, clients,
+                                   coordinator, engines, flood, forms, functions, gossip, gpu,
+                                   hashes, journal, peer, play, scale, slow_paths, start, stratum2,
+                                   study, tabs and web
     python3 dev.py files [FOLDER]  list the source files, and what each is for
     python3 dev.py docs            build the website in docs/_build; warnings are errors
     python3 dev.py wheel [FOLDER]  build a wheel in this folder (otherwise in dist)
@@ -114,6 +114,7 @@ BENCHMARKS = (
     "bitcoin",
     "chain",
     "check",
+    "clients",
     "coordinator",
     "engines",
     "flood",

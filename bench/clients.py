@@ -1,0 +1,185 @@
+"""Measure a `LocalPool` beside a `Client` of Dask with as many workers, in turn.
+
+    python3 dev.py bench clients                    about two minutes
+    python3 dev.py bench clients start              only the cold start
+    python3 dev.py bench clients rate --jobs 2000   only the rate of tiny jobs
+
+A cold start runs from the start of a new Python to the result of its first job. A first round,
+which is not counted, fills the caches of Python and of the search code. A rate is that of one
+`map` with all its results, on workers that have started. The pool has its journal on, and every
+result is verified afterwards. Dask's task is `len` of a text, so it hashes nothing.
+
+Processor times are those of all processes together. On a busy machine they vary less.
+"""
+
+from __future__ import annotations
+
+import argparse
+import contextlib
+import statistics
+import subprocess
+import sys
+import time
+from collections.abc import Iterator
+from importlib.util import find_spec
+from typing import NamedTuple
+
+DASK = "Dask"
+START_RATIO_MAX = 0.5
+RATE_RATIO_MIN = 3.0
+"""The goals, as multiples of Dask's figures."""
+
+LINE = "  {:22}{:>10}{:>10}{:>12}{:>14}{:>12}"
+
+STEP = """
+def step():
+    print(flush=True)
+    input()
+"""
+"""A program calls this before and after the part that is measured."""
+
+POOL_START = """
+import nonsuch
+with nonsuch.LocalPool(miners={workers}) as pool:
+    proof = pool.submit("hello", zeros=1).result()
+    step()
+assert proof == nonsuch.solve("hello", zeros=1)
+"""
+
+DASK_START = """
+from distributed import Client
+with Client(n_workers={workers}, threads_per_worker=1) as client:
+    length = client.submit(len, "hello").result()
+    step()
+assert length == 5
+"""
+
+POOL_RATE = """
+import nonsuch
+texts = [f"block {{number}}" for number in range({jobs})]
+with nonsuch.LocalPool(miners={workers}) as pool:
+    pool.submit("first", {option}).result()
+    step()
+    proofs = [job.result() for job in pool.map(texts, {option})]
+    step()
+assert proofs == [nonsuch.solve(text, {option}) for text in texts]
+"""
+
+DASK_RATE = """
+from distributed import Client
+texts = [f"block {{number}}" for number in range({jobs})]
+with Client(n_workers={workers}, threads_per_worker=1) as client:
+    client.submit(len, "first").result()
+    step()
+    lengths = client.gather(client.map(len, texts))
+    step()
+assert lengths == list(map(len, texts))
+"""
+
+
+class Times(NamedTuple):
+    """Seconds on the clock, and of the processors."""
+
+    wall: float
+    processor: float
+
+
+def processor_seconds(number: int) -> float:
+    """The processor time of a process and of all that it has started."""
+    import psutil
+
+    total, first = 0.0, psutil.Process(number)
+    for process in (first, *first.children(recursive=True)):
+        with contextlib.suppress(psutil.NoSuchProcess):
+            total += sum(process.cpu_times()[:4])
+    return total
+
+
+def steps(program: str) -> Iterator[Times]:
+    """Run a program in a new Python, and give the times from each step to the next."""
+    command = [sys.executable, "-P", "-c", STEP + program]
+    began, used = time.perf_counter(), 0.0
+    with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as process:
+        assert process.stdin is not None
+        assert process.stdout is not None
+        while process.stdout.readline():
+            wall = time.perf_counter() - began
+            before, used = used, processor_seconds(process.pid)
+            yield Times(wall, used - before)
+            began = time.perf_counter()
+            process.stdin.write(b"\n")
+            process.stdin.flush()
+    if process.returncode:
+        raise SystemExit(f"this program has failed with exit status {process.returncode}:{program}")
+
+
+def in_turn(programs: dict[str, str], rounds: int) -> dict[str, list[Times]]:
+    """The times of the last step of each program, in each round."""
+    times: dict[str, list[Times]] = {name: [] for name in programs}
+    for _ in range(rounds):
+        for name, program in programs.items():
+            times[name].append([*steps(program)][-1])
+    return times
+
+
+def ratios(ours: list[Times], theirs: list[Times]) -> Times:
+    """The medians of the ratios within each round."""
+    pairs = list(zip(ours, theirs, strict=True))
+    return Times(
+        statistics.median(our.wall / their.wall for our, their in pairs),
+        statistics.median(our.processor / their.processor for our, their in pairs),
+    )
+
+
+def measure_start(workers: int, rounds: int) -> None:
+    programs = {"LocalPool": POOL_START, DASK: DASK_START}
+    programs = {name: program.format(workers=workers) for name, program in programs.items()}
+    in_turn(programs, 1)
+    times = in_turn(programs, rounds)
+    print(f"A first answer from a cold start; the goal is {START_RATIO_MAX} of Dask's time")
+    print(LINE.format("", "best", "median", "times Dask", "processor", "times Dask"))
+    for name, measured in times.items():
+        walls, processors = zip(*measured, strict=True)
+        ratio = ratios(measured, times[DASK])
+        seconds = (f"{wall:.3f} s" for wall in (min(walls), statistics.median(walls)))
+        used = f"{statistics.median(processors):.2f} s"
+        print(LINE.format(name, *seconds, f"{ratio.wall:.2f}", used, f"{ratio.processor:.2f}"))
+
+
+def measure_rate(workers: int, rounds: int, jobs: int) -> None:
+    programs = {
+        f"LocalPool, {option}": POOL_RATE.format(workers=workers, jobs=jobs, option=option)
+        for option in ("zeros=1", "upto=100")
+    }
+    programs[DASK] = DASK_RATE.format(workers=workers, jobs=jobs)
+    times = in_turn(programs, rounds)
+    print(f"{jobs:,} tiny jobs, per second; the goal is {RATE_RATIO_MIN:g} times Dask's rate")
+    print(LINE.format("", "best", "median", "times Dask", "processor/job", "times Dask"))
+    for name, measured in times.items():
+        walls, processors = zip(*measured, strict=True)
+        ratio = ratios(measured, times[DASK])
+        rates = (f"{jobs / wall:,.0f}" for wall in (min(walls), statistics.median(walls)))
+        used = f"{1000 * statistics.median(processors) / jobs:.2f} ms"
+        print(LINE.format(name, *rates, f"{1 / ratio.wall:.2f}", used, f"{ratio.processor:.2f}"))
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description="Measure a LocalPool beside a Client of Dask.")
+    parser.add_argument("part", nargs="?", choices=("start", "rate"), help="only this part")
+    parser.add_argument("--workers", type=int, default=2, help="miners, and workers of Dask")
+    parser.add_argument("--jobs", type=int, default=10_000, help="jobs for the rate")
+    parser.add_argument("--rounds", type=int, help="rounds; 9 for the start, and 3 for the rate")
+    options = parser.parse_args()
+    for name, least in (("workers", 1), ("jobs", 100), ("rounds", 1)):
+        if (value := getattr(options, name)) is not None and value < least:
+            parser.error(f"--{name} must be at least {least}, not {value}")
+    if find_spec("distributed") is None:
+        parser.error("Dask is not installed: run `python3 dev.py setup`")
+    if options.part != "rate":
+        measure_start(options.workers, options.rounds or 9)
+    if options.part != "start":
+        measure_rate(options.workers, options.rounds or 3, options.jobs)
+
+
+if __name__ == "__main__":
+    main()
