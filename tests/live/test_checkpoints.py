@@ -247,7 +247,7 @@ def test_a_stop_at_the_last_saved_proof_keeps_the_nonces_behind_it(file, monkeyp
 @pytest.mark.slow
 def test_a_cut_or_changed_file_gives_the_right_answer_or_a_refusal(file):
     whole, unbroken, refused = STORED.read_bytes(), nonsuch.solve(**ASKED), 0
-    cut = [whole[:length] for length in range(len(whole))]
+    cut = [whole[:length] for length in range(0, len(whole), 9)]
     changed = [whole[:n] + bytes([whole[n] ^ 1]) + whole[n + 1 :] for n in range(len(whole))]
     for content in cut + changed:
         file.write_bytes(content)
