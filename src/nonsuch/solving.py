@@ -9,24 +9,19 @@ from __future__ import annotations
 import contextlib
 import inspect
 import os
-import time
 from collections.abc import Callable, Iterator
 from functools import partial
-from itertools import islice
 from typing import TYPE_CHECKING, Protocol, TypeAlias, Unpack, overload
 
 from nonsuch.errors import LocalError, NoProof, as_arguments, shown, whole_number
 from nonsuch.search.asking import OptionsBesideUpto, QuestionOptions, question_from
-from nonsuch.search.findings import Outcome
 from nonsuch.search.halt import Halt, SearchStopped, SearchTimeout
 from nonsuch.search.progress import Progress, search_observer
 from nonsuch.search.series import Series
 from nonsuch.search.solver import Solver, Workers, deadline_after, opened_workers
-from nonsuch.work.goals import Goal
 from nonsuch.work.hashes import OwnFunction
 from nonsuch.work.puzzle import Proof, Puzzle, as_bytes
 from nonsuch.work.questions import Question
-from nonsuch.work.ranges import RangeSet
 from nonsuch.work.target import Target
 
 if TYPE_CHECKING:
@@ -223,39 +218,20 @@ def _at_pool(
     progress: Watching,
     is_due: Callable[[], bool] | None,
 ) -> list[Proof]:
-    """`submit_proofs` can be neither watched nor stopped: such a call has a job for each proof."""
     from nonsuch.live.solving import Due, check_progress, until_due
-    from nonsuch.networks.pool.submitting import submit_async, submit_proofs
+    from nonsuch.networks.pool.submitting import search_series
     from nonsuch.search.engines.loop import run_beside
 
-    _, puzzle, target, whole = series.question
-    upto = whole.stop - 1
-    if series.missing > 1 and not (progress or is_due):
-        listed = partial(submit_proofs, pool, puzzle, target, token=token, tls=tls)
-        return list(islice(listed(start=whole.start, upto=upto), series.missing))
-
-    def watch(now: Progress) -> None:
-        so_far = series.progress(now)
-        if observe is not None:
-            observe(so_far)
-
-    def search(nonces: range, _goal: Goal) -> Outcome:
-        ask = partial(submit_async, pool, puzzle, target, upto=upto, token=token, tls=tls)
-        began = time.perf_counter()
-        try:
-            proof = run_beside(
-                lambda report: until_due(ask(start=nonces.start, progress=report), is_due), watch
-            )
-        except Due:
-            return Outcome(None, None, RangeSet(), 0, time.perf_counter() - began, stopped=True)
-        covered = RangeSet([series.question._replace(nonces=nonces).needed(proof)])
-        return Outcome(
-            proof, proof, covered, covered.total, time.perf_counter() - began, stopped=False
-        )
-
     check_progress(progress)
+    _, puzzle, target, _ = series.question
+    found: list[Proof] = []
+    ask = partial(search_series, series, pool, token, tls, found=found)
     with search_observer(progress, puzzle, target, series.missing) as observe:
-        return list(series.proofs(search, in_batches=False))
+        try:
+            run_beside(lambda report: until_due(ask(observe=report), is_due), observe)
+        except Due:
+            series.stopped = True
+    return found
 
 
 def _answer(

@@ -7,7 +7,7 @@ from nonsuch import Halt, NoProof, SearchStopped, SearchTimeout
 
 
 def test_a_pool_answers_each_kind_of_question(network):
-    network.pool()
+    pool = network.pool()
     network.miner()
     seen = []
     for options in (
@@ -21,6 +21,7 @@ def test_a_pool_answers_each_kind_of_question(network):
     ):
         assert nonsuch.solve("x", **options, pool=network.address) == nonsuch.solve("x", **options)
     assert seen[-1].hashes > 0
+    pool.wait_for("job accepted", count=30)
     with pytest.raises(NoProof):
         nonsuch.solve("x", 99, zeros=9, pool=network.address)
 

@@ -12,7 +12,8 @@ from dataclasses import dataclass
 
 from nonsuch.text.bars import State, observer_of
 from nonsuch.text.words import format_duration, format_hashes, format_part, format_rate
-from nonsuch.work.puzzle import DIGEST_BITS, Proof, Puzzle
+from nonsuch.work.puzzle import Proof, Puzzle
+from nonsuch.work.questions import expected_work
 from nonsuch.work.target import Target
 
 
@@ -52,15 +53,6 @@ def search_observer(
         lambda now: describe_search(expected(), now),
         lambda now: _summarize(expected(), now),
     )
-
-
-def expected_work(puzzle: Puzzle, target: Target | None) -> int | None:
-    """The average number of hashes until a target is met; None if chance does not decide that.
-
-    A given hash is found only because it was made from a nonce of the range.
-    """
-    bits = min(8 * puzzle.function.size, DIGEST_BITS)
-    return None if target is None or target.zero_bits >= bits else target.work
 
 
 def describe_search(expected: int | None, now: Progress) -> State:

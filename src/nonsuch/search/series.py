@@ -7,17 +7,18 @@ the hashing for frequent ones, so one search collects all those of a *batch* of 
 from __future__ import annotations
 
 from bisect import bisect_left
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from itertools import repeat
+from operator import attrgetter
 from typing import NamedTuple
 
 from nonsuch.search.findings import Outcome
-from nonsuch.search.progress import Progress, expected_work
+from nonsuch.search.progress import Progress
 from nonsuch.search.scanners import at_first
 from nonsuch.work.goals import Goal, Shares
 from nonsuch.work.nonce import NONCE_COUNT_MAX
 from nonsuch.work.puzzle import Proof
-from nonsuch.work.questions import Question
+from nonsuch.work.questions import Question, expected_work
 from nonsuch.work.ranges import RangeSet
 
 BATCH_SECONDS = 0.5
@@ -89,6 +90,22 @@ class Series:
                 yield from self._of_search(left, self._add(search(left, self._next_goal())))
         if target is None and self.best is not None and self.missing and not self.stopped:
             yield self._count(self.best)
+
+    @property
+    def rest(self) -> Question:
+        """The question of the nonces that are left."""
+        return self.question._replace(nonces=range(self.next_nonce, self.question.nonces.stop))
+
+    def of_job(
+        self, proofs: Sequence[Proof], count: int, hashes: int, seconds: float
+    ) -> Iterator[Proof]:
+        """In place of a search, take a pool's answer to a job for `count` proofs of the `rest`."""
+        searched = self.rest.needed(proofs[-1] if len(proofs) == count else None)
+        best = min(proofs, key=attrgetter("merit"), default=None)
+        self._add(Outcome(best, best, RangeSet([searched]), hashes, seconds, stopped=False))
+        self._seconds_before = self.seconds
+        yield from map(self._count, proofs)
+        self.next_nonce = searched.stop
 
     @property
     def expected_work(self) -> int | None:

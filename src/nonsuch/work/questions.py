@@ -210,6 +210,15 @@ class Question(NamedTuple):
         return None if id_of is None else id_of(proof.puzzle.preimage(proof.nonce))
 
 
+def expected_work(puzzle: Puzzle, target: Target | None) -> int | None:
+    """The average number of hashes until a target is met; None if chance does not decide that.
+
+    A given hash is found only because it was made from a nonce of the range.
+    """
+    bits = min(8 * puzzle.function.size, DIGEST_BITS)
+    return None if target is None or target.zero_bits >= bits else target.work
+
+
 def check_range(puzzle: Puzzle, nonces: range) -> None:
     """Raise `LocalError` for what cannot be searched: a step, or nonces that do not fit."""
     if nonces.step != 1:

@@ -22,9 +22,9 @@ from nonsuch.networks.pool.liteminer import LiteMinerClientWire
 from nonsuch.networks.pool.messages import JOB_VERSION, Hello, Schedule, Submit, Withdraw, target_of
 from nonsuch.networks.pool.submitting.requests import check_answered
 from nonsuch.networks.pool.wire import PoolWire
-from nonsuch.search.progress import expected_work
 from nonsuch.system.signals import endings_noted
 from nonsuch.text.addresses import Place
+from nonsuch.work.questions import expected_work
 
 LOOK_SECONDS = 0.1
 """How often to check for a signal, and whether the pool still answers."""

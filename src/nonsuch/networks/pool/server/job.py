@@ -24,6 +24,7 @@ from nonsuch.networks.pool.messages import target_of, version_for
 from nonsuch.networks.pool.records import JobOpened, Record
 from nonsuch.networks.pool.settings import hash_seconds
 from nonsuch.work.puzzle import Merit, Proof, Puzzle
+from nonsuch.work.questions import expected_work
 from nonsuch.work.ranges import RangeSet
 from nonsuch.work.target import Target
 
@@ -59,12 +60,7 @@ class Job:
         self.target = None if target is None else target_of(target, self.puzzle.origin)
         self.reach = math.inf if self.target is None else REACH_FACTOR * self.target.work
         """Nonces in which a proof very likely lies."""
-        is_given = self.target is None or self.target.zero_bits >= min(
-            8 * self.puzzle.function.size, 256
-        )
-        self.expected = (
-            0.0 if is_given or not self.target else float(opened.count * self.target.work)
-        )
+        self.expected = float(opened.count * (expected_work(self.puzzle, self.target) or 0))
 
         # Whose turn it is.
         self.user = opened.user

@@ -9,13 +9,14 @@ import asyncio
 import contextlib
 import math
 import ssl
-from collections.abc import Callable, Iterator
+from collections.abc import AsyncIterator, Callable, Iterator
 from functools import partial
 from typing import cast
 
 from nonsuch.errors import LocalError, NoProof
 from nonsuch.live.solving import check_progress
 from nonsuch.networks.pool.client import request_of
+from nonsuch.networks.pool.messages import JOB_VERSION, PROOFS_MAX, Welcome
 from nonsuch.networks.pool.submitting.job import Job, Ticket, completion_of
 from nonsuch.networks.pool.submitting.requests import new_job_id
 from nonsuch.networks.pool.submitting.session import Patience, Session, name_of
@@ -23,6 +24,7 @@ from nonsuch.node import FIRST_CONTACT_SECONDS
 from nonsuch.search.asking import first_question, question_of, stop_after, subject_of
 from nonsuch.search.engines.loop import run_beside
 from nonsuch.search.progress import Progress, search_observer
+from nonsuch.search.series import Series
 from nonsuch.system.waiting import LOOK_SECONDS
 from nonsuch.work.hashes import OwnFunction
 from nonsuch.work.puzzle import Proof, Puzzle
@@ -104,20 +106,51 @@ async def submit_async(
     name = new_job_id() if job is None else name_of(job, "a job's id", least=1)
     ticket = Ticket(question, request_of(question, name), is_detached=job is not None)
     with search_observer(progress, question.puzzle, question.target) as observe:
-        running = asyncio.ensure_future(session.run())
-        try:
-            future = cast("Job[Proof]", session.submit([ticket])[0])
+        async with _running(session):
+            future = session.submit([ticket])[0]
             await _completed(future, ticket, observe)
-        finally:
-            await session.close()
-            await running
         with contextlib.suppress(NoProof):
-            return future.result()
+            return cast("Proof", future.result())
     return None
 
 
+async def search_series(
+    series: Series,
+    pool: str,
+    token: str,
+    tls: bool | ssl.SSLContext,
+    observe: Callable[[Progress], None],
+    found: list[Proof],
+) -> None:
+    """Add the proofs of a series to `found`: those of one job, unless a pool takes fewer in one."""
+    session = Session(pool, token, tls, Patience(FIRST_CONTACT_SECONDS, math.inf))
+    async with _running(session):
+        count_max = 1
+        if series.missing > 1:
+            await completion_of(session.welcomed).wait()
+            is_new = cast("Welcome", session.welcomed.result()).job_version >= JOB_VERSION
+            count_max = PROOFS_MAX if is_new else 1
+        while series.missing and series.rest.nonces:
+            count = min(series.missing, count_max)
+            ticket = Ticket(series.rest, request_of(series.rest, new_job_id(), count), count)
+            job = session.submit([ticket])[0]
+            await _completed(job, ticket, lambda now: observe(series.progress(now)))
+            proofs, final = cast("list[Proof]", job.result()), job.progress
+            found += series.of_job(proofs, count, final.hashes, final.seconds)
+
+
+@contextlib.asynccontextmanager
+async def _running(session: Session) -> AsyncIterator[None]:
+    running = asyncio.ensure_future(session.run())
+    try:
+        yield
+    finally:
+        await session.close()
+        await asyncio.wait([running])
+
+
 async def _completed(
-    job: Job[Proof], ticket: Ticket, observe: Callable[[Progress], None] | None
+    job: Job[object], ticket: Ticket, observe: Callable[[Progress], None] | None
 ) -> None:
     """Wait until the job is done, and pass each report on."""
     is_done, reported = completion_of(job), None

@@ -77,7 +77,7 @@ class Client:
         self._process = os.getpid()
         self._closing = threading.Lock()
         self._session_loop = Loop("nonsuch-client")
-        self._session_loop.start(self._session.run())
+        self._running = self._session_loop.start(self._session.run())
         atexit.register(self.close)
         try:
             self._session.wait_for(self._session.welcomed)
@@ -216,7 +216,9 @@ class Client:
         if os.getpid() == self._process and self._closing.acquire(blocking=False):
             atexit.unregister(self.close)
             try:
+                self._session.cancel_jobs()  # Here, because a callback may wait for the loop.
                 result_of(self._session_loop.start(self._session.close()))
+                result_of(self._running)
             finally:
                 self._session_loop.close()
 

@@ -22,7 +22,7 @@ from nonsuch.live.driver import Node
 from nonsuch.live.person import own_account, own_person
 from nonsuch.live.tcp import STOPPING, Address
 from nonsuch.networks.pool import facts, messages
-from nonsuch.networks.pool.client import objection
+from nonsuch.networks.pool.client import Client, objection
 from nonsuch.networks.pool.submitting.job import Job, Ticket, completion_of
 from nonsuch.networks.pool.submitting.requests import error_of
 from nonsuch.networks.pool.submitting.verdicts import judge
@@ -84,9 +84,9 @@ class Session:
         self._core = Tracker(
             hello, random.Random(), contact_seconds=patience.contact, outage_seconds=patience.outage
         )
-        dial = Address(*self.pool, lambda: PoolWire(accepts_puzzles=True), _context(tls))
+        self._dial = Address(*self.pool, lambda: PoolWire(accepts_puzzles=True), _context(tls))
         self._node = Node(
-            self._core, dial=dial, observe=self._hear, local=self._take, ready=self._begin
+            self._core, dial=self._dial, observe=self._hear, local=self._take, ready=self._begin
         )
         self._patience = patience
         self.welcomed: Future[object] = Future()
@@ -98,7 +98,6 @@ class Session:
         self._is_called = False
         self._error: BaseException | None = None
         self._is_closed = False
-        self._is_over = asyncio.Event()
         self._checker = ThreadPoolExecutor(1, thread_name_prefix="nonsuch-answers")
         self._search_from = monotonic() - OWN_SEARCH_SECONDS_FREE / OWN_SEARCH_PART
         """When the client may search a job again."""
@@ -139,6 +138,13 @@ class Session:
             why = f"no reply within {seconds:g} s; it may be frozen or full, so try again later"
             raise error_of(self.pool, why, "later") from None
 
+    def cancel_jobs(self) -> None:
+        """Take no further jobs, and cancel those that are not detached. `close` withdraws them."""
+        self._is_closed = True
+        for job, ticket in list(self._jobs.values()):
+            if not ticket.is_detached:
+                Future.cancel(job)
+
     def _check_open(self) -> None:
         if self._is_closed:
             raise LocalError("this client is closed: make a new one")
@@ -166,20 +172,19 @@ class Session:
             await self._node.run()
             if self._core.failure is not None:
                 error = error_of(self.pool, self._core.failure, "refused")
+        except asyncio.CancelledError:
+            await self._withdraw_alone()
+            raise
         except Exception as failure:  # noqa: BLE001  # The jobs raise it.
             error = failure
         finally:
             self._error = error
             self._fail_all(error)
             self._checker.shutdown(wait=False)
-            self._is_over.set()
 
     async def close(self) -> None:
-        """Cancel the jobs that are not detached, and end the connection."""
-        self._is_closed = True
-        for job, ticket in list(self._jobs.values()):
-            if not ticket.is_detached:
-                Future.cancel(job)
+        """Cancel the jobs that are not detached, and let `run` end."""
+        self.cancel_jobs()
         withdrawals = [self.request(messages.Withdraw(name)) for name in self._undecided()]
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(WITHDRAW_SECONDS if self._core.heard else 0):
@@ -190,7 +195,17 @@ class Session:
             ids = " ".join(names) if len(names) <= NAMED_JOBS_MAX else "--all"
             _log.warning("work may go on; to end it: nonsuch cancel %s %s", self.pool, ids)
         self._node.stop()
-        await self._is_over.wait()
+
+    async def _withdraw_alone(self) -> None:
+        """A loop that ends cancels all its tasks at once, so `close` finds no connection."""
+        tickets = [ticket for _, ticket in self._jobs.values() if not ticket.is_detached]
+        with contextlib.suppress(TimeoutError, LocalError):
+            async with asyncio.timeout(WITHDRAW_SECONDS if self._core.heard else 0):
+                for ticket in tickets:
+                    request = messages.Withdraw(ticket.submit.job)
+                    core = Client(self._core.link.hello, request, random.Random())
+                    await Node(core, dial=self._dial).run()
+                    self._take_end(messages.Ended(request.job, "withdrawn", "cancelled"))
 
     def _undecided(self) -> list[str]:
         return [name for name, (job, _) in list(self._jobs.items()) if job.cancelled()]
