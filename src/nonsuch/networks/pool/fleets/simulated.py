@@ -107,7 +107,7 @@ class Simulated(PoolFleet, SimulatedFleet):
                 raise LocalError(f"the pool has not replied in {REPLY_SECONDS_MAX:g} s: try again")
             self.advance(self.world.seconds + REPLY_STEP_SECONDS)
 
-    def hear(self, told: Told) -> None:
+    def hear(self, report: Told) -> None:
         """See `SimulatedFleet`. The action itself returns what the `REQUESTER` learns."""
-        if told.node != REQUESTER:
-            super().hear(told)
+        if report.node != REQUESTER:
+            super().hear(report)
