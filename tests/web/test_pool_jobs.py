@@ -215,6 +215,11 @@ def test_a_job_is_paused_through_a_restart_and_has_the_exact_answer(network) -> 
     assert not network.facts("submit refused")
 
 
+def test_a_request_does_not_overtake_its_job(network) -> None:
+    for _ in range(10):
+        assert "was cancelled" in network.cancel(submitted(network, upto=10**9))
+
+
 def test_a_job_stays_cancelled_if_its_client_had_lost_the_pool(network) -> None:
     job = submitted(network, upto=10**9)
     network.run(5)
