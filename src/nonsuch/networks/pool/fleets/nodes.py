@@ -73,7 +73,7 @@ class Search(msgspec.Struct, frozen=True):
 
 
 class MinerOrder(msgspec.Struct, frozen=True, tag=True):
-    """A miner for the pool at this `port`."""
+    """A miner for the pool at this `port`. It calls the pool when its input has a line."""
 
     port: int
     verbose: bool
@@ -103,6 +103,12 @@ def main() -> None:
         sys.exit(" ".join(str(error).split()))  # The parent reports the last line.
     finally:
         gc.freeze()  # Or Python would search all objects for cycles while the parent waits.
+
+
+def _end_imports() -> None:
+    """Collect garbage again, but not among the objects of the imports."""
+    gc.freeze()
+    gc.enable()
 
 
 def _exit(number: int) -> NoReturn:
@@ -137,7 +143,6 @@ def _run_pool(order: PoolOrder, token: str, log: Log) -> None:
         token=token,
         connections_max=CONNECTIONS_MAX,
         hash_mebibytes_max=_limits().mebibytes_max,
-        watched=order.verbose,
     )
     core = (Pool if token else OpenPool)(settings, random.Random(), DeferredRehash())
     path = Path(os.fsdecode(order.journal))
@@ -150,7 +155,7 @@ def _run_pool(order: PoolOrder, token: str, log: Log) -> None:
     def make() -> Node:
         return Node(core, listeners=listeners, journal=journal, threads=1, observe=log, ready=ready)
 
-    gc.enable()
+    _end_imports()
     run(make, crowd=True)
 
 
@@ -191,6 +196,7 @@ def _run_miner(order: MinerOrder, token: str, log: Log) -> None:
     from nonsuch.networks.pool.miner import Miner
     from nonsuch.search.choice import threads_or_default
 
+    _end_imports()
     name, threads, device, insecure = msgspec.structs.astuple(order.search)
     with contextlib.ExitStack() as stack:
         engine = None  # Even that of threads would load generated code at once.
@@ -213,7 +219,7 @@ def _run_miner(order: MinerOrder, token: str, log: Log) -> None:
             assert engine is not None
             await tell_capacity(await running.get(), engine, log)
 
-        gc.enable()
+        sys.stdin.readline()  # A refused call would cost a pause of 0.1 s, and on Windows of 0.5 s.
         run(make, None if engine is None else report_capacity)
     if core.failure is not None:
         raise LocalError(f"the pool refused this miner: {core.failure}")

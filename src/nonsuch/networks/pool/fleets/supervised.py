@@ -100,15 +100,15 @@ class Supervised(Processes):
     def _child(self, member: Member, ports: Ports) -> Child:
         """Without a dashboard, the nodes log only that they have started, and nothing for a job."""
         order: PoolOrder | MinerOrder
-        if member.role == MINER:
+        if is_miner := member.role == MINER:
             order = MinerOrder(ports[0], self.is_shown, member.name, self._search)
         else:
             journal = os.fsencode(self.host.file("pool.journal"))
             order = PoolOrder(self.host.port(POOL), self.is_shown, journal)
-        return Child(member.name, (msgspec.json.encode(order).decode(),), NODE)
+        return Child(member.name, (msgspec.json.encode(order).decode(),), NODE, reads=is_miner)
 
     async def _start(self, meanwhile: Meanwhile) -> None:
-        """Start all nodes at once: the port is known, and a miner calls until the pool listens."""
+        """Start all nodes at once: the miners need the pool only after their imports."""
         for member in (*self.plan.first, *(self._coming.next() for _ in range(self._nodes))):
             await self.begin(await self._prepare(member))
         if self._dashboard is not None:
@@ -164,6 +164,14 @@ class Supervised(Processes):
             await self._children.stop(name)  # First, or its last lines would count for the new one.
         self._starts[name] = asyncio.get_running_loop().create_future()
         await super()._do_begin(name, lies=lies)
+        if name != POOL:
+            self._do_beside(self._let_call(name))
+
+    async def _let_call(self, name: str) -> None:
+        """Let a miner call the pool, as soon as that listens."""
+        await self.wait_for([POOL])
+        if name in self._children.running:
+            self._children.write(name, "")
 
     async def _do_kill(self, name: str) -> None:
         self._end_start(name, "it was killed")
