@@ -49,6 +49,12 @@ class Script:
         assert controls.living(numbers) == set(numbers)
         return numbers
 
+    def descendants(self) -> list[int]:
+        """All processes that the script has started, and those that they have started."""
+        found = psutil.Process(self.process.pid).children(recursive=True)
+        self.started += found
+        return [process.pid for process in found]
+
     def go_on(self) -> None:
         self.process.stdin.write("\n")
         self.process.stdin.flush()

@@ -24,6 +24,7 @@ from nonsuch import LocalError, LocalPool, PoolRefused, PoolUnavailable
 from nonsuch.live import children
 from nonsuch.networks.pool.fleets import local, nodes, supervised
 from nonsuch.networks.pool.fleets.supervised import Supervised
+from nonsuch.system import fork_server
 from nonsuch.work.shares import hashed_extremes
 from tests import controls
 from tests.cli.conftest import run_here
@@ -44,6 +45,14 @@ def temporary(tmp_path, monkeypatch):
     assert list(folder.iterdir()) == []
     assert "nonsuch-fleet" not in [thread.name for thread in threading.enumerate()]
     wait_until(lambda: controls.living(controls.children(os.getpid())) <= before)
+
+
+@pytest.fixture(params=["forks", "new interpreters"] if fork_server.IS_USED else ["no forks"])
+def _both_starts(request, monkeypatch):
+    monkeypatch.setattr(fork_server, "IS_USED", request.param == "forks")
+
+
+BOTH_STARTS = pytest.mark.usefixtures("_both_starts")
 
 
 def answers_exactly(client, text="hello"):
@@ -78,6 +87,7 @@ def test_a_pool_returns_when_its_miners_have_joined_and_ends_them_at_its_end(tem
     pool.close()
 
 
+@BOTH_STARTS
 def test_a_miner_is_frozen_thawed_killed_and_restarted():
     with LocalPool(miners=1) as pool:
         (miner,) = pool.miners
@@ -136,11 +146,38 @@ def test_miners_can_be_added_for_ever_in_place_of_dead_ones(monkeypatch, dashboa
         assert answers_exactly(pool)
 
 
+@pytest.mark.posix
+@BOTH_STARTS
 def test_a_miner_that_dies_by_itself_is_logged_and_dead(caplog):
     with LocalPool(miners=1) as pool:
         controls.kill(pool.miners[0].pid)
-        wait_until(lambda: "miner-1 exited unexpectedly" in caplog.text)
+        wait_until(lambda: "miner-1 exited unexpectedly: SIGKILL" in caplog.text)
         assert states(pool) == {"miner-1": "dead"}
+
+
+@pytest.mark.linux
+def test_the_exit_status_of_a_fork_is_reported(tmp_path, monkeypatch):
+    (tmp_path / "exits.py").write_text("import os\nos._exit(7)\n")
+    monkeypatch.syspath_prepend(tmp_path)
+    with pytest.raises(LocalError, match="miner-1 cannot start: exit status 7"):
+        LocalPool(engine="exits:engine")
+
+
+@pytest.mark.linux
+@pytest.mark.parametrize("fault", [controls.kill, controls.freeze])
+def test_the_nodes_are_forks_of_one_server_and_do_not_depend_on_it(fault, monkeypatch):
+    with LocalPool(miners=2) as pool:
+        numbers = [pool.pid, *(miner.pid for miner in pool.miners)]
+        (server,) = {psutil.Process(number).ppid() for number in numbers}
+        assert psutil.Process(server).ppid() == os.getpid()
+        monkeypatch.setattr(fork_server, "FORK_SECONDS", 0.1)
+        fault(server)
+        assert psutil.Process(pool.add_miner().pid).ppid() == os.getpid()
+        pool.miners[0].kill()
+        assert [miner.state for miner in pool.miners] == ["dead", "running", "running"]
+        assert answers_exactly(pool)
+        assert pool.pid == numbers[0]
+    wait_until(lambda: not controls.living([server, *numbers]))
 
 
 # Other programs.
@@ -179,6 +216,7 @@ def test_clients_and_commands_reach_it_whatever_token_the_environment_has(monkey
     assert os.environ["NONSUCH_TOKEN"] == token
 
 
+@BOTH_STARTS
 def test_with_a_token_it_refuses_others_and_no_command_line_shows_the_token():
     with LocalPool(miners=1, token="open sesame") as pool:
         with pytest.raises(PoolRefused, match="token"):
@@ -210,6 +248,7 @@ def test_a_folder_keeps_a_detached_job_for_the_next_pool(tmp_path):
         assert pool.job(job.id).result(EVENT_SECONDS) == nonsuch.solve("hello", UPTO)
 
 
+@BOTH_STARTS
 def test_a_pool_that_dies_is_restarted_and_continues_from_its_journal(caplog):
     with LocalPool(miners=0) as pool:
         with nonsuch.Client(pool.address) as other:
@@ -244,6 +283,7 @@ def test_jobs_fail_if_the_pool_keeps_dying(monkeypatch, caplog):
 # Starts that fail.
 
 
+@BOTH_STARTS
 def test_a_pool_that_cannot_start_says_why(tmp_path):
     (tmp_path / "pool.journal").mkdir()
     with pytest.raises(LocalError, match=r"^pool cannot start: .*pool\.journal"):

@@ -8,12 +8,12 @@ import signal
 import subprocess
 import sys
 
-import psutil
 import pytest
 
 import nonsuch
 from nonsuch.live.folders import remove_abandoned
 from nonsuch.networks.pool.fleets.supervised import Supervised
+from nonsuch.system import fork_server
 from tests import controls
 from tests.processes.conftest import exact
 from tests.processes.local_pools import script, wait_until_gone
@@ -134,6 +134,7 @@ def test_its_nodes_start_without_what_a_short_job_does_not_need(monkeypatch):
         imported[name].add(line.rpartition("|")[2].strip())
         hear(fleet, name, line)
 
+    monkeypatch.setattr(fork_server, "IS_USED", False)  # A server's imports are not shown.
     monkeypatch.setenv("PYTHONPROFILEIMPORTTIME", "1")
     monkeypatch.setattr(Supervised, "_hear_line", note)
     with nonsuch.LocalPool(1) as pool:
@@ -165,7 +166,7 @@ BUSY = """
 )
 def test_nothing_stays_after_a_script_that_ends_by_itself(tmp_path, ending, status, last_error):
     with script(f"{BUSY}    {ending}", tmp_path) as running:
-        numbers = running.read_processes()
+        numbers = running.read_processes() + running.descendants()
         assert len(running.folders()) == 1
         running.go_on()
         code, errors = running.end()
@@ -175,19 +176,20 @@ def test_nothing_stays_after_a_script_that_ends_by_itself(tmp_path, ending, stat
 
 @pytest.mark.parametrize("when", ["while it starts", "while it waits"])
 def test_nothing_stays_after_ctrl_c(tmp_path, when):
-    (tmp_path / "stuck.py").write_text("import threading\nthreading.Event().wait()\n")
+    stuck = "import os, threading\nos.mkdir('opening')\nthreading.Event().wait()\n"
+    (tmp_path / "stuck.py").write_text(stuck)
     starts = """
-    import psutil, threading
+    import threading
     def watch():
-        while len(started := psutil.Process().children()) < 2:
+        while not os.path.exists("opening"):
             time.sleep(0.01)
-        say(*(process.pid for process in started))
+        say(os.getpid())
     threading.Thread(target=watch).start()
     nonsuch.LocalPool(engine="stuck:engine")
     """
     waits = BUSY.replace("input()", "job.result()")
     with script(starts if when == "while it starts" else waits, tmp_path) as running:
-        numbers = running.read_processes()
+        numbers = running.read_processes() + running.descendants()
         consoles.press(running.process)
         _, errors = running.end()
         assert errors.splitlines()[-1] == "KeyboardInterrupt"
@@ -230,7 +232,7 @@ FORKS = """
 @pytest.mark.parametrize("number", ["SIGTERM", "SIGKILL"])
 def test_the_processes_end_with_a_killed_script_whose_fork_lives_on(tmp_path, number):
     with script(BUSY + FORKS, tmp_path) as running:
-        numbers = running.read_processes()
+        numbers = running.read_processes() + running.descendants()
         running.go_on()
         fork = running.read_processes()
         running.process.send_signal(signal.Signals[number])
@@ -258,11 +260,10 @@ def test_the_workers_of_a_frozen_miner_end_with_a_killed_script(tmp_path, engine
     with script(text, tmp_path) as running:
         assert running.line() == str(nonsuch.solve("hello", 99_999).nonce)
         numbers = running.read_processes()
-        workers = psutil.Process(numbers[1]).children(recursive=True)
-        assert workers
-        running.started += workers
+        assert controls.children(numbers[1])
+        numbers += running.descendants()
         running.process.kill()
-        wait_until_gone(numbers + [worker.pid for worker in workers])
+        wait_until_gone(numbers)
 
 
 @pytest.mark.posix

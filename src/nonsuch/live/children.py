@@ -25,6 +25,8 @@ from nonsuch.errors import LocalError
 from nonsuch.live.tcp import reason_of
 from nonsuch.search.interpreters import command_of, environment
 from nonsuch.search.machine import refusal, refusals_told
+from nonsuch.system import fork_server
+from nonsuch.system.pipes import Piped
 from nonsuch.system.processes import PARENT_VARIABLE, Group, Lifeline, parent_waiter
 from nonsuch.system.signals import terminate_self
 
@@ -52,7 +54,9 @@ OUTPUT_VARIABLES = {"PYTHONUNBUFFERED": "1", "PYTHONIOENCODING": "utf-8"}
 class Child:
     """A process to start: `nonsuch ARGUMENTS…`, and its name. If it `reads`, it has an input.
 
-    It gets the environment of this process, changed by `variables`.
+    It gets the environment of this process, changed by `variables`. If its program takes its
+    arguments from `arguments_of_fork`, it `may_fork`: all such children then share their imports.
+    They must have the same program and variables, and always have an input.
     """
 
     name: str
@@ -60,6 +64,7 @@ class Child:
     program: tuple[str, ...] = command_of("nonsuch")
     reads: bool = False
     variables: Mapping[str, str] = field(default_factory=dict)
+    may_fork: bool = False
 
 
 class Children:
@@ -85,6 +90,7 @@ class Children:
         self._processes: dict[str, _Process] = {}
         self._closed = False
         self._lifeline = Lifeline()
+        self._forks: fork_server.ForkServer | None = None
 
     @property
     def running(self) -> dict[str, int]:
@@ -109,12 +115,7 @@ class Children:
         process = self._processes[child.name] = _Process(child.name, group, self._hear, self._died)
         try:
             with refusals_told():
-                await group.start_in_loop(
-                    process,
-                    [*child.program, *child.arguments],
-                    stdin=asyncio.subprocess.PIPE if child.reads else asyncio.subprocess.DEVNULL,
-                    env={**environment(), **OUTPUT_VARIABLES, **child.variables},
-                )
+                await self._spawn(child, group, process)
         except BaseException as error:
             process.ended.set()
             if isinstance(error, BlockingIOError):  # The limit on threads holds for processes too.
@@ -126,6 +127,16 @@ class Children:
             await _kill([process])
             raise LocalError(f"cannot start {child.name}: this program is stopping")
         process.started()
+
+    async def _spawn(self, child: Child, group: Group, process: _Process) -> None:
+        env = {**environment(), **OUTPUT_VARIABLES, **child.variables}
+        if child.may_fork and fork_server.IS_USED:
+            self._forks = self._forks or fork_server.ForkServer(child.program, env, self._lifeline)
+            if (fork := await self._forks.fork(child.arguments)) is not None:
+                Piped(fork, process)
+                return
+        stdin = asyncio.subprocess.PIPE if child.reads else asyncio.subprocess.DEVNULL
+        await group.start_in_loop(process, [*child.program, *child.arguments], stdin=stdin, env=env)
 
     def _check_room(self, name: str) -> None:
         if self._closed:
@@ -168,6 +179,8 @@ class Children:
                 await _end(self._processes.values(), self._end_seconds)
             finally:
                 self._lifeline.close()
+                if self._forks is not None:
+                    self._forks.close()
 
 
 class _Process(asyncio.SubprocessProtocol):

@@ -1,4 +1,4 @@
-"""A child process in an event loop that cannot watch pipes: threads wait for them on Windows."""
+"""A process that the event loop cannot watch, such as each on Windows: threads wait for it."""
 
 from __future__ import annotations
 
@@ -7,20 +7,43 @@ import contextlib
 import functools
 import os
 import queue
-import subprocess
 import threading
 from collections.abc import Callable
-from typing import IO
+from typing import IO, Protocol
 
 READ_BYTES = 2**16
+
+
+class Process(Protocol):
+    """What `Piped` needs of a `subprocess.Popen`."""
+
+    @property
+    def pid(self) -> int:
+        """Its number."""
+
+    @property
+    def returncode(self) -> int | None:
+        """Its exit status, after `wait`."""
+
+    @property
+    def stdin(self) -> IO[bytes] | None:
+        """The pipe to its input."""
+
+    @property
+    def stdout(self) -> IO[bytes] | None:
+        """The pipe from its output."""
+
+    def wait(self) -> object:
+        """Wait for its end."""
+
+    def kill(self) -> None:
+        """Kill it."""
 
 
 class Piped(asyncio.SubprocessTransport):
     """Tells a protocol of a process as asyncio would. The process has one pipe for its output."""
 
-    def __init__(
-        self, process: subprocess.Popen[bytes], protocol: asyncio.SubprocessProtocol
-    ) -> None:
+    def __init__(self, process: Process, protocol: asyncio.SubprocessProtocol) -> None:
         super().__init__()
         assert process.stdout is not None
         self._process, self._protocol = process, protocol

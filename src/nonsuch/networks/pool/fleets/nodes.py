@@ -1,8 +1,9 @@
 """The pool or a miner of a `LocalPool`, as a process. Its one argument is an order, in JSON.
 
-They run the same cores as `nonsuch pool` and `nonsuch miner`, but start in two thirds of the time,
-because a program waits for its first answer. So they have no command line, the miner does not
-measure its hash rate, and both load generated code only when their jobs are long enough for it.
+They run the same cores as `nonsuch pool` and `nonsuch miner`, but start sooner, because a program
+waits for its first answer. They have no command line, the miner does not measure its hash rate, and
+both load generated code only when a job is long enough for it. On Linux they are forks of one
+process, which does their imports once (`system/fork_server.py`).
 """
 
 from __future__ import annotations
@@ -16,6 +17,7 @@ import signal
 import sys
 import threading
 from collections.abc import Callable, Sequence
+from importlib import import_module
 from pathlib import Path
 from typing import NoReturn
 
@@ -34,6 +36,7 @@ from nonsuch.networks.pool.wire import PoolWire
 from nonsuch.protocols.tokens import TOKEN_VARIABLE
 from nonsuch.reporting import Fact
 from nonsuch.search.machine import mebibytes_possible, refusals_told, start_if_allowed
+from nonsuch.system.fork_server import arguments_of_fork
 from nonsuch.system.signals import handle
 from nonsuch.text.addresses import THIS_MACHINE, Place
 from nonsuch.work.puzzle import Puzzle
@@ -87,9 +90,9 @@ STARTS = (Listening, facts.MinerJoined, facts.Renamed)
 
 def main() -> None:
     """Run the node of the order until a signal comes, or its parent ends."""
-    order = msgspec.json.decode(sys.argv[1], type=PoolOrder | MinerOrder)
-    handle(signal.SIGTERM, _exit)  # An engine that is opening must still close its workers.
     gc.disable()  # Imports make many objects and hardly any garbage.
+    order = _order(arguments_of_fork(_import_for))
+    handle(signal.SIGTERM, _exit)  # An engine that is opening must still close its workers.
     try:
         with refusals_told():
             end_with_parent()
@@ -103,6 +106,18 @@ def main() -> None:
         sys.exit(" ".join(str(error).split()))  # The parent reports the last line.
     finally:
         gc.freeze()  # Or Python would search all objects for cycles while the parent waits.
+
+
+def _order(arguments: list[str]) -> PoolOrder | MinerOrder:
+    order: PoolOrder | MinerOrder = msgspec.json.decode(arguments[0], type=PoolOrder | MinerOrder)
+    return order
+
+
+def _import_for(arguments: list[str]) -> None:
+    """All miners share the search. The pool imports its own parts meanwhile, in its fork."""
+    if isinstance(_order(arguments), MinerOrder):
+        import_module("nonsuch.live.searching")
+        import_module("nonsuch.live.person")
 
 
 def _end_imports() -> None:

@@ -100,12 +100,13 @@ class Supervised(Processes):
     def _child(self, member: Member, ports: Ports) -> Child:
         """Without a dashboard, the nodes log only that they have started, and nothing for a job."""
         order: PoolOrder | MinerOrder
-        if is_miner := member.role == MINER:
+        if member.role == MINER:
             order = MinerOrder(ports[0], self.is_shown, member.name, self._search)
         else:
             journal = os.fsencode(self.host.file("pool.journal"))
             order = PoolOrder(self.host.port(POOL), self.is_shown, journal)
-        return Child(member.name, (msgspec.json.encode(order).decode(),), NODE, reads=is_miner)
+        arguments = (msgspec.json.encode(order).decode(),)
+        return Child(member.name, arguments, NODE, reads=True, may_fork=True)
 
     async def _start(self, meanwhile: Meanwhile) -> None:
         """Start all nodes at once: the miners need the pool only after their imports."""
