@@ -19,6 +19,7 @@ import contextlib
 import statistics
 import subprocess
 import sys
+import tempfile
 import time
 from collections.abc import Iterator
 from importlib.util import find_spec
@@ -99,7 +100,11 @@ def steps(program: str) -> Iterator[Times]:
     """Run a program in a new Python, and give the times from each step to the next."""
     command = [sys.executable, "-P", "-c", STEP + program]
     began, used = time.perf_counter(), 0.0
-    with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as process:
+    pipe = subprocess.PIPE
+    with (
+        tempfile.TemporaryFile("w+") as errors,  # Dask prints tracebacks while it closes.
+        subprocess.Popen(command, stdin=pipe, stdout=pipe, stderr=errors) as process,
+    ):
         assert process.stdin is not None
         assert process.stdout is not None
         while process.stdout.readline():
@@ -109,8 +114,9 @@ def steps(program: str) -> Iterator[Times]:
             began = time.perf_counter()
             process.stdin.write(b"\n")
             process.stdin.flush()
-    if process.returncode:
-        raise SystemExit(f"this program has failed with exit status {process.returncode}:{program}")
+        if process.wait():
+            errors.seek(0)
+            raise SystemExit(f"this program has failed:{program}\n{errors.read()}")
 
 
 def in_turn(programs: dict[str, str], rounds: int) -> dict[str, list[Times]]:
