@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import errno
 import os
+import subprocess
+import sys
 from pathlib import Path
 
 import pytest
@@ -64,3 +66,18 @@ def test_a_folder_that_cannot_be_used_is_refused(tmp_path: Path) -> None:
         pytest.raises(LocalError, match="another `nonsuch up` uses it"),
     ):
         kept_folder(tmp_path / "kept").__enter__()
+
+
+@pytest.mark.posix
+def test_a_fork_that_exits_does_not_remove_the_folder_of_its_parent(tmp_path):
+    story = """
+import os, pathlib, sys
+from nonsuch.live.folders import temporary_folder
+with temporary_folder(pathlib.Path()) as folder:
+    if not os.fork():
+        sys.exit()
+    os.wait()
+    print(folder.exists())
+"""
+    assert subprocess.check_output([sys.executable, "-c", story], cwd=tmp_path) == b"True\n"
+    assert list(tmp_path.iterdir()) == []
