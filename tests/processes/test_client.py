@@ -101,6 +101,22 @@ def test_a_signal_during_or_between_jobs_keeps_the_proofs_so_far(network, number
     assert nonces == [each.nonce for each in nonsuch.proofs("a", EASY, stop=nonces[-1] + 1)]
 
 
+def test_the_proofs_of_a_job_that_still_runs_can_be_seen_and_survive_a_signal(network) -> None:
+    pool = network.pool("--shard-seconds", "0.2")
+    network.miner()
+    client = network.start("submit", network.address, "a", "--zeros", "5", "--count", "10000")
+    job, seen = pool.wait_for("job accepted")["job"], [[]]
+    while len(seen) < 3:  # By the second growth, the client has read the first.
+        shown = json.loads(run_here("status", network.address, job, "--json").output)["proofs"]
+        seen += [shown] if shown != seen[-1] else []
+    client.signal(signal.SIGINT)
+    assert client.wait() == 130, client.errors
+    nonces = [int(text) for text in re.findall(r"nonce +(\d+)", client.output)]
+    assert nonces[: len(seen[1])] == [proof["nonce"] for proof in seen[1]]
+    assert nonces == [proof.nonce for proof in nonsuch.solve("a", zeros=5, count=len(nonces))]
+    assert f"job {job} goes on" in client.errors
+
+
 def test_the_script_of_the_documentation_gets_its_answer(network: Network) -> None:
     network.pool(NONSUCH_TOKEN=TOKEN)
     network.miner(NONSUCH_TOKEN=TOKEN)

@@ -21,6 +21,7 @@ from nonsuch.work.shares import (
     FalseEvidence,
     check_shares,
     expected_shares,
+    limit_above,
     limit_of_bits,
     share_limit,
 )
@@ -317,3 +318,10 @@ def test_nothing_says_nothing() -> None:
     for _ in range(1000):
         drift.add(0.0, 0)
     assert not drift.suspicious
+
+
+@given(st.integers(1, 256).flatmap(lambda bits: st.integers(2 ** (bits - 1), 2**bits - 1)))
+def test_the_limit_above_a_target_admits_all_its_hashes_and_hardly_more(value):
+    limit = limit_above(Target(value))
+    assert value <= limit.value <= 1.001 * value + 1
+    assert limit_of_bits(limit.bits) == limit, "a lease carries it exactly"

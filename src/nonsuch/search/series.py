@@ -74,15 +74,13 @@ class Series:
         self._restored = 0, 0.0
         """The hashes and seconds of an earlier run, which may have had another speed."""
 
-    def proofs(
-        self, search: Search, *, in_batches: bool = True, saved: Saved | None = None
-    ) -> Iterator[Proof]:
+    def proofs(self, search: Search, *, saved: Saved | None = None) -> Iterator[Proof]:
         """Search while the caller waits for a proof. No thread searches between two of them."""
         if saved is not None:
             yield from self._restore(saved)
         stop, target = self.question.nonces.stop, self.question.target
         while (left := range(self.next_nonce, stop)) and self.missing and not self.stopped:
-            batch = left[: self._batch_size(target.work) if in_batches and target else 0]
+            batch = left[: self._batch_size(target.work) if target else 0]
             self._is_batch, self._seconds_before = bool(batch), self.seconds
             if batch and target:
                 yield from self._of_batch(batch, self._add(search(batch, Shares(target))))

@@ -53,16 +53,16 @@ def cause_of(ended: messages.Ended) -> str:
     return ended.cause or next(causes, "refused")
 
 
-def objection(submit: messages.Submit, answer: messages.Answer) -> str:
+def objection(answer: messages.Answer, searched: range, count: int, *, has_target: bool) -> str:
     """Why the answer is wrong, as far as a client can tell without hashing; else empty."""
-    nonces = answer.nonces
+    nonces, first, last = answer.nonces, searched.start, searched.stop - 1
     if not nonces:
-        return "" if submit.target is not None else "it names no nonce, and one must be lowest"
-    if len(nonces) > submit.count or not all(map(lt, nonces, nonces[1:])):
+        return "" if has_target else "it names no nonce, and one must be lowest"
+    if len(nonces) > count or not all(map(lt, nonces, nonces[1:])):
         return f"its {len(nonces)} nonces are too many, or not in ascending order"
     for nonce in (nonces[0], nonces[-1]):
-        if not submit.first <= nonce <= submit.last:
-            return f"nonce {nonce} is outside the job's range [{submit.first}, {submit.last}]"
+        if not first <= nonce <= last:
+            return f"nonce {nonce} is outside the job's range [{first}, {last}]"
     return ""
 
 
@@ -120,6 +120,8 @@ class Client(Caller):
         self.heard = False
         self._unchecked: messages.Answer | None = None
         self._checked = 0
+        self.so_far: list[int] = []
+        """The first proofs of a job that wants several, as the pool reports them. Not checked."""
 
     def silent_seconds(self, now: float) -> float:
         """How long the pool has not answered; 0.0 if all is well."""
@@ -214,6 +216,8 @@ class Client(Caller):
     def _take_status(self, status: messages.Status) -> None:
         self.link.settled()
         self.status, request = status, self.request
+        if status.proofs_from + len(status.proofs) <= messages.PROOFS_MAX and not status.is_last:
+            self.so_far[status.proofs_from :] = status.proofs
         if status.is_last and (self._stays or isinstance(request, messages.Watch)):
             return  # The answer follows, and says how many nonces were needed.
         self.emit(facts.progress_of(status))
@@ -227,7 +231,9 @@ class Client(Caller):
             self._reject("it belongs to another job")
         elif not isinstance(wish, messages.Submit):
             self._accept(answer)
-        elif wrong := objection(wish, answer):
+        elif wrong := objection(
+            answer, range(wish.first, wish.last + 1), wish.count, has_target=bool(wish.target)
+        ):
             self._reject(wrong)
         else:
             self._check_hashes(wish, answer)
@@ -239,7 +245,7 @@ class Client(Caller):
             for nonce in answer.nonces[self._checked :]:
                 if puzzle.function.is_slow:
                     self._unchecked = answer
-                    self.do(Search(1, puzzle, range(nonce, nonce + 1), Lowest()))
+                    self.do(Search(self._checked + 1, puzzle, range(nonce, nonce + 1), Lowest()))
                     return
                 if not self._meets(puzzle.prove(nonce), submit.target):
                     return

@@ -23,6 +23,9 @@ from nonsuch.work.templates import characters_of
 JOB_SUBJECT = "job:"
 LIFE_SUBJECT = "pool"
 
+More = tuple[tuple[int, bytes], ...]
+"""The further proofs of a job that wants several, each with its `digest`."""
+
 
 class _Record(msgspec.Struct, frozen=True, array_like=True):
     """An array: a tag, then the fields."""
@@ -76,6 +79,7 @@ class ShardDone(_Record, frozen=True, tag=2):
     nonce: int | None
     digest: bytes = b""
     seconds: float = 0.0
+    more: More = ()
 
 
 class ShardVoided(_Record, frozen=True, tag=3):
@@ -87,17 +91,14 @@ class ShardVoided(_Record, frozen=True, tag=3):
 
 
 class JobSnapshot(_Record, frozen=True, tag=4):
-    """The job and all ranges that are done, as starts and counts. See `ShardDone`.
-
-    `more` has the further proofs of a job that wants several, each with its `digest`.
-    """
+    """The job and all ranges that are done, as starts and counts. See `ShardDone`."""
 
     opened: JobOpened
     done: tuple[tuple[int, int], ...]
     nonce: int | None
     digest: bytes = b""
     seconds: float = 0.0
-    more: tuple[tuple[int, bytes], ...] = ()
+    more: More = ()
     scheduled: JobScheduled | None = None
 
 
@@ -185,10 +186,10 @@ class Replay:
 
     def _read(self, record: object) -> None:
         match record:
-            case ShardDone(job, start, count, nonce, digest, seconds) if job in self.open:
+            case ShardDone(job, start, count, nonce, digest, seconds, more) if job in self.open:
                 state = self.open[job]
                 state.shards.append((start, start + count))
-                state.nonces |= {} if nonce is None else {nonce: digest}
+                state.nonces |= {} if nonce is None else {nonce: digest, **dict(more)}
                 state.records += 1
                 state.seconds = seconds
             case ShardVoided(job, start, count) if job in self.open:

@@ -169,7 +169,7 @@ def _job_status(access: Access, job: str, *, wait: bool, json: bool) -> int:
 
 
 def _proofs(core: Client) -> list[_Proof]:
-    nonces = () if core.answer is None else core.answer.nonces
+    nonces = core.so_far if core.answer is None else core.answer.nonces
     if core.description is not None:
         with suppress(LocalError):  # A later release may have other encodings.
             encoding = core.description.puzzle.encoding()
@@ -184,7 +184,7 @@ def _as_values(latest: facts.Progressed, proofs: Sequence[_Proof] = ()) -> dict[
     first["nonce_text"] = None if latest.nonce is None else str(latest.nonce)
     if not latest.characters:
         del values["characters"]
-    if latest.finished and latest.count > 1:
+    if latest.count > 1:
         values["proofs"] = [*map(_proof_values, proofs)]
     return first | values
 
@@ -210,7 +210,7 @@ def _print_job(latest: facts.Progressed, proofs: Sequence[_Proof] = ()) -> None:
 
 
 def _nonce_lines(latest: facts.Progressed, proofs: Sequence[_Proof]) -> Iterator[str]:
-    name = "nonce" if latest.finished else "best"
+    name = "nonce" if latest.finished or proofs else "best"
     if latest.nonce is None:
         yield f"{name:9}none"
         return

@@ -9,7 +9,7 @@ from typing import Annotated
 
 import msgspec
 
-from nonsuch import LocalError, Outcome, RangeSet
+from nonsuch import LocalError, Proof
 from nonsuch.cli import EXIT_SIGNAL, options
 from nonsuch.cli.access import Access
 from nonsuch.cli.answers import Answer, Source
@@ -20,10 +20,10 @@ from nonsuch.networks.pool import messages
 from nonsuch.networks.pool.cli.arguments import split_submit
 from nonsuch.networks.pool.cli.asking import Asked, ask_pool
 from nonsuch.networks.pool.cli.options import LiteMiner, OptionalPool, priority_option
-from nonsuch.networks.pool.client import request_of
+from nonsuch.networks.pool.client import Client, request_of
 from nonsuch.networks.pool.messages import JOB_VERSION, PROOFS_MAX, Submit
 from nonsuch.networks.pool.submitting.requests import new_job_id
-from nonsuch.networks.pool.submitting.verdicts import Verdict, judge
+from nonsuch.networks.pool.submitting.verdicts import Verdict, judge, proofs_of
 from nonsuch.node import FIRST_CONTACT_SECONDS
 from nonsuch.search.series import Series
 from nonsuch.system import quoting
@@ -116,8 +116,7 @@ def submit_question(
     """Submit the job, wait for its answer, and print it. Returns the exit code."""
     series = Series(task.question, task.proofs or 1)
     jobs, code = _Jobs(task, access, json, detach, liteminer, priority, PROOFS_MAX), 0
-    outcomes = jobs.outcomes(series)
-    proofs = series.proofs(lambda _nonces, _goal: next(outcomes), in_batches=False)
+    proofs = jobs.proofs(series)
     with endings_noted() as jobs.signals:  # Also between two jobs, when no event loop runs.
         first = [*islice(proofs, 1)]
         if first or not series.stopped:
@@ -141,34 +140,32 @@ class _Jobs:
     job: str = ""
     verdict: Verdict = field(default_factory=Verdict)
 
-    def outcomes(self, series: Series) -> Iterator[Outcome]:
-        """One for each search of the series. A job that goes on without the client stops it."""
-        while not self.signals:
-            question = self.task.question
-            question = question._replace(nonces=range(series.next_nonce, question.nonces.stop))
+    def proofs(self, series: Series) -> Iterator[Proof]:
+        """A job that goes on without the client stops the series."""
+        while series.missing and series.rest.nonces and not series.stopped:
             count = min(series.missing, self.count_max)
-            answer = self._answer(request_of(question, new_job_id(), count, self.priority))
-            if answer is None:
-                break
-            yield from self._outcomes_of(question, answer, min(count, self.count_max))
-        yield Outcome(None, None, RangeSet(), 0, 0.0, stopped=True)
+            wish = request_of(series.rest, new_job_id(), count, self.priority)
+            core = None if self.signals else self._asked(wish)
+            if core is not None and core.answer is not None:
+                yield from self._judged(series, core.answer, min(count, self.count_max))
+                continue
+            if core is not None and core.so_far and core.status and self.signals:
+                first, *more = core.so_far
+                work = core.status.done, core.status.seconds
+                answer = messages.Answer(wish.job, first, *work, tuple(more))
+                yield from self._judged(series, answer, len(answer.nonces))
+            series.stopped = True
 
-    def _outcomes_of(
-        self, question: Question, answer: messages.Answer, count: int
-    ) -> Iterator[Outcome]:
-        """One for each proof, and one without a proof if the range has fewer than `count`."""
-        proofs = [*map(question.puzzle.prove, answer.nonces)]
+    def _judged(self, series: Series, answer: messages.Answer, count: int) -> Iterator[Proof]:
+        question, pool = series.rest, self.access.place
+        proofs = proofs_of(question, answer, count, pool)
         # Once one job is trusted, the list of proofs is, and more searches would only take time.
-        may_search = not self.verdict.trusted
-        verdict = judge(question, proofs, self.access.place, count=count, may_search=may_search)
+        verdict = judge(question, proofs, pool, count=count, may_search=not self.verdict.trusted)
         self.verdict = self.verdict.joined(verdict) if self.answered else verdict
         self.job, self.answered = answer.job, self.answered + 1
-        work = answer.hashes, answer.seconds
-        for proof in [*proofs, None][:count]:
-            yield Outcome(proof, proof, RangeSet([question.needed(proof)]), *work, stopped=False)
-            work = 0, 0.0
+        return series.of_job(proofs, count, answer.hashes, answer.seconds)
 
-    def _answer(self, wish: Submit) -> messages.Answer | None:
+    def _asked(self, wish: Submit) -> Client:
         asked = ask_pool(
             wish,
             self.access,
@@ -180,14 +177,13 @@ class _Jobs:
         if asked.core.answer is not None:
             if asked.core.job_version < JOB_VERSION:  # That pool ignores both.
                 self.count_max, self.priority = 1, 0
-            return asked.core.answer
-        if not asked.signal:
+        elif not asked.signal:
             _print_job(wish, self.access, self.task, json=self.json)
         elif asked.reached or not self.answered:
             asked.left(_left_behind(asked, wish, self.access, liteminer=self.liteminer))
             if asked.reached:
                 _print_prefix(self.task)
-        return None
+        return asked.core
 
     def source(self) -> Source:
         """What has searched so far."""

@@ -26,6 +26,7 @@ from operator import lt
 
 import msgspec
 
+from nonsuch.networks.pool.records import More
 from nonsuch.networks.pool.server.evidence import Quota, quota_for
 from nonsuch.networks.pool.server.job import Job
 from nonsuch.networks.pool.server.profiles import MinerRecord
@@ -83,9 +84,13 @@ def learn(job: Job, digests: Mapping[int, bytes]) -> None:
     job.hasher = _Hashed(**parts, table={**table, **digests})
 
 
-def kept_digest(job: Job, nonce: int | None) -> bytes:
-    """What the journal keeps beside a nonce of the answer, so that a start needs no slow hash."""
-    return job.hasher.digest(nonce) if job.is_slow and nonce is not None else b""
+def for_journal(job: Job, nonces: Sequence[int]) -> tuple[int | None, bytes, More]:
+    """The first of these nonces of the answer so far, its digest, and the same for the others.
+
+    Only a slow function has digests there, so that a start needs no slow hash.
+    """
+    kept = [(nonce, job.hasher.digest(nonce) if job.is_slow else b"") for nonce in nonces]
+    return (*kept[0], tuple(kept[1:])) if kept else (None, b"", ())
 
 
 class Check(msgspec.Struct, eq=False):
@@ -151,6 +156,9 @@ class Checks:
 
     def checkable(self, job: Job, miner: MinerRecord, count: int) -> int:
         """How many of `count` nonces this miner may get in one shard."""
+        if job.target is not None and job.until is None:
+            # The result names all proofs as shares, and has room for only some.
+            count = min(count, SHARES_EXPECTED * job.target.work)
         if not job.is_slow:
             return count
         return min(count, self.spacing(job) * (miner.standing.slow_drift.observed + CREDIT_SHARES))

@@ -233,7 +233,7 @@ class Dispatcher:
             return True
         # Count in usual shards, or a miner with long leases would be idle between its last ones.
         plenty = PLENTY * self._shard_seconds(speed) * self._everyone(job, speed)
-        return self._free(job) > plenty and job.reach * job.opened.count > plenty
+        return self._free(job) > plenty and job.reach > plenty
 
     def _has_backlog(self, job: Job) -> bool:
         """Whether its user has enough jobs to keep all miners busy, however small the jobs are."""

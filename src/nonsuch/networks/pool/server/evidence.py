@@ -90,7 +90,7 @@ def scan_of(
         raise FalseEvidence(f"the result ends at {result.stop}, before its lease begins at {start}")
     if quota is None:
         return _lowest(job.puzzle, start, stop, result)
-    end, limit, target, puzzle = min(result.stop, stop), quota.limit, job.target, job.hasher
+    end, limit, target, puzzle = min(result.stop, stop), quota.limit, job.until, job.hasher
     hit = None if target is None else _hit(puzzle, target, result.nonces, start, end)
     if hit is None and end < stop:
         raise FalseEvidence(f"the result ends at {end}, not at {stop}, and names no proof")

@@ -8,7 +8,8 @@ lease is lost, they are free again, and are leased before anything new is cut. N
 a shard may have several leases, and the first result counts.
 
 A result names its *shares*: all nonces of the shard whose hash is below a limit, about 32. So the
-lowest share of all results is the lowest hash of the job.
+lowest share of all results is the lowest hash of the job. If the job wants several proofs, the
+limit is at least its target, so all proofs are shares.
 """
 
 from __future__ import annotations
@@ -17,6 +18,7 @@ import math
 from bisect import bisect_left
 from collections import deque
 from collections.abc import Iterable, Sequence
+from itertools import compress
 
 import msgspec
 
@@ -26,6 +28,7 @@ from nonsuch.networks.pool.settings import hash_seconds
 from nonsuch.work.puzzle import Merit, Proof, Puzzle
 from nonsuch.work.questions import expected_work
 from nonsuch.work.ranges import RangeSet
+from nonsuch.work.shares import limit_above
 from nonsuch.work.target import Target
 
 RATE_MEMORY_SECONDS = 5.0
@@ -40,9 +43,9 @@ RATE_MIN = 0.01
 SHARD_HASHES_MIN = 4
 """A shard takes at least as long as this many hashes, or its miner could not use all threads."""
 
-REACH_FACTOR = 8
-"""A job with a target leases this many times the expected work of its missing proofs at once. One
-search in 3,000 needs more; otherwise further leases would only keep miners from other jobs."""
+SPARE_WORKS = 6
+"""A job with a target leases twice the expected work of its missing proofs at once, and this many
+times that of one proof more. One search in 3,000 needs further leases."""
 
 
 class Job:
@@ -58,8 +61,10 @@ class Job:
         self.puzzle: Puzzle = opened.puzzle.puzzle()
         target = opened.target
         self.target = None if target is None else target_of(target, self.puzzle.origin)
-        self.reach = math.inf if self.target is None else REACH_FACTOR * self.target.work
-        """Nonces in which a proof very likely lies."""
+        self.until = self.target if opened.count == 1 else None
+        """A search ends at a nonce that meets this. Several proofs are named as shares instead."""
+        if self.target is not None and self.until is None:
+            self.share_limit = limit_above(self.target)
         self.expected = float(opened.count * (expected_work(self.puzzle, self.target) or 0))
 
         # Whose turn it is.
@@ -119,11 +124,16 @@ class Job:
         if self.target is None or not self.target.admits(rank):
             return []
         proofs, count = self.proofs, self.opened.count
-        index = bisect_left(proofs, nonce)
-        if proofs[index : index + 1] != [nonce]:
-            proofs.insert(index, nonce)
-            del proofs[count:]
+        for found in self._proofs_among(shares or (nonce,)) if count > 1 else (nonce,):
+            index = bisect_left(proofs, found)
+            if proofs[index : index + 1] != [found]:
+                proofs.insert(index, found)
+        del proofs[count:]
         return self.book.truncate(proofs[-1] + 1) if len(proofs) == count else []
+
+    def _proofs_among(self, shares: Sequence[int]) -> Iterable[int]:
+        ranks = self.puzzle.ranks(self.hasher.digests(shares))
+        return compress(shares, map(self.target.admits, ranks)) if self.target else ()
 
     @property
     def so_far(self) -> Sequence[int]:
@@ -132,25 +142,25 @@ class Job:
             return self.proofs
         return () if self.best_nonce is None else (self.best_nonce,)
 
-    def so_far_in(self, start: int, stop: int) -> int | None:
-        """The nonce of that answer in a searched shard. A search ends at a proof, so it has one."""
+    def so_far_in(self, start: int, stop: int) -> Sequence[int]:
+        """The nonces of that answer from `start` to before `stop`."""
         nonces = self.so_far
-        index = bisect_left(nonces, start)
-        return nonces[index] if index < len(nonces) and nonces[index] < stop else None
+        return nonces[bisect_left(nonces, start) : bisect_left(nonces, stop)]
+
+    # How much it needs.
 
     @property
-    def unleased_need(self) -> int:
-        """How many of its free nonces it probably needs."""
-        book = self.book
-        if self.target is None or book.returned:
-            return book.free
-        reach = self.reach * max(1, self.opened.count - len(self.proofs))
-        return int(min(book.free, max(0, reach - book.leased)))
+    def reach(self) -> float:
+        """Nonces in which the missing proofs very likely lie."""
+        if self.target is None:
+            return math.inf
+        return self.target.work * (2 * max(1, self.opened.count - len(self.proofs)) + SPARE_WORKS)
 
     @property
     def wants_leases(self) -> bool:
         """Whether it belongs into the queue."""
-        return not self.paused and self.unleased_need > 0
+        book = self.book
+        return not self.paused and book.free > 0 and (book.returned > 0 or book.leased < self.reach)
 
     @property
     def complete(self) -> bool:

@@ -16,12 +16,14 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 
+from msgspec.structs import replace
+
 from nonsuch.errors import LocalError, RemoteError
 from nonsuch.networks.pool import facts, messages, records
 from nonsuch.networks.pool.liteminer.adapter import adapt_job
 from nonsuch.networks.pool.records import JOB_SUBJECT, LIFE_SUBJECT
 from nonsuch.networks.pool.server.answers import Answers
-from nonsuch.networks.pool.server.checks import kept_digest, learn
+from nonsuch.networks.pool.server.checks import for_journal, learn
 from nonsuch.networks.pool.server.job import Job
 from nonsuch.networks.pool.server.lease_reports import best_so_far, described, wanted_by
 from nonsuch.networks.pool.server.roster import Peer
@@ -125,7 +127,7 @@ class Jobs:
             self.answers.mark_fetched(watch.job)
         else:
             job.watchers[peer.number] = None
-            pool.send(peer.number, pool.reports.status(job))
+            pool.send(peer.number, job.status(proofs_from=0))
             pool.wake()
 
     def schedule(self, peer: Peer, request: messages.Schedule) -> None:
@@ -254,6 +256,7 @@ class ClientJob(Job):
         self.watchers: dict[int, None] = {}
         self.ended_by = ("", "")
         self.written = 0
+        self._reported: list[int] = []
 
     @property
     def scheduled(self) -> records.JobScheduled:
@@ -279,9 +282,7 @@ class ClientJob(Job):
                 done.remove(audit.entry.start, audit.entry.stop)
         parts = tuple((part.start, part.stop - part.start) for part in done)
         seconds = self._pool.now - self.began_at
-        nonces = [(nonce, kept_digest(self, nonce)) for nonce in self.so_far]
-        nonce, digest = nonces[0] if nonces else (None, b"")
-        more = tuple(nonces[1:])
+        nonce, digest, more = for_journal(self, self.so_far)
         return records.JobSnapshot(self.opened, parts, nonce, digest, seconds, more, self.scheduled)
 
     def _announce(self) -> None:
@@ -315,9 +316,28 @@ class ClientJob(Job):
 
     def report_progress(self) -> None:
         """See `Job`."""
+        before = self._reported
+        if self.opened.count > 1:
+            self._reported = self._settled_proofs()
         if self.watchers:
-            self._tell(self._pool.reports.status(self))
+            # The list changes further down only if a cheater has hidden a proof.
+            is_kept = self._reported[: len(before)] == before
+            self._tell(self.status(proofs_from=len(before) * is_kept))
             self._pool.wake()
+
+    def _settled_proofs(self) -> list[int]:
+        """The proofs before the first nonce that is not searched, or whose audit is open."""
+        book = self.book
+        audited = (audit.entry.start for audit in self._pool.desk if audit.job is self)
+        gap = next(iter(book.done.gaps(book.start, book.stop)), range(book.stop, book.stop))
+        return list(self.so_far_in(book.start, min([gap.start, *audited])))
+
+    def status(self, *, proofs_from: int) -> messages.Status:
+        """Its progress, with the reported proofs from this index on."""
+        status = self._pool.reports.status(self)
+        if not self._reported:
+            return status
+        return replace(status, proofs_from=proofs_from, proofs=tuple(self._reported[proofs_from:]))
 
     def report_end(self) -> None:
         """The answer, or the end without one, is on disk before it is sent."""

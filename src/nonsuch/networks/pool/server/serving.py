@@ -188,7 +188,7 @@ class Serving:
             desk.waiting.popleft()
             desk.fit(audit, desk.own_rate(audit.job), self._pool.rng)
             desk.own, desk.own_began_at = audit, self._pool.now
-            goal = Shares(audit.quota.limit, audit.job.target)
+            goal = Shares(audit.quota.limit, audit.job.until)
             desk.task = self._pool.search(audit.job.puzzle, range(audit.start, audit.stop), goal)
         else:
             self._pool.wake(desk.patient_until(audit) - self._pool.now)

@@ -107,8 +107,11 @@ class State(Server[Peer]):
         self.dispatcher.update(job)
         job.paused, job.priority = paused, priority
         if paused:
-            leases = (self.leases[number] for number in job.book.open)
-            self._release([lease for lease in leases if lease.began_at is None])
+            for lease in [self.leases[number] for number in job.book.open]:
+                if lease.began_at is None:
+                    self.revoke(lease.number)
+                    job.book.give_back(lease.number)
+                    self.reports.released(lease)
         self.dispatcher.update(job)
 
     # 1. Cut and lease.
@@ -190,7 +193,8 @@ class State(Server[Peer]):
         bits = 0 if quota is None else quota.bits
         puzzle = job.opened.puzzle if miner.learn(job, number) else None
         kind = messages.Express if is_express else messages.Lease
-        self.send(miner.peer, kind(number, job.id, start, count, bits, job.opened.target, puzzle))
+        until = None if job.until is None else job.opened.target
+        self.send(miner.peer, kind(number, job.id, start, count, bits, until, puzzle))
         self.reports.leased(lease)
 
     # 2. Give back.
@@ -226,13 +230,6 @@ class State(Server[Peer]):
         for lease in list(leases):
             self.send(lease.miner.peer, messages.Revoke(lease.number))
             self.give_back(lease, cause)
-
-    def _release(self, leases: Iterable[LeaseRecord]) -> None:
-        """Free the shards of these leases, through no fault of their miners."""
-        for lease in leases:
-            self.revoke(lease.number)
-            lease.job.book.give_back(lease.number)
-            self.reports.released(lease)
 
     def take_decline(self, miner: MinerRecord, decline: messages.Decline) -> bool:
         """A miner declines a job, which may have ended meanwhile. Returns whether it had leases."""
@@ -302,10 +299,6 @@ class State(Server[Peer]):
             for copy in job.book.finish(lease.number, scan.stop):
                 self.revoke(copy)
         self.merge_nonces(job, scan)
-        if scan.hit is not None and lease.shard.leases:
-            # Copies would end at the same proof, and keep the nonces behind it from other miners.
-            self._release([self.leases[number] for number in lease.shard.leases])
-            self.dispatcher.update(job)
         return audit
 
     def merge_nonces(self, job: Job, scan: Scan) -> None:

@@ -29,7 +29,7 @@ from functools import partial
 from nonsuch.networks.pool import facts, messages, records
 from nonsuch.networks.pool.mistakes import likely_cause
 from nonsuch.networks.pool.server.audits import WORTH_SHARES, Audit, Verdict
-from nonsuch.networks.pool.server.checks import OWN, Check, kept_digest
+from nonsuch.networks.pool.server.checks import OWN, Check, for_journal
 from nonsuch.networks.pool.server.evidence import Quota, Scan, quota_for, scan_of
 from nonsuch.networks.pool.server.profiles import LeaseRecord, MinerRecord, Unaudited
 from nonsuch.networks.pool.server.state import State
@@ -215,12 +215,9 @@ class Trust:
     def _keep(self, entry: Unaudited) -> None:
         """Write a shard to disk as done. If it is to be audited, that comes first."""
         job, start, stop = entry.job, entry.start, entry.stop
-        nonce, seconds = (
-            job.so_far_in(start, stop),
-            int(100 * (self._pool.now - job.began_at)) / 100,
-        )
-        digest = kept_digest(job, nonce)
-        done = records.ShardDone(job.id, start, stop - start, nonce, digest, seconds)
+        nonce, digest, more = for_journal(job, job.so_far_in(start, stop))
+        seconds = int(100 * (self._pool.now - job.began_at)) / 100
+        done = records.ShardDone(job.id, start, stop - start, nonce, digest, seconds, more)
         self._pool.changes.append((job, done))
 
     def _search_again(self, miner: MinerRecord, entry: Unaudited) -> None:

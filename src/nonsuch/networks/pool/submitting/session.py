@@ -17,15 +17,15 @@ from collections.abc import Callable, Iterable
 from concurrent.futures import Future, InvalidStateError, ThreadPoolExecutor
 from typing import NamedTuple, TypeVar
 
-from nonsuch.errors import LocalError, NoProof, PoolUnavailable, WrongAnswer, check_text
+from nonsuch.errors import LocalError, NoProof, PoolUnavailable, check_text
 from nonsuch.live.driver import Node
 from nonsuch.live.person import own_account, own_person
 from nonsuch.live.tcp import STOPPING, Address
 from nonsuch.networks.pool import facts, messages
-from nonsuch.networks.pool.client import Client, objection
+from nonsuch.networks.pool.client import Client
 from nonsuch.networks.pool.submitting.job import Job, Ticket, completion_of
 from nonsuch.networks.pool.submitting.requests import error_of
-from nonsuch.networks.pool.submitting.verdicts import judge
+from nonsuch.networks.pool.submitting.verdicts import judge, proofs_of
 from nonsuch.networks.pool.tracker import Decided, Tracker
 from nonsuch.networks.pool.wire import PoolWire
 from nonsuch.node import LOCAL, Received
@@ -361,13 +361,8 @@ class Session:
 
     def _proofs(self, ticket: Ticket, answer: messages.Answer) -> list[Proof]:
         """Raises `WrongAnswer`."""
-        question, wrong = ticket.question, objection(ticket.submit, answer)
-        proofs = [] if wrong else [question.puzzle.prove(nonce) for nonce in answer.nonces]
-        for proof in proofs:
-            if question.target is not None and not question.target.admits(proof.rank):
-                wrong = f"nonce {proof.nonce} does not meet the target"
-        if wrong:
-            raise WrongAnswer(f"the pool at {self.pool}: the pool's answer is wrong: {wrong}")
+        question = ticket.question
+        proofs = proofs_of(question, answer, ticket.count or 1, self.pool)
         began = monotonic()
         may_search = began >= self._search_from
         verdict = judge(question, proofs, self.pool, count=ticket.count or 1, may_search=may_search)

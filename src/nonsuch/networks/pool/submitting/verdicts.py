@@ -9,6 +9,8 @@ from itertools import pairwise, zip_longest
 from typing import NamedTuple
 
 from nonsuch.errors import WrongAnswer
+from nonsuch.networks.pool.client import objection
+from nonsuch.networks.pool.messages import Answer
 from nonsuch.search.searcher import run_search
 from nonsuch.search.series import Series
 from nonsuch.text.addresses import Place
@@ -43,6 +45,18 @@ class Verdict(NamedTuple):
             return self
         trusted = _TRUSTED.format(_NONE_LEFT_OUT)
         return Verdict("each hash meets the target", trusted, self.warning or later.warning)
+
+
+def proofs_of(question: Question, answer: Answer, count: int, pool: Place) -> list[Proof]:
+    """Hash the nonces of the answer to a job for `count` proofs. Raises `WrongAnswer`."""
+    wrong = objection(answer, question.nonces, count, has_target=question.target is not None)
+    proofs = [] if wrong else [question.puzzle.prove(nonce) for nonce in answer.nonces]
+    for proof in proofs:
+        if question.target is not None and not question.target.admits(proof.rank):
+            wrong = f"nonce {proof.nonce} does not meet the target"
+    if wrong:
+        raise WrongAnswer(f"the pool at {pool}: the pool's answer is wrong: {wrong}")
+    return proofs
 
 
 def judge(
