@@ -4,17 +4,19 @@ from __future__ import annotations
 
 import asyncio
 import gc
+import threading
 
 import pytest
 
 from nonsuch.errors import LocalError
 from nonsuch.live import searching
 from nonsuch.live.searching import Searches
-from nonsuch.node import Advanced, Event, Search, Searched
+from nonsuch.node import Advanced, Search, Searched
 from nonsuch.search.engines.local import SEARCHES_MAX
 from nonsuch.search.halt import Halt
 from nonsuch.work import presets
-from nonsuch.work.goals import First, Lowest
+from nonsuch.work.goals import First, Lowest, Shares
+from nonsuch.work.puzzle import Puzzle
 from nonsuch.work.target import Target
 
 PUZZLE = presets.plain(b"searches ")
@@ -34,12 +36,13 @@ class Desk:
         self.news = asyncio.Event()
         self.searches = Searches(None, 1, self._hear, self._fail)
 
-    def _hear(self, event: Event) -> None:
-        if isinstance(event, Searched):
-            self.ended.append(event)
-            self.news.set()
-        else:
-            assert isinstance(event, Advanced)
+    def _hear(self, events) -> None:
+        for event in events:
+            if isinstance(event, Searched):
+                self.ended.append(event)
+                self.news.set()
+            else:
+                assert isinstance(event, Advanced)
 
     def _fail(self, error: BaseException) -> None:
         self.failures.append(error)
@@ -108,7 +111,7 @@ async def test_a_core_may_want_so_many_searches_and_no_more(
 async def test_a_core_whose_search_gets_no_thread_is_told_why() -> None:
     desk = Desk()
     with pytest.raises(LocalError, match="the system starts no more threads"):
-        desk.searches.start(Search(0, PUZZLE, range(100), Lowest()))
+        desk.searches.start(Search(0, PUZZLE, range(10_000), Lowest()))
     desk.searches.close()
 
 
@@ -123,4 +126,21 @@ async def test_a_search_that_gets_no_thread_waits_for_another_one(
     desk.searches.cancel(0)
     await desk.until(1)
     assert [each.task for each in desk.ended] == [1]
+    desk.searches.close()
+
+
+@pytest.mark.parametrize("count", [1, 33, 256, 257, 1024])
+@pytest.mark.parametrize("until", [None, Target.from_work(3), Target.from_work(90)])
+async def test_tiny_searches_need_no_thread_and_can_be_cancelled(count, until) -> None:
+    desk, puzzle, limit = Desk(), Puzzle("tiny"), Target.from_work(8)
+    threads, nonces = threading.active_count(), range(95, 95 + count)
+    for task in (1, 2, 3):
+        desk.searches.start(Search(task, puzzle, nonces, Shares(limit, until)))
+    desk.searches.cancel(2)
+    assert (desk.ended, threading.active_count()) == ([], threads)
+    await desk.until(2)
+    last = next((n for n in nonces if until and puzzle.prove(n).verify(until)), None)
+    stop = nonces.stop if last is None else last + 1
+    shares = tuple(n for n in range(95, stop) if n == last or puzzle.prove(n).verify(limit))
+    assert desk.ended == [Searched(task, stop, shares) for task in (1, 3)]
     desk.searches.close()

@@ -37,8 +37,8 @@ class Desk:
         self._news = asyncio.Event()
         self.searches = Searches(engine, None, self._hear, self._fail)
 
-    def _hear(self, event: Event) -> None:
-        self.heard.append(event)
+    def _hear(self, events) -> None:
+        self.heard += events
         self._news.set()
 
     def _fail(self, error: BaseException) -> None:

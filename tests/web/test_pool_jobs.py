@@ -115,15 +115,13 @@ def test_the_map_of_a_long_search_grows_with_its_shards() -> None:
     assert row_of(story).mapped == 2**17
 
 
-@pytest.mark.parametrize(
-    ("nonce", "hashes", "found"), [(7, 500, 5), (7, 1000, None), (None, 1000, 0)]
-)
-def test_a_range_may_end_before_all_proofs_are_found(nonce, hashes, found) -> None:
+@pytest.mark.parametrize(("nonce", "more", "found"), [(7, 4, 5), (7, 2, 3), (None, 0, 0)])
+def test_a_range_may_end_before_all_proofs_are_found(nonce, more, found) -> None:
     story = Story("pool")
     story.tells("pool", accepted(wanted=WANTED, count=5))
     story.tells("pool", facts.ProofsCounted("j", 1, 5000.0))
     assert row_of(story).mapped == 1000
-    story.tells("pool", facts.JobFinished("j", nonce, hashes, 1.0))
+    story.tells("pool", facts.JobFinished("j", nonce, 1000, 1.0, more=more))
     assert row_of(story).found == found
 
 

@@ -20,6 +20,7 @@ import math
 from collections.abc import Callable, Coroutine, Iterable, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
+from itertools import filterfalse
 from typing import TYPE_CHECKING, TypeVar
 
 from nonsuch import node
@@ -236,9 +237,8 @@ class Node:
         except BaseException as error:  # noqa: BLE001  # raised again by `run`
             self._fail(error)
 
-    def _deliver_of_search(self, event: node.Event) -> None:
-        if not self._effects.is_cancelled(event):
-            self.deliver((event,))
+    def _deliver_of_search(self, events: Iterable[node.Event]) -> None:
+        self.deliver(filterfalse(self._effects.is_cancelled, events))
 
     def _hold(self) -> None:
         """Stop reading from peers: their own systems then limit what they send.

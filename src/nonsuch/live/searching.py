@@ -9,7 +9,7 @@ was told how many slots there are.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Iterator
 from concurrent.futures import Future
 from typing import Protocol
 
@@ -22,10 +22,26 @@ from nonsuch.search.engines.local import ThreadEngine, ThreadSearch, ThreadSearc
 from nonsuch.search.engines.pieces import Spread
 from nonsuch.search.engines.spread import REVIEW_SECONDS, Spreader
 from nonsuch.search.findings import Outcome
+from nonsuch.search.judge import judge_of
+from nonsuch.search.scanners import is_costly, weight_of
+from nonsuch.search.searcher import run_search
+from nonsuch.system.clock import monotonic
+from nonsuch.work.goals import Shares
 
 WANTED_MAX = 2**13
 """Searches that a core may start at once: two for each of 2,048 slots, and as many that were just
 cancelled."""
+
+TINY_NONCES = 1024
+"""The event loop searches this many fast hashes itself, in a millisecond at most. To pass them to a
+thread and back would take about as long."""
+
+FEW_NONCES = 256
+FEW_NONCES_STEP = 32
+"""`hashlib` hashes this many nonces sooner than a search is set up, in steps of this size."""
+
+TINY_TURN_SECONDS = 0.005
+"""How long it does one such search after the other, before it reads from its peers again."""
 
 ADVANCED_SECONDS = 0.5
 """How often a core is told how far a search is."""
@@ -42,7 +58,7 @@ class Searches:
         self,
         engine: Engine | None,
         threads: int | None,
-        deliver: Callable[[Event], None],
+        deliver: Callable[[Iterable[Event]], None],
         fail: Callable[[BaseException], None],
     ) -> None:
         self._way: Spreader | ThreadSearches
@@ -56,6 +72,8 @@ class Searches:
         self._deliver = deliver
         self._fail = fail
         self._running: dict[int, Spread | ThreadSearch] = {}
+        self._tiny: dict[int, Search] = {}
+        self._is_tiny_due = False
         self._told: dict[int, int] = {}
         self._timer: asyncio.TimerHandle | None = None
         self._review_at = 0.0
@@ -68,7 +86,7 @@ class Searches:
         """
         if self._closed:
             return
-        if len(self._running) >= WANTED_MAX:
+        if len(self._running) + len(self._tiny) >= WANTED_MAX:
             raise LocalError(f"a core may want {WANTED_MAX} searches at once, and no more")
         loop = asyncio.get_running_loop()
 
@@ -79,11 +97,30 @@ class Searches:
         way = self._own if effect.needs_no_worker else self._way
         if isinstance(way, Spreader) and not way.serves(effect.puzzle):
             way = self._own
+        if isinstance(way, ThreadSearches) and _is_tiny(effect):
+            self._tiny[effect.task] = effect
+            if not self._is_tiny_due:
+                self._is_tiny_due = True
+                loop.call_soon(self._search_tiny)
+            return
         running = way.start(effect.puzzle, effect.nonces, effect.goal)
         self._running[effect.task] = running
         running.outcome.add_done_callback(tell)
         if self._timer is None:
             self._timer = loop.call_later(ADVANCED_SECONDS, self._look)
+
+    def _search_tiny(self) -> None:
+        """The core's messages about all these results leave together."""
+        self._deliver(self._tiny_results(monotonic() + TINY_TURN_SECONDS))
+        self._is_tiny_due = bool(self._tiny)
+        if self._tiny:
+            asyncio.get_running_loop().call_soon(self._search_tiny)
+
+    def _tiny_results(self, until: float) -> Iterator[Searched]:
+        """The core may start or cancel searches after each of them."""
+        while self._tiny and monotonic() < until:
+            effect = self._tiny.pop(next(iter(self._tiny)))
+            yield _searched_at_once(effect)
 
     def _look(self) -> None:
         """Tell the core how far all searches are, and repeat pieces that are overdue."""
@@ -96,10 +133,11 @@ class Searches:
             hashes = running.snapshot().hashes
             if hashes > self._told.get(task, 0) and task in self._running:
                 self._told[task] = hashes
-                self._deliver(Advanced(task, hashes))
+                self._deliver([Advanced(task, hashes)])
 
     def cancel(self, task: int) -> None:
         """Stop a search; the core gets no more events of it."""
+        self._tiny.pop(task, None)
         self._told.pop(task, None)
         running = self._running.pop(task, None)
         if running is not None:
@@ -114,16 +152,37 @@ class Searches:
         if error is not None:
             self._fail(error)
         else:
-            self._deliver(_searched(effect, future.result()))
+            self._deliver([_searched(effect, future.result())])
 
     def close(self) -> None:
         """Stop all searches. The engine stays open: its owner closes it."""
         self._closed = True
         self._running.clear()
+        self._tiny.clear()
         if self._timer is not None:
             self._timer.cancel()
         self._way.close()
         self._own.close()
+
+
+def _is_tiny(effect: Search) -> bool:
+    puzzle, count = effect.puzzle, effect.nonces.stop - effect.nonces.start
+    return not is_costly(puzzle) and count * weight_of(puzzle) <= TINY_NONCES
+
+
+def _searched_at_once(effect: Search) -> Searched:
+    puzzle, nonces, goal = effect.puzzle, effect.nonces, effect.goal
+    if len(nonces) > FEW_NONCES or not isinstance(goal, Shares):
+        return _searched(effect, run_search(puzzle, nonces, goal, threads=1))
+    judge, shares = judge_of(puzzle, goal.limit, goal.until), list[int]()
+    for first in range(0, len(nonces), FEW_NONCES_STEP):
+        step = nonces[first : first + FEW_NONCES_STEP]
+        verdict = judge(step, puzzle.digests(step))
+        shares += verdict.shares
+        if verdict.is_end:
+            last = verdict.best.nonce
+            return Searched(effect.task, last + 1, tuple(sorted({*shares, last})))
+    return Searched(effect.task, nonces.stop, tuple(shares))
 
 
 def _searched(effect: Search, outcome: Outcome) -> Searched:

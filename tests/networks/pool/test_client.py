@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import random
 
+import msgspec
 import pytest
 
 from nonsuch.networks.pool import facts
@@ -130,7 +131,7 @@ def test_a_wish_that_nobody_answers_is_said_again() -> None:
     assert desk.now == 5.0
     desk.hears(STATUS)
     assert desk.client.deadline() == 10.0
-    assert desk.ticks() == [Send(1, LOWEST_WISH)]
+    assert desk.ticks() == [Send(1, msgspec.structs.replace(LOWEST_WISH, again=True))]
     assert desk.ticks() == [Close(1, "no answer for 8 s")]
 
 

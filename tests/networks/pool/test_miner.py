@@ -13,7 +13,7 @@ from nonsuch import node
 from nonsuch.networks.pool import facts
 from nonsuch.networks.pool.liteminer import LITEMINER
 from nonsuch.networks.pool.messages import (
-    LEASES_PLAIN_MAX,
+    LEASES_STACKED_MAX,
     SLOTS_MAX,
     WORKERS_MAX,
     Answer,
@@ -60,7 +60,15 @@ from nonsuch.work.target import Target
 
 HELLO = Hello("miner", name="m")
 LIFE = random.Random(0).getrandbits(LIFE_BITS)
-SAID = Hello("miner", name="m", wants_answers=True, life=LIFE, puzzle_version=4, takes_express=True)
+SAID = Hello(
+    "miner",
+    name="m",
+    wants_answers=True,
+    life=LIFE,
+    puzzle_version=4,
+    takes_express=True,
+    leases_max=64,
+)
 PUZZLE = plain(b"message ")
 FORM = PuzzleForm.of(PUZZLE)
 LIMIT = share_limit(1000)
@@ -407,13 +415,13 @@ def test_on_the_older_wire_results_come_in_the_order_of_the_requests() -> None:
 
 
 def test_a_pool_gives_as_many_leases_as_were_asked_for_and_no_more() -> None:
-    bench = clustered(8)
-    assert len(leased(bench, *range(17))) == 17
-    assert bench.hears(lease(99)) == [Close(1, "more than 17 leases at once")]
-    bench = clustered(8)
+    bench = clustered(40)
+    assert len(leased(bench, *range(81))) == 81
+    assert bench.hears(lease(999)) == [Close(1, "more than 81 leases at once")]
+    bench = clustered(40)
     bench.happens(Received(LOCAL, node.Capacity(2)))
-    leased(bench, *range(17))  # They may have been on their way.
-    assert bench.hears(lease(99)) == [Close(1, "more than 17 leases at once")]
+    leased(bench, *range(81))  # They may have been on their way.
+    assert bench.hears(lease(999)) == [Close(1, "more than 81 leases at once")]
 
 
 def beaten(bench: Bench, until: float) -> list[Effect]:
@@ -614,9 +622,9 @@ def test_a_lease_that_is_just_possible_is_searched(possible: Lease) -> None:
 
 def test_a_pool_that_sends_lease_after_lease() -> None:
     bench = Bench()
-    for number in range(LEASES_PLAIN_MAX):
+    for number in range(LEASES_STACKED_MAX):
         bench.hears(lease(number, 1000 * number))
-    assert bench.hears(lease(99)) == [Close(1, "more than 8 leases at once")]
+    assert bench.hears(lease(99)) == [Close(1, "more than 64 leases at once")]
 
 
 def test_a_pool_with_more_puzzles_than_anybody_needs() -> None:

@@ -307,6 +307,7 @@ class Level:
             life=said.life,
             puzzle_version=4,
             takes_express=True,
+            leases_max=64,
         )
 
     def reaches(self) -> list[Effect]:

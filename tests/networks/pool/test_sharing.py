@@ -200,7 +200,27 @@ def test_with_a_key_a_person_pauses_only_its_own_jobs():
     assert (anna.status["job"].paused, ben.ends) == (False, {})
 
 
-# Who is near, and who is slow.
+# Tiny jobs.
+
+
+@pytest.mark.parametrize(("leases_max", "held"), [(8, 6), (64, 62)])
+def test_a_miner_holds_many_leases_only_while_all_are_tiny(leases_max, held):
+    table = Table()
+    client, miner = table.client(), table.connects()
+    miner.says(Hello("miner", rate=1e6, leases_max=leases_max))
+    for number in range(100):
+        client.says(submit(10, job=f"{number}"))
+    table.now += 0.0001
+    miner.works()
+    assert len(miner.leases) == held
+    for number in range(100):
+        client.says(submit(ENDLESS, job=f"long {number}", priority=1))
+    while any(lease.count == 10 for lease in miner.leases.values()):
+        miner.works()
+    assert len(miner.leases) <= 2
+
+
+# Near and slow miners.
 
 
 @pytest.mark.parametrize("job", [{"last": 10}, {"target": Target.from_work(4)}])

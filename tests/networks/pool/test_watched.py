@@ -12,7 +12,7 @@ from nonsuch.node import LOCAL, Received, Search
 from nonsuch.work.goals import Lowest
 from nonsuch.work.target import Target
 from tests.networks.bench import Disk
-from tests.networks.pool.table import PUZZLE, TRUSTING, RelayTable, Seat, Table, submit
+from tests.networks.pool.table import PUZZLE, TRUSTING, RelayTable, Seat, Table, hits, submit
 
 WATCHED = msgspec.structs.replace(TRUSTING, watched=True, shard_nonces=400)
 NEW = (facts.ShardLeased, facts.ShardSearched, facts.JobContinued)
@@ -109,13 +109,14 @@ def test_each_pool_reports_the_proofs_of_a_job_when_their_number_changes() -> No
     table = Table(msgspec.structs.replace(TRUSTING, shard_nonces=400))
     client, miner = table.client(), table.miner()
     target = target_bytes(Target.from_zero_digits(1))
-    client.says(msgspec.structs.replace(submit(99_999), target=target, count=3))
+    client.says(msgspec.structs.replace(submit(99_999), target=target, count=100))
     client.says(submit(999, job="no target"))
     table.passes(1.2)
     miner.works()
     table.passes(2.4)
+    found = len(hits(PUZZLE, Target.from_zero_digits(1), 0, 399))
     assert table.told(facts.ProofsCounted) == [
-        facts.ProofsCounted("job", found, 48.0) for found in (0, 1)
+        facts.ProofsCounted("job", count, 1600.0) for count in (0, found)
     ]
 
 

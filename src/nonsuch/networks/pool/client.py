@@ -21,7 +21,7 @@ from nonsuch.networks.pool.liteminer import LITEMINER
 from nonsuch.node import Connected, Disconnected, Search, Searched, Started
 from nonsuch.work.goals import Lowest
 from nonsuch.work.puzzle import Proof
-from nonsuch.work.questions import Question, Subject
+from nonsuch.work.questions import Question
 
 RESEND_SECONDS = 5.0
 """If the pool is silent for this long, the request is sent again. A pool reports a job's progress
@@ -72,12 +72,6 @@ def request_of(question: Question, job: str, count: int = 1, priority: int = 0) 
     sent = None if target is None else messages.target_bytes(target)
     form = messages.PuzzleForm.of(puzzle)
     return messages.Submit(job, form, nonces.start, nonces.stop - 1, sent, count, priority)
-
-
-def job_for(message: str, upto: int, rng: random.Random) -> messages.Submit:
-    """A dashboard's job for the lowest hash of nonces 0 to `upto`."""
-    question = Subject.of(message.encode(errors="replace")).ask(None, stop=upto + 1)
-    return request_of(question, rng.randbytes(SHORT_JOB_BYTES).hex())
 
 
 class Client(Caller):
@@ -151,7 +145,10 @@ class Client(Caller):
         return "pause a job or change its priority" if is_schedule else ""
 
     def _ask(self) -> None:
-        self.link.send(self.request)
+        request = self.request
+        if isinstance(request, messages.Submit) and self.status is not None:
+            request = msgspec.structs.replace(request, again=True)
+        self.link.send(request)
         self.at(self.now + RESEND_SECONDS, self._ask)
 
     def on_disconnected(self, event: Disconnected) -> None:

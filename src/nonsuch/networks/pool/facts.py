@@ -186,13 +186,17 @@ class BestImproved(_OfJob, frozen=True):
 
 
 class JobFinished(_OfJob, frozen=True):
-    """A job has its answer. For `characters` see `BestImproved`."""
+    """A job has its answer. For `characters` see `BestImproved`.
+
+    A job that wants several proofs has `more` of them behind `nonce`.
+    """
 
     nonce: int | None
     hashes: int
     seconds: float
     hash: str = ""
     characters: str = ""
+    more: int = 0
 
 
 class JobEnded(_OfJob, frozen=True):

@@ -1,9 +1,11 @@
 """A miner of a pool: it takes leases, has them searched, and reports the results.
 
 A miner with one slot holds one or two leases: it searches one while the next waits, so the
-processor has work while a result travels. A miner with more slots starts the search of all its
-leases at once, and the search engine queues what does not fit: so no slot of a cluster is idle
-either. While the miner holds leases it sends beats that name them. So the pool and the miner agree
+processor has work while a result travels. Only of tiny leases it holds more. A miner with more
+slots starts the search of all its leases at once, and the search engine queues what does not fit:
+so no slot of a cluster is idle either.
+
+While the miner holds leases it sends beats that name them. So the pool and the miner agree
 on them even if a message was lost. The pool answers beats: `silence` says how often, and `link`
 makes a new connection if it does not. An express lease waits for no other lease.
 
@@ -166,6 +168,7 @@ class Miner(Caller):
         hello = msgspec.structs.replace(
             hello, wants_answers=True, life=life, puzzle_version=puzzles, takes_express=True
         )
+        hello = msgspec.structs.replace(hello, leases_max=messages.LEASES_STACKED_MAX)
         self.link = Link(self, hello, rng)
         self._searches_all = searches_all
         self._can_search = can_search
@@ -174,7 +177,7 @@ class Miner(Caller):
         self._last_reason = ""  # of the latest decline since it has reconsidered
         self._lease_seconds = min(lease_seconds, messages.LEASE_SECONDS_ASKED_MAX)
         self._capacity = messages.Capacity(1, 0, self._lease_seconds)
-        self._leases_max = messages.LEASES_PLAIN_MAX
+        self._leases_max = hello.leases_max
         self._in_order = False
         self._puzzles: Recent[str, Puzzle] = Recent(PUZZLES_MAX)
         # All leases by their numbers, those that wait, and the others by their searches' numbers.
@@ -208,7 +211,9 @@ class Miner(Caller):
         self.at(self.now + IDLE_BEAT_SECONDS, self._beat)
         # LiteMiner results do not name their lease, so they must be sent in order.
         self._in_order = event.wire == LITEMINER
-        self._leases_max = messages.leases_max(self._capacity.slots)
+        self._leases_max = max(
+            self.link.hello.leases_max, messages.leases_max(self._capacity.slots)
+        )
         super().on_connected(event)
         if self._capacity != PLAIN_CAPACITY:
             self.link.send(self._capacity)

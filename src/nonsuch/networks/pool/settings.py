@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import functools
 from typing import Annotated
 
 from nonsuch.errors import LocalError
@@ -121,4 +122,8 @@ class PoolSettings(Settings, frozen=True):
     @property
     def hash_limits(self) -> HashLimits:
         """Both limits."""
-        return HashLimits(self.hash_mebibytes_max, self.hash_seconds_max)
+        return _hash_limits(self.hash_mebibytes_max, self.hash_seconds_max)
+
+
+_hash_limits = functools.lru_cache(maxsize=1)(HashLimits)
+"""A pool needs its limits for each job, and new settings are checked field by field."""

@@ -11,6 +11,9 @@ from nonsuch.work.puzzle import Puzzle
 PUZZLE_VERSION = 0
 """The `puzzle_version` of LiteMiner's miners, and of the jobs that their protocol can express."""
 
+_RANK_BITS = liteminer(b"").rank_bits
+"""Compared first, because to make a puzzle for each job takes time."""
+
 
 def adapt_peer(peer: Peer) -> Peer:
     """Note what LiteMiner's wire lacks, if the peer uses it: tokens, job ids, shares, `Revoke`."""
@@ -36,7 +39,7 @@ def adapt_job(job: Job) -> None:
 def _is_liteminer(puzzle: Puzzle) -> bool:
     """Whether the LiteMiner wire can express this puzzle."""
     message = puzzle.prefix[:-1]
-    if puzzle != liteminer(message):
+    if puzzle.rank_bits != _RANK_BITS or puzzle != liteminer(message):
         return False
     try:
         message.decode()

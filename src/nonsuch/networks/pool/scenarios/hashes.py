@@ -19,7 +19,7 @@ from dataclasses import replace
 from msgspec import structs
 
 from nonsuch.networks.pool import facts
-from nonsuch.networks.pool.messages import Hello, Lease
+from nonsuch.networks.pool.messages import LEASES_PLAIN_MAX, Hello, Lease
 from nonsuch.networks.pool.miner import Miner
 from nonsuch.networks.pool.scenarios import pool, relay
 from nonsuch.node import Core, Effect, Event, Received, Send
@@ -75,11 +75,8 @@ class EarlierMiner(Edited):
     def edit(self, send: Send) -> Sequence[Effect]:
         """Say so in the hello."""
         if isinstance(send.message, Hello):
-            return [
-                Send(
-                    send.peer, structs.replace(send.message, puzzle_version=2, takes_express=False)
-                )
-            ]
+            earlier = {"puzzle_version": 2, "takes_express": False, "leases_max": LEASES_PLAIN_MAX}
+            return [Send(send.peer, structs.replace(send.message, **earlier))]
         return [send]
 
     def handle(self, event: Event, now: float) -> list[Effect]:

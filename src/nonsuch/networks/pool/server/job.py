@@ -54,11 +54,17 @@ class Job:
     share_limit: Target | None = None
     """Results must also name all nonces that meet this limit, however small the shard is."""
 
-    def __init__(self, opened: JobOpened, now: float, done: Iterable[range] = ()) -> None:
+    def __init__(
+        self,
+        opened: JobOpened,
+        now: float,
+        done: Iterable[range] = (),
+        puzzle: Puzzle | None = None,
+    ) -> None:
         self.opened = opened
         self.id = opened.job
         self.total = opened.last + 1 - opened.first
-        self.puzzle: Puzzle = opened.puzzle.puzzle()
+        self.puzzle: Puzzle = puzzle or opened.puzzle.puzzle()
         target = opened.target
         self.target = None if target is None else target_of(target, self.puzzle.origin)
         self.until = self.target if opened.count == 1 else None

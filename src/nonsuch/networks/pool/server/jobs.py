@@ -30,6 +30,7 @@ from nonsuch.networks.pool.server.roster import Peer
 from nonsuch.networks.pool.server.state import REASON_CHARACTERS_MAX, State
 from nonsuch.networks.pool.settings import PoolSettings
 from nonsuch.work.hashes import MissingHash
+from nonsuch.work.puzzle import Puzzle
 from nonsuch.work.ranges import RangeSet
 
 SNAPSHOT_RECORDS = 10_000
@@ -105,13 +106,13 @@ class Jobs:
             reason = f"job limit for one client reached ({peer.jobs}); try again later"
             raise self.refusal(peer, submit, reason, "later")
         try:
-            check_job(opened, pool.settings)
+            puzzle = check_job(opened, pool.settings)
         except LocalError as error:
             raise self.refusal(peer, submit, str(error)) from None
         peer.jobs += 1
         if self.answers.gone.pop(submit.job, None):
             pool.replace(JOB_SUBJECT + submit.job, None)
-        job = self.open[submit.job] = ClientJob(self, opened, owner=peer.number)
+        job = self.open[submit.job] = ClientJob(self, opened, owner=peer.number, puzzle=puzzle)
         prepare(job, {})
         pool.open_job(job, opened)
 
@@ -247,9 +248,14 @@ class ClientJob(Job):
     """A job that the connection `owner` has submitted. It has `written` records in the journal."""
 
     def __init__(
-        self, jobs: Jobs, opened: records.JobOpened, done: Iterable[range] = (), owner: int = 0
+        self,
+        jobs: Jobs,
+        opened: records.JobOpened,
+        done: Iterable[range] = (),
+        owner: int = 0,
+        puzzle: Puzzle | None = None,
     ) -> None:
-        super().__init__(opened, jobs.pool.now, done)
+        super().__init__(opened, jobs.pool.now, done, puzzle)
         self._jobs, self._pool = jobs, jobs.pool
         self._subject = JOB_SUBJECT + self.id
         self.owner = owner
@@ -365,7 +371,8 @@ class ClientJob(Job):
         status = closed.status
         self._tell(status, closed.answer)
         digest = "" if nonce is None else self.hasher.prove(nonce).hexdigest
-        pool.emit(facts.JobFinished(self.id, nonce, hashes, seconds, digest, status.characters))
+        work = hashes, seconds
+        pool.emit(facts.JobFinished(self.id, nonce, *work, digest, status.characters, len(more)))
 
     def _tell(self, *news: object) -> None:
         for watcher in self.watchers:
@@ -379,8 +386,8 @@ def _opened(peer: Peer, submit: messages.Submit) -> records.JobOpened:
     return records.JobOpened(*question, *owner, submit.count, submit.priority)
 
 
-def check_job(opened: records.JobOpened, settings: PoolSettings) -> None:
-    """Raise `LocalError` if the range or the puzzle of a job is invalid, or too costly."""
+def check_job(opened: records.JobOpened, settings: PoolSettings) -> Puzzle:
+    """The job's puzzle. Raises `LocalError` if it or the range is invalid, or too costly."""
     try:
         puzzle = opened.puzzle.puzzle()
     except MissingHash as error:
@@ -403,6 +410,7 @@ def check_job(opened: records.JobOpened, settings: PoolSettings) -> None:
         messages.target_of(opened.target, puzzle.origin)
     elif opened.count > 1:
         raise LocalError(f"a job for {opened.count} proofs needs a target")
+    return puzzle
 
 
 def prepare(job: Job, best: Mapping[int, bytes]) -> None:

@@ -54,7 +54,7 @@ def described(puzzle: Puzzle) -> tuple[str, str]:
     A long text is shortened. The preset is empty if text and preset do not give the puzzle.
     """
     prefix = puzzle.prefix
-    for preset, message in ((liteminer, prefix[:-1]), (plain, prefix)):
+    for preset, message in ((plain, prefix), (liteminer, prefix[:-1])):
         if preset(message) == puzzle:
             text = message.decode(errors="replace")[:MESSAGE_CHARACTERS_MAX]
             return text, preset.__name__ if text.encode() == message else ""

@@ -326,7 +326,8 @@ class MinerRecord(msgspec.Struct, eq=False):
     beats said `reconsidered`. It has `returned` leases whose results wait for their check.
 
     For `evidence` and `can_stop` see `Peer`. It must still finish `draining` revoked leases. One of
-    its leases may be `express`, and needs no slot; `load` counts the others. `account` and
+    its leases may be `express`, and needs no slot; `load` counts the others. It may hold
+    `stack_max` tiny ones. `account` and
     `credits` belong to `turns`.
     """
 
@@ -339,6 +340,7 @@ class MinerRecord(msgspec.Struct, eq=False):
     puzzle_version: int = 1
     can_stop: bool = True
     takes_express: bool = False
+    stack_max: int = 0
     express: LeaseRecord | None = None
     load: int = 0
     account: Account = msgspec.field(default_factory=Account)

@@ -22,6 +22,7 @@ from nonsuch.core import Session
 from nonsuch.errors import RemoteError
 from nonsuch.networks.pool.messages import (
     CAUSES,
+    LEASES_STACKED_MAX,
     PUZZLE_VERSION,
     WORDS_MAX,
     Capacity,
@@ -223,6 +224,8 @@ class Roster:
         speed, version = Speed(rate_hint), min(hello.puzzle_version, peer.puzzle_version)
         miner = MinerRecord(number, peer.address, peer.wire, name, evidence, speed, version)
         miner.can_stop, miner.takes_express = peer.can_stop, hello.takes_express
+        # The margin is for an express lease, and for one whose `Revoke` was lost.
+        miner.stack_max = min(hello.leases_max, LEASES_STACKED_MAX) - 2 if evidence else 0
         peer.miner = self.miners[number] = miner
         self._count(miner, 1)
         self.place(miner)

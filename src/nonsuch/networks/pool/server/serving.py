@@ -9,11 +9,12 @@ audit, the pool does it itself.
 from __future__ import annotations
 
 import heapq
+import math
 from functools import partial
 from itertools import chain, islice
 
 from nonsuch.networks.pool.server.audits import Audit
-from nonsuch.networks.pool.server.dispatch import TAIL_SECONDS
+from nonsuch.networks.pool.server.dispatch import PLENTY, TAIL_SECONDS
 from nonsuch.networks.pool.server.profiles import MinerRecord
 from nonsuch.networks.pool.server.racing import COPY_GAIN, Racing
 from nonsuch.networks.pool.server.roster import nearest_first
@@ -22,6 +23,9 @@ from nonsuch.work.goals import Shares
 
 SERVED_AT_ONCE = 500
 """Leases given in one event. They can travel while the next ones are prepared."""
+
+STACK_SECONDS = 0.05
+"""While many jobs wait, a miner gets leases for this time at least, however many that are."""
 
 LEASES_OPEN_MAX = 2**17
 """Open leases at once. Any miner may take leases from the first half. The second half is divided
@@ -106,10 +110,23 @@ class Serving:
             given += self.racing.race_late(miner)
         while given < most and self._give(miner):
             given += 1
+        if given >= most and len(self._pool.dispatcher.queue) > PLENTY * self._pool.roster.slots:
+            given += self._stack(miner)
         if miner.has_room and given < SERVED_AT_ONCE:
             given += self.racing.race_slow(miner)
         self._pool.roster.place(miner)
         return given
+
+    def _stack(self, miner: MinerRecord) -> int:
+        """Give it further leases while all are tiny: otherwise it would mostly wait for them."""
+        if miner.load >= miner.stack_max or not (miner.speed.measured and miner.is_able):
+            return 0
+        # A lease without an expected time may be long.
+        seconds = sum(lease.expected_seconds or math.inf for lease in miner.leases.values())
+        before = miner.load
+        while seconds < STACK_SECONDS and miner.load < miner.stack_max and self._give(miner):
+            seconds += miner.leases[self._pool.number].expected_seconds or math.inf
+        return miner.load - before
 
     def _give(self, miner: MinerRecord) -> bool:
         if miner.must_finish_one:

@@ -10,14 +10,11 @@ import random
 from abc import ABC, abstractmethod
 
 from nonsuch.errors import LocalError, UnknownJob
-from nonsuch.networks.pool.client import Client, request_of
+from nonsuch.networks.pool.client import SHORT_JOB_BYTES, Client, request_of
 from nonsuch.networks.pool.messages import Schedule, Submit, Withdraw
 from nonsuch.web.fleet import Fleet, JobOver
 from nonsuch.work.questions import Subject
 from nonsuch.work.target import Target
-
-JOB_BYTES = 4
-"""Random bytes in the id of a dashboard's job: eight hex digits are enough for one pool."""
 
 _OVER = {"done": "has finished", "expired": "has finished", "cancelled": "was cancelled"}
 """What has become of a job, by the `cause` of the pool's refusal."""
@@ -31,7 +28,7 @@ def job_for(
     """A job for the nonces 0 to `upto`, or for all. Without a target, it wants the lowest hash."""
     stop = None if upto is None else upto + 1
     question = Subject.of(message.encode(errors="replace")).ask(target, stop=stop)
-    return request_of(question, rng.randbytes(JOB_BYTES).hex())
+    return request_of(question, rng.randbytes(SHORT_JOB_BYTES).hex())
 
 
 class JobActions(Fleet, ABC):

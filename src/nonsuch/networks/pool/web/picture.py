@@ -32,7 +32,7 @@ from nonsuch.web.pictures.board import Board, Part, Rates
 from nonsuch.web.pictures.sentences import Again, general
 from nonsuch.web.pictures.tree import quoted
 from nonsuch.web.rows import GONE, Kind, Node, NodeState, PoolTotals, Weight
-from nonsuch.web.tables import TOTALS, Table, Whole, whole
+from nonsuch.web.tables import TOTALS, Table, whole
 
 JOB_NEWS_A_SECOND, JOB_NEWS_AT_ONCE = 0.5, 20
 """Sentences about single jobs. Further ones are merged, or they would push out all other news."""
@@ -277,7 +277,7 @@ class PoolPart(Part):
         job.compare_reports()
         self._jobs.end(job, "done", now.at)
         if row.wanted:
-            row.found = _proofs_of(job, fact)
+            row.found = 0 if fact.nonce is None else 1 + fact.more
         row.done = whole(min(job.total, fact.hashes) if job.total else fact.hashes)
         after = f"after {plural(fact.hashes, 'nonce')} in {fact.seconds:.1f} s"
         if fact.nonce is None:
@@ -590,13 +590,6 @@ def _name(job: rows.Job) -> str:
 
 def _by(client: str) -> str:
     return f" by {client}" if client else ""
-
-
-def _proofs_of(job: WatchedJob, finished: facts.JobFinished) -> Whole | None:
-    """The number of proofs in an answer. It is unknown if the range has ended before the job."""
-    if finished.nonce is None:
-        return 0
-    return job.row.count if finished.hashes < job.total or job.row.count == 1 else None
 
 
 def _shard(start: int, stop: int) -> str:
