@@ -107,6 +107,13 @@ def test_python_in_the_readme_gives_what_it_shows() -> None:
     assert repr(eval(code, {"nonsuch": nonsuch})) == shown
 
 
+@pytest.mark.slow
+def test_the_pool_in_the_readme_gives_the_answer_of_the_demonstration(capsys) -> None:
+    (block,) = blocks(README, "python")
+    exec(block.text, {})
+    assert f"nonce    {capsys.readouterr().out}" in README
+
+
 @pytest.mark.without_llvmlite
 def test_the_package_s_own_example_runs() -> None:
     result = doctest.testmod(nonsuch)

@@ -213,7 +213,7 @@ def test_the_page_about_python_has_code_of_every_kind() -> None:
         block.text for block in blocks((DOCS / "python.md").read_text("utf-8"), "python")
     )
     names = ("solve(", "first(", "Puzzle(", "Raw(", "verify(", "solve_async(", "Halt(", "progress=")
-    names += (".prove(", ".begins(", "from_template(", "nostr_event(")
+    names += (".prove(", ".begins(", "from_template(", "nostr_event(", "LocalPool(", "Client(")
     for name in names:
         assert name in code
 

@@ -1,17 +1,17 @@
 """Nonsuch: distributed proof of work. *Find the nonce such that…*
 
 >>> import nonsuch
->>> target = nonsuch.Target.from_zero_digits(4)
->>> proof = nonsuch.first(b"hello", target)
->>> proof.verify(target)
+>>> proof = nonsuch.solve("hello", zeros=4)
+>>> proof.verify(nonsuch.Target.from_zero_digits(4))
 True
 
+`solve` searches on this machine, with the options of the command. A `LocalPool` starts a pool and
+its miners, and a `Client` connects to a pool that runs already. Their `submit` returns a `Job`,
+which is a future.
+
 A `Puzzle` says what is hashed, a `Target` how low the hash must be, and a `Proof` is a nonce with
-its puzzle and its hash. `solve` finds the lowest hash of a range, `first` the first nonce that
-meets a target, and `proofs` all such nonces in order; `search` has all options. `solve_async`,
-`first_async` and `search_async` are the same functions for asyncio. `submit`, `submit_async` and
-`submit_proofs` let a pool search. `stamp` makes a Hashcash stamp, and a `Simulation` is a whole
-network in virtual time.
+its puzzle and its hash. A `Simulation` is a whole network in virtual time. The other functions,
+such as `proofs` and `stamp`, are for special cases.
 """
 
 from __future__ import annotations

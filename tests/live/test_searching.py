@@ -72,7 +72,7 @@ async def test_of_a_stream_of_headers_the_last_is_searched_and_the_memory_does_n
             await asyncio.sleep(0)
     # A search of one thread has a flag, and so has its thread.
     assert halts() - before <= 3 * SEARCHES_MAX
-    desk.searches.start(Search(1_000, PUZZLE, range(100), Lowest()))
+    desk.searches.start(Search(1_000, PUZZLE, range(2000), Lowest()))
     await desk.until(1)
     assert [each.task for each in desk.ended] == [1_000]
     desk.searches.close()
@@ -84,7 +84,7 @@ async def test_searches_wait_for_a_thread_in_their_order_and_one_may_be_cancelle
     for task in range(SEARCHES_MAX):
         desk.searches.start(Search(task, PUZZLE, ENDLESS, NONE_AS_LOW))
     for task in range(SEARCHES_MAX, 4 * SEARCHES_MAX):
-        desk.searches.start(Search(task, PUZZLE, range(100), Lowest()))
+        desk.searches.start(Search(task, PUZZLE, range(2000), Lowest()))
     desk.searches.cancel(SEARCHES_MAX + 1)
     desk.searches.cancel(0)
     wanted = [task for task in range(SEARCHES_MAX, 4 * SEARCHES_MAX) if task != SEARCHES_MAX + 1]
@@ -122,7 +122,7 @@ async def test_a_search_that_gets_no_thread_waits_for_another_one(
     desk = Desk()
     desk.searches.start(Search(0, PUZZLE, ENDLESS, NONE_AS_LOW))
     request.getfixturevalue("_no_more_threads")
-    desk.searches.start(Search(1, PUZZLE, range(100), Lowest()))
+    desk.searches.start(Search(1, PUZZLE, range(2000), Lowest()))
     desk.searches.cancel(0)
     await desk.until(1)
     assert [each.task for each in desk.ended] == [1]

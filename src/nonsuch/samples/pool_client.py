@@ -4,7 +4,7 @@ import os
 import sys
 
 import nonsuch
-from nonsuch import Progress, Target
+from nonsuch import Progress
 
 
 def show(now: Progress) -> None:
@@ -12,12 +12,8 @@ def show(now: Progress) -> None:
     print(f"{now.hashes:,} hashes in {now.seconds:.1f} s")
 
 
-proof = nonsuch.submit(
-    sys.argv[1] if sys.argv[1:] else "127.0.0.1:7270",
-    "Your transaction data",
-    Target.from_zero_digits(6),
-    token=os.environ.get("NONSUCH_TOKEN", ""),
-    progress=show,
-)
-if proof is not None:
-    print(proof.nonce, proof.hexdigest)
+address = sys.argv[1] if sys.argv[1:] else "127.0.0.1:7270"
+with nonsuch.Client(address, token=os.environ.get("NONSUCH_TOKEN", "")) as client:
+    job = client.submit("Your transaction data", zeros=6)
+    proof = job.result(progress=show)
+print(proof.nonce, proof.hexdigest)
