@@ -411,7 +411,7 @@ def test_its_table_escapes_what_it_shows():
     assert "0 of 1 miner running" in table
 
 
-def test_its_dashboard_has_a_link_and_frees_its_port():
+def test_its_dashboard_has_a_link_and_buttons_and_frees_its_port():
     with LocalPool(miners=1, dashboard=0) as pool:
         url = pool.dashboard
         assert f'<a href="{url}"' in pool._repr_html_()
@@ -420,6 +420,10 @@ def test_its_dashboard_has_a_link_and_frees_its_port():
         with direct.open(url, timeout=EVENT_SECONDS) as page:
             assert b"<title>" in page.read()
         assert answers_exactly(pool)
+        headers = {"content-type": "application/json", "x-nonsuch": "1"}
+        kill = urllib.request.Request(f"{url}api/nodes/miner-1/kill", b"{}", headers)
+        direct.open(kill, timeout=EVENT_SECONDS).close()
+        assert states(pool) == {"miner-1": "dead"}
     assert pool.dashboard is None
     with pytest.raises(ConnectionRefusedError):
         socket.create_connection(("127.0.0.1", int(url.split(":")[2].rstrip("/"))))
