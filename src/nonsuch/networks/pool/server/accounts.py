@@ -49,6 +49,11 @@ class Account(msgspec.Struct, eq=False):
             usage = self.usages[user] = Usage(self.clock)
         return usage
 
+    def open(self, users: Collection[str]) -> None:
+        """If the account is empty, these users have waited since the same time."""
+        for user in () if self.usages else users:
+            self.usage(user)
+
     def in_turn(self, users: Collection[str]) -> list[tuple[str, Usage]]:
         """These users, in the order in which they should be served."""
         if len(self.usages) > 2 * len(users) + ABSENT_USERS_MAX:
@@ -91,3 +96,10 @@ class Account(msgspec.Struct, eq=False):
     def advance(self, seconds: float, users: int) -> None:
         """The miner has searched for this time, while this many users had queued jobs."""
         self.clock += seconds / max(1, users)
+
+    def close_if_even(self, user: str) -> None:
+        """Only this user has a queued job: forget all users, unless another one is still ahead."""
+        if all(
+            other == user or usage.seconds <= self.clock for other, usage in self.usages.items()
+        ):
+            self.usages.clear()

@@ -89,8 +89,10 @@ def for_journal(job: Job, nonces: Sequence[int]) -> tuple[int | None, bytes, Mor
 
     Only a slow function has digests there, so that a start needs no slow hash.
     """
+    if not nonces:
+        return None, b"", ()
     kept = [(nonce, job.hasher.digest(nonce) if job.is_slow else b"") for nonce in nonces]
-    return (*kept[0], tuple(kept[1:])) if kept else (None, b"", ())
+    return *kept[0], tuple(kept[1:])
 
 
 class Check(msgspec.Struct, eq=False):

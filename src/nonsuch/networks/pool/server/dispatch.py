@@ -92,38 +92,58 @@ class Dispatcher:
 
     # Whose turn it is.
 
+    def _is_alone(self, job: Job, miner: MinerRecord) -> bool:
+        """Whether no other job waits, and the miner's account is empty. It then stays empty.
+
+        This is usual in a large pool, and the account would cost a fifth of the time for a result.
+        """
+        queue = self.queue
+        return not miner.account.usages and (not queue or (len(queue) == 1 and queue[0] is job))
+
     def next_job(self, miner: MinerRecord) -> Job | None:
         """The job of this miner's next lease; None if it can search none."""
+        if len(self.queue) == 1:
+            return self.queue[0] if miner.can_search(self.queue[0]) else None
+        miner.account.shard_seconds = self.seconds(miner.speed)
         return self._turns.next_job(miner)
 
     def take_turn(self, job: Job, miner: MinerRecord, count: int) -> None:
         """The miner gets up to `count` nonces of its `next_job`."""
-        seconds = miner.speed.slot_seconds(job, min(count, job.book.free))
-        shard_seconds = miner.account.shard_seconds = self.seconds(miner.speed)
-        self._turns.take_turn(job, miner, seconds / shard_seconds)
+        if not self._is_alone(job, miner):
+            seconds = miner.speed.slot_seconds(job, min(count, job.book.free))
+            shard_seconds = miner.account.shard_seconds = self.seconds(miner.speed)
+            self._turns.take_turn(job, miner, seconds / shard_seconds)
 
     def may_express(self, job: Job, miner: MinerRecord) -> bool:
         """Whether an express lease leaves other users their part, and other jobs their priority."""
+        miner.account.shard_seconds = self.seconds(miner.speed)
         is_greedy = len(self._turns.users) > 1 and miner.account.is_far_ahead(job.user)
         return not (is_greedy or self._turns.is_outranked(job))
 
     def charge(self, lease: LeaseRecord) -> None:
         """A lease is given: its user pays for its expected time."""
-        speed = lease.miner.speed
-        lease.charged = min(lease.expected_seconds, self.seconds(speed)) / max(1, speed.slots)
-        lease.miner.account.charge(lease.job.user, lease.charged)
+        if not self._is_alone(lease.job, lease.miner):
+            speed = lease.miner.speed
+            lease.charged = min(lease.expected_seconds, self.seconds(speed)) / max(1, speed.slots)
+            lease.miner.account.charge(lease.job.user, lease.charged)
 
     def settle_charge(self, lease: LeaseRecord, now: float) -> None:
         """A lease has left its miner: its user pays for its true time instead."""
         miner, account = lease.miner, lease.miner.account
+        if self._is_alone(lease.job, miner):
+            return
         began = now if lease.began_at is None else lease.began_at
         seconds = ((lease.returned_at or now) - began) / max(1, miner.speed.slots)
+        account.open(self._turns.users)
+        account.charge(lease.job.user, -lease.charged)
         if lease.is_express and (slowed := next(iter(miner.leases.values()), None)):
-            seconds *= EXPRESS_PART
-            account.charge(slowed.job.user, -seconds)
+            account.charge(lease.job.user, EXPRESS_PART * seconds)
+            account.charge(slowed.job.user, -EXPRESS_PART * seconds)
         else:
+            account.charge(lease.job.user, seconds)
             account.advance(seconds, len(self._turns.users))
-        account.charge(lease.job.user, seconds - lease.charged)
+        if len(self.queue) == 1:
+            account.close_if_even(self.queue[0].user)
 
     # Short jobs.
 

@@ -166,7 +166,9 @@ class Job:
     def wants_leases(self) -> bool:
         """Whether it belongs into the queue."""
         book = self.book
-        return not self.paused and book.free > 0 and (book.returned > 0 or book.leased < self.reach)
+        if self.paused or not book.free:
+            return False
+        return self.target is None or book.returned > 0 or book.leased < self.reach
 
     @property
     def complete(self) -> bool:

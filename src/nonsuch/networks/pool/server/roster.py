@@ -308,12 +308,14 @@ class Roster:
 
     def follow_lag(self, lease: LeaseRecord, now: float, *, is_done: bool) -> None:
         """A small lease has ended. If it was revoked, its result would have come even later."""
+        if lease.began_at != lease.given_at:
+            return
         job, speed = lease.job, lease.miner.speed
         # A slow line also lowers the measured rate, so the highest known one counts.
         rate = max(speed.pace(job), self.crew(job.function).usual_rate)
         rate = rate if job.function else max(rate, speed.hint / max(1, speed.slots))
         seconds = (lease.stop - lease.start) / rate if rate else math.inf
-        if seconds < SMALL_SECONDS and lease.began_at == lease.given_at:
+        if seconds < SMALL_SECONDS:
             lag = min(now - lease.given_at - seconds, DELAY_SECONDS_MAX)
             speed.lag_seconds = max(lag, 0.0 if is_done else speed.lag_seconds)
 

@@ -47,7 +47,7 @@ class Requester(Protocol):
 
 @dataclass(slots=True, eq=False)
 class Ticket:
-    """What a session knows of a job. `count` is None if the result is one proof, and not a list.
+    """What a session knows of a job. With a `count`, its result is a list of proofs.
 
     `status` is the pool's latest report, and `final` the progress at the answer. For a detached
     job, `accepted` is done when the pool has it.
