@@ -384,6 +384,7 @@ IGNORED = {
     "pool.miner.Miner": set(),
     "pool.relay.Relay": {"on_local"},
     "pool.relay.GatheringPool": {"on_advanced", "on_stopping"},
+    "pool.tracker.Tracker": {"on_searched", "on_advanced"},
     "race.keeper.Keeper": {"on_started", "on_searched", "on_advanced", "on_stopping"},
     "race.node.RaceNode": {"on_advanced"},
 }
