@@ -28,7 +28,7 @@ from nonsuch import (
     search,
     solve,
 )
-from nonsuch.search import notices
+from nonsuch.search import choice, notices
 from nonsuch.search.backends import NO_FEATURES
 from nonsuch.search.choice import SHORT_NONCES
 from nonsuch.search.generators import layout
@@ -331,6 +331,34 @@ def test_an_error_in_a_search_thread_is_raised_where_the_search_was_asked_for(co
 
 class Interrupted(Exception):
     """Stands for Ctrl-C: raised in the calling thread while others search."""
+
+
+def test_a_processor_gets_at_most_32_threads_of_a_named_function(monkeypatch) -> None:
+    monkeypatch.setattr(choice, "default_threads", lambda: 2)
+    for function, threads in (("sha256", 64), (lambda _data: bytes(32), 1000)):
+        puzzle = Puzzle(b"x", hash=function)
+        assert Searcher(puzzle, range(2000), Lowest(), threads=1000).threads == threads
+
+
+def test_progress_is_reported_while_threads_start_slowly(monkeypatch) -> None:
+    """On a busy machine, their start takes longer than the time between two saves."""
+    module, started, reports, halt = sys.modules[Searcher.__module__], [], [], Halt()
+
+    def start_slowly(thread):
+        time.sleep(module.PROGRESS_SECONDS / 2)
+        thread.start()
+        started.append(thread)
+        return True
+
+    def report(_progress):
+        reports.append(len(started))
+        if len(started) == 6:
+            halt.set()
+
+    monkeypatch.setattr(module, "start_if_allowed", start_slowly)
+    monkeypatch.setattr(choice.Choice, "threads_now", lambda *_: 6)
+    search(presets.plain(b"x"), range(2**64), Lowest(), threads=6, progress=report, halt=halt)
+    assert reports[0] < reports[-1] == 6
 
 
 def test_an_error_in_the_calling_thread_stops_the_others() -> None:

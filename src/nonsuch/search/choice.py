@@ -58,6 +58,10 @@ from nonsuch.work.target import Target
 THREADS_MAX = 1024
 """More than any machine has processors; a typing error should not exhaust it."""
 
+THREADS_A_PROCESSOR_MAX = 32
+"""With more, a thread waits seconds for its turn, and so do Ctrl-C and the saving of a search. A
+program's own hash function may wait for a device, so it has no such limit."""
+
 KERNEL_WORTH_NONCES = 4_096
 """Below this many nonces of one width, the general code is done before a kernel is set up."""
 
@@ -228,6 +232,8 @@ class Choice:
         if self._gpus is None and not asked:
             notify_once("GPUs have no code for this puzzle", "processors")
             asked = default_threads()
+        if asked > THREADS_A_PROCESSOR_MAX and isinstance(self._puzzle.hash, str):
+            asked = min(asked, THREADS_A_PROCESSOR_MAX * default_threads())
         if self._puzzle.function.memory:
             asked = min(asked, hashes_at_once(self._puzzle.function))
         return min(asked, max(1, self._stop - self._start)) if self._is_costly else asked
