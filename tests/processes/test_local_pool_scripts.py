@@ -257,7 +257,10 @@ def test_the_workers_of_a_frozen_miner_end_with_a_killed_script(tmp_path, engine
     say_processes(pool)
     input()
     """
-    with script(text, tmp_path) as running:
+    # Too long for the path of a Unix socket, as the temporary folders of some batch systems are.
+    folder = tmp_path / ("long" * 20)
+    folder.mkdir()
+    with script(text, folder) as running:
         assert running.line() == str(nonsuch.solve("hello", 99_999).nonce)
         numbers = running.read_processes()
         assert controls.children(numbers[1])

@@ -24,6 +24,10 @@ from nonsuch.system.win32 import Function
 if TYPE_CHECKING:
     from nonsuch.system.waiting import Pipe
 
+SOCKET_FOLDER_BYTES_MAX = 71
+"""The path of a Unix socket has at most 103 bytes on macOS, and 107 on Linux. `multiprocessing`
+adds 32 to that of the temporary folder."""
+
 _disconnect = Function("DisconnectNamedPipe", BOOL, HANDLE)
 
 if sys.platform == "win32":
@@ -112,9 +116,17 @@ def start_tracker() -> None:
         resource_tracker.ensure_running()
 
 
+def can_serve_forks() -> bool:
+    """Whether the fork server of `multiprocessing` works here. Windows has none."""
+    import tempfile  # Slow to import, and most searches do not need it.
+
+    is_short = len(os.fsencode(tempfile.gettempdir())) <= SOCKET_FOLDER_BYTES_MAX
+    return is_short and sys.platform != "win32"
+
+
 def start_fork_server() -> None:
-    """Start the process whose copies `multiprocessing` makes. Windows has none."""
-    if sys.platform != "win32":
+    """Start the process whose copies `multiprocessing` makes, if that works here."""
+    if sys.platform != "win32" and can_serve_forks():
         from multiprocessing import forkserver
 
         forkserver.ensure_running()

@@ -33,7 +33,7 @@ from nonsuch.errors import LocalError, extra_advice
 from nonsuch.search.engines.engine import Piece, perform, prepare_spawning, spawning
 from nonsuch.search.engines.loop import Loop
 from nonsuch.search.machine import default_threads
-from nonsuch.system.workers import ignore_keys, start_fork_server
+from nonsuch.system.workers import can_serve_forks, ignore_keys, start_fork_server
 from nonsuch.text.addresses import is_loopback, read_url
 from nonsuch.work.goals import Lowest
 from nonsuch.work.puzzle import Puzzle
@@ -231,7 +231,7 @@ def of_this_machine(loop: Loop, workers: int | None, resources: contextlib.ExitS
     # Start it in this thread: starting it unblocks signals, which the loop's thread has blocked.
     prepare_spawning()
     resources.enter_context(dask.config.set(REPLACING))
-    if "forkserver" in multiprocessing.get_all_start_methods():
+    if can_serve_forks():
         resources.enter_context(dask.config.set(STARTING))
         multiprocessing.set_forkserver_preload(IMPORTED)
     try:
