@@ -25,6 +25,23 @@ def test_a_person_has_one_text_that_others_cannot_read(
         assert file.stat().st_mode & 0o077 == 0
 
 
+@pytest.mark.posix
+def test_commands_that_start_together_for_the_first_time_are_one_person(monkeypatch, tmp_path):
+    """The second command runs after the first has made a file, and before it has written it."""
+    monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path))
+    real_open, second = os.open, []
+
+    def open_and_pause(path, flags, *arguments):
+        descriptor = real_open(path, flags, *arguments)
+        if flags & os.O_CREAT:
+            monkeypatch.setattr(os, "open", real_open)
+            second.append(own_person())
+        return descriptor
+
+    monkeypatch.setattr(os, "open", open_and_pause)
+    assert [own_person()] == second == [own_person()]
+
+
 @pytest.mark.parametrize("content", [b"", b"\0" * 32, b"\xff"])
 def test_a_damaged_text_is_replaced(
     monkeypatch: pytest.MonkeyPatch, tmp_path: Path, content: bytes

@@ -11,8 +11,8 @@ import secrets
 import socket
 from contextlib import suppress
 
-from nonsuch.system.privacy import create_private, private_folder
-from nonsuch.system.storing import state_folder, write_private
+from nonsuch.system.privacy import private_folder
+from nonsuch.system.storing import state_folder, write_private, write_private_once
 
 PERSON_BYTES = 16
 PERSON_CHARACTERS_MAX = 2 * PERSON_BYTES
@@ -40,13 +40,10 @@ def own_person() -> str:
     file = state_folder() / FILE_NAME
     with suppress(OSError, ValueError):
         private_folder(file.parent)
-        try:
-            with create_private(file) as made:
-                made.write(new.encode())
-        except FileExistsError:
-            kept = file.read_text("ascii", "replace").strip()[:PERSON_CHARACTERS_MAX]
-            if kept.isalnum():
-                return kept
-            write_private(file, new.encode())  # The disk was full when it was made, for example.
-
+        if not file.exists():
+            write_private_once(file, new.encode())
+        kept = file.read_text("ascii", "replace").strip()[:PERSON_CHARACTERS_MAX]
+        if kept.isalnum():
+            return kept
+        write_private(file, new.encode())  # The file is damaged.
     return new
