@@ -2,7 +2,7 @@
 
     python3 dev.py bench pool                all of it, about half an hour
     python3 dev.py bench pool crowd          one part: crowd, results, beats, rate, relay, requeue,
-                                             restart, slow, fair
+                                             restart, slow, fair, users
 
 The pool is a separate process, started like any other. This process has the connections to it,
 which use the real wire and search only as much as the measurement needs. Times of the pool are its
@@ -29,7 +29,7 @@ from pathlib import Path
 import msgspec
 from logs import wait_for_port
 
-from nonsuch import Lowest, Puzzle, presets, search
+from nonsuch import Client, Lowest, Puzzle, presets, search
 from nonsuch.live.journal import Journal
 from nonsuch.networks.pool import messages, records
 from nonsuch.networks.pool.server.evidence import quota_for
@@ -62,6 +62,9 @@ SLOW_SECONDS = 30.0
 FAIR_JOBS = 20
 FAIR_ROUNDS = 5
 FAIR_SECONDS = 12.0
+USER_JOBS = 200
+USER_SECONDS = 40.0
+USER_ROUNDS = 3
 QUICK_PAUSE_SECONDS = 0.5
 QUICK_SECONDS_MAX = 60.0
 ASK_PAUSE_SECONDS = 0.1
@@ -558,6 +561,29 @@ async def _quick_jobs(port: int, times: list[float]) -> None:
     client.transport.abort()
 
 
+async def users() -> None:
+    """One job of a user that arrives, beside 200 long jobs of another user."""
+    parts = [await _part_of_second_user() for _ in range(USER_ROUNDS)]
+    wanted = "≥ 45%; of " + ", ".join(f"{part:.1%}" for part in parts)
+    report(f"its part of the hashes in {USER_SECONDS:g} s, lowest", f"{min(parts):.1%}", wanted)
+
+
+async def _part_of_second_user() -> float:
+    with pool() as running, two_miners(running.port), Client(f"127.0.0.1:{running.port}") as second:
+        first = await connect(running.port, "client")
+        for number in range(USER_JOBS):
+            submit(first, 2**60, b"job %03d" % number)
+        await asyncio.sleep(FAIR_SECONDS + random.uniform(0, 2))  # At any point of a shard.
+        before = sum(job.done for job in second.jobs())
+        second.submit("one job", upto=2**60)
+        await asyncio.sleep(USER_SECONDS)
+        jobs = second.jobs()
+        first.transport.abort()
+    assert len(jobs) == USER_JOBS + 1
+    (own,) = (job.done for job in jobs if job.mine)
+    return own / (sum(job.done for job in jobs) - before)
+
+
 async def requeue() -> None:
     """How soon another miner gets the shard of one that leaves, or that falls silent."""
     with pool("--shard-nonces", "1000000") as running:
@@ -688,6 +714,7 @@ PARTS = {
     "restart": restart,
     "slow": slow,
     "fair": fair,
+    "users": users,
 }
 
 
