@@ -152,6 +152,14 @@ def whole_number(value: object, what: str, *, may_round: bool = False) -> int:
     return int(cast("float", value))
 
 
+def whole_number_within(value: object, what: str, least: int, most: int) -> int:
+    """`whole_number`, which must be from `least` to `most`, inclusive."""
+    number = whole_number(value, what)
+    if not least <= number <= most:
+        raise LocalError(f"{what} must be from {least:,} to {most:,}, not {shown(number)}")
+    return number
+
+
 def plain_number(value: T) -> T:
     """NumPy's number as an `int` or a `float`, and anything else as it is.
 

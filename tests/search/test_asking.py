@@ -4,10 +4,14 @@ import numpy as np
 import pytest
 
 from nonsuch import LocalError, Puzzle, Target
-from nonsuch.search.asking import read_question
+from nonsuch.search.asking import question_from
 
 FIVE = Target.from_zero_digits(5)
 ONE = Target.from_difficulty(1)
+
+
+def read_question(subject=None, **options):
+    return question_from(subject, options)
 
 
 @pytest.mark.parametrize(

@@ -17,7 +17,14 @@ from typing import NoReturn, TypeVar, cast
 
 import msgspec
 
-from nonsuch.errors import LocalError, check_text, plain_number, shown, whole_number
+from nonsuch.errors import (
+    LocalError,
+    check_text,
+    plain_number,
+    shown,
+    whole_number,
+    whole_number_within,
+)
 from nonsuch.fleets.simulated import NODES_MAX, SimulatedFleet
 from nonsuch.system.signals import interrupt_postponed
 from nonsuch.text.drawing import Drawing
@@ -188,10 +195,10 @@ class Simulation:
         With `zeros`, the job wants the first hash that begins with this many hex zeros, and `upto`
         is optional.
         """
-        last = None if upto is None else _within(upto, "upto", 0, UPTO_MAX)
+        last = None if upto is None else whole_number_within(upto, "upto", 0, UPTO_MAX)
         message = _text(text, "the text")
         if zeros is not None:
-            digits = _within(zeros, "zeros", 1, ZERO_DIGITS_MAX)
+            digits = whole_number_within(zeros, "zeros", 1, ZERO_DIGITS_MAX)
             return _done(self._fleet.submit_target(message, digits, last))
         if last is None:
             raise LocalError("a job needs upto or zeros, as in submit(text, upto=10_000)")
@@ -345,13 +352,6 @@ def _amount(value: object, what: str, least: float = 0, most: float = AMOUNT_MAX
         limit = f"most {most:g}" if number > most else f"least {least:g}"
         raise LocalError(f"{what} must be a number of at {limit}, not {_shown(value)}")
     return float(number)
-
-
-def _within(value: object, what: str, least: int, most: int) -> int:
-    number = whole_number(value, what)
-    if not least <= number <= most:
-        raise LocalError(f"{what} must be from {least} to {most:,}, not {shown(number)}")
-    return number
 
 
 def _interval(value: object) -> float:

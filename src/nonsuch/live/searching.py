@@ -225,11 +225,11 @@ def capacity_of(engine: Engine) -> Capacity:
 
 async def tell_capacity(node: Delivering, engine: Engine, tell: Callable[[object], None]) -> None:
     """Report the size of an engine to a core and to the log, now and after each change."""
-    told: Searching | None = None
+    reported: Searching | None = None
     while True:
         now = Searching(engine.name, engine.slots(), engine.workers())
-        if now != told:
-            told = now
+        if now != reported:
+            reported = now
             tell(now)
             node.deliver((Received(LOCAL, capacity_of(engine)),))
         await asyncio.sleep(REVIEW_SECONDS)

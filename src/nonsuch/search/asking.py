@@ -1,6 +1,6 @@
 """What a question needs beside `work/questions.py`: a clock, chance, and a log for its warnings.
 
-`read_question` reads the options of a Python function, as `cli/puzzles.py` reads those of a
+`question_from` reads the options of a Python function, as `cli/puzzles.py` reads those of a
 command. `question_of` is for the functions that take a `Target` and a `stop`. Some calls that a
 command would refuse have a true result, on which programs rely: they get a warning.
 """
@@ -11,7 +11,7 @@ import base64
 import logging
 import os
 import time
-from typing import TypedDict, Unpack
+from typing import TypedDict
 
 from nonsuch.errors import LocalError, shown, whole_number
 from nonsuch.search.notices import log_once
@@ -61,20 +61,14 @@ class QuestionOptions(OptionsBesideUpto, total=False):
     upto: int | None
 
 
-def read_question(
-    subject: Puzzle | bytes | str | None = None, **options: Unpack[QuestionOptions]
-) -> Question:
-    """The first proof of a target; with only `upto`, the lowest hash. A template needs no subject.
-
-    Raises `TypeError` for an unknown option, and `LocalError` for an invalid value.
-    """
-    return question_from(subject, options)
-
-
 def question_from(
     subject: Puzzle | bytes | str | None, options: QuestionOptions, *, has_count: bool = False
 ) -> Question:
-    """`read_question`. If the call `has_count`, it needs a target, also with `upto`."""
+    """The first proof of a target; with only `upto`, the lowest hash. A template needs no subject.
+
+    If the call `has_count`, it needs a target, also with `upto`. Raises `TypeError` for an unknown
+    option, and `LocalError` for an invalid value.
+    """
     if not options.keys() <= QuestionOptions.__optional_keys__:
         unknown = min(options.keys() - QuestionOptions.__optional_keys__)
         known = ", ".join(QuestionOptions.__annotations__)

@@ -1,10 +1,11 @@
 """The pool: clients submit jobs, a pool leases them in shards, and miners search these.
 
 Read three files first. `server/state.py` has the life of a job: cut, lease, give back, merge.
-`server/job.py` has its nonces and its answer, and `server/dispatch.py` whose turn it is.
+`server/job.py` has its nonces and its answer, and `server/turns.py` whose turn it is.
 
-`pool.py`, `miner.py` and `client.py` are the three cores. `liteminer/` and `relay.py` are adapters:
-for LiteMiner's programs, and for a pool above this one.
+`pool.py`, `miner.py` and `client.py` are the three cores, and `tracker.py` is a client with many
+jobs. `liteminer/` and `relay.py` are adapters: for LiteMiner's programs, and for a pool above this
+one.
 """
 
 from nonsuch.registry import Command, Network

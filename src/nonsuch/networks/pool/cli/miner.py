@@ -29,13 +29,7 @@ from nonsuch.live.person import own_name, own_person
 from nonsuch.live.sockets.dialling import OtherService
 from nonsuch.networks.contest.cli.player import play_contest
 from nonsuch.networks.pool import facts
-from nonsuch.networks.pool.cli.options import (
-    LOCAL_POOL,
-    LiteMiner,
-    PoolAddress,
-    Verbose,
-    mebibytes_possible,
-)
+from nonsuch.networks.pool.cli.options import LOCAL_POOL, LiteMiner, PoolAddress, Verbose
 from nonsuch.networks.pool.cli.progress import format_silence
 from nonsuch.networks.pool.liteminer import LiteMinerMinerWire
 from nonsuch.networks.pool.messages import WORKERS_MAX, Hello
@@ -45,7 +39,7 @@ from nonsuch.networks.pool.wire import PoolWire
 from nonsuch.protocols import services
 from nonsuch.search.backends import calibration
 from nonsuch.search.engines.opening import THREADS
-from nonsuch.search.machine import thread_memory_limited
+from nonsuch.search.machine import mebibytes_possible, thread_memory_limited
 from nonsuch.text.words import format_count, format_rate
 
 RATE_SHARDS = 8

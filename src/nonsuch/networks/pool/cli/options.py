@@ -5,7 +5,6 @@ from typing import Annotated
 from nonsuch.cli.access import POOL_PORT
 from nonsuch.cli.options import argument, flag, option, verbose
 from nonsuch.networks.pool.messages import PRIORITY_MAX
-from nonsuch.search.machine import mebibytes_possible as mebibytes_possible
 
 LOCAL_POOL = f"127.0.0.1:{POOL_PORT}"
 """The pool of a command without an address."""

@@ -39,7 +39,7 @@ from nonsuch.cli.terminal import live_line
 from nonsuch.cli.watching import Page, Watching, check_dashboard
 from nonsuch.live.tcp import Address, Listener
 from nonsuch.networks.pool import facts, records
-from nonsuch.networks.pool.cli.options import Verbose, mebibytes_possible
+from nonsuch.networks.pool.cli.options import Verbose
 from nonsuch.networks.pool.cli.progress import describe_running, format_miners
 from nonsuch.networks.pool.client import Client
 from nonsuch.networks.pool.liteminer import LiteMinerPoolWire
@@ -50,7 +50,7 @@ from nonsuch.networks.pool.settings import PoolSettings
 from nonsuch.networks.pool.statistics import PoolStatistics
 from nonsuch.networks.pool.web.actions import Change, JobActions
 from nonsuch.networks.pool.wire import PoolWire
-from nonsuch.search.machine import thread_memory_limited
+from nonsuch.search.machine import mebibytes_possible, thread_memory_limited
 from nonsuch.search.rehash import best_rehash
 from nonsuch.text.addresses import Place, is_loopback
 from nonsuch.text.words import format_rate, plural

@@ -17,7 +17,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Literal, Protocol, TypeVar
 
-from nonsuch.errors import LocalError, check_text, shown, whole_number
+from nonsuch.errors import LocalError, check_text, whole_number, whole_number_within
 from nonsuch.fleets.controlled import Life
 from nonsuch.fleets.localhost import LocalHost
 from nonsuch.fleets.processes import NODES_MAX, at
@@ -101,7 +101,7 @@ class LocalPool(Client):
     ) -> None:
         threads = None if threads is None else whole_number(threads, "threads")
         usual = _usual_miners(threads) if engine is None and device is None else 1
-        count = usual if miners is None else _bounded(miners, "miners", 0, NODES_MAX)
+        count = usual if miners is None else whole_number_within(miners, "miners", 0, NODES_MAX)
         share = math.ceil(default_threads() / (count or usual))
         search = _search(engine, threads, device, insecure=insecure, share=share)
         port, kept, token = _dashboard_port(dashboard), _path(data), name_of(token, "a token")
@@ -246,13 +246,6 @@ def _usual_miners(threads: int | None) -> int:
     return min(math.ceil(default_threads() / max(1, threads or 1)), MINERS_USUAL_MAX)
 
 
-def _bounded(value: object, what: str, least: int, most: int) -> int:
-    number = whole_number(value, what)
-    if not least <= number <= most:
-        raise LocalError(f"{what} must be from {least} to {most:,}, not {shown(number)}")
-    return number
-
-
 def _dashboard_port(dashboard: object) -> int | None:
     if dashboard is True:
         from nonsuch.web.access import DASHBOARD_PORT
@@ -260,7 +253,7 @@ def _dashboard_port(dashboard: object) -> int | None:
         return DASHBOARD_PORT
     if dashboard is False or dashboard is None:
         return None
-    return _bounded(dashboard, "the port of the dashboard", 0, PORT_MAX)
+    return whole_number_within(dashboard, "the port of the dashboard", 0, PORT_MAX)
 
 
 def _path(data: object) -> Path | None:

@@ -327,8 +327,7 @@ class MinerRecord(msgspec.Struct, eq=False):
 
     For `evidence` and `can_stop` see `Peer`. It must still finish `draining` revoked leases. One of
     its leases may be `express`, and needs no slot; `load` counts the others. It may hold
-    `stack_max` tiny ones. `account` and
-    `credits` belong to `turns`.
+    `stack_max` tiny ones. `account` and `credits` belong to `turns`.
     """
 
     peer: int

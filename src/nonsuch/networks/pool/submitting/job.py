@@ -10,7 +10,11 @@ from concurrent.futures import CancelledError, Future, wait
 from dataclasses import dataclass
 from typing import Literal, Protocol, TypeVar
 
-from nonsuch.errors import JobCancelled, LocalError, PoolUnavailable, shown, whole_number
+from nonsuch.errors import (
+    JobCancelled,
+    PoolUnavailable,
+    whole_number_within,
+)
 from nonsuch.networks.pool import messages
 from nonsuch.search.progress import Progress, search_observer
 from nonsuch.system.clock import monotonic
@@ -29,10 +33,7 @@ class Cancelled(JobCancelled, CancelledError):
 
 def priority_of(value: object) -> int:
     """A caller's priority. Raises `LocalError` if it is invalid."""
-    priority, most = whole_number(value, "priority"), messages.PRIORITY_MAX
-    if abs(priority) > most:
-        raise LocalError(f"priority must be from -{most:,} to {most:,}, not {shown(priority)}")
-    return priority
+    return whole_number_within(value, "priority", -messages.PRIORITY_MAX, messages.PRIORITY_MAX)
 
 
 class Requester(Protocol):
