@@ -41,6 +41,11 @@ def test_every_seed_ends_well(first: int) -> None:
         assert story(seed).seconds < 400
 
 
+@pytest.mark.slow
+def test_no_user_waits_minutes_for_the_lease_of_another_behind_two_relays() -> None:
+    assert story(5642).seconds > 600, "this seed no longer has a second user"
+
+
 def test_the_seeds_are_about_everything() -> None:
     stories = [story(seed) for seed in range(SEEDS)]
     assert {each.network for each in stories} == {"perfect", "lan", "hostile", "torture"}

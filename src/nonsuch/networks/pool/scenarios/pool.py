@@ -410,7 +410,7 @@ class Play(Scenario[Story]):
         Of hundreds of jobs each has a rare turn, so `_share` has the bound for these.
         """
         pool = self.world.core_of("pool", Pool)
-        audited = {audit.job for audit in pool.desk if audit not in pool.desk.waiting}
+        audited = {audit.job for audit in {*pool.desk}.difference(pool.desk.waiting)}
         for job in pool.jobs.values():
             if job not in audited and not (self._is_shared and job.user == GREEDY):
                 yield f"job {job.id} stays at {job.done} nonces"

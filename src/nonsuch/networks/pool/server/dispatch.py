@@ -216,7 +216,7 @@ class Dispatcher:
     def seconds(self, speed: Speed) -> float:
         """How long one slot of this miner should search a shard."""
         return max(
-            self._shard_seconds(speed), speed.lease_seconds, ROUND_TRIPS * speed.delay_seconds
+            self._shard_seconds(speed), speed.granted_seconds, ROUND_TRIPS * speed.delay_seconds
         )
 
     def _shard_seconds(self, speed: Speed) -> float:

@@ -193,6 +193,7 @@ class Speed(msgspec.Struct, eq=False):
     _kind: str = ""
     _others: Recent[str, float] = msgspec.field(default_factory=lambda: Recent(KINDS_MAX))
     _returned_at: float = 0.0
+    _measured_seconds: float = 0.0
     _counted: int = 0
     _counted_results: int = 0
     _counted_since: float = 0.0
@@ -209,6 +210,14 @@ class Speed(msgspec.Struct, eq=False):
     def shown_rate(self) -> float:
         """The measured rate; 0 before the first result. What a miner claims does not count."""
         return self.slot_rate * self.slots if self.measured else 0.0
+
+    @property
+    def granted_seconds(self) -> float:
+        """Its `lease_seconds`, but at most the time over which its rate was measured.
+
+        A first rate can be ten times too high, and other users would wait minutes for that lease.
+        """
+        return min(self.lease_seconds, self._measured_seconds)
 
     def pace(self, job: Job) -> float:
         """Nonces of this job that one of its slots tries in a second; 0 if unknown."""
@@ -251,7 +260,7 @@ class Speed(msgspec.Struct, eq=False):
             self._count(count, began, now)
             return
         if now > began and count:
-            self._follow(count / (now - began))
+            self._follow(count, now - began, has_waited=began > given_at)
         self.measured |= count > 0
 
     def skip(self, now: float) -> None:
@@ -303,16 +312,19 @@ class Speed(msgspec.Struct, eq=False):
         seconds = now - self._counted_since
         if self._counted_results >= self.slots and seconds > MEASURE_SECONDS_MIN and self._counted:
             self._counted_results = 0
-            self._follow(self._counted / seconds / self.slots)
+            self._follow(self._counted / self.slots, seconds)
             self.measured = True
 
-    def _follow(self, measured: float) -> None:
-        """Update the rate with what one slot has just done, in hashes a second."""
-        if self.slot_rate:
-            measured = min(measured, self.slot_rate * RATE_GROWTH_MAX)
-            self.slot_rate += RATE_WEIGHT * (measured - self.slot_rate)
-        else:
-            self.slot_rate = measured
+    def _follow(self, count: float, seconds: float, *, has_waited: bool = False) -> None:
+        """Update the rate: one slot has just tried `count` nonces in this time."""
+        rate = self.slot_rate or count / seconds
+        expected, weight = count / rate, RATE_WEIGHT
+        if self.lease_seconds:
+            self._measured_seconds += min(seconds, expected)
+            if has_waited and seconds < expected:
+                # A relay begins a lease before the previous one ends, and may return both together.
+                weight *= seconds / expected
+        self.slot_rate = rate + weight * (min(count / seconds, rate * RATE_GROWTH_MAX) - rate)
 
 
 class MinerRecord(msgspec.Struct, eq=False):
