@@ -415,7 +415,9 @@ class MinerRecord(msgspec.Struct, eq=False):
 
     @property
     def wants_express(self) -> bool:
-        """Whether it may get an express lease now."""
+        """Whether it may get an express lease now. Beside many tiny leases, that gains nothing."""
+        if self.load > self.leases_max:
+            return False
         is_well = self.state == "ready" and self.speed.slots > 0 and not self.standing.doubted
         return self.takes_express and self.express is None and is_well
 

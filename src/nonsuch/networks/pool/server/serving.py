@@ -24,7 +24,7 @@ from nonsuch.work.goals import Shares
 SERVED_AT_ONCE = 500
 """Leases given in one event. They can travel while the next ones are prepared."""
 
-STACK_SECONDS = 0.05
+STACK_SECONDS = 0.25
 """While many jobs wait, a miner gets leases for this time at least, however many that are."""
 
 LEASES_OPEN_MAX = 2**17
