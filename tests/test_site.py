@@ -193,7 +193,7 @@ def test_a_button_copies_code_without_prompts_and_output(built):
         assert copied("index.html", "sh") == "nonsuch up --demo\nnonsuch up --control"
         assert copied("howto/tokens.html", "console") == "nonsuch pool --host 0.0.0.0"
         code = copied("python.html", "python")
-    assert code.startswith("import nonsuch\nfrom nonsuch import")
+    assert code.startswith("import nonsuch\nproof = nonsuch.solve(")
     assert "00000a5a2284" not in code
     compile(code, "the clipboard", "exec")
 
