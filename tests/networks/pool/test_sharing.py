@@ -67,6 +67,21 @@ def test_a_job_of_eight_seconds_gets_its_half_beside_200_jobs(kind, begins):
     assert 8 / answer.seconds >= 0.45
 
 
+@pytest.mark.usefixtures("unchecked")
+@pytest.mark.parametrize("begins", [12.0, 12.5, 13.0, 13.5, 14.0, 14.5, 15.0, 15.5])
+def test_a_long_job_has_its_half_at_each_moment_of_a_turn(begins):
+    network = pool_of(1)
+    anna, ben = User(network, "anna"), User(network, "ben")
+    for number in range(30):
+        anna.submits(f"anna {number}")
+    network.runs(begins)
+    ben.submits("ben")
+    counts = hashes(network, 36)
+    for _ in range(8):
+        counts += hashes(network, 1)
+        assert 0.45 <= part(counts, "ben") <= 0.55
+
+
 @pytest.mark.slow
 @pytest.mark.usefixtures("unchecked")
 @pytest.mark.parametrize("kind", MINERS)

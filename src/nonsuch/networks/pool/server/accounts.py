@@ -15,7 +15,7 @@ LAG_MAX = 1.0
 
 TURN_PART = 0.5
 """Shard times by which the user in turn may pass the others. So a short job with its small shards
-ends in one turn, and does not stay in the queue for many."""
+ends in one turn, and does not stay in the queue for many. A longer lease ends the turn."""
 
 ABSENT_USERS_MAX = 16
 """Users without a queued job that an account may remember. It forgets those behind first."""
@@ -74,11 +74,12 @@ class Account(msgspec.Struct, eq=False):
         for user in absent[: len(absent) - ABSENT_USERS_MAX // 2]:
             del self.usages[user]
 
-    def take_turn(self, user: str) -> Usage:
-        """This user gets the miner's next lease."""
+    def take_turn(self, user: str, shards: float) -> Usage:
+        """This user gets the miner's next lease, for `shards` shard times."""
         usage = self.usage(user)
         self._was_out_of_turn = usage.is_new and not self._was_out_of_turn
-        self._in_turn = self._in_turn if self._was_out_of_turn else usage
+        if not self._was_out_of_turn:
+            self._in_turn = usage if shards < TURN_PART else None
         usage.is_new = False
         usage.seconds = max(usage.seconds, self.clock - LAG_MAX * self.shard_seconds)
         # Users whose jobs the miner cannot search slow the clock down.

@@ -114,7 +114,7 @@ class Turns:
         """The miner gets a lease of its `next_job`, for this many shard times."""
         is_new = self.users[job.user][job.priority].new.pop(job, False)
         has_rivals = self.rivals(job) > 0
-        miner.account.take_turn(job.user).was_out_of_turn = is_new and has_rivals
+        miner.account.take_turn(job.user, shards).was_out_of_turn = is_new and has_rivals
         if has_rivals:  # A lone job pays nothing.
             credit = miner.credits.get(job.id, FIRST_CREDIT) - max(COST_MIN, shards)
             miner.credits[job.id] = max(-COST_MAX, credit)
