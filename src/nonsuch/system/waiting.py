@@ -10,8 +10,9 @@ import contextlib
 import math
 import os
 import sys
+import threading
 import time
-from typing import TYPE_CHECKING, TypeAlias, TypeVar
+from typing import TYPE_CHECKING, Generic, TypeAlias, TypeVar
 
 from nonsuch.system.clock import monotonic
 
@@ -32,13 +33,37 @@ LOOK_SECONDS = 0.05
 T = TypeVar("T")
 
 
+class Latch(Generic[T]):
+    """Opens when a future is done.
+
+    The methods of a future, and `concurrent.futures.wait`, take and release locks in Python code.
+    Ctrl-C in that code can leave a lock taken, and the thread that completes the future then waits
+    forever. A series of short waits would often meet that, so it uses a latch.
+    """
+
+    def __init__(self, future: Future[T]) -> None:
+        self.is_open = False
+        self._closed = threading.Lock()
+        self._closed.acquire()
+        future.add_done_callback(self._open)
+
+    def _open(self, _future: Future[T]) -> None:
+        self.is_open = True
+        self._closed.release()
+
+    def wait(self, seconds: float = math.inf) -> bool:
+        """One short wait, of at most `seconds`. Returns whether the future is done."""
+        if not self.is_open and self._closed.acquire(timeout=min(LOOK_SECONDS, seconds)):
+            self._closed.release()  # For other threads that wait.
+        return self.is_open
+
+
 def result_of(future: Future[T], seconds: float | None = None) -> T:
     """Like `future.result(seconds)`."""
     if sys.platform == "win32":
-        deadline = _deadline(seconds)
-        while not future.done() and monotonic() < deadline:
-            with contextlib.suppress(TimeoutError):
-                future.exception(LOOK_SECONDS)
+        latch, deadline = Latch(future), _deadline(seconds)
+        while not latch.is_open and monotonic() < deadline:
+            latch.wait()
         seconds = 0
     return future.result(seconds)
 

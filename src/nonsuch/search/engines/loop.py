@@ -13,14 +13,14 @@ import signal
 import threading
 from collections import deque
 from collections.abc import Callable, Coroutine
-from concurrent.futures import Future, wait
+from concurrent.futures import Future
 from functools import partial
 from typing import ParamSpec, TypeVar
 
 from nonsuch.search.machine import refusals_told
 from nonsuch.system.loops import new_loop, run_in_loop
 from nonsuch.system.signals import blocked
-from nonsuch.system.waiting import LOOK_SECONDS, result_of
+from nonsuch.system.waiting import Latch, result_of
 
 P = ParamSpec("P")
 T = TypeVar("T")
@@ -90,8 +90,9 @@ def run_beside(
     reports: deque[R] = deque(maxlen=REPORTS_MAX)
     with contextlib.closing(Loop("nonsuch-loop")) as loop:
         future = loop.start(begin(reports.append))
+        latch = Latch(future)
         while True:
-            is_done = bool(wait([future], LOOK_SECONDS).done)
+            is_done = latch.wait()
             while reports and observe is not None:
                 observe(reports.popleft())
             if is_done:

@@ -6,7 +6,7 @@ import asyncio
 import contextlib
 import math
 from collections.abc import Callable, Generator
-from concurrent.futures import CancelledError, Future, wait
+from concurrent.futures import CancelledError, Future
 from dataclasses import dataclass
 from typing import Literal, Protocol, TypeVar
 
@@ -14,7 +14,7 @@ from nonsuch.errors import JobCancelled, PoolUnavailable, whole_number_within
 from nonsuch.networks.pool import messages
 from nonsuch.search.progress import Progress, search_observer
 from nonsuch.system.clock import monotonic
-from nonsuch.system.waiting import LOOK_SECONDS
+from nonsuch.system.waiting import Latch
 from nonsuch.work.puzzle import Proof
 from nonsuch.work.questions import Question
 
@@ -73,6 +73,7 @@ class Job(Future[T]):
         self._session = session
         self._ticket = ticket
         self._best: Proof | None = None
+        self._latch = Latch(self)
         self.add_done_callback(_wake_waiters)
 
     # What it does now.
@@ -130,7 +131,7 @@ class Job(Future[T]):
         After `timeout` seconds it raises `TimeoutError`, and the job goes on. It raises `NoProof`
         if no nonce meets the target, and a `PoolError` if the pool gives no valid answer.
         """
-        if progress or not self.done():
+        if progress or not self._latch.is_open:
             self._wait(math.inf if timeout is None else monotonic() + timeout, progress)
         if self.cancelled():
             raise Cancelled(f"job {self.id} was cancelled")
@@ -140,13 +141,13 @@ class Job(Future[T]):
         """Short waits, because on Windows Ctrl-C ends no long one."""
         ticket, reported = self._ticket, None
         with search_observer(progress, ticket.question.puzzle, ticket.question.target) as observe:
-            while not self.done():
+            while not self._latch.is_open and (seconds := deadline - monotonic()) > 0:
                 if observe is not None and ticket.status is not reported:
                     reported = ticket.status
                     observe(self.progress)
-                if (seconds := deadline - monotonic()) <= 0:
-                    raise TimeoutError(f"job {self.id} is {self.state}: wait again, or cancel it")
-                wait([self], min(LOOK_SECONDS, seconds))
+                self._latch.wait(seconds)
+            if not self.done():
+                raise TimeoutError(f"job {self.id} is {self.state}: wait again, or cancel it")
             if observe is not None and ticket.final is not None:
                 observe(ticket.final)
 

@@ -1,0 +1,88 @@
+"""Wherever Ctrl-C arrives in a long wait, another thread can still complete the future."""
+
+import asyncio
+import contextlib
+import sys
+import threading
+from concurrent.futures import Future
+from types import SimpleNamespace
+
+import pytest
+
+from nonsuch.networks.pool.client import request_of
+from nonsuch.networks.pool.submitting.job import Job, Ticket
+from nonsuch.search.asking import question_from
+from nonsuch.search.engines.loop import run_beside
+from nonsuch.system import waiting
+
+STEPS = range(60)
+"""More calls and returns than one short wait has."""
+
+COMPLETE_SECONDS = 30
+
+
+@pytest.fixture(autouse=True)
+def short_waits(monkeypatch):
+    monkeypatch.setattr(waiting, "LOOK_SECONDS", 0.001)
+
+
+@contextlib.contextmanager
+def ctrl_c(step):
+    """Raise `KeyboardInterrupt` this many steps after the first wait for a lock.
+
+    Python handles a signal when a function begins, and when a function in C returns.
+    """
+    steps = []
+
+    def count(frame, event, function):
+        is_wait = event == "c_return" and function.__name__ == "acquire"
+        if (steps and event in ("call", "c_return")) or (is_wait and has_timeout(frame)):
+            steps.append(event)
+            if len(steps) > step:
+                raise KeyboardInterrupt
+
+    def has_timeout(frame):
+        return frame.f_locals.get("timeout") or frame.f_locals.get("seconds")
+
+    sys.setprofile(count)
+    try:
+        with pytest.raises(KeyboardInterrupt):
+            yield
+    finally:
+        sys.setprofile(None)
+
+
+def returns(function, *arguments):
+    thread = threading.Thread(target=function, args=arguments, daemon=True)
+    thread.start()
+    thread.join(COMPLETE_SECONDS)
+    return not thread.is_alive()
+
+
+def test_a_job_gets_its_answer_after_ctrl_c():
+    question = question_from("hello", {"upto": 9}, has_count=False)
+    for step in STEPS:
+        job = Job(None, Ticket(question, request_of(question, "job", 1, 0)))
+        with ctrl_c(step):
+            job.result()
+        assert returns(job.set_result, "answer"), step
+        assert job.result(timeout=0) == "answer"
+
+
+def test_a_future_gets_its_result_after_ctrl_c_on_windows(monkeypatch):
+    monkeypatch.setattr(waiting, "sys", SimpleNamespace(platform="win32"))
+    for step in STEPS:
+        future = Future()
+        with ctrl_c(step):
+            waiting.result_of(future)
+        assert returns(future.set_result, "answer"), step
+        assert waiting.result_of(future, 0) == "answer"
+
+
+def test_a_loop_beside_the_program_ends_after_ctrl_c():
+    def interrupt(step):
+        with ctrl_c(step):
+            run_beside(lambda _report: asyncio.Event().wait())
+
+    for step in STEPS:
+        assert returns(interrupt, step), step
