@@ -11,10 +11,31 @@ from tests.windows import consoles
 
 pytestmark = pytest.mark.skipif(sys.platform != "win32", reason="needs Windows, or dev.py windows")
 
+KILL_BEFORE_SELECT = """
+import os, selectors, sys
 
-def test_a_script_changes_its_miners_and_survives_ctrl_c_and_the_end_of_its_pool(tmp_path):
+def select_or_die(selector, timeout=None, select=selectors.SelectSelector.select):
+    if os.path.exists("kill the pool"):
+        os.rmdir("kill the pool")
+        os.kill(os.getpid(), 9)
+    return select(selector, timeout)
+
+if "PoolOrder" in sys.orig_argv[-1]:
+    selectors.SelectSelector.select = select_or_die
+"""
+"""A `sitecustomize` with which the pool kills itself when a folder appears.
+
+If a kill comes just as `select` returns, Wine 8 keeps the listener open, and no new pool gets the
+port. On a busy machine, that happens in about one of 15 kills from outside.
+"""
+
+
+def test_a_script_changes_its_miners_and_survives_ctrl_c_and_the_end_of_its_pool(
+    tmp_path, monkeypatch
+):
+    (tmp_path / "sitecustomize.py").write_text(KILL_BEFORE_SELECT, encoding="utf-8")
+    monkeypatch.setenv("PYTHONPATH", controls.python_path(tmp_path))
     text = """
-    import psutil
     with nonsuch.LocalPool(miners=1) as pool:
         try:
             say(pool.address)
@@ -22,8 +43,8 @@ def test_a_script_changes_its_miners_and_survives_ctrl_c_and_the_end_of_its_pool
         except KeyboardInterrupt:
             say(pool.miners[0].state)
         pool.miners[0].kill()
-        job = pool.submit("hello", upto=99_999)
-        psutil.Process(pool.pid).kill()
+        job = pool.submit("hello", upto=99_999, detach=True)
+        os.mkdir("kill the pool")
         pool.add_miner().freeze()
         pool.miners[0].restart()
         say(job.result().nonce)
@@ -40,6 +61,7 @@ def test_a_script_changes_its_miners_and_survives_ctrl_c_and_the_end_of_its_pool
         running.go_on()
         code, errors = running.end()
         assert (code, "Traceback" in errors) == (0, False), errors
+        assert "pool exited unexpectedly: exit status 9" in errors
         wait_until_gone(numbers)
         assert running.folders() == []
 
