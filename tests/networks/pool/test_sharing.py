@@ -157,6 +157,8 @@ def test_a_priority_orders_the_jobs_of_its_user_and_takes_nothing_from_others():
     counts = hashes(network, 40)
     assert counts.keys() == {"urgent", "ben"}
     assert part(counts, "ben") == pytest.approx(0.5, abs=0.05)
+    assert anna.status["usual"].why == "its owner has a job with a higher priority"
+    assert "priority" not in anna.status["urgent"].why
 
     anna.submits("short", 100)
     anna.asks(Schedule("usual", priority=1001))

@@ -258,9 +258,11 @@ class GatheringPool(Pool):
 
     def __init__(self, settings: PoolSettings, rng: random.Random, rehash: Rehash) -> None:
         super().__init__(settings, rng, rehash)
-        self.dispatcher = InOrder(settings, self.roster)
         self.gathers: dict[int, Gather] = {}
         self.upstream: Miner | None = None
+
+    def _new_dispatcher(self) -> Dispatcher:
+        return InOrder(self.settings, self.roster)
 
     def on_local(self, message: object) -> None:
         """Begin or end a search. Raises `LocalError` if no pool could do it."""

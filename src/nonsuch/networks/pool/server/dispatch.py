@@ -118,7 +118,11 @@ class Dispatcher:
         """Whether an express lease leaves other users their part, and other jobs their priority."""
         miner.account.shard_seconds = self.seconds(miner.speed)
         is_greedy = len(self._turns.users) > 1 and miner.account.is_far_ahead(job.user)
-        return not (is_greedy or self._turns.is_outranked(job))
+        return not (is_greedy or self.is_outranked(job))
+
+    def is_outranked(self, job: Job) -> bool:
+        """Whether the job is queued behind a higher priority of its user."""
+        return job.queued and self._turns.is_outranked(job)
 
     def charge(self, lease: LeaseRecord) -> None:
         """A lease is given: its user pays for its expected time."""

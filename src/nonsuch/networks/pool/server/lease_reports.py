@@ -16,6 +16,7 @@ from nonsuch.errors import LocalError
 from nonsuch.networks.pool import facts
 from nonsuch.networks.pool.messages import CAUSES, COUNT_MAX, Status, target_of
 from nonsuch.networks.pool.records import JobClosed
+from nonsuch.networks.pool.server.dispatch import Dispatcher
 from nonsuch.networks.pool.server.job import Job
 from nonsuch.networks.pool.server.profiles import LeaseRecord
 from nonsuch.networks.pool.server.roster import Roster
@@ -125,10 +126,17 @@ class Reports:
     """Emits the facts for a dashboard; those about leases only if the pool `is_watched`."""
 
     def __init__(
-        self, pool: BaseCore, roster: Roster, leases: Mapping[int, LeaseRecord], *, is_watched: bool
+        self,
+        pool: BaseCore,
+        roster: Roster,
+        dispatcher: Dispatcher,
+        leases: Mapping[int, LeaseRecord],
+        *,
+        is_watched: bool,
     ) -> None:
         self._pool = pool
         self._roster = roster
+        self._dispatcher = dispatcher
         self._leases = leases
         self._is_watched = is_watched
         self._budget = Budget(LEASES_A_SECOND_MAX, LEASES_AT_ONCE_MAX)
@@ -211,6 +219,8 @@ class Reports:
             return "the pool is checking its results"
         if job.complete:
             return ""
+        if self._dispatcher.is_outranked(job):
+            return "its owner has a job with a higher priority"
         return "other work has its turn" if leases or job.book.free else "its last audits are open"
 
     def statistics(self, job: Job, watchers: int, now: float, user: str | None) -> JobStatistics:

@@ -73,18 +73,23 @@ class State(Server[Peer]):
         self.settings = settings
         self.rng = rng
         self.roster = Roster(settings.name)
-        self.dispatcher = Dispatcher(settings, self.roster)
+        self.dispatcher = self._new_dispatcher()
         self.desk = AuditDesk(settings, self.roster)
         self.checks = Checks(self.roster, self.search)
         self.jobs: dict[str, Job] = {}
         self.leases: dict[int, LeaseRecord] = {}
-        self.reports = Reports(self, self.roster, self.leases, is_watched=settings.watched)
+        self.reports = Reports(
+            self, self.roster, self.dispatcher, self.leases, is_watched=settings.watched
+        )
         self.number = self._task = self._order = 0
         self.requeues: Counter[str] = Counter()
 
         self._departures: deque[tuple[MinerRecord, str]] = deque()
         self.changes: list[tuple[Job, Record | None]] = []
         self._round_at = math.inf
+
+    def _new_dispatcher(self) -> Dispatcher:
+        return Dispatcher(self.settings, self.roster)
 
     def open_job(self, job: Job, record: JobOpened | None = None) -> None:
         """Add a job. Miners may get leases of it before its record is on disk."""
