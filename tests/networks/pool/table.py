@@ -164,10 +164,10 @@ class Table(Bench[Pool]):
     def passes(self, until: float) -> list[Effect]:
         return self.waits(until - self.now)
 
-    def connects(self, wire: str = "nonsuch") -> Seat:
+    def connects(self, wire: str = "nonsuch", address: str = "") -> Seat:
         number = len(self.seats) + 1
         seat = self.seats[number] = Seat(self, number, wire)
-        self.happens(Connected(number, f"host-{number}:1", wire))
+        self.happens(Connected(number, address or f"host-{number}:1", wire))
         return seat
 
     def miner(self, name: str = "", *, rate: float = 0.0, wire: str = "nonsuch") -> Seat:

@@ -90,6 +90,16 @@ def test_the_log_names_a_client_as_the_miner_of_the_same_person() -> None:
     assert (accepted.client, accepted.address) == ("anna", "host-2:1")
 
 
+def test_a_client_on_the_pool_s_machine_keeps_its_own_name() -> None:
+    table = Table()
+    enters(table, "miner", "miner-2")
+    client = table.connects(address="127.0.0.1:50000")
+    client.says(Hello("client", name="anna@lab", person="miner-2's laptop"))
+    client.says(submit(10**9))
+    (accepted,) = (fact for fact in table.facts if isinstance(fact, facts.JobAccepted))
+    assert accepted.client == "anna@lab"
+
+
 def test_a_miner_that_is_started_again_has_its_earlier_name() -> None:
     table = Table()
     first, second = (table.connects() for _ in range(2))

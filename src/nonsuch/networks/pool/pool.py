@@ -47,7 +47,7 @@ from nonsuch.networks.pool.statistics import JobStatistics, MinerStatistics, Poo
 from nonsuch.networks.pool.wire import FRAME_BYTES_MAX
 from nonsuch.node import Connected, Searched, Started
 from nonsuch.protocols.tokens import right_of
-from nonsuch.text.addresses import host_of
+from nonsuch.text.addresses import host_of, is_loopback
 from nonsuch.work.shares import Rehash, hashed_extremes
 
 TOO_FAST = (
@@ -207,8 +207,10 @@ class Pool(State):
             reason = "the token is wrong" if hello.token else "this pool wants a token"
             self.drop(peer, reason, final=True)
             return
-        peer.person, peer.owner = hello.person, hello.name or host_of(peer.address)
-        peer.name = self.roster.people.get(hello.person, hello.name)
+        host = host_of(peer.address)
+        peer.person, peer.owner, peer.name = hello.person, hello.name or host, hello.name
+        if not is_loopback(host):  # Here, `up` and `LocalPool` choose the names of the miners.
+            peer.name = self.roster.people.get(hello.person, hello.name)
         lease_seconds = self.settings.lease_seconds
         answer_seconds = answers_within(lease_seconds) if hello.wants_answers else 0.0
         name, relays = self.settings.name, self.relays

@@ -41,7 +41,7 @@ SMALL_SECONDS = 0.1
 """A lease whose search takes less shows the lag of its miner. Smaller lags count as equal."""
 
 PEOPLE_MAX = 1_000
-"""People whose names are remembered, for their clients: a client has no name of its own."""
+"""People whose names are remembered, so that the log names their clients like their miners."""
 
 
 class TooOften(RemoteError):
