@@ -88,7 +88,8 @@ def test_one_kernel_serves_all_long_suffixes_in_parts_of_a_row(name, monkeypatch
         kernels.add(id(kernel.scan))
         scanner = KernelScanner(field, Halt(), kernel)
         assert found(scanner, nonces) == expected(puzzle, nonces)
-        assert 0 < scanner.next_hit(10**8, 10**9, 0).stop - 10**8 <= 300, "it can halt in time"
+        most = 300 + -300 % scanner._batch  # Whole batches, whose size depends on the processor.
+        assert 0 < scanner.next_hit(10**8, 10**9, 0).stop - 10**8 <= most, "it can halt in time"
     assert len(kernels) == 1
 
 
