@@ -15,9 +15,10 @@ import sys
 CTRL_C, CTRL_BREAK = 0, 1
 """The events of Windows. Other systems get SIGINT and SIGTERM. Wine 8 refuses Ctrl-Break."""
 
-# A process can send an event only to its own console, and would get that event too.
+# A process can send an event only to its own console, and would get that event too. The event comes
+# in a new thread, perhaps late. A normal exit would free `ignore` before that thread calls it.
 _PRESS = """
-import ctypes, signal, sys
+import ctypes, os, sys
 process, key = map(int, sys.argv[1:])
 kernel = ctypes.WinDLL("kernel32", use_last_error=True)
 kernel.FreeConsole()
@@ -29,6 +30,7 @@ if not kernel.GenerateConsoleCtrlEvent(key, 0):
     raise ctypes.WinError(ctypes.get_last_error())
 kernel.FreeConsole()
 print("pressed", flush=True)
+os._exit(0)
 """
 
 
