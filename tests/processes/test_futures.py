@@ -10,6 +10,8 @@ import pytest
 
 import nonsuch
 from nonsuch import Client, LocalError, Puzzle, Target
+from nonsuch.networks.pool import tracker
+from nonsuch.networks.pool.submitting import session
 from nonsuch.protocols.tokens import key_of
 from tests.cli.conftest import run_here
 from tests.ports import free_port
@@ -160,6 +162,33 @@ def test_a_client_that_closes_cancels_its_jobs_except_the_detached_ones(network,
     assert client.submit("hello", zeros=4, job="mine").result().nonce == first("hello", 4)
     with pytest.raises(nonsuch.PoolRefused, match="another job already has this id"):
         client.submit("other", zeros=4, job="mine")
+
+
+def test_a_client_that_closes_waits_until_slow_withdrawals_are_done(
+    network, client, monkeypatch, caplog
+):
+    with monkeypatch.context() as patched:
+        patched.setattr(tracker, "WORDS_MAX", 40)  # 200 requests then take four seconds.
+        with Client(network.address) as leaving:
+            leaving.map([f"{number}" for number in range(100)], upto=ENDLESS)
+            until(client.jobs)
+    assert "work may go on" not in caplog.text
+    assert client.jobs() == []
+
+
+@pytest.mark.parametrize("bound", ["WITHDRAW_SECONDS", "WITHDRAW_SECONDS_MAX"])
+def test_a_client_that_closes_names_the_job_that_a_frozen_pool_keeps(
+    network, pool, monkeypatch, caplog, bound
+):
+    monkeypatch.setattr(session, "WITHDRAW_SECONDS", 10**6)
+    monkeypatch.setattr(session, "WITHDRAW_SECONDS_MAX", 10**6)
+    monkeypatch.setattr(session, bound, 0.1)
+    with Client(network.address, timeout=None) as leaving:
+        job = leaving.submit("hello", upto=ENDLESS)
+        until(leaving.jobs)
+        pool.freeze()
+    pool.thaw()
+    assert f"to end it: nonsuch cancel {network.address} {job.id}" in caplog.text
 
 
 SCRIPT = """

@@ -40,7 +40,9 @@ from nonsuch.work.questions import Subject
 T = TypeVar("T")
 
 WITHDRAW_SECONDS = 2.0
-"""How long a session that closes tries to withdraw its jobs."""
+WITHDRAW_SECONDS_MAX = 30.0
+"""How long a session that closes waits for a silent pool to withdraw its jobs, and for one that
+replies. A pool limits the rate of requests, so some hundred withdrawals take seconds."""
 
 GRACE_SECONDS = 1.0
 """How much longer than the core a caller waits: the core knows why the pool does not answer."""
@@ -102,6 +104,7 @@ class Session:
         self._search_from = monotonic() - OWN_SEARCH_SECONDS_FREE / OWN_SEARCH_PART
         """When the client may search a job again."""
         self._warned: set[str] = set()
+        self._silent_since = monotonic()
 
     # For any thread.
 
@@ -186,15 +189,23 @@ class Session:
         """Cancel the jobs that are not detached, and let `run` end."""
         self.cancel_jobs()
         withdrawals = [self.request(messages.Withdraw(name)) for name in self._undecided()]
-        with contextlib.suppress(TimeoutError):
-            async with asyncio.timeout(WITHDRAW_SECONDS if self._core.heard else 0):
-                for withdrawal in withdrawals:
-                    if not withdrawal.done():
-                        await completion_of(withdrawal).wait()
-        if self._core.heard and (names := self._undecided()):
-            ids = " ".join(names) if len(names) <= NAMED_JOBS_MAX else "--all"
-            _log.warning("work may go on; to end it: nonsuch cancel %s %s", self.pool, ids)
+        if self._core.heard:
+            await self._wait_while_pool_replies(withdrawals)
+            if names := self._undecided():
+                ids = " ".join(names) if len(names) <= NAMED_JOBS_MAX else "--all"
+                _log.warning("work may go on; to end it: nonsuch cancel %s %s", self.pool, ids)
         self._node.stop()
+
+    async def _wait_while_pool_replies(self, withdrawals: Iterable[Future[object]]) -> None:
+        self._silent_since = monotonic()
+        deadline = self._silent_since + WITHDRAW_SECONDS_MAX
+        for withdrawal in withdrawals:
+            while not withdrawal.done():
+                seconds = min(deadline, self._silent_since + WITHDRAW_SECONDS) - monotonic()
+                if seconds <= 0:
+                    return
+                with contextlib.suppress(TimeoutError):
+                    await asyncio.wait_for(completion_of(withdrawal).wait(), seconds)
 
     async def _withdraw_alone(self) -> None:
         """A loop that ends cancels all its tasks at once, so `close` finds no connection."""
@@ -231,6 +242,7 @@ class Session:
 
     def _take(self, message: object) -> None:
         """Take a message of the core."""
+        self._silent_since = monotonic()
         match message:
             case messages.Status():
                 self._take_status(message)
