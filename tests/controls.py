@@ -81,6 +81,11 @@ def children(number: int) -> list[int]:
     return []
 
 
+def descendants(number: int) -> list[psutil.Process]:
+    """Its children, their children, and so on."""
+    return _real(number).children(recursive=True)
+
+
 def arguments_of(number: int) -> list[str]:
     """The command line of a process."""
     return psutil.Process(number).cmdline()

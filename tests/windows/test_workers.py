@@ -18,6 +18,7 @@ import pytest
 
 from nonsuch.search.workerpool import WorkerPool
 from nonsuch.system.waiting import result_of
+from tests import controls
 from tests.windows import consoles
 
 PATIENCE_SECONDS = 100
@@ -59,13 +60,17 @@ def started(*words: str):
 
 
 def workers_of(process: subprocess.Popen) -> list[psutil.Process]:
-    """All its processes, once two of them run Python: they are still importing then."""
+    """The processes that the command has started, once two of them run Python and still import.
+
+    On Windows, the console and the command's own Python are children of a launcher. They must not
+    count: on a busy machine, both have used this time before the command can handle Ctrl-C.
+    """
 
     def found():
         assert process.poll() is None, process.communicate()
         with contextlib.suppress(psutil.Error):
-            each = psutil.Process(process.pid).children(recursive=True)
-            return sum(one.cpu_times().user >= 0.1 for one in each) >= 2 and each
+            workers = controls.descendants(process.pid)
+            return sum(worker.cpu_times().user >= 0.1 for worker in workers) >= 2 and workers
 
     return until(found)
 
@@ -76,7 +81,7 @@ def test_ctrl_c_while_workers_start_ends_the_command_quietly(name: str) -> None:
         workers = workers_of(process)
         consoles.press(process)
         _, told = process.communicate(timeout=PATIENCE_SECONDS)
-    assert process.returncode == 128 + signal.SIGINT
+    assert process.returncode == 128 + signal.SIGINT, told
     assert all(line.startswith(SAID) for line in told.splitlines()), told
     until(lambda: not any(map(lives, workers)))
 
