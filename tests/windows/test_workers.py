@@ -86,6 +86,29 @@ def test_ctrl_c_while_workers_start_ends_the_command_quietly(name: str) -> None:
     until(lambda: not any(map(lives, workers)))
 
 
+IN_GENERATED_CODE = """
+import signal, sys, nonsuch.cli
+
+class Importer:
+    def find_spec(self, *_):
+        exec("signal.raise_signal(int(sys.argv[1]))")
+
+sys.meta_path.insert(0, Importer())
+nonsuch.cli.main([])
+"""
+
+
+@pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM], ids=["INT", "TERM"])
+def test_a_signal_while_an_import_makes_a_dataclass_gives_the_usual_exit_code(
+    number: int, tmp_path, monkeypatch
+) -> None:
+    (tmp_path / "importing.py").write_text(IN_GENERATED_CODE, encoding="utf-8")
+    monkeypatch.setenv("PYTHONPATH", controls.python_path(tmp_path))
+    with started("-m", "importing", str(int(number))) as process:
+        assert process.communicate(timeout=PATIENCE_SECONDS) == (b"", b"")
+    assert process.returncode == 128 + number
+
+
 @pytest.mark.parametrize("name", COMMANDS)
 def test_no_worker_outlives_a_killed_command(name: str) -> None:
     with started("-m", "nonsuch", *COMMANDS[name].split()) as process:

@@ -8,7 +8,7 @@ import sys
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 
-from nonsuch.system.signals import handle
+from nonsuch.system.signals import forget_interrupt, handle
 
 __all__ = ["EXIT_BAD_INPUT", "EXIT_NO", "EXIT_SIGNAL", "importing", "main"]
 
@@ -60,6 +60,7 @@ def main(arguments: Sequence[str] | None = None) -> None:
     except KeyboardInterrupt:
         code = EXIT_SIGNAL + signal.SIGINT
     restore()
+    forget_interrupt()
     if terminated:
         code = EXIT_SIGNAL + signal.SIGTERM
     # Without this, Python searches all objects for cycles at exit, several times. On a busy machine

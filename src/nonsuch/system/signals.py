@@ -122,6 +122,15 @@ def interrupt_postponed() -> Iterator[None]:
         signal.raise_signal(signal.SIGINT)
 
 
+def forget_interrupt() -> None:
+    """Let `python -m` exit with the program's own code after a `KeyboardInterrupt` was caught.
+
+    If one leaves the `exec` of a text, as when a dataclass is made, CPython notes it as unhandled,
+    and ends as if Ctrl-C had killed it. The next `exec` clears that note.
+    """
+    exec("")
+
+
 def terminate_self() -> None:
     """Send this process a SIGTERM, from any thread."""
     if sys.platform == "win32":
