@@ -63,7 +63,7 @@ def workers_of(process: subprocess.Popen) -> list[psutil.Process]:
     """The processes that the command has started, once two of them run Python and still import.
 
     On Windows, the console and the command's own Python are children of a launcher. They must not
-    count: on a busy machine, both have used this time before the command can handle Ctrl-C.
+    count: on a slow machine, both can use a tenth of a second before the command handles Ctrl-C.
     """
 
     def found():
