@@ -97,6 +97,11 @@ export function panel(title, ...children) {
   return html("section", { class: "panel", "aria-labelledby": id }, heading, ...children);
 }
 
+/** Figures, charts and tables that stay folded until a person opens them, so that the first screen is calm.
+ * @param {(Node | string)[]} children */
+export const statistics = (...children) =>
+  html("details", { class: "panel statistics" }, html("summary", {}, "Statistics"), html("div", {}, ...children));
+
 /** A text for an empty panel. @param {string} text */
 export const empty = (text) => html("p", { class: "empty" }, text);
 
