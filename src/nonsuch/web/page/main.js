@@ -5,6 +5,7 @@ import { actions } from "./actions.js";
 import { Colours } from "./colours.js";
 import { say } from "./dom.js";
 import { frames } from "./frames.js";
+import { projector } from "./projector.js";
 import { Store } from "./store.js";
 import { listen } from "./stream.js";
 import { theme } from "./theme.js";
@@ -96,6 +97,7 @@ function start() {
   }
 
   theme(/** @type {HTMLButtonElement} */ (element("theme")));
+  projector(element("projector"));
   const stream = listen(
     (message) => {
       if (!store.apply(message)) return false;

@@ -36,7 +36,7 @@
  * @property {import("./actions.js").Act} act
  * @property {() => void} ask for a frame
  * @property {View} view of the network that is shown
- * @property {HTMLElement} hero the place for the network's one large picture, as wide as the page
+ * @property {HTMLElement} hero the place for the network's one large picture, above the main part
  */
 
 /**

@@ -13,7 +13,7 @@ import { motion } from "../frames.js";
 import { isClient, isHub, isServer } from "../members.js";
 import { clamp } from "../scale.js";
 
-const HEIGHT = 236; // in units of the drawing, which grows with the page's type
+const UNITS_PER_REM = 16; // the drawing grows with the page's type, and not with its box
 const SINGLE_MAX = 30; // nodes with a circle of their own
 const GROUPS = 10;
 const NAMED_MAX = 10; // nodes with a name beside them
@@ -39,11 +39,12 @@ export function links(page, root) {
   const { store, colours } = page;
   const [lines, places, marks] = [svg("g"), svg("g"), svg("g")];
   const drawing = svg("svg", { class: "links", role: "img" }, lines, marks, places);
-  const box = html("div", {}, drawing);
+  const box = html("div", { class: "links-box" }, drawing);
   const legend = html("ul", { class: "legend", "aria-hidden": "true" });
   const caption = html("p", { class: "quiet caption" });
-  root.replaceChildren(html("h2", { id: "links-title" }, "Network"), box, legend, caption);
-  let width = 340;
+  const title = html("h2", { id: "links-title" }, "Network");
+  root.replaceChildren(html("div", { class: "head" }, title, legend), box, caption);
+  let [width, height] = [340, 180];
   let fresh = true;
   /** @type {Place[]} */
   let shown = [];
@@ -56,7 +57,8 @@ export function links(page, root) {
 
   new ResizeObserver(([entry]) => {
     if (!entry.contentRect.width) return;
-    width = Math.floor((entry.contentRect.width * HEIGHT) / entry.contentRect.height);
+    const scale = UNITS_PER_REM / parseFloat(getComputedStyle(document.documentElement).fontSize);
+    [width, height] = [Math.floor(entry.contentRect.width * scale), Math.floor(entry.contentRect.height * scale)];
     fresh = true;
     page.ask();
   }).observe(box);
@@ -71,11 +73,11 @@ export function links(page, root) {
     const others = all.filter((row) => row !== hub);
     shown = [...(hub ? [placed([hub], SIZE.hub)] : []), ...around(page, others)];
     const ring = hub ? shown.slice(1) : shown;
-    if (hub) [shown[0].x, shown[0].y] = [width / 2, HEIGHT / 2];
-    const { points, apart } = spread(ring.length, width / 2 - 46, HEIGHT / 2 - 32);
+    if (hub) [shown[0].x, shown[0].y] = [width / 2, height / 2];
+    const { points, apart } = spread(ring.length, width / 2 - 46, height / 2 - 30);
     ring.forEach((place, index) => {
       place.x = width / 2 + points[index][0];
-      place.y = HEIGHT / 2 + points[index][1];
+      place.y = height / 2 + points[index][1];
       if (place.size === SIZE.node) place.size = Math.min(SIZE.node, apart / 2 - 1);
     });
     placeOf = new Map(shown.flatMap((place) => place.rows.map((row) => [row.name, place])));
@@ -84,7 +86,7 @@ export function links(page, root) {
   }
 
   function show() {
-    put(drawing, { viewBox: `0 0 ${width} ${HEIGHT}` });
+    put(drawing, { viewBox: `0 0 ${width} ${height}` });
     const pairs = pairsOf(store, shown, placeOf);
     sync(
       lines,
@@ -109,7 +111,7 @@ export function links(page, root) {
       svg("circle"),
       svg("circle", { class: "part", pathLength: 100 }),
       svg("text", { dy: "0.35em" }),
-      svg("text", { class: "name", y: place.size + 13 }),
+      svg("text", { class: "name" }),
     );
 
   /** @param {SVGGElement} group @param {Place} place */
@@ -128,6 +130,8 @@ export function links(page, root) {
     const well = place.rows.filter((each) => each.state === "up").length / place.rows.length;
     put(part, { "stroke-dasharray": alone ? "0 100" : `${(well * 100).toFixed(0)} 100` });
     say(label, (alone && STATES[row.state]) || place.label);
+    // Names in the upper half stand above their circles, away from the links and the middle.
+    put(name, { y: place.y < height / 2 - 1 ? -place.size - 5 : place.size + 13 });
     say(name, place.name);
   }
 
@@ -180,7 +184,7 @@ export function links(page, root) {
     );
     const { messages } = store.table("traffic").get("totals") ?? {};
     const crowd = shown.some((place) => place.size === SIZE.group);
-    const groups = crowd ? "Each circle is a group of nodes; its ring shows how many are up." : "";
+    const groups = crowd ? "A ring shows how many of a group are up." : "";
     const often = messages >= 0.5 ? `About ${plural(Math.round(messages), "message")} a second.` : "";
     say(caption, [groups, often].filter(Boolean).join(" "));
   }

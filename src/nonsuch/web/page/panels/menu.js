@@ -21,11 +21,16 @@ const ITEMS = [
   ["kill", "Kill", (row) => row.state !== "dead"],
 ];
 
+/** The sentence at the top of the page is the answer, so the request is a quiet one.
+ * @param {import("../views.js").Page} page @param {string} name @param {string} verb */
+export const actOn = ({ act }, name, verb) => act(`/api/nodes/${encodeURIComponent(name)}/${verb}`, {}, true);
+
 /**
  * @param {import("../views.js").Page} page
  * @returns {(button: HTMLElement, name: string) => void}
  */
-export function menu({ store, act }) {
+export function menu(page) {
+  const { store } = page;
   const box = html("div", { class: "menu", role: "menu", popover: "auto" });
   document.body.append(box);
   /** @type {HTMLElement | null} */
@@ -61,7 +66,7 @@ export function menu({ store, act }) {
   function item(name, verb, words) {
     const click = () => {
       close();
-      act(`/api/nodes/${encodeURIComponent(name)}/${verb}`, {}, true); // the sentence at the top answers
+      actOn(page, name, verb);
     };
     return html(
       "button",

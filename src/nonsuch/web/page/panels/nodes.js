@@ -1,14 +1,14 @@
 // @ts-check
-/** The list of nodes: state, speed and, with control, a menu of actions. */
+/** The list of nodes: state, speed and, with control, Kill or Restart and a menu of all actions. */
 
 import { maySteer } from "../actions.js";
 import { html, keptUnder, line, put, say, sync } from "../dom.js";
 import { amount, byName, plural, speed, whole } from "../format.js";
 import { READABLE_SECONDS, paced } from "../frames.js";
 import { crowdOf, isClient, isServer } from "../members.js";
-import { menu } from "./menu.js";
+import { actOn, menu } from "./menu.js";
 
-const FILTER_FROM = 13; // fewer fit the panel without scrolling
+const FILTER_FROM = 13; // fewer are easy to find without a filter
 const ADDRESS = /:\d+$/; // the name of a node that has told no other
 
 /** @type {Record<string, string>} a shape for each state, so that colour is not needed */
@@ -56,6 +56,8 @@ export function nodes(page, root) {
       "⋯",
     );
     button.addEventListener("click", () => open(button, row.name));
+    // The request follows the button's word, which may be older than the store.
+    const life = html("button", { type: "button", click: () => actOn(page, row.name, life.value) });
     return html(
       "li",
       {},
@@ -69,14 +71,14 @@ export function nodes(page, root) {
       ),
       html("span", { class: "rate" }),
       html("span", { class: "state" }),
-      button,
+      html("span", { class: "actions" }, life, button),
       html("span", { class: "note" }),
     );
   }
 
   /** @param {HTMLLIElement} item @param {import("../store.js").Row} row */
   function update(item, row) {
-    const [swatch, who, fast, state, button, note] = item.children;
+    const [swatch, who, fast, state, actions, note] = item.children;
     put(item, { class: `node-${row.state}` });
     put(swatch, { class: `swatch ${colours.of(row.name)}` });
     say(who.children[1], [hostOf(row), slotsOf(row)].filter(Boolean).join(", "));
@@ -85,7 +87,10 @@ export function nodes(page, root) {
     say(state, `${isAlone(row) ? MARKS.silent : (MARKS[row.state] ?? "?")} ${wordsOf(row)}`);
     const kind = isAlone(row) ? "alone" : row.state;
     put(state, { class: `state state-${kind}${row.lies ? " lies" : ""}` });
-    put(button, { hidden: !maySteer(store.about) || !row.own });
+    put(actions, { hidden: !maySteer(store.about) || !row.own });
+    const [verb, word] = row.state === "dead" ? ["restart", "Restart"] : ["kill", "Kill"];
+    put(actions.children[0], { class: verb, value: verb, "aria-label": `${word} ${row.name}` });
+    say(actions.children[0], word);
     const { submitted = "transactions" } = page.view;
     say(note, whole(row.note || (isClient(row) ? `It submits ${submitted}.` : "")));
   }
