@@ -1,7 +1,7 @@
 // @ts-check
 /** A Stratum pool: the next block, the workers with their shares, and the blocks found. */
 
-import { html, panel, put, say, svg, sync, table, tableLine } from "nonsuch/dom.js";
+import { html, panel, put, say, statistics, svg, sync, table, tableLine } from "nonsuch/dom.js";
 import {
   amount,
   byName,
@@ -82,8 +82,8 @@ export function bitcoin(page, root) {
     panel("Best shares", best.root),
   );
   const panels = [ranks, speeds, friends, best, workers, days, blocks, finders];
-  root.append(trouble, ranks.root, summary.root, friends.root, pair, workers.root, days.root);
-  root.append(blocks.root, finders.root);
+  const folded = statistics(summary.root, pair, workers.root, days.root, finders.root);
+  root.append(trouble, ranks.root, friends.root, blocks.root, folded);
   const slow = paced(page.ask, READABLE_SECONDS, (changes) => {
     if (changes.any("bitcoin_totals", "pool_totals")) {
       const { won, trouble: why, trouble_since: since } = store.totals("bitcoin");

@@ -13,7 +13,7 @@ export default {
     "The coloured blocks are the end of the blockchain, with the people who found them. Stale blocks are below it.",
   ],
   tries: [
-    [maySteer, "Kill the contest (⋯ beside its name), and restart it: all points are still there."],
+    [maySteer, "Kill the contest, and restart it: all points are still there."],
     [({ join }) => Boolean(join), "Type the command beside the table in a terminal, and then HELP."],
     "Click your name: your row stays on top.",
     "Compare two people: is the difference of their blocks larger than what luck explains?",

@@ -1,7 +1,7 @@
 // @ts-check
-/** A coordinator: the large picture; below it the rounds (a header is sent, answers come) and agents. */
+/** A coordinator: the large picture; below it the rounds (a header is sent, answers come) and the statistics. */
 
-import { html, panel, put, say, svg, sync, table, tableLine } from "nonsuch/dom.js";
+import { html, panel, put, say, statistics, svg, sync, table, tableLine } from "nonsuch/dom.js";
 import { byName, count, median, percent, plural, seconds, shortId, speed } from "nonsuch/format.js";
 import { READABLE_SECONDS, paced } from "nonsuch/frames.js";
 import { moment } from "nonsuch/moment.js";
@@ -43,7 +43,7 @@ export function coordinator(page, root) {
   const agents = agentTable(page);
   const chart = panel("Time to an answer", times.root);
   page.hero.append(picture.root);
-  root.append(summary.root, chart, rounds.root, agents.root);
+  root.append(rounds.root, statistics(summary.root, chart, agents.root));
   return paced(page.ask, READABLE_SECONDS, (changes) => {
     if (changes.any("rounds", "round_totals", "agents", "nodes")) {
       picture.show(sorted(store));

@@ -1,7 +1,7 @@
 // @ts-check
-/** A pool: the large picture of the selected job; below it the form, all jobs, charts and audits. */
+/** A pool: the large picture of the selected job; below it the form, all jobs, and the statistics. */
 
-import { html, panel, say, sync, table } from "nonsuch/dom.js";
+import { html, panel, say, statistics, sync, table } from "nonsuch/dom.js";
 import { count, plural } from "nonsuch/format.js";
 import { paced } from "nonsuch/frames.js";
 import { moment } from "nonsuch/moment.js";
@@ -37,8 +37,9 @@ export function pool(page, root) {
     panel("Hash rate by miner", speeds.root),
   );
   const ask = form(page, () => (chosen = ""));
+  const folded = statistics(pair, audits.root);
   page.hero.append(picture.root);
-  root.append(ask.root, others.root, before, pair, audits.root);
+  root.append(ask.root, others.root, before, folded);
   let shown = "";
 
   return paced(page.ask, DRAWN_SECONDS, (changes) => {
@@ -53,7 +54,7 @@ export function pool(page, root) {
     record.draw(changes, current);
     speeds.draw(changes);
     audits.draw(changes);
-    pair.hidden = !current;
+    folded.hidden = !current;
   });
 }
 

@@ -13,8 +13,8 @@ export default {
     "Miners can cheat, so the pool lets others search some parts again: an audit. In the other parts, a miner could hide a lower hash.",
   ],
   tries: [
-    [maySteer, "Kill a miner with the button ⋯ beside its name. Another miner gets its part."],
-    [maySteer, "Make a miner cheat (⋯). How long does it take until an audit detects it?"],
+    [maySteer, "Click Kill beside a miner. Another miner gets its part."],
+    [maySteer, "Make a miner cheat (⋯ beside its name). How long does it take until an audit detects it?"],
     [mayAct, "Submit a text of your own: the pool finds the nonce with the lowest hash."],
     [mayAct, "Submit two jobs, and pause one. The other gets all miners."],
     "Point at a part of the job: the page says what became of it.",

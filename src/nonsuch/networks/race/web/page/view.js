@@ -14,8 +14,8 @@ export default {
   ],
   tries: [
     [mayAct, "Send a transaction: a new race begins."],
-    [maySteer, "Kill a node during a race (⋯ beside its name). Another one wins."],
-    [maySteer, "Freeze a node, and resume it after a race. Does it know the winner?"],
+    [maySteer, "Kill a node during a race. Another one wins."],
+    [maySteer, "Freeze a node (⋯ beside its name), and resume it after a race. Does it know the winner?"],
     "Compare the shortest and the longest search in the ledger. The difference is luck.",
     "Count the wins of each node. Equally fast nodes win about equally often.",
     "Find two races for the same text. The nonce is the same, but not always the winner.",
