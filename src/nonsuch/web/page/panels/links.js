@@ -19,7 +19,7 @@ const GROUPS = 10;
 const NAMED_MAX = 10; // nodes with a name beside them
 const MARKS_MAX = 12;
 const TRAVEL_SECONDS = 0.7;
-const SIZE = { node: 12, group: 15, hub: 17 };
+const SIZE = { node: 12, group: 13, hub: 15 };
 const STEPS = 720; // along the ring, to find places with equal distances
 const LISTED_MAX = 8; // nodes named in the description
 
@@ -74,7 +74,7 @@ export function links(page, root) {
     shown = [...(hub ? [placed([hub], SIZE.hub)] : []), ...around(page, others)];
     const ring = hub ? shown.slice(1) : shown;
     if (hub) [shown[0].x, shown[0].y] = [width / 2, height / 2];
-    const { points, apart } = spread(ring.length, width / 2 - 46, height / 2 - 30);
+    const { points, apart } = spread(ring.length, width / 2 - 40, height / 2 - 28);
     ring.forEach((place, index) => {
       place.x = width / 2 + points[index][0];
       place.y = height / 2 + points[index][1];

@@ -28,7 +28,7 @@ export function nodes(page, root) {
   const summary = html("span", { class: "quiet" });
   const filter = html("input", {
     type: "search",
-    placeholder: "Find a node",
+    placeholder: "Find",
     "aria-label": "Find a node",
     hidden: true,
     input: () => draw({ reset: true, tables: new Map(), any: () => true }),
