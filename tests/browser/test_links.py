@@ -64,7 +64,7 @@ def test_a_crowd_is_drawn_as_groups(stage: Stage, visit: Visit) -> None:
     stage.tell(STARTED + 33, chain(nodes=200))
     page = visit(anew=True)
     expect(page.locator("#links .place")).to_have_count(10)
-    expect(page.locator("#links")).to_contain_text("Each circle is a group of nodes")
+    expect(page.locator("#links")).to_contain_text("A ring shows how many of a group are up.")
     page.evaluate(COUNT_MARKS)
     stage.tell(STARTED + 34, {"travels": _travel("node-7", "node-150", "block")})
     page.wait_for_function("window.seen.length > 0")
