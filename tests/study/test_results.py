@@ -29,7 +29,7 @@ def column(rows, title):
 
 
 def markers(rows):
-    return rows.plot().svg.count('class="f0" fill="#007cd3" d=')
+    return rows.plot().svg.count('class="f0" fill="#1a66cf" d=')
 
 
 def test_it_is_still_a_list_of_dicts(rows):

@@ -6,7 +6,8 @@ light colour as an attribute, and a class that gives it the dark one:
     t b h q    the fill of a text: usual, bold, heading, quiet
     g a        the stroke of a grid line and of an axis
     s0 f0 …    the stroke and the fill of `LIGHT[0]` …
-    p          the fill of the page, and of a text on a colour
+    p          the fill of the page, and of a text on a strong colour
+    k          the fill of a text on a pale colour: black in both themes
 
 `figures.py` says which elements and attributes a PDF or PNG file can have.
 """
@@ -21,14 +22,17 @@ FONTS = "system-ui, -apple-system, Segoe UI, Roboto, Noto Sans, Helvetica, Arial
 LETTER_WIDTH = 7.0
 """Width of an average letter of the 12 px font."""
 
-LIGHT = ("#007cd3", "#df7500", "#2f7d63", "#6f1a00", "#894b52", "#0a3e6e", "#5642ae", "#6e7890")
-DARK = ("#4b93f0", "#ffcb31", "#a4fce7", "#e07a2a", "#c38b94", "#4bd0ff", "#9aaeff", "#a3a9b4")
+LIGHT = ("#1a66cf", "#c68700", "#2a664a", "#5a1685", "#ec6590", "#6b2504", "#6899bc", "#20273a")
+DARK = ("#94c5ff", "#fcca3c", "#45b478", "#ae8af0", "#ff8fb8", "#e48438", "#84f8fc", "#d5d4bf")
 """The colours of the dashboard, with a contrast of at least 3 : 1 to the background."""
+
+_PALE = (1, 4, 6)
+"""The colours of `LIGHT` on which white text is hard to read."""
 
 GRID = 'class="g" stroke="#e0dfd9"'
 AXIS = 'class="a" stroke="#8b8b84"'
 
-FILLS = {"q": "#5b5f66", "h": "#1d2025", "b": "#1d2025", "t": "#1d2025", "p": "#ffffff"}
+FILLS = {"q": "#5b5f66", "p": "#ffffff", "k": "#000000"} | dict.fromkeys("hbt", "#1d2025")
 _WEIGHTS = {"h": ' font-weight="600" font-size="13"', "b": ' font-weight="600"'}
 
 
@@ -69,6 +73,11 @@ def filled(number: int) -> str:
     """The attributes of a shape in the colour with this number. The colours repeat."""
     number %= len(LIGHT)
     return f'class="f{number}" fill="{LIGHT[number]}"'
+
+
+def on_filled(number: int) -> str:
+    """The kind of a `label` on a shape in the colour with this number."""
+    return "k" if number % len(LIGHT) in _PALE else "p"
 
 
 def dashed(number: int) -> str:
