@@ -30,7 +30,8 @@ from nonsuch.networks.contest.player import ContestPlayer
 from nonsuch.text.program import PROGRAM_VARIABLE
 
 PICTURES = Path(__file__).parent / "pictures"
-WIDTH, HEIGHT = 1200, 860
+WIDTH, HEIGHT = 1366, 768
+"""The first screen of a small laptop."""
 PORT = 8700
 WAIT_SECONDS_MAX = 240
 LOOK_SECONDS = 0.5

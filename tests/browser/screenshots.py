@@ -1,4 +1,4 @@
-"""Take a picture of each page, at the width of a phone and of a laptop, light and dark.
+"""Take pictures of each page on a phone and a laptop: its first screen, light and dark, and all.
 
     python -m tests.browser.screenshots FOLDER [URL …]
 
@@ -20,8 +20,8 @@ from tests.browser.pictures import STARTED
 from tests.browser.stage import on_stage
 from tests.browser.test_access import PICTURES
 
-WIDTHS = (390, 1280)
-HEIGHT = 900
+WIDTHS = (390, 1366)
+HEIGHT = 768
 SCHEMES = ("light", "dark")
 DRAWN_MS = 800
 """Time for the page to get its picture, and to end its movements."""
@@ -35,11 +35,10 @@ def take(browser: Browser, url: str, folder: Path, name: str) -> None:
         for scheme in SCHEMES:
             page.emulate_media(color_scheme="dark" if scheme == "dark" else "light")
             page.wait_for_timeout(DRAWN_MS)
-            # A browser does not draw what is outside its window, even for a picture of all.
-            height = page.evaluate("document.documentElement.scrollHeight")
-            page.set_viewport_size({"width": width, "height": max(HEIGHT, height)})
-            page.wait_for_timeout(DRAWN_MS)
-            page.screenshot(path=folder / f"{name}-{width}-{scheme}.png", full_page=True)
+            page.screenshot(path=folder / f"{name}-{width}-{scheme}.png")
+        page.evaluate("document.querySelectorAll('.statistics').forEach(one => one.open = true)")
+        page.wait_for_timeout(DRAWN_MS)
+        page.screenshot(path=folder / f"{name}-{width}-whole.png", full_page=True)
         page.close()
 
 
