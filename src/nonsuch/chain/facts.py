@@ -1,13 +1,14 @@
 """The log events of any blockchain node. The dashboard draws its tree of blocks from them.
 
 A network may have its own classes with the same names and more fields. Blocks are named in hex.
+A dashboard shows a block's `nonce` if it is an `int`.
 """
 
 from __future__ import annotations
 
 from nonsuch.reporting import Fact
 
-__all__ = ["BlockAccepted", "BlockMined", "Reorganised", "Restored"]
+__all__ = ["BlockAccepted", "BlockContent", "BlockMined", "Reorganised", "Restored"]
 
 
 class BlockMined(Fact, frozen=True):
@@ -17,6 +18,7 @@ class BlockMined(Fact, frozen=True):
     height: int
     parent: str = ""
     data: str = ""
+    nonce: object = None
 
 
 class BlockAccepted(Fact, frozen=True):
@@ -28,6 +30,23 @@ class BlockAccepted(Fact, frozen=True):
     data: str = ""
     best: bool = True
     peer: str = ""
+    nonce: object = None
+
+
+class BlockContent(Fact, frozen=True):
+    """What a block of a node's best chain contains, for people that open it on a dashboard.
+
+    If it has transactions, `data` has one on each line, and `keys` names them in the same order.
+    """
+
+    is_frequent = True
+
+    block: str
+    height: int
+    parent: str
+    nonce: int
+    data: str
+    keys: tuple[str, ...] = ()
 
 
 class Restored(Fact, frozen=True):

@@ -19,7 +19,7 @@ from msgspec import structs
 
 from nonsuch import LocalError
 from nonsuch.chain.block import Block
-from nonsuch.chain.facts import BlockAccepted
+from nonsuch.chain.facts import BlockAccepted, BlockContent
 from nonsuch.chain.tree import BlockTree
 from nonsuch.cli.access import read_token
 from nonsuch.cli.joining import typed_elsewhere
@@ -190,13 +190,20 @@ class ChainView:
     def __init__(self) -> None:
         self._shown: dict[int, bytes] = {}
 
-    def new(self, tree: BlockTree[B]) -> Iterator[object]:
-        """Facts about the new blocks of the best chain, the tip last; of many, only the last."""
+    def new(
+        self, tree: BlockTree[B], content: Callable[[B, int], BlockContent] | None = None
+    ) -> Iterator[object]:
+        """Facts about the new blocks of the best chain, the tip last; of many, only the last.
+
+        `content` describes a block at a height.
+        """
         first = max(tree.lowest, tree.height + 1 - BLOCKS_SHOWN)
         best = {height: tree.best(height).block for height in range(first, tree.height + 1)}
         before, self._shown = self._shown, {height: each.id for height, each in best.items()}
         for height, block in best.items():
             if before.get(height) != block.id:
+                if content is not None:
+                    yield content(block, height)
                 is_tip = height == tree.height
                 yield BlockAccepted(block.id.hex(), height, block.parent.hex(), best=is_tip)
 

@@ -5,8 +5,7 @@ from __future__ import annotations
 import random
 from typing import NamedTuple
 
-SENDER = "user0001"
-"""The sender of transactions that people type on the dashboard."""
+from nonsuch.web.fleet import SENDER as SENDER
 
 PEOPLE = ("Alice", "Bobby", "Carol", "David", "Erika", "Frank", "Grace", "Heidi", "Ivana", "Jakub")
 AMOUNT_MAX = 99

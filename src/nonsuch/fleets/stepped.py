@@ -31,6 +31,7 @@ from nonsuch.text.drawing import Drawing
 from nonsuch.text.rows import Rows, markup
 from nonsuch.text.words import format_duration
 from nonsuch.web.actions import NAME_CHARACTERS_MAX, UPTO_MAX
+from nonsuch.web.fleet import SENDER
 from nonsuch.web.observations import Observation
 from nonsuch.work.target import ZERO_DIGITS_MAX
 
@@ -60,7 +61,10 @@ NODE_COLUMNS = (
     *("name", "role", "state", "lies", "rate", "height", "tip"),
     *("mined", "kept", "share", "share_expected"),
 )
-BLOCK_COLUMNS = ("height", "miner", "at", "best", "seen", "t50", "t90", "id", "parent", "data")
+BLOCK_COLUMNS = (
+    *("height", "miner", "at", "best", "seen", "t50", "t90"),
+    *("id", "parent", "data", "nonce"),
+)
 
 T = TypeVar("T")
 
@@ -226,12 +230,19 @@ class Simulation:
         with interrupt_postponed():
             return _done(action(name))
 
-    def transact(self, text: str) -> str:
+    def transact(self, text: str, *, to: str | None = None, sender: str = SENDER) -> str:
         """Send a transaction to a peer, or to every node of a race.
 
         An invalid one raises `LocalError`. If a node refuses it later, `run` warns.
+
+        `to` is the name of the peer; by default it is a random one. `transactions` follows the
+        transaction, unless it has another `sender`, such as `"abcd1234"`.
         """
-        return _done(self._fleet.transact(_text(text, "the text")))
+        text = _text(text, "the text")
+        if to is None and sender == SENDER:
+            return _done(self._fleet.transact(text))
+        name = None if to is None else _text(to, "a node's name")
+        return _done(self._fleet.transact_at(name, _text(sender, "the sender"), text))
 
     # What has happened.
 
@@ -281,8 +292,21 @@ class Simulation:
         """A row for each block of the tree. It is `best` if most running nodes have it as theirs.
 
         `seen` nodes have got it: half of all after `t50` seconds, and nine in ten after `t90`.
+        The `data` of a peer's block has a line for each transaction.
         """
-        return self._rows("blocks", BLOCK_COLUMNS)
+        rows = self._rows("blocks", BLOCK_COLUMNS)
+        for row in rows:
+            if isinstance(nonce := row["nonce"], str):  # A browser gets a large one as text.
+                row["nonce"] = int(nonce)
+        return rows
+
+    def transactions(self) -> Rows[object]:
+        """A row for each transaction that you have sent to peers: where it is, and where it was.
+
+        Its `state` is "waiting", "passed on", "in a block", "confirmed" (that block is on the best
+        chain), "back in the mempool" or "refused". `table("mempools")` has a row for each peer.
+        """
+        return self._rows("transactions")
 
     def table(self, name: str) -> Rows[object]:
         """A table of the dashboard, such as a pool's `"jobs"`, or `"told"` with its sentences."""

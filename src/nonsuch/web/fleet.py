@@ -12,6 +12,9 @@ from nonsuch.errors import LocalError
 from nonsuch.reporting import Fact
 from nonsuch.web.rows import About, Direction
 
+SENDER = "user0001"
+"""The sender of the user's own transactions. The picture of peers follows these."""
+
 
 class Unsupported(LocalError):
     """This kind of fleet cannot do that. The message says which kinds can."""
@@ -199,6 +202,10 @@ class Fleet:
     async def transact(self, text: str) -> str:
         """Send a transaction to a peer, or to every node of a race."""
         raise self._unsupported("take transactions")
+
+    async def transact_at(self, name: str | None, sender: str, text: str) -> str:
+        """Send a transaction of this sender to the peer with this name; for None, to any."""
+        raise self._unsupported("take a transaction for one node, or from another sender")
 
     async def reorganise(self) -> str:
         """Replace the last blocks of a Bitcoin chain by a longer branch."""

@@ -11,6 +11,8 @@ from typing import Literal
 
 import msgspec
 
+from nonsuch.web.tables import Whole
+
 NodeState = Literal["starting", "up", "silent", "frozen", "dead", "left", "cut"]
 GONE: frozenset[NodeState] = frozenset({"dead", "left"})
 """States of nodes that do not run, or have left the network."""
@@ -176,6 +178,8 @@ class PoolTotals(msgspec.Struct):
 class Block(msgspec.Struct):
     """A block, the node that found it, and how it spread.
 
+    If it has transactions, `data` has one on each line, and `own` the indices of the user's.
+
     In the history of a study, `secret` says that its finder has not sent it yet, and `sent` is when
     a block that was secret was sent.
     """
@@ -192,6 +196,8 @@ class Block(msgspec.Struct):
     data: str = ""
     secret: bool = False
     sent: float | None = None
+    nonce: Whole | None = None
+    own: tuple[int, ...] = ()
 
 
 class BlockTotals(msgspec.Struct):

@@ -27,12 +27,15 @@ class _Block(reporting.Fact, frozen=True):
 class BlockMined(_Block, frozen=True):
     """This miner found a block."""
 
+    nonce: int | None = None
+
 
 class BlockAccepted(_Block, frozen=True):
     """Another miner's block joined the tree. `best` says whether it is the new tip."""
 
     peer: str
     best: bool
+    nonce: int | None = None
 
 
 class BeginningMissing(reporting.Fact, frozen=True):

@@ -83,6 +83,16 @@ class Block:
         return (len(self.data) + 2) // 3 * 4 + FORM_BYTES
 
     @property
+    def nonce(self) -> int:
+        """Its `p_o_w` as a number, as the preset `gossip` writes it."""
+        return int.from_bytes(self.p_o_w, "big")
+
+    @property
+    def text(self) -> str:
+        """Its data as text for people. Invalid bytes are replaced."""
+        return self.data.decode(errors="replace")
+
+    @property
     def rank(self) -> int:
         """Its hash as a number, to compare with a target."""
         return int.from_bytes(self.id, "big")
@@ -96,8 +106,7 @@ class Block:
             mistake = Mistake("the field data is read as hex digits", "The task sends base64.")
             others[mistake] = meant + self.parent + self.p_o_w
         fields = {"the data": self.data, "the parent's hash": self.parent}
-        nonce = int.from_bytes(self.p_o_w, "big")
-        return Attempt(gossip(self.data, self.parent), nonce, fields, "p_o_w", others)
+        return Attempt(gossip(self.data, self.parent), self.nonce, fields, "p_o_w", others)
 
     def __repr__(self) -> str:
         return f"Block({self.id.hex()[:12]} on {self.parent.hex()[:12]})"

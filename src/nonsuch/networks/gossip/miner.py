@@ -149,7 +149,7 @@ class Miner(BaseCore):
                 " unset genesis or genesis_hash"
             )
         name, parent = block.id.hex(), block.parent.hex()
-        self.emit(facts.BlockMined(name, parent, entry.height, _text(block.data)))
+        self.emit(facts.BlockMined(name, parent, entry.height, block.text, block.nonce))
         self._follow(changes, before, _OWN)
 
     def on_received(self, event: node.Received) -> None:
@@ -344,12 +344,13 @@ class Miner(BaseCore):
     def _tell(self, change: _Growth, entry: Entry[Block], peer: Peer) -> None:
         """Report a new block."""
         block = entry.block
-        parent, name, text = block.parent.hex(), block.id.hex(), _text(block.data)
+        parent, name = block.parent.hex(), block.id.hex()
         best = not isinstance(change, SideBranch)
         if block.parent == ROOT:
             self.emit(facts.GenesisSeen(name))
         if block.id not in self._own:
-            self.emit(facts.BlockAccepted(name, parent, entry.height, text, peer.address, best))
+            described = name, parent, entry.height, block.text
+            self.emit(facts.BlockAccepted(*described, peer.address, best, block.nonce))
         if isinstance(change, Reorged):
             self.counts["reorgs"] += 1
             left, joined = len(change.disconnected), len(change.connected)
@@ -434,8 +435,3 @@ class _Template(msgspec.Struct, frozen=True):
 
 
 _OWN = Peer(node.LOCAL, "itself")
-
-
-def _text(data: bytes) -> str:
-    """Data as text for people. Invalid bytes are replaced."""
-    return data.decode(errors="replace")

@@ -66,6 +66,8 @@ class Commands:
             return messages.Verdict(True, "it was accepted before")
         except (TransactionRefused, WrongTransaction) as error:
             self._peer.counts["refused"] += 1
+            said = request.sender[: messages.TEXT_MAX], request.content[: messages.TEXT_MAX]
+            self._peer.emit(facts.TransactionRefused(*said, str(error), address))
             return messages.Verdict(False, str(error))
         return messages.Verdict(True, self._clocks.warning)
 

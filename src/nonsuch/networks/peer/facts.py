@@ -2,8 +2,15 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
+
 from nonsuch import reporting
+from nonsuch.chain.facts import BlockContent
 from nonsuch.chain.facts import Reorganised as Reorganised
+from nonsuch.networks.peer.block import Block
+
+CONTENTS_MAX = 20
+"""Of the blocks that join a chain at once, a peer reports the content of the last ones only."""
 
 
 class Restored(reporting.Fact, frozen=True):
@@ -87,7 +94,10 @@ class PeerDropped(reporting.Fact, frozen=True):
 
 
 class TransactionAccepted(reporting.Fact, frozen=True):
-    """A transaction from a client or another peer waits for a block; `waiting` is their number."""
+    """A transaction from a client or another peer waits for a block; `waiting` is their number.
+
+    A peer that speaks a dialect gives no `key`, and does not say what comes `from_client`.
+    """
 
     is_frequent = True
 
@@ -95,6 +105,41 @@ class TransactionAccepted(reporting.Fact, frozen=True):
     content: str
     waiting: int
     peer: str
+    key: str = ""
+    from_client: bool = False
+
+
+class TransactionRefused(reporting.Fact, frozen=True):
+    """This peer has refused a client's transaction. `content` is cut if it is too long."""
+
+    is_frequent = True
+
+    sender: str
+    content: str
+    reason: str
+    peer: str
+
+
+class TipMoved(reporting.Fact, frozen=True):
+    """The chain ends in this block now, or at the start; `waiting` transactions are left."""
+
+    is_frequent = True
+
+    tip: str
+    height: int
+    waiting: int
+
+
+def content_of(block: Block, height: int) -> BlockContent:
+    """The event that says what a block contains."""
+    data = lines_of((entry.sender, entry.content) for entry in block.transactions)
+    keys = tuple(key.hex() for key in block.keys)
+    return BlockContent(block.id.hex(), height, block.parent.hex(), block.header.nonce, data, keys)
+
+
+def lines_of(transactions: Iterable[Iterable[str]]) -> str:
+    """A line for each sender and content. Only a dialect's content can have a line feed."""
+    return "\n".join(": ".join(parts).replace("\n", " ") for parts in transactions)
 
 
 class _Block(reporting.Fact, frozen=True):

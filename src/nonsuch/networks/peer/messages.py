@@ -56,14 +56,16 @@ NODE_BYTES = 16
 
 REASON_MAX = 512
 
-_TEXT_MAX = 128
+TEXT_MAX = 128
+"""Characters of a name or a text in a message."""
+
 _WORK_BYTES = 32
 _REPORT_MAX = 4096
 
 Id = Annotated[bytes, Meta(min_length=ID_BYTES, max_length=ID_BYTES)]
-Name = Annotated[str, Meta(max_length=_TEXT_MAX)]
+Name = Annotated[str, Meta(max_length=TEXT_MAX)]
 Reason = Annotated[str, Meta(max_length=REASON_MAX)]
-Text = Annotated[str, Meta(max_length=_TEXT_MAX)]
+Text = Annotated[str, Meta(max_length=TEXT_MAX)]
 Number = Annotated[int, Meta(ge=0)]
 
 

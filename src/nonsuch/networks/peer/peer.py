@@ -80,7 +80,8 @@ class Peer(State):
         self.end()
 
     def settle(self) -> None:
-        """Fetch from another peer if one has gone, and search for the next block."""
+        """Report a new tip, fetch from another peer if one has gone, and search for a block."""
+        self._relay.report_tip()
         self._sync.settle()
         self._mining.update()
 

@@ -17,7 +17,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from nonsuch.chain.mempool import TransactionRefused
-from nonsuch.chain.tree import Change, Extended, Invalid, Reorged, SideBranch
+from nonsuch.chain.tree import Change, Extended, Invalid, Reorged, SideBranch, branch
 from nonsuch.chain.validation import TimestampTooNew
 from nonsuch.networks.peer import facts, messages, records
 from nonsuch.networks.peer.block import Block, Transaction
@@ -33,6 +33,8 @@ class Relay:
     def __init__(self, peer: State, clocks: Clocks) -> None:
         self._peer = peer
         self._clocks = clocks
+        self._reported = b""
+        self._joined = 0
 
     # Heartbeats.
 
@@ -102,7 +104,9 @@ class Relay:
                         self._clocks.refused(offender, change.block.timestamp)
             case Extended() | Reorged() | SideBranch():
                 self._peer.keep(records.CHAIN_SUBJECT, records.BlockKept.of(change.block))
+                self._joined += isinstance(change, Extended)
                 if isinstance(change, Reorged):
+                    self._joined += len(change.connected)
                     self._tell_reorg(change)
             case _:
                 pass
@@ -113,13 +117,23 @@ class Relay:
         tip = change.block.id.hex()
         self._peer.emit(facts.Reorganised(left, joined, fork, tip, fork + joined))
 
+    def report_tip(self) -> None:
+        """After each event: report a new tip, and the content of the blocks that have joined."""
+        peer, tip = self._peer, self._peer.ledger.tip
+        if tip.block.id == self._reported:
+            return
+        for entry in reversed([*branch(tip, min(self._joined, facts.CONTENTS_MAX))]):
+            peer.emit(facts.content_of(entry.block, entry.height))
+        self._reported, self._joined = tip.block.id, 0
+        peer.emit(facts.TipMoved(tip.block.id.hex(), tip.height, len(peer.ledger.waiting)))
+
     # Transactions.
 
     def take_transaction(self, transaction: Transaction, address: str) -> None:
         """Accept, pass on and store a client's transaction. Raises what `Ledger.submit` raises."""
         key = self._peer.ledger.submit(transaction, self._peer.unix)
         self.tell(self._peer.peers(), messages.Transactions((transaction,)))
-        self._accepted(key, transaction, address)
+        self._accepted(key, transaction, address, from_client=True)
 
     def take_transactions(self, session: Session, message: messages.Transactions) -> None:
         """Accept transactions from a peer. Those above its rate limit are ignored."""
@@ -138,18 +152,18 @@ class Relay:
         if new:
             self.tell(self._others(session), messages.Transactions(tuple(new.values())))
         for key, transaction in new.items():
-            self._accepted(key, transaction, session.address)
+            self._accepted(key, transaction, session.address, from_client=False)
         if new and len(message.transactions) == messages.TRANSACTIONS_MAX:
             self.ask_transactions(session)  # The message was full, so there may be more.
 
-    def _accepted(self, key: bytes, transaction: Transaction, address: str) -> None:
+    def _accepted(
+        self, key: bytes, transaction: Transaction, address: str, *, from_client: bool
+    ) -> None:
         peer = self._peer
         peer.counts["accepted"] += 1
         peer.replace(records.transaction_subject(key), records.TransactionPooled(transaction))
-        waiting = len(peer.ledger.waiting)
-        peer.emit(
-            facts.TransactionAccepted(transaction.sender, transaction.content, waiting, address)
-        )
+        said, waiting = (transaction.sender, transaction.content), len(peer.ledger.waiting)
+        peer.emit(facts.TransactionAccepted(*said, waiting, address, key.hex(), from_client))
 
     def ask_transactions(self, session: Session) -> None:
         """Ask a peer for the waiting transactions that we do not have."""

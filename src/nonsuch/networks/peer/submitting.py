@@ -11,14 +11,15 @@ from nonsuch.live.run import answered_in_time
 from nonsuch.live.tcp import Address
 from nonsuch.networks.peer.block import MICROSECONDS
 from nonsuch.networks.peer.client import Client
-from nonsuch.networks.peer.messages import SubmitTransaction, Verdict
+from nonsuch.networks.peer.messages import TEXT_MAX, SubmitTransaction, Verdict
 from nonsuch.networks.peer.wire import PeerWire
 
 
 async def submit_transaction(sender: str, text: str, host: str, port: int) -> None:
     """Give a peer a transaction. Raises `LocalError` if the peer does not take it."""
     timestamp = time.time_ns() * MICROSECONDS // 10**9
-    core = Client(SubmitTransaction(sender, text, timestamp), random.Random())
+    # Longer texts do not fit into a request. The peer refuses them also when they are cut.
+    core = Client(SubmitTransaction(sender[:TEXT_MAX], text[:TEXT_MAX], timestamp), random.Random())
     node = Node(core, dial=Address(host, port, lambda: PeerWire(dialled=True)))
     async with answered_in_time():
         await node.run()

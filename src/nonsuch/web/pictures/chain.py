@@ -17,21 +17,21 @@ from __future__ import annotations
 from collections import Counter
 
 from nonsuch.basics.recent import Recent
-from nonsuch.chain.facts import BlockAccepted, BlockMined, Reorganised, Restored
+from nonsuch.chain.facts import BlockAccepted, BlockContent, BlockMined, Reorganised, Restored
 from nonsuch.text.words import plural
 from nonsuch.web.observations import Observation
 from nonsuch.web.pictures.board import Board, Part
 from nonsuch.web.pictures.tree import tree_svg
 from nonsuch.web.rows import GONE, Block, BlockTotals, Node, NodeState, Reorg, TravelKind, Weight
-from nonsuch.web.tables import Single, Table
+from nonsuch.web.tables import Single, Table, whole
 
 BLOCKS_MAX = 2_000
 """Blocks with a row. A screen shows some dozens; one a minute makes 1,440 a day."""
 
 REORGS_MAX = 200
 
-DATA_CHARACTERS_MAX = 80
-"""Characters of a block's data to show."""
+DATA_CHARACTERS_MAX = 500
+"""Characters of a block's data to show. Five of the longest transactions have 404."""
 
 HEIGHT_MAX = 2**53
 """Larger heights are ignored."""
@@ -78,7 +78,7 @@ class ChainPart(Part):
     def _mined(self, now: Observation, fact: BlockMined) -> None:
         node = self._board.node(now.node)
         node.mined += fact.height > 0
-        row = self._block(now, fact.block, fact.height, fact.parent, fact.data)
+        row = self._described(now, fact)
         if row is not None and not row.miner:
             row.miner = now.node
             if row.best and row.height > 0:
@@ -90,10 +90,13 @@ class ChainPart(Part):
             self._board.tell_frequent(now, now.node, text, "blocks were found")
 
     def _accepted(self, now: Observation, fact: BlockAccepted) -> None:
-        self._block(now, fact.block, fact.height, fact.parent, fact.data)
+        self._described(now, fact)
         self._came(now, fact.peer, "block")
         if fact.best:
             self._move(now, fact.block, fact.height)
+
+    def _content(self, now: Observation, fact: BlockContent) -> None:
+        self._described(now, fact)
 
     def _came(self, now: Observation, sender: str, kind: TravelKind) -> None:
         """Show what has come to a node, if its sender is known."""
@@ -117,9 +120,20 @@ class ChainPart(Part):
 
     # Blocks.
 
-    def _block(
-        self, now: Observation, name: str, height: int, parent: str = "", data: str = ""
+    def _described(
+        self, now: Observation, block: BlockMined | BlockAccepted | BlockContent
     ) -> Block | None:
+        """A node has this block, and says more about it. Returns its row, as `_block` does."""
+        row = self._block(now, block.block, block.height)
+        if row is not None:
+            row.parent = row.parent or block.parent or self._tip_below(now.node, block.height)
+            is_long = len(block.data) > DATA_CHARACTERS_MAX
+            row.data = row.data or block.data[: DATA_CHARACTERS_MAX - is_long] + "…" * is_long
+            if isinstance(block.nonce, int):
+                row.nonce = whole(block.nonce)
+        return row
+
+    def _block(self, now: Observation, name: str, height: int) -> Block | None:
         """A node has this block. Returns its row, or None if the block is too old."""
         if not name or not 0 <= height < HEIGHT_MAX:
             return None
@@ -134,8 +148,6 @@ class ChainPart(Part):
             self.totals.row.stale += 1
             if self.totals.row.blocks % (BLOCKS_MAX // 2) == 0:
                 self.settle()  # A block must be counted before its row is dropped.
-        row.parent = row.parent or parent or self._tip_below(now.node, height)
-        row.data = row.data or data[:DATA_CHARACTERS_MAX]
         self.blocks.touch(name)
         self._has(now, row)
         return row

@@ -29,6 +29,9 @@ KEY = (
     " Circles are nodes on their tips."
 )
 
+OWN = "★"
+OWN_KEY = f"A block with {OWN} has a transaction of yours."
+
 
 def tree_svg(
     title: str, summary: str, blocks: Mapping[str, Block], nodes: Sequence[Node], heights: object
@@ -48,7 +51,11 @@ def tree_svg(
     tree = _Tree(blocks, shown, nodes)
     body = [svg.label(8, 38, summary, "t"), *tree.elements()]
     body.append(svg.label(8, tree.bottom + 20, KEY if shown else "", "q"))
-    return svg.page(2 * LEFT + LINE_HEIGHTS * COLUMN, tree.bottom + 30, title, summary, body)
+    height = tree.bottom + 30
+    if any(block.own for block in shown):
+        body.append(svg.label(8, height + 8, OWN_KEY, "q"))
+        height += 18
+    return svg.page(2 * LEFT + LINE_HEIGHTS * COLUMN, height, title, summary, body)
 
 
 def quoted(which: object) -> str:
@@ -130,6 +137,8 @@ class _Tree:
         kind, middle = "p" if block.best else "t", x + BOX_WIDTH / 2
         yield '<g font-size="15" font-weight="600">'
         yield svg.label(middle, y + 17, str(block.height), kind, "middle") + "</g>"
+        if block.own:
+            yield svg.label(x + BOX_WIDTH - 8, y + 14, OWN, kind, "middle")
         yield f'<g font-size="11">{svg.label(middle, y + 31, block.miner, kind, "middle")}</g>'
 
     def _pins(self, block: Block, nodes: Sequence[Node]) -> Iterator[str]:

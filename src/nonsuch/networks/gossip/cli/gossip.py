@@ -14,6 +14,7 @@ from typing import Annotated
 import typer
 
 from nonsuch import LocalError
+from nonsuch.chain.facts import BlockContent
 from nonsuch.cli import options
 from nonsuch.cli.access import check_reach, parse_address
 from nonsuch.cli.inputs import chosen_target
@@ -30,7 +31,7 @@ from nonsuch.live.tcp import Address, Listener
 from nonsuch.live.udp import Datagrams
 from nonsuch.networks.gossip import facts, messages
 from nonsuch.networks.gossip.facts import CallersRefused
-from nonsuch.networks.gossip.messages import Payload
+from nonsuch.networks.gossip.messages import Block, Payload
 from nonsuch.networks.gossip.miner import Miner
 from nonsuch.networks.gossip.settings import FIRST_NONCE_MAX, GOSSIP_PORT, GossipSettings
 from nonsuch.networks.gossip.wire import PARENT_FIELD, GossipLines, GossipWire
@@ -143,7 +144,7 @@ def gossip(
         dashboard,
         Page("gossip", settings.name, "gossip", title, place.host, token, json=json),
         log,
-        look=lambda now: [*chain_view.new(core.tree), _seen(core, now)],
+        look=lambda now: [*chain_view.new(core.tree, _content), _seen(core, now)],
     )
     jobs: list[Job] = [lambda node: _let_others_in(node, log), chain]
     if lines is not None:
@@ -228,6 +229,10 @@ async def _feed(core: Miner, descriptor: int, node: Node, log: Logger) -> None:
                 node.deliver((Received(LOCAL, Payload(line)),))
     except LocalError as error:
         log(facts.PayloadRefused(str(error)))
+
+
+def _content(block: Block, height: int) -> BlockContent:
+    return BlockContent(block.id.hex(), height, block.parent.hex(), block.nonce, block.text)
 
 
 def _seen(core: Miner, now: float) -> NodesSeen:

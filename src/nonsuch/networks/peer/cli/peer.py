@@ -51,12 +51,13 @@ from nonsuch.networks.peer.dialects.messages import ANSWER_BYTES_MAX
 from nonsuch.networks.peer.dialects.peer import DialectPeer
 from nonsuch.networks.peer.dialects.pickle import PICKLE, PickleClientWire, PickleServerWire
 from nonsuch.networks.peer.dialects.text import TEXT, TextClientWire, TextServerWire
+from nonsuch.networks.peer.facts import content_of
 from nonsuch.networks.peer.peer import Peer
 from nonsuch.networks.peer.settings import PEER_PORT, PEER_TARGET, PeerSettings
 from nonsuch.networks.peer.wire import PeerWire
 from nonsuch.node import FIRST_CONTACT_SECONDS, LOCAL, Received, Wire
 from nonsuch.text.addresses import Place
-from nonsuch.web.fleet import Fleet
+from nonsuch.web.fleet import SENDER, Fleet
 from nonsuch.web.reports import NodeSeen, NodesSeen
 from nonsuch.web.rows import About
 
@@ -168,17 +169,22 @@ class _Transactions(Fleet):
 
     async def transact(self, text: str) -> str:
         """See `Fleet`."""
-        from nonsuch.fleets.payments import SENDER
+        return await self.transact_at(None, SENDER, text)
+
+    async def transact_at(self, name: str | None, sender: str, text: str) -> str:
+        """See `Fleet`."""
         from nonsuch.networks.peer.submitting import submit_transaction
 
-        await submit_transaction(SENDER, text, *self._place)
+        if name not in (None, self._about.reporter):
+            raise self._unsupported(f"send a transaction to {name}")
+        await submit_transaction(sender, text, *self._place)
         return f"The peer accepted the transaction. A block has {BLOCK_TRANSACTIONS}."
 
 
 def _known(core: Peer | DialectPeer, chain: ChainView, name: str) -> Iterator[object]:
     """What this peer knows, for its dashboard: new blocks of its chain, and the other peers."""
     if isinstance(core, Peer):
-        yield from chain.new(core.ledger.tree)
+        yield from chain.new(core.ledger.tree, content_of)
     others = (
         NodeSeen(each.name, "peer", each.address, each.reached, each.tip or None, each.height)
         for each in core.neighbours()

@@ -27,11 +27,12 @@ The original rule makes it cheap to deceive such a network, and this peer cannot
 from __future__ import annotations
 
 import random
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from datetime import UTC, tzinfo
 from functools import partial
 from itertools import pairwise
 
+from nonsuch.chain.facts import BlockContent
 from nonsuch.chain.mempool import Mempool
 from nonsuch.chain.validation import InvalidBlock
 from nonsuch.errors import LocalError, RemoteProtocolError
@@ -46,7 +47,7 @@ from nonsuch.networks.peer.dialects.proofs import Proofs
 from nonsuch.networks.peer.dialects.published import PublishedPeers
 from nonsuch.networks.peer.dialects.text import TEXT
 from nonsuch.networks.peer.links import REFUSAL_COST, BasePeer, Session
-from nonsuch.networks.peer.original import is_transaction, proves
+from nonsuch.networks.peer.original import GENESIS_INDEX, is_transaction, proves
 from nonsuch.networks.peer.original_chain import OriginalChain
 from nonsuch.networks.peer.settings import PeerSettings
 from nonsuch.networks.peer.statistics import Standing
@@ -117,6 +118,7 @@ class DialectPeer(BasePeer):
             tip, blocks_count = self.chain.tip, len(self.chain.blocks)
             height, waiting = self.chain.height, len(self.waiting)
             self.emit(facts.Restored(blocks_count, height, waiting, tip.current_hash))
+        self._report_tip(())
         self.at(self.now + self.settings.heartbeat_seconds, self._beat)
         self.began = self.now
 
@@ -403,6 +405,16 @@ class DialectPeer(BasePeer):
         else:
             parent = self.chain.blocks[-2].current_hash
             self.emit(facts.BlockAccepted(tip, parent, height, session.address))
+        self._report_tip(joined)
+
+    def _report_tip(self, joined: Sequence[messages.Block]) -> None:
+        """Report the tip, and the content of the blocks that have joined the chain."""
+        for block in joined[-facts.CONTENTS_MAX :]:
+            height = block.index - GENESIS_INDEX
+            parent = self.chain.blocks[height - 1].current_hash
+            data = facts.lines_of(text.split("|", 2)[1:] for text in block.transactions)
+            self.emit(BlockContent(block.current_hash, height, parent, block.proof, data))
+        self.emit(facts.TipMoved(self.chain.tip.current_hash, self.chain.height, len(self.waiting)))
 
     # The next block.
 
@@ -444,6 +456,7 @@ class DialectPeer(BasePeer):
         self.counts["mined"] += 1
         name, parent = block.current_hash, self.chain.blocks[-2].current_hash
         self.emit(facts.BlockMined(name, parent, self.chain.height, proof))
+        self._report_tip([block])
 
     # For users of the peer.
 

@@ -28,12 +28,18 @@ class Processes(ProcessFleet):
 
     async def pay(self, payment: Payment) -> str:
         """Send it to one peer, once that listens."""
-        receivers = self.receivers()
-        listening = [name for name in receivers if self._listening[name].is_set()]
-        name = self.host.rng.choice(listening or receivers)
+        return await self.transact_at(None, *payment)
+
+    async def transact_at(self, name: str | None, sender: str, text: str) -> str:
+        """See `Fleet`."""
+        if name is None:
+            receivers = self.receivers()
+            listening = [name for name in receivers if self._listening[name].is_set()]
+            name = self.host.rng.choice(listening or receivers)
+        self._check_awake(name)
         await self.wait_for([name])
         try:
-            await submit_transaction(*payment, HOST, self.host.port(name))
+            await submit_transaction(sender, text, HOST, self.host.port(name))
         except LocalError as error:
             raise LocalError(f"{name} did not accept the transaction: {error}") from None
         return f"{name} accepted the transaction."

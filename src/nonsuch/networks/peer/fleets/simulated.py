@@ -58,7 +58,16 @@ class Simulated(SimulatedFleet):
 
     def send(self, payment: Payment) -> str:
         """Send it to one peer."""
-        name = self.world.rng.choice(self.receivers())
+        return self._give(self.world.rng.choice(self.receivers()), payment)
+
+    async def transact_at(self, name: str | None, sender: str, text: str) -> str:
+        """See `Fleet`."""
+        if name is None:
+            return self.send(Payment(sender, text))
+        self._check_awake(name)
+        return self._give(name, Payment(sender, text))
+
+    def _give(self, name: str, payment: Payment) -> str:
         now = int((ORIGIN_SECONDS + self.world.seconds) * MICROSECONDS)
         self._timestamp = max(now, self._timestamp + 1)  # Two equal payments are both meant.
         # The peer's answer may wait for its disk, and no time passes here.

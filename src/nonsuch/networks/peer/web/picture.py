@@ -1,11 +1,34 @@
-"""The picture of peers: that of a chain, with their neighbours and transactions."""
+"""The picture of peers: that of a chain, with their neighbours, mempools and transactions.
+
+It follows the user's own transactions, each with a `Trail`. In a fleet, these are the transactions
+of `SENDER`. On the page of a single peer, they are those that clients have given to this peer.
+"""
 
 from __future__ import annotations
 
+from collections import defaultdict
+
+from nonsuch.basics.recent import Recent
+from nonsuch.chain.facts import BlockContent
 from nonsuch.networks.peer import facts
+from nonsuch.networks.peer.block import BLOCK_TRANSACTIONS
+from nonsuch.networks.peer.messages import REASON_MAX, TEXT_MAX
+from nonsuch.networks.peer.web.rows import Mempool, OwnTransaction
+from nonsuch.networks.peer.web.trails import MEMPOOL, Trail
+from nonsuch.web.fleet import SENDER
 from nonsuch.web.observations import Observation
+from nonsuch.web.pictures.board import NODES_MAX, Board
 from nonsuch.web.pictures.chain import ChainPart
 from nonsuch.web.pictures.sentences import general
+from nonsuch.web.rows import GONE, Kind, NodeState, Weight
+from nonsuch.web.tables import Table
+
+TRAILS_MAX = 100
+"""The user's latest transactions, which are followed."""
+
+KEYS_MAX = 10_000
+"""Keys of the user's latest transactions: twice a full mempool. A transaction that is no longer
+followed must not count as a new one when the next peer reports it."""
 
 
 class PeerPart(ChainPart):
@@ -13,8 +36,117 @@ class PeerPart(ChainPart):
 
     reported = (facts,)
 
+    def __init__(self, board: Board) -> None:
+        super().__init__(board)
+        self._trails = Recent[str, Trail](TRAILS_MAX)
+        self._keys = Recent[str, None](KEYS_MAX)
+        self._sent = 0
+        self._have_trails_changed = False
+        self.mempools = Table("mempools", Mempool, NODES_MAX)
+        self.transactions = Table("transactions", OwnTransaction, TRAILS_MAX)
+
+    def no_block(self) -> str:
+        """See `Part`. No peer searches before it has the transactions for a block."""
+        running = self._running()
+        counts = [row.waiting for row in self.mempools.rows.values() if row.node in running]
+        most = max(counts, default=0)
+        if most >= BLOCK_TRANSACTIONS:
+            return super().no_block()
+        needs = f"No block yet. A block needs {BLOCK_TRANSACTIONS} transactions"
+        return f"{needs}, and the fullest mempool has {most}." if counts else f"{needs}."
+
+    def _running(self) -> set[str]:
+        """The peers that run and report their mempools."""
+        nodes = self._board.nodes.rows
+        return {name for name in self.mempools.rows.keys() & nodes if nodes[name].state not in GONE}
+
+    # Mempools, and the user's transactions.
+
     def _transaction_accepted(self, now: Observation, fact: facts.TransactionAccepted) -> None:
         self._came(now, fact.peer, "message")
+        # Old recordings have no keys, and do not say what a block leaves in a mempool.
+        if fact.key or now.node in self.mempools.rows:
+            self._count(now.node, fact.waiting)
+        is_own = fact.from_client if self._board.about.row.reporter else fact.sender == SENDER
+        if is_own and fact.key and fact.key not in self._keys:
+            self._keys[fact.key] = None
+            self._follow(now, fact.key, fact.content)
+        if trail := self._trails.get(fact.key):
+            trail.arrive(now.node)
+            self._have_trails_changed = True
+            if fact.from_client:
+                self._tell(now, trail, f"waits in the mempool of {now.node}.")
+
+    def _transaction_refused(self, now: Observation, fact: facts.TransactionRefused) -> None:
+        if self._board.about.row.reporter or fact.sender == SENDER:
+            why = f"refused by {now.node}: {fact.reason[:REASON_MAX]}."
+            trail = self._follow(now, f"refused {self._sent}", fact.content, f"It was {why}")
+            self._tell(now, trail, f"was {why}", "bad")
+
+    def _follow(self, now: Observation, key: str, content: str, refusal: str = "") -> Trail:
+        self._sent += 1
+        self._trails[key] = trail = Trail(self._sent, content[:TEXT_MAX], now.at, refusal)
+        self._have_trails_changed = True
+        return trail
+
+    def _content(self, now: Observation, fact: BlockContent) -> None:
+        block = self._described(now, fact)
+        if block is None:
+            return
+        keys = fact.keys[:BLOCK_TRANSACTIONS]
+        block.own = block.own or tuple(line for line, key in enumerate(keys) if key in self._keys)
+        for trail in filter(None, map(self._trails.get, keys)):
+            self._have_trails_changed = True
+            if trail.include(block):
+                self._tell(now, trail, f"is in block {block.height:,} of {now.node}.", "good")
+
+    def _tip_moved(self, now: Observation, fact: facts.TipMoved) -> None:
+        self._count(now.node, fact.waiting)
+        if fact.height > 0 or self._board.node(now.node).tip:  # No peer has found the genesis.
+            self._move(now, fact.tip, fact.height)
+        for trail in self._trails.values():
+            if left := trail.move(now.node, fact.tip, self.blocks.rows):
+                why = f"block {left.height:,} has left its chain"
+                self._tell(now, trail, f"is back in the mempool of {now.node}: {why}.", "bad")
+            if not fact.waiting and trail.places.get(now.node) == MEMPOOL:
+                del trail.places[now.node]  # The peer has crashed before it was on disk.
+
+    def _count(self, node: str, waiting: int) -> None:
+        row = self.mempools.get(node) or Mempool(node, 0)
+        row.waiting = waiting
+        self.mempools.put(node, row)
+
+    def _tell(self, now: Observation, trail: Trail, after: str, kind: Kind = "info") -> None:
+        text = f"Your transaction {trail.number:,} {after}"
+        self._board.tell(now.at, now.node, text, kind, Weight.NOTABLE)
+
+    def state_changed(self, name: str, state: NodeState, at: float) -> None:
+        """See `ChainPart`. The mempool of a dead peer does not count either."""
+        super().state_changed(name, state, at)
+        self._have_trails_changed = True
+
+    def settle(self) -> None:
+        """Find the best chain, and then the place of each transaction of the user."""
+        has_changed = self._have_trails_changed or self._have_tips_moved
+        self._have_trails_changed = False
+        super().settle()
+        if not has_changed or not self._trails:
+            return
+        running, trails = self._running(), self._trails.values()
+        height = max((block.height for block in self.blocks.rows.values() if block.best), default=0)
+        rows = {str(trail.number): trail.row(running, height) for trail in trails}
+        self.transactions.replace(rows)
+        waiting = defaultdict[str, list[int]](list)
+        for trail in trails:
+            for node, place in trail.places.items():
+                if place == MEMPOOL:
+                    waiting[node].append(trail.number)
+        for node, row in self.mempools.rows.items():
+            if row.own != tuple(waiting[node]):
+                row.own = tuple(waiting[node])
+                self.mempools.touch(node)
+
+    # Neighbours.
 
     def _neighbour_reached(self, now: Observation, fact: facts.NeighbourReached) -> None:
         if fact.attempts > 1:

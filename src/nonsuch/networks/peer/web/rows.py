@@ -1,0 +1,41 @@
+"""The rows of peers as the browser gets them."""
+
+from __future__ import annotations
+
+from typing import Literal
+
+import msgspec
+
+from nonsuch.networks.peer.block import BLOCK_TRANSACTIONS
+
+State = Literal["refused", "waiting", "passed on", "in a block", "confirmed", "back in the mempool"]
+
+
+class Mempool(msgspec.Struct):
+    """A peer has `waiting` transactions, and mines as soon as it has the `needed` number.
+
+    `own` has the numbers of the user's transactions among them.
+    """
+
+    node: str
+    waiting: int
+    needed: int = BLOCK_TRANSACTIONS
+    own: tuple[int, ...] = ()
+
+
+class OwnTransaction(msgspec.Struct):
+    """A transaction that the user has sent. `text` says where it is, and `steps` where it was.
+
+    It is "in a block" if a running peer has such a block in its chain, and "confirmed" if that
+    block is on the best chain. Only then does it have `confirmations`; its own block is the first.
+    """
+
+    number: int
+    content: str
+    at: float
+    state: State
+    text: str
+    steps: tuple[str, ...]
+    block: str = ""
+    height: int | None = None
+    confirmations: int = 0
