@@ -5,13 +5,13 @@ import { html } from "../dom.js";
 import { badge, seconds, zeroBits, zeroDigits } from "../format.js";
 
 /** A hash with its leading zeros highlighted, and its leading zero bits. @param {string} digits */
-export function hash(digits) {
+export function hash(digits, withBits = true) {
   const zeros = zeroDigits(digits);
   return html(
     "span",
     { class: "hash" },
     html("code", {}, html("span", { class: "zeros" }, digits.slice(0, zeros)), digits.slice(zeros)),
-    html("span", { class: "quiet" }, `${zeroBits(digits).toFixed(1)} bits`),
+    withBits ? html("span", { class: "quiet" }, `${zeroBits(digits).toFixed(1)} bits`) : "",
   );
 }
 

@@ -1,0 +1,67 @@
+// @ts-check
+/** A block that a person has opened: its whole hash, its parent, its nonce and its content. */
+
+import { html } from "../dom.js";
+import { isolated } from "../format.js";
+import { hash } from "./words.js";
+
+/** Marks a transaction of the user, and a block that has one. */
+export const OWN = "★";
+
+/**
+ * @typedef {object} Opened
+ * @property {string} id
+ * @property {string} [parent]
+ * @property {number | string | null} [nonce]
+ * @property {string} [data] a transaction on each line, or any text
+ * @property {number[]} [own] the lines that are transactions of the user
+ * @property {[string, string][]} [fields] further names and values
+ */
+
+/** @param {(id: string) => void} open shows the block with this id, and closes it for "" */
+export function openedBlock(open) {
+  const list = html("dl");
+  const close = html("button", { type: "button", class: "plain", click: () => open("") }, "Close");
+  const root = html("section", { class: "opened", "aria-label": "The opened block", hidden: true }, list, close);
+  let shown = "";
+
+  /** @param {Opened | undefined} block @param {boolean} hasParent whether its parent can be opened */
+  function show(block, hasParent) {
+    root.hidden = !block;
+    if (!block) return;
+    const { id, parent, nonce, data, own = [], fields = [] } = block;
+    const state = JSON.stringify([id, parent, nonce, data, own, fields, hasParent]);
+    if (state === shown) return; // new elements would end a selection of text
+    shown = state;
+    const link = hasParent && html("button", { type: "button", class: "plain", click: () => open(parent ?? "") }, "Open");
+    /** @type {[string, Node | string | false | undefined, (Node | false)?][]} */
+    const entries = [
+      ["Hash", digits(id)],
+      ["Parent", parent && digits(parent, false), link],
+      ["Nonce", nonce != null && html("code", {}, String(nonce))],
+      ["Content", data && lines(data, own)],
+      ...fields.map(([name, value]) => /** @type {[string, Node]} */ ([name, html("code", {}, value)])),
+    ];
+    list.replaceChildren(
+      ...entries.flatMap(([name, value, more]) =>
+        value ? [html("dt", {}, name), html("dd", {}, value, more || "")] : [],
+      ),
+    );
+  }
+
+  return { root, show };
+}
+
+/** A study names its blocks by short numbers, which are not hashes. @param {string} id */
+const digits = (id, withBits = true) => (/^[\da-f]{32,}$/.test(id) ? hash(id, withBits) : html("code", {}, id));
+
+/** @param {string} data @param {number[]} own */
+const lines = (data, own) =>
+  html(
+    "ul",
+    {},
+    ...data.split("\n").map((line, index) => {
+      const mark = own.includes(index) ? html("b", {}, ` ${OWN} yours`) : "";
+      return html("li", {}, isolated(line), mark);
+    }),
+  );
