@@ -38,6 +38,7 @@ MAY_IMPORT = {
     "work": {"basics", "errors"},
     "node": {"work", "errors"},
     "effects": {"node"},
+    "tally": {"reporting", "node"},
     "search": {"system", "text", "basics", "work", "errors"},
     "chain": {"reporting", "basics", "work", "errors"},
     "core": {"chain", "reporting", "node", "errors"},
@@ -45,7 +46,7 @@ MAY_IMPORT = {
         *("registry", "core", "settings", "reporting", "chain", "node"),
         *("protocols", "text", "basics", "work", "errors"),
     },
-    "sim": {"effects", "node", "protocols", "basics", "work", "errors"},
+    "sim": {"effects", "tally", "node", "protocols", "basics", "work", "errors"},
     "scenarios": {"sim", "networks", "core", "reporting", "node", "protocols", "work", "errors"},
     "study": {
         *("scenarios", "sim", "networks", "node", "text", "basics", "version", "work", "errors"),
@@ -53,7 +54,7 @@ MAY_IMPORT = {
         "chain",  # the rules for the difficulty
         "system",
     },
-    "live": {"search", "system", "effects", "node", "protocols", "text", "work", "errors"},
+    "live": {"search", "system", "effects", "tally", "node", "protocols", "text", "work", "errors"},
     "drivers": {
         *("networks", "live", "search", "system", "reporting", "node"),
         *("protocols", "text", "work", "errors"),

@@ -35,6 +35,7 @@ if TYPE_CHECKING:
     from nonsuch.live.searching import Searches
     from nonsuch.live.udp import DatagramNetwork, Datagrams
     from nonsuch.search.engines.engine import Engine
+    from nonsuch.tally import HashesCounted
 
 __all__ = ["Node"]
 
@@ -58,6 +59,7 @@ class Node:
     by name. `datagrams` has the peers that are reached over UDP. The node searches on `engine`,
     which its caller opens and closes, or else on `threads` threads of its own. `observe` gets every
     fact, `local` every message to `LOCAL`, and `ready` is called once peers can connect.
+    `counted` gets the counts of the hashes that the searches do; see `nonsuch.tally`.
     """
 
     def __init__(
@@ -74,6 +76,7 @@ class Node:
         local: Callable[[object], None] | None = None,
         ready: Callable[[Node], None] | None = None,
         check: bool = False,
+        counted: Callable[[HashesCounted], None] | None = None,
     ) -> None:
         self.core = core
         self._listeners = tuple(listeners)
@@ -82,6 +85,7 @@ class Node:
         self._local = local
         self._ready = ready
         self._check = check
+        self._counted = counted
         self._effects = EffectQueue(self._carry_out, keeps=journal is not None)
         self._commit: asyncio.Future[None] | None = None
         self._disk = ThreadPoolExecutor(1, thread_name_prefix="nonsuch-journal")
@@ -332,9 +336,12 @@ class Node:
     def _start_search(self, effect: node.Search) -> None:
         if self._searches is None and self._may_search:
             from nonsuch.live.searching import Searches
+            from nonsuch.tally import Tally
 
-            deliver = self._deliver_of_search
-            self._searches = Searches(self._engine, self._threads, deliver, self._fail)
+            deliver, tally = self._deliver_of_search, None
+            if self._counted is not None:
+                tally = Tally(monotonic, self._loop.call_later, self._counted)
+            self._searches = Searches(self._engine, self._threads, deliver, self._fail, tally)
         if self._searches is not None:
             self._searches.start(effect)
 

@@ -26,6 +26,7 @@ from nonsuch.search.judge import judge_of
 from nonsuch.search.scanners import is_costly, weight_of
 from nonsuch.search.searcher import run_search
 from nonsuch.system.clock import monotonic
+from nonsuch.tally import Tally
 from nonsuch.work.goals import Shares
 
 WANTED_MAX = 2**13
@@ -51,7 +52,7 @@ class Searches:
     """The searches of one core, on an engine, or without one on `threads` threads of this process.
 
     `deliver` and `fail` are called in the event loop: a search ends in a `Searched` event, or ends
-    the node with its error.
+    the node with its error. The `tally` counts their hashes.
     """
 
     def __init__(
@@ -60,6 +61,7 @@ class Searches:
         threads: int | None,
         deliver: Callable[[Iterable[Event]], None],
         fail: Callable[[BaseException], None],
+        tally: Tally | None = None,
     ) -> None:
         self._way: Spreader | ThreadSearches
         if isinstance(engine, PieceEngine):
@@ -71,6 +73,7 @@ class Searches:
         self._own = ThreadSearches(1)
         self._deliver = deliver
         self._fail = fail
+        self._tally = tally
         self._running: dict[int, Spread | ThreadSearch] = {}
         self._tiny: dict[int, Search] = {}
         self._is_tiny_due = False
@@ -99,15 +102,25 @@ class Searches:
             way = self._own
         if isinstance(way, ThreadSearches) and _is_tiny(effect):
             self._tiny[effect.task] = effect
+            self._count_begin(effect, lambda: 0)
             if not self._is_tiny_due:
                 self._is_tiny_due = True
                 loop.call_soon(self._search_tiny)
             return
         running = way.start(effect.puzzle, effect.nonces, effect.goal)
         self._running[effect.task] = running
+        self._count_begin(effect, lambda: running.snapshot().hashes)
         running.outcome.add_done_callback(tell)
         if self._timer is None:
             self._timer = loop.call_later(ADVANCED_SECONDS, self._look)
+
+    def _count_begin(self, effect: Search, hashes: Callable[[], int]) -> None:
+        if self._tally is not None:
+            self._tally.begin(effect, hashes)
+
+    def _count_end(self, task: int, hashes: int | None = None) -> None:
+        if self._tally is not None:
+            self._tally.end(task, hashes)
 
     def _search_tiny(self) -> None:
         """The core's messages about all these results leave together."""
@@ -120,7 +133,9 @@ class Searches:
         """The core may start or cancel searches after each of them."""
         while self._tiny and monotonic() < until:
             effect = self._tiny.pop(next(iter(self._tiny)))
-            yield _searched_at_once(effect)
+            searched = _searched_at_once(effect)
+            self._count_end(effect.task, searched.stop - effect.nonces.start)
+            yield searched
 
     def _look(self) -> None:
         """Tell the core how far all searches are, and repeat pieces that are overdue."""
@@ -137,6 +152,7 @@ class Searches:
 
     def cancel(self, task: int) -> None:
         """Stop a search; the core gets no more events of it."""
+        self._count_end(task)
         self._tiny.pop(task, None)
         self._told.pop(task, None)
         running = self._running.pop(task, None)
@@ -152,11 +168,14 @@ class Searches:
         if error is not None:
             self._fail(error)
         else:
+            self._count_end(effect.task, future.result().hashes)
             self._deliver([_searched(effect, future.result())])
 
     def close(self) -> None:
         """Stop all searches. The engine stays open: its owner closes it."""
         self._closed = True
+        if self._tally is not None:
+            self._tally.close()
         self._running.clear()
         self._tiny.clear()
         if self._timer is not None:

@@ -69,7 +69,8 @@ class Plan:
     ends; without any, messages go as objects.
 
     `block` is the time between blocks, and `traffic` the time between jobs or transactions. `lie`
-    says what a lying member does. With `doubles` members search for double SHA-256.
+    says what a lying member does. With `doubles` members search for double SHA-256. With
+    `counts_hashes` each node counts its hashes for the dashboard; a pool's page has other sources.
     """
 
     network: str
@@ -88,6 +89,7 @@ class Plan:
     lie: str = ""
     doubles: bool = False
     wires: Wires | None = None
+    counts_hashes: bool = True
 
     def __post_init__(self) -> None:
         if self.names.count("{") != 1 or "{}" not in self.names:

@@ -17,6 +17,7 @@ from nonsuch.errors import LocalError
 from nonsuch.node import Advanced, Event, Search, Searched
 from nonsuch.sim.conditions import SECOND
 from nonsuch.sim.surroundings import CHUNK_NONCES, Ranks, Surroundings
+from nonsuch.tally import Tally
 from nonsuch.work.goals import First, Goal, Lowest, Shares
 from nonsuch.work.puzzle import Puzzle
 from nonsuch.work.target import Target
@@ -109,12 +110,16 @@ class _Task:
     plan: int = 0
     needs_worker: bool = True
 
+    def tried_at(self, now: int) -> float:
+        """The nonces that are tried by now."""
+        seconds = (now - self.since) / SECOND
+        return min(self.tried + seconds * self.rate, self.scan.stop - self.start)
+
     def settle(self, now: int) -> None:
         """Update `tried` and `untold` to now."""
         if self.rate:
-            seconds = (now - self.since) / SECOND
-            self.tried = min(self.tried + seconds * self.rate, self.scan.stop - self.start)
-            self.untold += seconds
+            self.tried = self.tried_at(now)
+            self.untold += (now - self.since) / SECOND
         self.since = now
 
 
@@ -132,6 +137,7 @@ class Processor:
 
     Time is planned in turns. The nonces of a turn are hashed at its beginning, and it ends with an
     `Advanced` event or with the end of the search. Any change of the rate begins a new turn.
+    A `tally` counts the hashes until the node ends, and changes nothing in the world.
     """
 
     def __init__(self, world: Surroundings, machine: _Machine) -> None:
@@ -142,6 +148,7 @@ class Processor:
         self._assigned: list[int | None] = []
         self._tasks: dict[int, _Task] = {}
         self._used: dict[int, None] = {}
+        self.tally: Tally | None = None
 
     def set_rate(self, rate: float) -> None:
         """Search at `rate` hashes per second from now on."""
@@ -169,11 +176,15 @@ class Processor:
         task = _Task(effect.task, scan, effect.nonces.start, noise, world.microseconds)
         task.needs_worker = not effect.needs_no_worker
         self._tasks[effect.task] = task
+        if self.tally is not None:
+            self.tally.begin(effect, lambda: int(task.tried_at(world.microseconds)))
         self.replan()
 
     def cancel(self, task: int) -> None:
         """Stop a search; the core gets no more events of it."""
         if self._tasks.pop(task, None) is not None:
+            if self.tally is not None:
+                self.tally.end(task)
             self._free_worker(task)
             self.replan()
 
@@ -188,6 +199,9 @@ class Processor:
         self._assigned = [None] * len(self._assigned)
         self._tasks.clear()
         self._used.clear()
+        if self.tally is not None:
+            self.tally.close()
+            self.tally = None
 
     def replan(self) -> None:
         """Begin a new turn of every search whose rate may have changed."""
@@ -236,6 +250,8 @@ class Processor:
         scan = task.scan
         assert scan.looked == scan.stop, "the search has reached its end"
         del self._tasks[task.number]
+        if self.tally is not None:
+            self.tally.end(task.number, scan.stop - task.start)
         self._free_worker(task.number)
         self.replan()
         self._machine.receive(Searched(task.number, scan.stop, scan.nonces, scan.digest))

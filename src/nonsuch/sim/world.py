@@ -36,6 +36,7 @@ from nonsuch.sim.machine import Disk, Machine
 from nonsuch.sim.network import Network, Partition
 from nonsuch.sim.surroundings import Ranks
 from nonsuch.sim.trace import Trace
+from nonsuch.tally import HashesCounted, Tally
 
 __all__ = ["EVENTS_MAX", "Ranks", "Runaway", "Told", "World"]
 
@@ -185,6 +186,17 @@ class World:
         """The records on its disk."""
         disk = self._node(name).disk
         return () if disk is None else disk.read()
+
+    def count_hashes(
+        self, name: str, report: Callable[[HashesCounted], None], *, is_brief: bool = False
+    ) -> None:
+        """Report the hashes of the node's next searches, until it ends; see `nonsuch.tally`."""
+
+        def call_later(seconds: float, action: Callable[[], None]) -> None:
+            self.at(self.seconds + seconds, partial(self.when_awake, name, action))
+
+        tally = Tally(lambda: self.seconds, call_later, report, is_brief=is_brief)
+        self._node(name).processor.tally = tally
 
     def _node(self, name: str) -> Machine:
         try:

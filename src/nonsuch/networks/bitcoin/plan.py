@@ -19,4 +19,5 @@ PLAN = Plan(
     lie="it sends shares without work",
     doubles=True,
     wires=(partial(MinerWire, "pool"), PoolWire),
+    counts_hashes=False,
 )

@@ -13,4 +13,5 @@ PLAN = Plan(
     hub="pool",
     traffic=Interval(real=20.0, virtual=60.0),
     lie="it searches nothing, and reports that it found nothing",
+    counts_hashes=False,
 )

@@ -26,7 +26,7 @@ from nonsuch.search.halt import Halt
 from nonsuch.search.machine import ThreadsRefused, refusals_told, start_if_allowed
 from nonsuch.search.progress import Progress
 from nonsuch.search.ready import load_kernel
-from nonsuch.search.searcher import run_search
+from nonsuch.search.searcher import Searcher
 from nonsuch.search.segments import notify_once
 from nonsuch.search.workerpool import WorkerPool, settle
 from nonsuch.search.workers import Reply, Worker, tell
@@ -81,15 +81,16 @@ class ThreadSearch:
 
     halt: Halt
     outcome: Future[Outcome] = field(default_factory=Future)
-    progress: Progress = NO_PROGRESS
+    searcher: Searcher | None = None
 
-    def show(self, progress: Progress) -> None:
-        """Keep the latest progress."""
-        self.progress = progress
+    def run(self, make: Callable[[], Searcher]) -> Outcome:
+        """Search to the end, in the calling thread."""
+        self.searcher = make()
+        return self.searcher.run(lambda _progress: None)  # A watched search starts threads sooner.
 
     def snapshot(self) -> Progress:
-        """The progress of the search."""
-        return self.progress
+        """The progress of the search at this moment."""
+        return NO_PROGRESS if self.searcher is None else self.searcher.snapshot()
 
 
 class ThreadSearches:
@@ -101,7 +102,7 @@ class ThreadSearches:
     """
 
     def __init__(self, threads: int | None = None, gpus: Gpus | None = None) -> None:
-        self._search = functools.partial(run_search, threads=threads, gpus=gpus)
+        self._searcher = functools.partial(Searcher, threads=threads, gpus=gpus)
         self._halt = Halt()
         # A cancelled search leaves nothing here, though the pool still has a call for it.
         self._waiting: OrderedDict[Future[Outcome], Callable[[], Outcome]] = OrderedDict()
@@ -111,9 +112,8 @@ class ThreadSearches:
     def start(self, puzzle: Puzzle, nonces: range, goal: Goal) -> ThreadSearch:
         """Begin a search. Raises `ThreadsRefused` if the system starts no thread for it."""
         begun = ThreadSearch(Halt(self._halt))
-        self._waiting[begun.outcome] = functools.partial(
-            self._search, puzzle, nonces, goal, halt=begun.halt, progress=begun.show
-        )
+        make = functools.partial(self._searcher, puzzle, nonces, goal, halt=begun.halt)
+        self._waiting[begun.outcome] = functools.partial(begun.run, make)
         begun.outcome.add_done_callback(functools.partial(self._over, begun.halt))
         try:
             with refusals_told():
