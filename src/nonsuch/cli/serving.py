@@ -8,6 +8,7 @@ stops at a signal.
 from __future__ import annotations
 
 import asyncio
+import os
 import random
 import secrets
 import time
@@ -19,7 +20,7 @@ from typing import TYPE_CHECKING, Protocol, TypeVar
 from nonsuch.cli.access import parse_address
 from nonsuch.cli.facts import ConnectionsLimited, Listening, MetricsServed, Stopped
 from nonsuch.cli.joining import invite
-from nonsuch.cli.logs import Logger
+from nonsuch.cli.logs import Logger, fact_logger
 from nonsuch.cli.terminal import is_shown_live, live_line
 from nonsuch.errors import LocalError
 from nonsuch.live.driver import Node
@@ -35,6 +36,7 @@ from nonsuch.search.engines.engine import Engine
 from nonsuch.search.engines.opening import open_engine
 from nonsuch.system.clock import monotonic
 from nonsuch.system.storing import state_folder
+from nonsuch.tally import COUNT_VARIABLE
 from nonsuch.text.addresses import Place
 
 if TYPE_CHECKING:
@@ -122,6 +124,7 @@ class Service:
             observe=self._observe,
             local=local,
             ready=self._ready,
+            counted=_counted(watching),
         )
 
     def run(self, *, crowd: bool = False, refused: str = "") -> int:
@@ -159,6 +162,13 @@ class Service:
         """Run the jobs until the node stops, even if all of them end before."""
         node = await self._reached.get()
         await _side_by_side(asyncio.Event().wait(), *(job(node) for job in self._jobs))
+
+
+def _counted(watching: Watching | None) -> Logger | None:
+    """What gets the counts of a node's hashes: the dashboard of `nonsuch up`, or its own."""
+    if os.environ.get(COUNT_VARIABLE):
+        return fact_logger(json=True)
+    return None if watching is None else watching.counted
 
 
 async def _side_by_side(*works: Awaitable[object]) -> None:

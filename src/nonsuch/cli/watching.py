@@ -127,6 +127,11 @@ class Watching:
         self._tell(fact)
         self._observe(fact)
 
+    @property
+    def counted(self) -> Logger | None:
+        """What gets the counts of the node's hashes; None without a dashboard."""
+        return None if self._opened is None else self._observe
+
     def _observe(self, fact: object) -> None:
         if self._opened is not None:
             feed, _dashboards = self._opened
