@@ -169,7 +169,7 @@ def test_the_first_leases_of_a_job_do_not_wait_for_the_disk_and_its_client_does(
     client, miner = table.client(), table.miner()
     effects = client.says(submit(1000))
     kinds = [type(each.message if isinstance(each, Send) else each) for each in effects]
-    assert kinds == [Lease, Persist, Emit, Emit, Status]
+    assert kinds == [Lease, Persist, Emit, Status]
     # The pool dies before the record is on disk: what the miner has done of the job is nobody's.
     lease, result = miner.lease, miner.result()
     table = Table(records=[Life(1)])

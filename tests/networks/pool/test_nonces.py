@@ -74,6 +74,7 @@ def test_the_answer_is_exact_and_is_shown_as_it_stands_in_the_text(form, digits)
         answer = next(n for n, each in enumerate(every) if each.endswith(end))
     client, miners = table.client(), [up_to_date(table, name) for name in "ab"]
     client.says(submit(COUNT - 1, puzzle=puzzle, target=target))
+    miners[0].works()
     [running] = table.statistics.jobs_described
     assert running.characters == WRITTEN[form][running.nonce]
     table.finish(*miners)
@@ -95,8 +96,9 @@ def test_a_slow_function_has_alphabets_and_ends_too() -> None:
 def test_zeros_at_the_end_need_no_origin_and_still_have_a_rank() -> None:
     (puzzle, target), table = LETTERS.ends("000000"), Table()
     table.client().says(submit(COUNT - 1, puzzle=puzzle, target=target))
+    up_to_date(table, "a").works()
     best = last_fact(table, facts.BestImproved)
-    assert (best.rank, best.characters) == (best.hash[::-1], "777777")
+    assert (best.rank, best.characters) == (best.hash[::-1], WRITTEN["[zb7]{1,6}"][best.nonce])
 
 
 @pytest.mark.parametrize("kind", ["sleeps", "skips", "invents", "withholds"])

@@ -70,12 +70,11 @@ def test_a_job_from_beginning_to_end() -> None:
     welcome = Welcome(1.0, "pool", job_version=2, jobs_max=250)
     assert pool.handle(Received(1, Hello("client")), 0.0) == [Send(1, welcome)]
     opened = JobOpened("job", FORM, 0, 1000, None, owner="client")
-    # The job is on disk before anybody hears of it. Its last nonce is hashed already.
+    # The job is on disk before anybody hears of it. Its last nonce is hashed, but not shown.
     assert pool.handle(Received(1, submit(1000)), 1.0) == [
         Persist("job:job", opened),
         Emit(facts.JobAccepted("job", 0, 1000, 0, *KNOWN_AS, address="client:1", owner="client")),
-        Emit(best_so_far(1000)),
-        Send(1, Status("job", 1, 1001, 0.0, 0, 0.0, nonce=1000)),
+        Send(1, Status("job", 1, 1001, 0.0, 0, 0.0)),
     ]
     pool.handle(Connected(2, "miner:1", "nonsuch"), 2.0)
     bits = [share_limit(count).bits for count in (600, 400)]

@@ -96,7 +96,7 @@ def test_a_silent_miner_gets_no_new_job_until_it_is_heard() -> None:
     table.passes(10.0)
     client.says(submit(1000))
     assert not silent.leases
-    assert client.of(Status)[-1] == Status("job", 1, 1001, 0.0, 1, 0.0, 1000, silent=1)
+    assert client.of(Status)[-1] == Status("job", 1, 1001, 0.0, 1, 0.0, silent=1)
     silent.beats()
     assert silent.ranges == [(0, 1000)]
 

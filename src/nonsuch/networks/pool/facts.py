@@ -10,6 +10,13 @@ import msgspec
 from nonsuch import reporting
 from nonsuch.networks.pool.messages import Status
 
+BRIEF_WAITS = CHECKS, TURN, AUDITS = (
+    "the pool is checking its results",
+    "other work has its turn",
+    "its last audits are open",
+)
+"""Reasons why no miner searches a job at this moment, although the job goes on."""
+
 
 class _OfJob(reporting.Fact, frozen=True):
     """Something that happened to a job."""

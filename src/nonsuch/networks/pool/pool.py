@@ -457,7 +457,7 @@ def _described(miner: MinerRecord, heard_seconds: float) -> MinerStatistics:
         wire=miner.wire,
         slots=miner.speed.slots,
         workers=miner.speed.workers,
-        rate=0.0 if miner.state == "silent" else miner.speed.rate,
+        rate=0.0 if miner.state == "silent" else miner.speed.shown_rate,
         leases=len(miner.leases),
         results=miner.results,
         shares=shares,

@@ -69,6 +69,7 @@ class JobOpened(_Record, frozen=True, tag=1):
 class ShardDone(_Record, frozen=True, tag=2):
     """[start, start + count) was searched; `nonce` is a nonce of the answer so far that lies there.
 
+    For a job with a target and no proof yet, it is the best nonce so far, if that lies there.
     With a slow function, `digest` is that of the nonce, so that a start needs no hashing. The job
     has been open for `seconds`, without the times when the pool was down; 0 in earlier releases.
     """

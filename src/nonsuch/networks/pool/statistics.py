@@ -58,7 +58,7 @@ class MinerStatistics(msgspec.Struct, frozen=True, kw_only=True):
 
     `workers` is 0 if its slots are threads of its own process. The pool last heard it
     `heard_seconds` ago. If that is too long, it is `silent`, and its rate is 0. The rate is that
-    of `function`, which it has searched last.
+    of `function`, which it has searched last; 0 until the pool has measured it.
     """
 
     name: str

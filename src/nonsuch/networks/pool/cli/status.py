@@ -83,7 +83,8 @@ def _print_pool(
     if now.is_relay:
         output.print(f"relay    the pool above {_upstream(now)}")
     silent = f"{now.miners_silent} silent, " if now.miners_silent else ""
-    output.print(f"miners   {now.miners}, {silent}{now.miners_idle} idle, {_rates(now)}")
+    past = " when they last searched" if now.rate and now.miners and not now.leases else ""
+    output.print(f"miners   {now.miners}, {silent}{now.miners_idle} idle, {_rates(now)}{past}")
     # A miner with one worker, such as a phone, is shown without it.
     workers = now.workers - sum(each.workers == 1 for each in now.miners_described)
     if workers > 0 or now.slots not in (0, now.miners - now.miners_silent):
@@ -134,7 +135,7 @@ def _miners_table(now: PoolStatistics) -> str:
         slots = [_slots(each.slots, each.workers)] if many else []
         row = (each.leases, each.results, each.shares, f"{each.expected:.0f}")
         silent = f"silent for {format_duration(each.heard_seconds)}"
-        rate = silent if each.silent else format_rate(each.rate)
+        rate = silent if each.silent else format_rate(each.rate) if each.rate else "not measured"
         lines.append([each.name, *slots, rate, *map(str, row), *([each.function] if named else [])])
     return aligned(lines, left=["miner"])
 

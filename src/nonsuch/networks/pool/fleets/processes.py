@@ -68,7 +68,7 @@ class Processes(PoolFleet, ProcessFleet):
 
     def work_given(self, seconds: float) -> str:
         """See `ProcessFleet`."""
-        return f"a first job of some {seconds:.0f} s was submitted"
+        return f"a first job was submitted, which takes an estimated {seconds:.0f} s"
 
     def mining(self, token: str) -> Mining:
         """See `Controlled`."""

@@ -96,6 +96,8 @@ class Job:
         self.best: Proof | None = None
         self._merit: tuple[float, int] = (math.inf, 0)
         self.best_nonce: int | None = None
+        self.has_shares = bool(self.book.done)
+        """Whether a miner has named a share of it."""
         self.proofs: list[int] = []
         """The first known nonces that meet the target, ascending; as many as the job wants."""
         self.audits = 0
@@ -150,8 +152,17 @@ class Job:
 
     def so_far_in(self, start: int, stop: int) -> Sequence[int]:
         """The nonces of that answer from `start` to before `stop`."""
-        nonces = self.so_far
-        return nonces[bisect_left(nonces, start) : bisect_left(nonces, stop)]
+        return _within(self.so_far, start, stop)
+
+    def to_keep(self, start: int, stop: int) -> Sequence[int]:
+        """The same for the journal. Until it has a proof, the job keeps its best nonce there."""
+        best = () if self.best_nonce is None else (self.best_nonce,)
+        return _within(self.so_far or best, start, stop)
+
+    @property
+    def best_shown(self) -> Proof | None:
+        """The best nonce for people. The one nonce that the pool hashes itself is no search."""
+        return self.best if self.has_shares or not self.unleased else None
 
     # How much it needs.
 
@@ -218,6 +229,10 @@ class Job:
 
     def report_end(self) -> None:
         """The job is complete, or has `ended` early."""
+
+
+def _within(nonces: Sequence[int], start: int, stop: int) -> Sequence[int]:
+    return nonces[bisect_left(nonces, start) : bisect_left(nonces, stop)]
 
 
 class Shard(msgspec.Struct, eq=False):

@@ -288,7 +288,7 @@ class ClientJob(Job):
                 done.remove(audit.entry.start, audit.entry.stop)
         parts = tuple((part.start, part.stop - part.start) for part in done)
         seconds = self._pool.now - self.began_at
-        nonce, digest, more = for_journal(self, self.so_far)
+        nonce, digest, more = for_journal(self, self.to_keep(0, self.opened.last + 1))
         return records.JobSnapshot(self.opened, parts, nonce, digest, seconds, more, self.scheduled)
 
     def _announce(self) -> None:
@@ -312,12 +312,11 @@ class ClientJob(Job):
             priority=opened.priority,
         )
         pool.emit(accepted)
-        self.report_best()
         self._jobs.watch(client, messages.Watch(self.id))
 
     def report_best(self) -> None:
         """See `Job`."""
-        if self.best is not None:
+        if self.best_shown is not None:
             self._pool.emit(best_so_far(self))
 
     def report_progress(self) -> None:

@@ -184,6 +184,7 @@ class Reports:
         """The progress report for the job's watchers."""
         now, roster, tried = self._pool.now, self._roster, job.tried
         able = roster.able_for(job)
+        nonce = None if job.best_shown is None else job.best_nonce
         return Status(
             job=job.id,
             # While the job runs, show at least 1 as open: an audit may be all that is left.
@@ -192,11 +193,11 @@ class Reports:
             rate=job.rate if able and not job.paused else 0.0,
             miners=len(roster.miners),
             seconds=now - job.began_at,
-            nonce=job.best_nonce,
+            nonce=nonce,
             silent=roster.silent,
             unable=len(roster.miners) - roster.silent - able,
             why=self._why(job),
-            characters=characters_of(job.puzzle.nonce, job.best_nonce),
+            characters=characters_of(job.puzzle.nonce, nonce),
             paused=job.paused,
             leases=len(job.book.open),
             priority=job.priority,
@@ -216,12 +217,12 @@ class Reports:
         if any(lease.began_at is not None and lease.returned_at is None for lease in leases):
             return ""
         if any(lease.returned_at is not None for lease in leases):
-            return "the pool is checking its results"
+            return facts.CHECKS
         if job.complete:
             return ""
         if self._dispatcher.is_outranked(job):
             return "its owner has a job with a higher priority"
-        return "other work has its turn" if leases or job.book.free else "its last audits are open"
+        return facts.TURN if leases or job.book.free else facts.AUDITS
 
     def statistics(self, job: Job, watchers: int, now: float, user: str | None) -> JobStatistics:
         """The job's entry in the pool's statistics, for the `user` that asks."""
@@ -237,7 +238,7 @@ class Reports:
             audits=job.audits,
             rate=progress.rate,
             watchers=watchers,
-            nonce=job.best_nonce,
+            nonce=progress.nonce,
             seconds=now - job.began_at,
             function=job.puzzle.function.name,
             why=progress.why or progress.why_waiting,
@@ -260,7 +261,7 @@ class Reports:
         named = *described(job.puzzle), tuple(done), job.function, wanted_by(job)
         wishes = job.opened.owner, job.opened.count, job.priority, job.paused
         self._pool.emit(facts.JobContinued(job.id, first, last, *named, *wishes))
-        if job.best is not None:
+        if job.best_shown is not None:
             self._pool.emit(best_so_far(job))
         self._count_proofs(job)
 

@@ -308,10 +308,11 @@ class State(Server[Peer]):
 
     def merge_nonces(self, job: Job, scan: Scan) -> None:
         """Keep the best nonce. Leases behind the first nonce that meets the target end."""
-        before = job.best
+        before = job.best_shown
+        job.has_shares |= scan.best is not None
         needless = job.merge(scan.shares, scan.best)
         self.dispatcher.update(job)
-        if job.best is not before:
+        if job.best_shown is not before:
             job.report_best()
         for number in needless:
             self.revoke(number)

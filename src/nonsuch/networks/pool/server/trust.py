@@ -215,7 +215,7 @@ class Trust:
     def _keep(self, entry: Unaudited) -> None:
         """Write a shard to disk as done. If it is to be audited, that comes first."""
         job, start, stop = entry.job, entry.start, entry.stop
-        nonce, digest, more = for_journal(job, job.so_far_in(start, stop))
+        nonce, digest, more = for_journal(job, job.to_keep(start, stop))
         seconds = int(100 * (self._pool.now - job.began_at)) / 100
         done = records.ShardDone(job.id, start, stop - start, nonce, digest, seconds, more)
         self._pool.changes.append((job, done))
