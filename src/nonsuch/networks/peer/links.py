@@ -207,6 +207,7 @@ class BasePeer(Server[Session]):
             refused=self.counts["refused"],
             errors=self.counts["errors"],
             dropped=self.counts["dropped"],
+            callers=len(self.neighbours()) - len(self.links),
             **msgspec.structs.asdict(self.standing()),
         )
 

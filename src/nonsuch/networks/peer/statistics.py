@@ -62,6 +62,9 @@ class PeerStatistics(Standing, frozen=True):
     dropped: int
     """Connections that this peer has ended."""
 
+    callers: int = 0
+    """Peers that have connected to this one, without the neighbours that it has reached itself."""
+
 
 class NeighbourStatistics(msgspec.Struct, frozen=True):
     """Another peer, as this one knows it."""

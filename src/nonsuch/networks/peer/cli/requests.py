@@ -222,8 +222,9 @@ def _time_text(microseconds: int, precision: str = "microseconds") -> str:
 
 
 def _status_text(now: PeerStatistics) -> str:
+    reached, neighbours = now.neighbours_reached + now.callers, now.neighbours + now.callers
     return (
         f"height {format_count(now.height)} · {now.tip[:16]}… · {now.waiting} in the mempool ·"
-        f" {now.neighbours_reached} of {now.neighbours} neighbours · {now.mined} mined here ·"
+        f" {reached} of {neighbours} neighbours · {now.mined} mined here ·"
         f" up {format_duration(now.seconds)}"
     )
