@@ -328,13 +328,19 @@ def test_an_address_repeats_the_blocks_of_its_seed(student):
         until = max(row["at"] for _, row in seen) + 1
         here = thread.submit(asyncio.run, blocks(given, until)).result()
     assert {key for key, _ in seen} <= here
-    student.button("Stop").click()
+    expect(student.button("Stop")).to_be_hidden()
+    bar = student.dashboard.locator("#replay")
+    bar.get_by_role("button", name="Pause").click()
     student.rows("about", "rows[0].paused")
-    expect(student.dashboard.locator("#controls")).to_be_hidden()
     before = len(student.rows("blocks", "true"))
-    student.button("Continue").click()
+    bar.get_by_role("slider").press("Home")
+    student.rows("blocks", "tables.about.about.past && !rows.length")
+    bar.get_by_role("button", name="Step").click()
+    student.rows("blocks", "rows.length === 1")
+    bar.get_by_role("button", name="Now").click()
+    student.rows("blocks", f"rows.length === {before}")
+    bar.get_by_role("button", name="Play").click()
     student.rows("blocks", f"rows.length > {before}")
-    expect(student.dashboard.locator("#controls")).to_be_visible()
 
 
 def test_an_invalid_setting_is_told_and_can_be_corrected(student):

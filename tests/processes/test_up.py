@@ -806,6 +806,21 @@ def test_what_cannot_be_is_said_in_a_sentence(
     assert complaint in command.lines[-1]
 
 
+@pytest.mark.parametrize(
+    ("options", "status"),
+    [((), 200), (("--alias", "sim.example"), 409), (("--alias", "sim.example", "--control"), 200)],
+)
+def test_other_machines_can_move_the_clock_of_a_simulation_only_with_control(
+    up: Start, tmp_path: Path, options: tuple[str, ...], status: int
+) -> None:
+    (token := tmp_path / "token").write_text("open-sesame")
+    race = up("--sim", "--network", "race", "--nodes", "2", "--token-file", str(token), *options)
+    assert race.ask("POST", "/api/replay/step")[0] == 401
+    race.token = "open-sesame"
+    assert race.ask("POST", "/api/replay/step")[0] == status
+    race.stop()
+
+
 def test_a_simulation_is_shown_and_controlled(up: Start) -> None:
     gossip = up("--sim", "--network", "gossip", "--nodes", "10", "--speed", "50", "--control")
     gossip.see_until(lambda now: (now.nodes["node-1"].height or 0) > 2)

@@ -11,8 +11,8 @@ import pytest
 
 from nonsuch.errors import LocalError
 from nonsuch.networks.pool import facts
-from nonsuch.web import replay as module
-from nonsuch.web.fleet import Fleet, Unsupported
+from nonsuch.web import timeline as module
+from nonsuch.web.fleet import Fleet, MessagesPassed, ProcessKilled, Unsupported
 from nonsuch.web.observations import observed_fact
 from nonsuch.web.picture import Picture
 from nonsuch.web.recording import FORMAT, Header, Recording
@@ -72,7 +72,7 @@ async def test_every_moment_is_as_it_was(
         await replay.seek(at)
         assert shown(replay.feed.picture) == seen_at(recording, at), at
         replay.feed.picture.check_invariants()
-    assert len(replay._checkpoints) <= 8
+    assert len(replay._timeline._checkpoints) <= 8
 
 
 async def test_its_clock_begins_when_the_first_browser_looks(recording: Recording) -> None:
@@ -154,11 +154,39 @@ async def test_nothing_can_be_done_to_the_past(recording: Recording) -> None:
         *(replay.add("miner"), replay.lose(0.5), replay.heal()),
         *(replay.submit("m", 7), replay.record(on=True)),
         *(replay.reorganise(), replay.play(0, 0)),
-        Fleet(About("pool")).replay(None, True, None),
+        *(Fleet(About("pool")).replay(None, True, None), Fleet(About("pool")).step()),
     ):
         with pytest.raises(Unsupported):
             await done
     assert replay.recording() is None
+
+
+def with_two_faults() -> Recording:
+    recording = Recording(Header(FORMAT, 1, "pool", "a pool", 0.0))
+    for at in range(1, 10):
+        heartbeat = MessagesPassed(at, 1.0, (("miner-3", "miner-7"),))
+        fact = ProcessKilled(f"miner-{at}") if at in (3, 7) else heartbeat
+        recording.add(msgspec.json.encode(observed_fact(fact, "", at)))
+    return recording
+
+
+async def test_steps_go_from_event_to_event_and_then_to_the_end() -> None:
+    replay = Replay(with_two_faults())
+    for at, sentences in ((3, 1), (7, 2), (9, 2), (9, 2)):
+        assert await replay.step() == f"The replay is paused, {at}.0 s after its beginning."
+        assert len(replay.feed.picture.board.told.rows) == sentences
+
+
+async def test_the_timeline_has_the_marks_of_moments_that_were_not_played_yet() -> None:
+    async with played(Replay(with_two_faults(), paused=True)) as replay:
+        client = replay.feed.join()
+        while b"miner-7 was killed" not in await queued(client):
+            pass
+        assert not replay.feed.picture.board.told.rows
+        await replay.seek(1.0)
+        await replay.step()
+        marks = replay.feed.picture.board.marks.rows.values()
+        assert [(mark.at, mark.kind) for mark in marks] == [(3, "fault"), (7, "fault")]
 
 
 async def test_an_empty_recording_can_be_played() -> None:

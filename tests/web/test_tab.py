@@ -73,7 +73,9 @@ async def test_a_stopped_network_keeps_its_picture_and_loses_its_buttons(page):
     await page.tab.stop()
     about = page.picture()["about"]["about"]
     assert (about["paused"], about["control"]) == (True, False)
+    assert about["begin"] is None
     assert (await page.post("/api/heal"))[0] == 403
+    assert (await page.post("/api/replay/step"))[0] == 403
     await page.tab.resume()
     assert not page.picture()["about"]["about"]["paused"]
     assert (await page.post("/api/heal"))[0] == 200

@@ -444,7 +444,7 @@ class Controlled(Fleet, ABC):
                 self.tell(fact)
             await asyncio.sleep(REPORT_SECONDS)
 
-    def _describe(self, **changed: str | float) -> None:
+    def _describe(self, **changed: str | float | None) -> None:
         """Change these fields of the description, also for browsers."""
         self._about = msgspec.structs.replace(self._about, **changed)
         if self.is_shown:

@@ -9,15 +9,12 @@ import asyncio
 import time
 from collections.abc import Callable, Iterable
 from pathlib import Path
-from typing import TYPE_CHECKING
 
 from nonsuch.errors import LocalError
 from nonsuch.web.feed import Feed
 from nonsuch.web.fleet import Asked
 from nonsuch.web.observations import observed_fact
-
-if TYPE_CHECKING:
-    from nonsuch.web.recording import Recorder
+from nonsuch.web.recording import Recorder
 
 
 class Recordings:
@@ -43,8 +40,6 @@ class Recordings:
 
     def begin(self, path: Path | None = None) -> str:
         """Record to this file, or to a new one in the folder. Raises `LocalError` if that fails."""
-        from nonsuch.web.recording import Recorder  # A browser's tab starts sooner without it.
-
         if self._recorder is not None:
             raise LocalError(f"a recording to {self._recorder.path} is running already")
         about, now = self._feed.picture.about, self._feed.at

@@ -2,11 +2,13 @@
 
 The simulation runs in slices of a few hundredths of a second; in between, browsers are served.
 Virtual time should pass `speed` times as fast as real time. If this machine is too slow for that,
-the picture shows the speed that is reached.
+the picture shows the speed that is reached. With `keep_history`, people can pause the simulation,
+change its speed, and look at its past (`history.py`).
 
 The simulator computes real hashes, so all machines together can have no more than this one does.
 Their hash rates are therefore small, and targets are chosen so that blocks and results come at a
-realistic pace. Hash rates differ between machines, as in real networks.
+realistic pace. Hash rates differ between machines, as in real networks. They depend on the
+speed at the start, and not on a later one: that must not change what a seed gives.
 """
 
 from __future__ import annotations
@@ -24,6 +26,7 @@ from typing import ClassVar
 from nonsuch import registry
 from nonsuch.errors import LocalError, shown
 from nonsuch.fleets.controlled import Controlled, Meanwhile, refusals_ignored
+from nonsuch.fleets.history import SPEED_MAX, History
 from nonsuch.fleets.message_counts import Passed
 from nonsuch.fleets.own import OwnNode
 from nonsuch.fleets.payments import Payment, payment
@@ -34,13 +37,12 @@ from nonsuch.sim.world import Ranks, Told, World
 from nonsuch.web.fleet import ProcessReady
 from nonsuch.web.observations import Observation, observed_fact
 from nonsuch.web.rows import About
+from nonsuch.web.timeline import checked_speed
 from nonsuch.work.target import Target
 
 __all__ = ["SimulatedFleet"]
 
 NODES_MAX = 1_000
-SPEED_MIN = 0.01
-SPEED_MAX = 10_000.0
 
 WAN = Conditions(delay_seconds_min=0.05, delay_seconds_mean=0.5)
 """Delays as between distant computers, some of them slow: a block takes seconds to reach all.
@@ -192,10 +194,7 @@ class SimulatedFleet(Controlled):
         interval: float | None = None,
     ) -> None:
         plan = self.plan
-        if not SPEED_MIN <= speed <= SPEED_MAX:
-            raise LocalError(
-                f"the speed must be between {SPEED_MIN:g} and {SPEED_MAX:g}, not {speed:g}"
-            )
+        checked_speed(speed, SPEED_MAX)
         if not 1 <= nodes <= NODES_MAX:
             raise LocalError(f"a simulation can have 1 to {NODES_MAX:,} nodes, not {shown(nodes)}")
         self.interval = interval or plan.block.virtual
@@ -203,6 +202,7 @@ class SimulatedFleet(Controlled):
             plan.network,
             virtual=True,
             speed=speed,
+            asked_speed=speed,
             control=control,
             liar=plan.role if plan.lie else "",
             block_seconds=self.interval,
@@ -233,6 +233,7 @@ class SimulatedFleet(Controlled):
         self.target = Target.from_work(max(2, int(self.hashes * self.interval)))
         self._scale = 1.0
         self._own: OwnNode | None = None
+        self._history: History | None = None
         self._clients: dict[str, Callable[[], Core]] = {}
         self._describe(title=self._title(nodes))
         self._known: set[str] = set()
@@ -369,14 +370,24 @@ class SimulatedFleet(Controlled):
 
     async def run(self) -> None:
         """Let virtual time pass until cancelled."""
-        reporting = [asyncio.ensure_future(self._measure())]
-        reporting.append(asyncio.ensure_future(self._report_passed()))
+        reporting = asyncio.ensure_future(self._report_passed())
+        try:
+            while True:
+                if self._history is not None:
+                    await self._history.hold()
+                await self._run_at(self._about.asked_speed)
+        finally:
+            reporting.cancel()
+
+    async def _run_at(self, speed: float) -> None:
+        """Let virtual time pass at this speed, until a person moves the clock."""
+        measuring = asyncio.ensure_future(self._measure(speed))
         clock = asyncio.get_running_loop().time
         origin, began = self.world.seconds, clock()
         try:
-            while True:
-                due = origin + (clock() - began) * self._speed
-                if due - self.world.seconds > BEHIND_SECONDS * self._speed:
+            while self._history is None or not self._history.changed.is_set():
+                due = origin + (clock() - began) * speed
+                if due - self.world.seconds > BEHIND_SECONDS * speed:
                     origin, began = self.world.seconds, clock()
                 if self.world.seconds < due:
                     self._run_slice(due, clock)
@@ -384,8 +395,7 @@ class SimulatedFleet(Controlled):
                 else:
                     await asyncio.sleep(SLICE_SECONDS)
         finally:
-            for task in reporting:
-                task.cancel()
+            measuring.cancel()
 
     def _run_slice(self, due: float, clock: Callable[[], float]) -> None:
         """Run one slice. Its virtual time depends on how fast the last ones were."""
@@ -394,23 +404,48 @@ class SimulatedFleet(Controlled):
         self.advance(until)
         took = max(clock() - begin, 1e-6)
         change = min(2.0, max(0.5, SLICE_SECONDS / took))
-        self._step = max(STEP_SECONDS_MIN, min(self._step * change, self._speed))
+        self._step = max(STEP_SECONDS_MIN, min(self._step * change, self._about.asked_speed))
 
     def advance(self, until: float) -> None:
         """Run the simulation up to this virtual time."""
         self.world.run(until)
         self.world.facts.clear()
 
-    async def _measure(self) -> None:
+    async def _measure(self, asked: float) -> None:
         """Report the real speed if it is lower than requested."""
         clock = asyncio.get_running_loop().time
         while True:
             virtual, real = self.world.seconds, clock()
             await asyncio.sleep(MEASURED_SECONDS)
             speed = (self.world.seconds - virtual) / (clock() - real)
-            speed = self._speed if speed > TRUE_SHARE * self._speed else float(f"{speed:.2g}")
+            speed = asked if speed > TRUE_SHARE * asked else float(f"{speed:.2g}")
             if speed != self._about.speed:
                 self._describe(speed=speed)
+
+    # The clock.
+
+    def keep_history(self) -> None:
+        """Keep the past from now on, and let people move the clock."""
+        self._history = History(self.world, self.feed, self.about, self._describe)
+
+    def observe(self, observation: Observation) -> None:
+        """See `Controlled`."""
+        super().observe(observation)
+        if self._history is not None:
+            self._history.add(observation)
+
+    async def replay(self, at: float | None, paused: bool | None, speed: float | None) -> str:
+        """See `Fleet`."""
+        return await self._timeline().move(at, paused, speed)
+
+    async def step(self) -> str:
+        """See `Fleet`."""
+        return await self._timeline().step()
+
+    def _timeline(self) -> History:
+        if self._history is None:
+            raise self._unsupported("move its clock if other machines can reach it: add --control")
+        return self._history
 
     # Actions.
 

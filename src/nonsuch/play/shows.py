@@ -58,5 +58,6 @@ async def network_show(name: str, given: Mapping[str, str], own: Path | None) ->
     )
     if own is not None:
         fleet.use_own(own)
+    fleet.keep_history()
     await fleet.start()
     return Show(fleet, fleet.feed, fleet.run, fleet.close, settings)

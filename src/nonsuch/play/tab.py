@@ -26,6 +26,7 @@ from nonsuch.play.shows import Setting, Show, network_show
 from nonsuch.text.scripts import MODULE, failure, line_of, loaded_file
 from nonsuch.web import actions
 from nonsuch.web.feed import Client
+from nonsuch.web.fleet import NotAdmitted
 
 QUERY_CHARACTERS_MAX = 4_096
 
@@ -138,15 +139,18 @@ class Tab:
     async def _post(self, path: str, body: bytes) -> Answer:
         if self._show is None:
             raise LocalError("nothing is running: click Restart or Run")
-        control = self._show.feed.picture.about.control
-        text = await actions.perform(self._show.fleet, path, body, control=control)
+        fleet = self._show.fleet
+        control = fleet.about().control  # Only a network has it.
+        if control and (self._running is None or self._running.done()):
+            raise NotAdmitted("The network is stopped: click Continue, Restart or Run.")
+        text = await actions.perform(fleet, path, body, control=control)
         return Answer(HTTPStatus.OK, text)
 
 
 def _stand_still(show: Show) -> None:
     """Stop the clock of a network's page, and take its buttons away. A study has neither."""
     if (about := show.feed.picture.about).control:
-        show.feed.describe(msgspec.structs.replace(about, paused=True, control=False))
+        show.feed.describe(msgspec.structs.replace(about, paused=True, control=False, begin=None))
 
 
 def take_interrupts() -> None:

@@ -58,6 +58,11 @@ class Access(msgspec.Struct, frozen=True):
                 " needs a token: set one with --token-file, or NONSUCH_TOKEN in the environment"
             )
 
+    @property
+    def is_local(self) -> bool:
+        """Whether only this machine can reach the dashboard."""
+        return all(map(is_loopback, (self.host, *self.names)))
+
     def has_name(self, name: str) -> bool:
         """Whether this is a name of this server."""
         if name in {self.host.lower(), *self.names}:

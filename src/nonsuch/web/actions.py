@@ -30,6 +30,8 @@ RUNS_MAX = 1_000_000
 UPTO_MAX = 2**64 - 2
 """The pool's numbers have 64 bits, and a job's count is one more than its last nonce."""
 
+PAUSED = "The simulation is paused: click “Step” or “Play” to go on."
+
 Number = Annotated[float, Meta(ge=-sys.float_info.max, le=sys.float_info.max)]
 Text = Annotated[str, Meta(min_length=1, max_length=MESSAGE_BYTES_MAX)]
 Name = Annotated[str, Meta(min_length=1, max_length=NAME_CHARACTERS_MAX)]
@@ -38,6 +40,10 @@ Upto = Annotated[int, Meta(ge=0, extra_json_schema={"maximum": UPTO_MAX})]
 
 class Invalid(LocalError):
     """A request lacks a field of its action, or has an invalid one."""
+
+
+class InThePast(LocalError):
+    """The page shows the past of a simulation, which cannot be changed."""
 
 
 # Requests.
@@ -128,7 +134,10 @@ class Switch(Wish, frozen=True):
 
 
 class Clock(Wish, frozen=True):
-    """Changes to the clock of a replay. Missing fields stay as they are."""
+    """Changes to the clock of a replay or a simulation. Missing fields stay as they are.
+
+    `at` is the time to show. In a simulation, a time that has not passed yet means the present.
+    """
 
     at: Number | None = None
     paused: bool | None = None
@@ -220,9 +229,17 @@ ACTIONS = {
     ),
     "/api/replay": Action(
         "replay",
-        "Set the clock of a replay. This changes only what is shown.",
+        "Pause a replay or a simulation, or set its speed or the time to show. This does not change"
+        " its events.",
         Clock,
         lambda fleet, wish: fleet.replay(wish.at, wish.paused, wish.speed),
+        changes=False,
+    ),
+    "/api/replay/step": Action(
+        "step",
+        "Pause a replay or a simulation at its next event.",
+        None,
+        lambda fleet, _: fleet.step(),
         changes=False,
     ),
     "/api/play": Action(
@@ -242,6 +259,7 @@ _STATUSES: dict[type[BaseException], HTTPStatus] = {
     UnknownJob: HTTPStatus.NOT_FOUND,
     Unsupported: HTTPStatus.CONFLICT,
     JobOver: HTTPStatus.CONFLICT,
+    InThePast: HTTPStatus.CONFLICT,
     Invalid: HTTPStatus.UNPROCESSABLE_ENTITY,
     TooManyClients: HTTPStatus.SERVICE_UNAVAILABLE,
 }
@@ -255,7 +273,8 @@ def status_of(error: BaseException) -> HTTPStatus:
 async def perform(fleet: Fleet, path: str, body: bytes, *, control: bool) -> str:
     """Check a request, carry it out, and say what was done. Raises `LocalError` to refuse it.
 
-    `path` has no %-escapes. Without `control`, only what is shown may change.
+    `path` has no %-escapes. Without `control`, only what is shown may change. A paused simulation
+    is changed at the moment of its pause.
     """
     node = _NODE.fullmatch(path)
     action = ACTIONS.get(NODE_PATH if node else path)
@@ -265,13 +284,17 @@ async def perform(fleet: Fleet, path: str, body: bytes, *, control: bool) -> str
         raise NotAdmitted(
             "This dashboard is read-only: start it with --control to change anything."
         )
-    if action.wish is None:
-        return await action.call(fleet, None)
+    if action.changes and fleet.about().past:
+        raise InThePast("The page shows the past, which cannot be changed: click “Now” first.")
+    done = await action.call(fleet, action.wish and _wish(action.wish, node, body))
+    return f"{done} {PAUSED}" if action.changes and fleet.about().paused else done
+
+
+def _wish(kind: type[Wish], node: re.Match[str] | None, body: bytes) -> Wish:
     try:
-        wish = _converted(node.groupdict() if node else _parsed(body), action.wish)
+        return _converted(node.groupdict() if node else _parsed(body), kind)
     except LocalError as error:
-        raise Invalid(f"{error}.{'' if node else _wanted(action.wish)}") from None
-    return await action.call(fleet, wish)
+        raise Invalid(f"{error}.{'' if node else _wanted(kind)}") from None
 
 
 def _parsed(body: bytes) -> object:

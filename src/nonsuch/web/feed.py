@@ -142,7 +142,7 @@ class Feed:
     `clock` gives the time for patches; without it, that is the time of the latest observation.
     `watched` is set when the first client asks for the picture. If a feed has a `public` one,
     readers without the token get only that. A `listener`, such as a recording, gets all
-    observations in their order.
+    observations in their order. A feed that can show the past has the picture of the `present`.
     """
 
     def __init__(
@@ -153,11 +153,12 @@ class Feed:
         clock: Callable[[], float] | None = None,
     ) -> None:
         self.picture = picture
+        self.present: Picture | None = None
         self.watched = asyncio.Event()
         self.listener: Callable[[Observation], None] | None = None
         self.public: Feed | None = None
         self.dropped = 0
-        self._clock = clock
+        self.clock = clock
         self._clients: dict[Client, None] = {}
         self._clients_max = clients_max
         self._number = 0
@@ -176,7 +177,7 @@ class Feed:
     @property
     def at(self) -> float:
         """The current time in the picture."""
-        return self.picture.at if self._clock is None else self._clock()
+        return self.picture.at if self.clock is None else self.clock()
 
     # Input.
 
@@ -184,13 +185,13 @@ class Feed:
         """Add an observation to the picture."""
         if self.listener is not None:
             self.listener(observation)
-        self.picture.fold(observation)
-        self._changed()
+        (self.present or self.picture).fold(observation)
+        self.send_changes()
 
     def describe(self, about: About) -> None:
         """Replace the description of the network."""
         self.picture.describe(about)
-        self._changed()
+        self.send_changes()
 
     def show(self, picture: Picture) -> None:
         """Show another picture: all clients get a reset."""
@@ -234,7 +235,8 @@ class Feed:
         for client in list(self._clients):
             self.leave(client)
 
-    def _changed(self) -> None:
+    def send_changes(self) -> None:
+        """Send what has changed in the picture with the next message."""
         self._whole = None
         if self._timer is None and not self._over:
             try:

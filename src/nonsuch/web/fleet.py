@@ -224,8 +224,12 @@ class Fleet:
         return None
 
     async def replay(self, at: float | None, paused: bool | None, speed: float | None) -> str:
-        """Change the clock of a replay."""
-        raise self._unsupported("move a clock: only a replay can")
+        """Change the clock of a replay or a simulation. None leaves a value as it is."""
+        raise self._unsupported("move a clock: only a replay or a simulation can")
+
+    async def step(self) -> str:
+        """Pause a replay or a simulation at its next event."""
+        return await self.replay(None, True, None)
 
     async def play(self, point: int, run: int) -> str:
         """Play a run of a point of a study, and show its blocks."""

@@ -132,7 +132,7 @@ class _Counts(msgspec.Struct, frozen=True):
 
 
 def _counted(feed: Feed) -> _Counts:
-    picture = feed.picture
+    picture = feed.present or feed.picture  # A counter must not go back.
     nodes = picture.board.nodes.rows
     return _Counts(
         dashboard_clients=feed.clients,

@@ -19,13 +19,17 @@ import msgspec
 
 from nonsuch import registry
 from nonsuch.scenarios.plans import Plan
-from nonsuch.web.observations import LINE, Observation
-from nonsuch.web.pictures.board import Board, Handlers, Part
+from nonsuch.web.fleet import MessagesPassed
+from nonsuch.web.observations import LINE, Observation, event_name
+from nonsuch.web.pictures.board import Board, Handlers, Part, Rates
 from nonsuch.web.rows import About
 from nonsuch.web.tables import tables_of
 
 Rows = Mapping[str, Mapping[str, msgspec.Struct]]
 """Rows by table and key."""
+
+_MESSAGES = event_name(MessagesPassed)
+"""The fact with examples of all messages, most of which are heartbeats."""
 
 
 class Changes(msgspec.Struct, frozen=True):
@@ -39,13 +43,17 @@ class Picture:
     """The state of one network, computed from its observations.
 
     `at` is the latest time of an observation. `facts` counts facts of known kinds by name.
-    `unreadable` counts those with invalid values. Raises `LocalError` for an unknown network.
+    `unreadable` counts those with invalid values. `events` counts those that people see: a
+    sentence, a new row such as a block or a job, or something that has come to a node.
+
+    Raises `LocalError` for an unknown network.
     """
 
     def __init__(self, about: About) -> None:
         self.at = about.started
         self.observations = 0
         self.unreadable = 0
+        self.events = 0
         self.facts: Counter[str] = Counter()
         self._invalid: set[str] = set()
         network = registry.find(about.network)
@@ -55,6 +63,7 @@ class Picture:
         self.part = kind(self.board)
         self.board.part = self.part
         self.tables = tables_of(self.board, self.board.sentences, self.board.links, self.part)
+        self._watched = [table for table in tables_of(self.part) if not isinstance(table, Rates)]
         self._handlers: Handlers = {**self.board.handlers, **self.part.handlers}
 
     @property
@@ -86,6 +95,7 @@ class Picture:
             self.facts["others" if name != LINE else LINE] += 1
             return
         self.facts[name] += 1
+        sentences, seen = self.board.sentences.count, self._seen()
         try:
             handler.take(observation)
         except msgspec.ValidationError as error:
@@ -93,6 +103,16 @@ class Picture:
             if name not in self._invalid:
                 self._invalid.add(name)
                 logging.getLogger(__name__).info("an invalid fact %r is left out: %s", name, error)
+        if self._seen() != seen and name != _MESSAGES:
+            self.events += 1
+            for number in range(sentences, self.board.sentences.count):
+                if told := self.board.told.get(str(number + 1)):
+                    self.board.marks.add_if_trouble(told)
+
+    def _seen(self) -> int:
+        """A number that grows with each event."""
+        new_rows = sum([table.new_rows for table in self._watched])
+        return new_rows + self.board.sentences.reports + self.board.links.arrivals
 
     def take(self) -> Changes:
         """All changes since the last `take`."""

@@ -59,6 +59,9 @@ GZIP = b"\x1f\x8b"
 
 COMPRESSION = 6
 
+LINE_OVERHEAD_BYTES = 64
+"""Memory for a line besides its text: Python's object, its place in a list, and its time."""
+
 
 class Header(msgspec.Struct, frozen=True):
     """The first line of a recording."""
@@ -188,13 +191,15 @@ def _created(path: Path) -> BinaryIO:
 
 
 class Recording:
-    """A recording that was read: a sequence of observations.
+    """A recording in memory: a sequence of observations from the time `begin`, of `size` bytes.
 
     `damage` is a sentence about what could not be read, or empty.
     """
 
     def __init__(self, header: Header) -> None:
         self.header = header
+        self.begin = header.started
+        self.size = 0
         self.damage = ""
         self.times = array("d")
         self._lines: list[bytes] = []
@@ -207,25 +212,29 @@ class Recording:
         return self._decoder.decode(self._lines[number])
 
     @property
-    def begin(self) -> float:
-        """The time at which it begins."""
-        return self.header.started
-
-    @property
     def end(self) -> float:
         """The time at which it ends."""
         return self.times[-1] if self.times else self.begin
 
     def add(self, line: bytes) -> None:
-        """Add an observation. Times never go back, though the clocks of processes may differ.
-
-        Raises `ValueError` if the line is not an observation.
-        """
+        """Add an observation. Raises `ValueError` if the line is not one."""
         at = self._decoder.decode(line).at
         if not math.isfinite(at):
             raise ValueError("no valid time")
+        self.append(at, line)
+
+    def append(self, at: float, line: bytes) -> None:
+        """Add a valid line. Times never go back, though the clocks of processes may differ."""
         self.times.append(max(self.end, at))
         self._lines.append(line)
+        self.size += len(line) + LINE_OVERHEAD_BYTES
+
+    def forget(self, count: int) -> int:
+        """Remove the first `count` observations, at least one. Returns their size."""
+        size = sum(map(len, self._lines[:count])) + count * LINE_OVERHEAD_BYTES
+        self.begin, self.size = self.times[count - 1], self.size - size
+        del self.times[:count], self._lines[:count]
+        return size
 
 
 def read_recording(path: Path, *, bytes_max: int = BYTES_MAX) -> Recording:

@@ -18,6 +18,7 @@ GONE: frozenset[NodeState] = frozenset({"dead", "left"})
 """States of nodes that do not run, or have left the network."""
 
 Kind = Literal["info", "good", "bad", "fault"]
+MarkKind = Literal["fork", "bad", "fault"]
 TravelKind = Literal["block", "work", "answer", "message"]
 Direction = Literal["begin", "pause", "next", "task", "again", "finish", "mute", "unmute"]
 
@@ -25,9 +26,13 @@ Direction = Literal["begin", "pause", "next", "task", "again", "finish", "mute",
 class About(msgspec.Struct):
     """A description of the network and of the actions that it supports.
 
-    `begin` and `end` belong to a replay. `loss` is the share of all messages that is lost. If only
-    one node reports facts, `reporter` is its name: then the page shows what this node knows, and
-    `control` lets the page give it work, but not stop nodes or cut links.
+    A replay has a timeline from `begin` to `end`. That of a simulation ends at the present, and has
+    an `end` only while the picture shows the `past`. Without a `begin`, the clock cannot be moved.
+    `speed` is lower than `asked_speed` if this machine is too slow.
+
+    `loss` is the share of all messages that is lost. If only one node reports facts, `reporter` is
+    its name: then the page shows what this node knows, and `control` lets the page give it work,
+    but not stop nodes or cut links.
 
     `liar` is the role of the nodes that can be made to lie, and a `full` network can have no more
     nodes. On average, a block comes every `block_seconds`, and a transaction or job of the network
@@ -62,6 +67,8 @@ class About(msgspec.Struct):
     noun: str = ""
     hub: str = ""
     public: bool = False
+    past: bool = False
+    asked_speed: float = 1.0
 
 
 class Node(msgspec.Struct):
@@ -125,6 +132,14 @@ class Told(msgspec.Struct):
     until: float
     weight: Weight = Weight.ROUTINE
     last: str = ""
+
+
+class Mark(msgspec.Struct):
+    """An event on the timeline: a fork, a fault, or something `bad` such as a reorganisation."""
+
+    at: float
+    kind: MarkKind
+    text: str
 
 
 # Links, and what travels on them.

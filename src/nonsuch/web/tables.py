@@ -32,16 +32,17 @@ R = TypeVar("R", bound=msgspec.Struct)
 class Table(Generic[R]):
     """Rows of one `kind` by key, oldest first. After changing a row, call `touch`.
 
-    `name` is the table's name in messages to the page.
+    `name` is the table's name in messages to the page. `new_rows` counts all keys that were new.
     """
 
-    __slots__ = ("_added", "_changed", "_dropped", "kind", "name", "rows", "rows_max")
+    __slots__ = ("_added", "_changed", "_dropped", "kind", "name", "new_rows", "rows", "rows_max")
 
     def __init__(self, name: str, kind: type[R], rows_max: int) -> None:
         self.name = name
         self.kind = kind
         self.rows_max = rows_max
         self.rows: dict[str, R] = {}
+        self.new_rows = 0
         self._added = 0
         self._changed: dict[str, None] = {}
         self._dropped: dict[str, None] = {}
@@ -52,8 +53,10 @@ class Table(Generic[R]):
 
     def put(self, key: str, row: R) -> None:
         """Set the row for this key. If the table is full, a new key removes the oldest row."""
-        if key not in self.rows and len(self.rows) >= self.rows_max:
-            self.drop(next(iter(self.rows)))
+        if key not in self.rows:
+            self.new_rows += 1
+            if len(self.rows) >= self.rows_max:
+                self.drop(next(iter(self.rows)))
         self.rows[key] = row
         self._changed[key] = None
         self._dropped.pop(key, None)

@@ -163,6 +163,9 @@ def up(
         )
         if own_node is not None:
             fleet.use_own(own_node)
+        # All pages have one clock. A read-only dashboard does not give it to other people.
+        if not headless and (control or access.is_local):
+            fleet.keep_history()
         return fleet
 
     def processes(folder: Path) -> Controlled:

@@ -158,7 +158,7 @@ function clear(text) {
 /** @param {"Stop" | "Continue" | ""} what the button does now */
 function offerStop(what) {
   say(stop, what || "Stop");
-  stop.disabled = !what;
+  [stop.disabled, stop.hidden] = [!what, false];
 }
 
 /** @param {string} text */
@@ -184,6 +184,7 @@ async function start() {
     return hear({ ended: answer ?? undefined });
   }
   offer(answer.settings ?? {});
+  stop.hidden = kind === "network" && !edits; // its dashboard has the button Pause
   history.replaceState(null, "", addressOf(chosen(kind, name)));
   shown = location.search;
   [waiting.hidden, next.hidden] = [true, false];
@@ -261,11 +262,9 @@ element("settings").addEventListener("submit", (event) => {
 element("start").addEventListener("click", start);
 stop.addEventListener("click", () => {
   const resumes = stop.textContent === "Continue";
-  const { kind, edits } = addressed();
-  const canResume = !starting && kind === "network";
+  const canResume = !starting && addressed().kind === "network";
   offerStop(resumes ? "Stop" : canResume ? "Continue" : "");
-  if (resumes) python.gently("resume");
-  else if (canResume && !edits) python.gently("stop");
+  if (resumes) python.resume();
   else python.stop("stop");
 });
 addEventListener("popstate", () => (location.search !== shown || !addressed().kind) && show());

@@ -77,10 +77,9 @@ export class Python {
     return this.#interrupt(call, () => null);
   }
 
-  /** Pause a network, or let it go on. An interrupt could leave an event half done, so there is none.
-   * @param {"stop" | "resume"} call */
-  gently(call) {
-    this.#turn = this.#turn.then(() => this.#worker?.postMessage({ call }));
+  /** Let a network go on after `stop`. */
+  resume() {
+    this.#turn = this.#turn.then(() => this.#worker?.postMessage({ call: "resume" }));
   }
 
   /** What a dashboard in a frame uses. @type {import("nonsuch/server.js").Server} */

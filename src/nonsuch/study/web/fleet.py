@@ -178,10 +178,18 @@ class StudyFleet(Fleet):
 
     async def replay(self, at: float | None, paused: bool | None, speed: float | None) -> str:
         """See `Fleet`."""
+        async with self._showing:
+            return await self._chosen().replay(at, paused, speed)
+
+    async def step(self) -> str:
+        """See `Fleet`."""
+        async with self._showing:
+            return await self._chosen().step()
+
+    def _chosen(self) -> Replay:
         if self._history is None:
             raise LocalError("choose a point of the plot first: this moves the clock of its blocks")
-        async with self._showing:
-            return await self._history.replay(at, paused, speed)
+        return self._history
 
     async def _stop(self) -> None:
         if self._clock is not None:

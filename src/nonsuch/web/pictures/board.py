@@ -30,6 +30,7 @@ from nonsuch.text.words import format_duration, plural
 from nonsuch.web import fleet, reports
 from nonsuch.web.observations import Observation, event_name
 from nonsuch.web.pictures.links import TRAVELS_MAX, Links
+from nonsuch.web.pictures.marks import Marks
 from nonsuch.web.pictures.sentences import TOLD_CHARACTERS_MAX, Again, Sentences, Words, general
 from nonsuch.web.rows import GONE, About, Kind, Node, NodeState, Rate, Told, TravelKind, Weight
 from nonsuch.web.tables import Single, Table
@@ -165,6 +166,7 @@ class Board:
         self.about = Single("about", about, "about")
         self.nodes = Table("nodes", Node, NODES_MAX)
         self.sentences = Sentences()
+        self.marks = Marks()
         self.links = Links(self.about)
         self.part: Part | None = None
         self._dead: dict[str, None] = {}

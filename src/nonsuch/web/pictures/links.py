@@ -47,10 +47,14 @@ class Travels(Table[Travel]):
 
 
 class Links:
-    """The tables of links, travels and traffic. `about` has the speed of the network's time."""
+    """The tables of links, travels and traffic. `about` has the speed of the network's time.
+
+    `arrivals` counts all travels, also those for which there was no room.
+    """
 
     def __init__(self, about: Single[About]) -> None:
         self._about = about
+        self.arrivals = 0
         self._count = 0
         self._room = float(TRAVELS_MAX)
         self._at = 0.0
@@ -77,6 +81,7 @@ class Links:
 
     def travel(self, at: float, sender: str, target: str, kind: TravelKind) -> None:
         """Show that something has come from `sender` to `target`, if there is room for it."""
+        self.arrivals += sender != target
         if sender and target and kind == "block":
             self._learn(sender, target)
         spare = TRAVELS_MAX - MESSAGES_MAX if kind == "message" else 0
@@ -88,7 +93,9 @@ class Links:
     def _has_room(self, at: float, spare: int) -> bool:
         """Whether there is room for one more travel, besides `spare` others."""
         speed = max(self._about.row.speed, 1e-6)
-        passed = max(0.0, at - self._at) / speed
+        # Between two steps of a paused clock, people have time to see all travels.
+        is_step = self._about.row.paused and at > self._at
+        passed = 1.0 if is_step else max(0.0, at - self._at) / speed
         self._at = max(at, self._at)
         self._room = min(TRAVELS_MAX, self._room + passed * TRAVELS_MAX)
         if self._room < spare + 1:

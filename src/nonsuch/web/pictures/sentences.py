@@ -169,12 +169,14 @@ class _Frequent(NamedTuple):
 class Sentences:
     """The sentences of a picture. `count` is how many were begun; their keys are 1 to `count`.
 
-    `lines` are new lines for a terminal. The reader removes them.
+    `reports` also counts those that were merged into an earlier sentence. `lines` are new lines for
+    a terminal. The reader removes them.
     """
 
     def __init__(self) -> None:
         self.table = Table("told", Told, TOLD_MAX)
         self.count = 0
+        self.reports = 0
         self.lines: deque[str] = deque(maxlen=TOLD_MAX)
         self._repeated = Recent[tuple[str, ...], _Repeated](CAUSES_MAX)
         self._in_a_row: _Frequent | None = None
@@ -187,6 +189,7 @@ class Sentences:
         Without a `weight`, successes and faults are notable, and all other sentences are routine.
         """
         text = shortened(text)[:TOLD_CHARACTERS_MAX]
+        self.reports += 1
         self.lines.append(text)
         return self._begin(at, node, text, kind, weight)
 
@@ -213,6 +216,7 @@ class Sentences:
 
         `fact` is the kind of event, and `noun` the singular word for such nodes.
         """
+        self.reports += 1
         name = name[:NAME_CHARACTERS_MAX]
         cause = (fact, noun, words.cause)
         goes_on = self._repeated.pop(cause, None)
@@ -242,6 +246,7 @@ class Sentences:
 
         `what` is the text for several events, such as "blocks were solved".
         """
+        self.reports += 1
         text = shortened(text)
         last = self._in_a_row
         row = None if last is None else self.table.get(last.key)
@@ -273,6 +278,7 @@ class Sentences:
         if row is None:
             return ""
         row.text = f"{row.text.removesuffix('.')}: {consequence}."[:TOLD_CHARACTERS_MAX]
+        self.reports += 1
         self.table.touch(key)
         self.lines.append(row.text)
         return row.text

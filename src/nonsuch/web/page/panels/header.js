@@ -20,14 +20,15 @@ export function header({ store }, title) {
 /** @param {import("../store.js").Row} about */
 function modeOf(about) {
   const speed = about.speed && about.speed !== 1 ? ` ×${about.speed}` : "";
-  const what = about.replay ? "Replay" : about.virtual ? "Virtual time" : "Live";
-  const state = about.paused ? ", paused" : about.recording ? ", recording" : "";
-  return what + speed + state;
+  const what = about.replay ? "Replay" : about.past ? "The past" : about.virtual ? "Virtual time" : "Live";
+  return what + speed + (about.paused ? ", paused" : "") + (about.recording ? ", recording" : "");
 }
 
 /** @param {import("../store.js").Row} about */
 function titleOf(about) {
   if (about.replay) return "A recording, played again";
+  if (about.past) return "An earlier moment of the simulation, which waits meanwhile";
+  if (about.speed < about.asked_speed) return `This machine is too slow for the speed ×${about.asked_speed}`;
   if (about.reporter) return `A real network, as ${about.reporter} sees it`;
   return about.virtual ? "A simulation: the same code runs in virtual time" : "Real processes on this machine";
 }

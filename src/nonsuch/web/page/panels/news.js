@@ -123,6 +123,10 @@ export function news({ store }, root) {
     if (changes.reset) {
       begin();
       show();
+    } else if (store.about.paused && changes.any("told")) {
+      choice = new Choice(); // after a step, the reader waits for its sentence
+      for (const row of inOrder(store, changes.tables.get("told"))) choice.offer(row, clock());
+      show();
     } else for (const row of inOrder(store, changes.tables.get("told") ?? [])) choice.offer(row, clock());
   };
 }

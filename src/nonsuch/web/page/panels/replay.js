@@ -1,8 +1,11 @@
 // @ts-check
-/** The clock of a replay: its time, its speed, and the slider to set it. */
+/**
+ * The clock of a replay or a simulation: pause, step, speed, and a timeline with marks for forks and
+ * faults. The timeline of a simulation ends at the present, so it grows.
+ */
 
-import { html, put, say } from "../dom.js";
-import { elapsed } from "../format.js";
+import { html, put, say, svg, sync } from "../dom.js";
+import { elapsed, whole } from "../format.js";
 import { clamp } from "../scale.js";
 
 const SPEEDS = [0.1, 0.5, 1, 2, 5, 10, 50, 100];
@@ -11,72 +14,190 @@ const SEEK_SECONDS = 0.15; // while the slider is dragged, since each seek takes
 const TICK_SECONDS = 0.25; // the clock continues while the stream sends nothing
 const HELD_SECONDS = 1; // after the slider was moved, the stream does not move it back
 
+const BEFORE_SECONDS = 1e-6; // the smallest difference between two times
+const PRESENT = Number.MAX_SAFE_INTEGER; // the server takes the latest time that it has
+const ARROW_SHARE = 0.01; // of the timeline, for one press of an arrow key
+
+const ICONS = {
+  Back: "M2 2h2v12H2zM14 2v12L5 8z",
+  Play: "M4 2v12l10-6z",
+  Pause: "M3 2h4v12H3zM9 2h4v12H9z",
+  Step: "M12 2h2v12h-2zM2 2v12l9-6z",
+};
+
+/** A phone shows only its icon. @param {keyof ICONS} name @param {string} title @param {() => void} click */
+function button(name, title, click) {
+  const icon = svg("svg", { viewBox: "0 0 16 16", "aria-hidden": "true" }, svg("path"));
+  return named(html("button", { type: "button", title, click }, icon, html("span")), name);
+}
+
+/** @param {HTMLButtonElement} made @param {keyof ICONS} name */
+function named(made, name) {
+  put(made, { "aria-label": name });
+  put(made.children[0].children[0], { d: ICONS[name] });
+  say(made.children[1], name);
+  return made;
+}
+
 /** @type {import("../views.js").Part} */
 export function replay({ store, act, ask }, root) {
-  const play = html("button", {
-    type: "button",
-    click: () => act("/api/replay", { paused: !store.about.paused }, true),
-  });
-  const slider = html("input", {
-    type: "range",
-    min: 0,
-    step: 0.01,
-    class: "grow",
-    "aria-label": "Time of the recording",
-  });
-  const clock = html("output", { class: "clock" });
-  const speeds = SPEEDS.map((speed) => html("option", { value: speed }, `×${speed}`));
-  const speed = html(
-    "select",
-    {
-      "aria-label": "Speed",
-      change: () => act("/api/replay", { speed: Number(speed.value) }, true),
-    },
-    ...speeds,
+  const back = button("Back", "Go to the moment before the last fork or fault", () => jump(-1));
+  const play = button("Pause", "", () => send({ paused: !store.about.paused }));
+  const step = button("Step", "Go to the next event, and pause", () => send({}, "/api/replay/step"));
+  const now = html(
+    "button",
+    { type: "button", title: "Return to the present", click: () => send({ at: PRESENT }) },
+    "Now",
   );
-  root.append(play, slider, clock, speed);
+  const slider = html("input", { type: "range", min: 0, step: 0.01, input: moved, keydown: pressed });
+  const marks = html("div", { class: "marks", "aria-hidden": "true" }); // keys and Back reach them too
+  const first = html("span", { class: "first" });
+  const [current, total] = [html("span"), html("span", { class: "total" })];
+  const clock = html("span", { class: "clock" }, current, total);
+  const speed = html("select", {
+    "aria-label": "Speed",
+    change: () => send({ speed: Number(speed.value) }),
+  });
+  const track = html("div", { class: "track" }, slider, marks);
+  root.append(back, play, step, html("div", { class: "timeline" }, first, track, clock), now, speed);
   let held = -Infinity; // last move of the slider
+  let drawn = -Infinity;
   let timer = 0;
   let tick = 0;
 
-  function seek() {
-    timer = 0;
-    act("/api/replay", { at: store.about.begin + Number(slider.value) }, true);
+  const end = () => store.about.end ?? Math.max(store.now(), store.about.begin);
+  const position = () => clamp(store.now(), store.about.begin, end());
+  /** @param {number} at @param {number} [digits] */
+  const time = (at, digits) => elapsed(at - (store.about.started ?? 0), digits);
+
+  /** @param {object} body */
+  function send(body, path = "/api/replay") {
+    clearTimeout(timer);
+    [timer, held] = [0, -Infinity];
+    act(path, body, true);
   }
 
-  slider.addEventListener("input", () => {
-    held = performance.now();
-    show(Number(slider.value));
-    timer ||= window.setTimeout(seek, SEEK_SECONDS * 1000);
-  });
+  // The slider.
 
-  /** @param {number} position */
-  function show(position) {
-    const { begin, end } = store.about;
-    const text = `${elapsed(position)} of ${elapsed(end - begin)}`;
-    say(clock, text);
-    put(slider, { "aria-valuetext": text });
+  function moved() {
+    held = performance.now();
+    showTime(store.about.begin + Number(slider.value));
+    timer ||= window.setTimeout(seek, SEEK_SECONDS * 1000);
+  }
+
+  /** A simulation pauses in the past. Otherwise it would be back in the present at once. */
+  function seek() {
+    timer = 0;
+    const at = store.about.begin + Number(slider.value);
+    const isEnd = Number(slider.value) + Number(slider.step) > Number(slider.max);
+    act("/api/replay", isEnd ? { at: PRESENT } : store.about.replay ? { at } : { at, paused: true }, true);
+  }
+
+  /** @param {KeyboardEvent} event */
+  function pressed(event) {
+    /** @param {number} way */
+    const shift = (way) => () => {
+      const seconds = Math.max(Number(slider.step), Number(slider.max) * ARROW_SHARE);
+      slider.value = String(Number(slider.value) + way * seconds);
+      moved();
+    };
+    /** @type {Record<string, () => void>} */
+    const keys = {
+      ArrowLeft: shift(-1),
+      ArrowRight: shift(1),
+      PageUp: () => jump(-1),
+      PageDown: () => jump(1),
+      " ": () => play.click(),
+      ".": () => step.click(),
+    };
+    if (!keys[event.key] || event.ctrlKey || event.metaKey || event.altKey) return;
+    event.preventDefault();
+    keys[event.key]();
+  }
+
+  /** A paused clock has hundredths, since steps are short. @param {number} at */
+  function showTime(at) {
+    const { paused, past, replay: isReplay } = store.about;
+    say(current, time(at, paused && !Number.isInteger(at) ? 2 : 0));
+    say(total, isReplay || past ? ` of ${time(end())}` : "");
+    put(slider, { "aria-valuetext": clock.textContent });
+  }
+
+  // Marks.
+
+  /** Those with a moment before them on the timeline, the oldest first. */
+  const reachable = () =>
+    [...store.table("marks")]
+      .filter(([, row]) => row.at > store.about.begin)
+      .sort(([, left], [, right]) => left.at - right.at);
+
+  /** @param {import("../store.js").Row} mark */
+  const goBefore = (mark) => send({ at: mark.at - BEFORE_SECONDS, paused: true });
+
+  /** The mark before (-1) or after (1) the time that is shown. @param {number} way */
+  function nextMark(way) {
+    const [at, rows] = [position(), reachable().map(([, row]) => row)];
+    if (way < 0) return rows.findLast((row) => row.at <= at);
+    return rows.find((row) => row.at > at + 1.5 * BEFORE_SECONDS); // not the one that comes right now
+  }
+
+  /** @param {number} way */
+  function jump(way) {
+    const mark = nextMark(way);
+    if (mark) goBefore(mark);
+  }
+
+  /** @param {[string, import("../store.js").Row]} entry */
+  function drawMark([, row]) {
+    const title = `${time(row.at)} ${whole(row.text)} Click to see the moment before.`;
+    const mark = html("span", { class: `mark-${row.kind}`, title, click: () => goBefore(row) });
+    mark.style.setProperty("--at", String(row.at - (store.about.started ?? 0)));
+    return mark;
+  }
+
+  // Drawing.
+
+  function showState() {
+    const { begin, started = 0, paused, past, replay: isReplay } = store.about;
+    const asked = store.about.asked_speed ?? store.about.speed;
+    put(root, { "aria-label": isReplay ? "Replay" : "Virtual time" });
+    root.classList.toggle("past", Boolean(past));
+    named(play, paused ? "Play" : "Pause").title = paused ? "Play" : "Pause";
+    put(now, { hidden: Boolean(isReplay), class: past ? "main" : null, "aria-disabled": String(!past) });
+    put(slider, { "aria-label": isReplay ? "Time of the recording" : "Time of the simulation" });
+    say(first, `from ${time(begin)}`);
+    const why = begin > started ? ": older events were removed to save memory" : "";
+    put(first, { hidden: Boolean(isReplay), title: `The history reaches back to ${time(begin)}${why}.` });
+    const known = [...speed.options].map((option) => Number(option.value));
+    const speeds = [...new Set([...SPEEDS, ...known, asked])].sort((left, right) => left - right);
+    sync(speed, speeds, String, (value) => html("option", { value }, `×${value}`));
+    speed.value = String(asked);
+  }
+
+  function showPosition() {
+    const { begin, started = 0 } = store.about;
+    const [at, length] = [position(), end() - begin];
+    put(slider, { max: length });
+    slider.value = String(at - begin);
+    showTime(at);
+    put(back, { "aria-disabled": String(!nextMark(-1)) });
+    marks.style.setProperty("--begin", String(begin - started));
+    marks.style.setProperty("--length", String(length || 1));
   }
 
   return (changes) => {
     const about = store.about;
-    if (changes.any("about")) {
-      root.hidden = !about.replay;
-      say(play, about.paused ? "Play" : "Pause");
-      put(slider, { max: Math.max(0, about.end - about.begin) || 0 });
-      if (![...speed.options].some((each) => Number(each.value) === about.speed))
-        speed.append(html("option", { value: about.speed }, `×${about.speed}`));
-      speed.value = String(about.speed);
-    }
-    if (!about.replay) return;
-    const position = clamp(store.now() - about.begin, 0, about.end - about.begin);
+    root.hidden = about.begin == null;
+    if (root.hidden) return;
+    if (changes.any("about")) showState();
+    const isChanged = changes.any("about", "marks");
+    if (isChanged) sync(marks, reachable(), ([key, row]) => `${key} ${row.at}`, drawMark);
     const isHeld = performance.now() - held < HELD_SECONDS * 1000;
-    if (!isHeld) {
-      slider.value = String(position);
-      show(position);
+    if (!isHeld && (isChanged || performance.now() - drawn >= (TICK_SECONDS * 1000) / 2)) {
+      drawn = performance.now();
+      showPosition();
     }
     clearTimeout(tick);
-    if (!about.paused && (isHeld || about.begin + position < about.end))
-      tick = window.setTimeout(ask, TICK_SECONDS * 1000);
+    if (!about.paused) tick = window.setTimeout(ask, TICK_SECONDS * 1000);
   };
 }

@@ -1,0 +1,34 @@
+"""The marks on a timeline: forks, reorganisations and faults, to which people want to go back."""
+
+from __future__ import annotations
+
+from nonsuch.web.rows import Mark, MarkKind, Told, Weight
+from nonsuch.web.tables import Table
+
+MARKS_MAX = 200
+"""The newest marks that are kept. A timeline has no room for more."""
+
+
+class Marks(Table[Mark]):
+    """The marks of a picture, the oldest first."""
+
+    __slots__ = ("_follows",)
+
+    def __init__(self) -> None:
+        super().__init__("marks", Mark, MARKS_MAX)
+        self._follows = False
+
+    def add(self, at: float, kind: MarkKind, text: str) -> None:
+        """Mark an event."""
+        if not self._follows:
+            self.append(Mark(at, kind, text))
+
+    def add_if_trouble(self, told: Told) -> None:
+        """Mark a new sentence if it is about a fault, or about a loss such as a reorganisation."""
+        if told.kind in ("bad", "fault") and told.weight > Weight.ROUTINE:
+            self.add(told.at, "fault" if told.kind == "fault" else "bad", told.text)
+
+    def follow(self, newest: Marks) -> None:
+        """In a picture of the past: have the marks of a later picture, and add no others."""
+        self._follows = True
+        self.replace(newest.rows)
