@@ -113,7 +113,8 @@ def test_the_first_good_answer_is_on_disk_before_anybody_hears_of_it() -> None:
         assert header.parent == block.id
         assert header.timestamp == UNIX + 2
     name, nonce = block.id.hex(), answer.nonce
-    assert told(effects) == [facts.BlockAccepted(name, 0, nonce, "agent-2:1", 2.0)]
+    accepted = facts.BlockAccepted(name, 0, nonce, "agent-2:1", 2.0, answer.data.hex())
+    assert told(effects) == [accepted]
     # And the next broadcast is a whole time later.
     assert not sent(bench.waits(14.9))
     assert sent(bench.waits(0.2))

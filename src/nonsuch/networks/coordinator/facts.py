@@ -38,7 +38,7 @@ class AgentDropped(reporting.Fact, frozen=True):
 
 
 class BlockAccepted(reporting.Fact, frozen=True):
-    """The chain has a new block, `seconds` after the previous one."""
+    """The chain has a new block, `seconds` after the previous one. Its `header` is in hex."""
 
     is_frequent = True
 
@@ -47,6 +47,7 @@ class BlockAccepted(reporting.Fact, frozen=True):
     nonce: int
     agent: str
     seconds: float
+    header: str = ""
 
 
 class AnswerStale(reporting.Fact, frozen=True):

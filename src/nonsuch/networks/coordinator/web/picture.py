@@ -9,8 +9,12 @@ agent has the name of its host, without the port of its connection.
 
 from __future__ import annotations
 
+from contextlib import suppress
+
 from nonsuch.basics.recent import Recent
+from nonsuch.errors import LocalError
 from nonsuch.networks.coordinator import facts
+from nonsuch.networks.coordinator.header import Header
 from nonsuch.networks.coordinator.web.rows import Agent, Round, RoundTotals
 from nonsuch.text.addresses import host_of
 from nonsuch.text.words import plural
@@ -106,6 +110,10 @@ class CoordinatorPart(Part):
         name = self._named(fact.agent)
         row.winner, row.solved = name, now.at
         row.nonce, row.hash = whole(fact.nonce), fact.block
+        with suppress(ValueError, LocalError):  # Old recordings have no header.
+            header = Header(bytes.fromhex(fact.header))
+            row.header, row.root = header.parent.hex(), header.root.hex()
+            row.timestamp, row.target = header.timestamp, header.threshold.hex()
         self._open(now, fact.height + 1, fact.block)
         self._won(name)
         self._board.travel(now, name, "", "block")

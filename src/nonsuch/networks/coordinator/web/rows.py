@@ -8,7 +8,10 @@ from nonsuch.web.tables import Whole
 
 
 class Round(msgspec.Struct):
-    """The search for the block at one height, and the agent that found it."""
+    """The search for the block at one height, and the agent that found it.
+
+    `header` is the hash of its parent. `root`, `timestamp` and `target` are fields of the block.
+    """
 
     height: int
     header: str
@@ -21,6 +24,9 @@ class Round(msgspec.Struct):
     solved: float | None = None
     nonce: Whole | None = None
     hash: str | None = None
+    root: str = ""
+    timestamp: int | None = None
+    target: str = ""
 
 
 class Agent(msgspec.Struct):

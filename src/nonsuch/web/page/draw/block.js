@@ -15,7 +15,7 @@ export const OWN = "★";
  * @property {number | string | null} [nonce]
  * @property {string} [data] a transaction on each line, or any text
  * @property {number[]} [own] the lines that are transactions of the user
- * @property {[string, string][]} [fields] further names and values
+ * @property {Record<string, string | number | null>} [fields] further values by their names
  */
 
 /** @param {(id: string) => void} open shows the block with this id, and closes it for "" */
@@ -29,28 +29,23 @@ export function openedBlock(open) {
   function show(block, hasParent) {
     root.hidden = !block;
     if (!block) return;
-    const { id, parent, nonce, data, own = [], fields = [] } = block;
+    const { id, parent, nonce, data, own = [], fields = {} } = block;
     const state = JSON.stringify([id, parent, nonce, data, own, fields, hasParent]);
     if (state === shown) return; // new elements would end a selection of text
     shown = state;
-    const link = hasParent && html("button", { type: "button", class: "plain", click: () => open(parent ?? "") }, "Open");
-    /** @type {[string, Node | string | false | undefined, (Node | false)?][]} */
-    const entries = [
-      ["Hash", digits(id)],
-      ["Parent", parent && digits(parent, false), link],
-      ["Nonce", nonce != null && html("code", {}, String(nonce))],
-      ["Content", data && lines(data, own)],
-      ...fields.map(([name, value]) => /** @type {[string, Node]} */ ([name, html("code", {}, value)])),
-    ];
-    list.replaceChildren(
-      ...entries.flatMap(([name, value, more]) =>
-        value ? [html("dt", {}, name), html("dd", {}, value, more || "")] : [],
-      ),
-    );
+    const link = html("button", { type: "button", class: "plain", hidden: !hasParent, click: () => open(parent ?? "") }, "Open");
+    list.replaceChildren(...entry("Hash", digits(id)));
+    if (parent) list.append(...entry("Parent", digits(parent, false), link));
+    for (const [name, value] of Object.entries({ Nonce: nonce, ...fields }))
+      if (value != null && value !== "") list.append(...entry(name, html("code", {}, String(value))));
+    if (data) list.append(...entry("Content", lines(data, own)));
   }
 
   return { root, show };
 }
+
+/** @param {string} name @param {Node[]} value */
+const entry = (name, ...value) => [html("dt", {}, name), html("dd", {}, ...value)];
 
 /** A study names its blocks by short numbers, which are not hashes. @param {string} id */
 const digits = (id, withBits = true) => (/^[\da-f]{32,}$/.test(id) ? hash(id, withBits) : html("code", {}, id));

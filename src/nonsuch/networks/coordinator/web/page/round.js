@@ -3,6 +3,7 @@
 
 import { html, put, say, svg, sync } from "nonsuch/dom.js";
 import { count, plural, seconds, zeroDigits } from "nonsuch/format.js";
+import { openedBlock } from "nonsuch/draw/block.js";
 import { lineUp, membersOf, sayCut, troubleOf } from "nonsuch/draw/glance.js";
 import { noBlock } from "nonsuch/draw/words.js";
 
@@ -22,19 +23,35 @@ export function roundPicture(page) {
   const next = html("div", { class: "next" }, html("span", {}, "next block"), height, state);
   const fan = svg("svg", { class: "fan", viewBox: "0 0 1 1", preserveAspectRatio: "none", "aria-hidden": "true" });
   const agents = html("ul", { class: "agents", "aria-label": "The agents of this round" });
-  const root = html("div", { class: "glance round" }, heading, none, blocks, next, fan, agents);
+  const opened = openedBlock(open);
+  const glance = html("div", { class: "glance round" }, heading, none, blocks, next, fan, agents);
+  const root = html("div", {}, glance, opened.root);
+  let selected = "";
+
+  /** @param {string} hash */
+  function open(hash) {
+    selected = hash;
+    showOpened();
+  }
+
+  function showOpened() {
+    const rounds = [...store.table("rounds").values()];
+    const round = rounds.find(({ hash }) => hash === selected);
+    opened.show(round && blockOf(round), rounds.some(({ hash }) => hash === round?.header));
+  }
 
   /** @param {Row[]} rounds the oldest first */
   function show(rounds) {
     const solved = rounds.filter((round) => round.winner).slice(-BLOCKS_MAX).reverse();
-    sync(blocks, solved, (round) => `${round.height} ${round.hash}`, newBlock, (block, round) => {
+    sync(blocks, solved, (round) => `${round.height} ${round.hash}`, (round) => newBlock(round, open), (block, round) => {
       put(block, { class: colours.of(round.winner) });
       sayCut(block.children[1], round.winner);
     });
     say(none, solved.length ? "" : noBlock(store.about));
-    const open = rounds.at(-1);
-    say(height, open ? count(open.height + (open.winner ? 1 : 0)) : "–");
-    put(height, { class: sizeOf(open?.height) });
+    showOpened();
+    const last = rounds.at(-1);
+    say(height, last ? count(last.height + (last.winner ? 1 : 0)) : "–");
+    put(height, { class: sizeOf(last?.height) });
     const hub = [...store.table("nodes").values()].find((node) => node.role === store.about.hub);
     const trouble = troubleOf(hub);
     put(next, { class: trouble ? "next halted" : "next" });
@@ -75,8 +92,17 @@ export function roundPicture(page) {
 /** More than four digits fit a block only in smaller type. @param {number} height */
 const sizeOf = (height) => (height > 9_999 ? "long" : null);
 
-/** @param {Row} round */
-function newBlock({ height, hash, at, solved }) {
+/** A block of this chain is a header alone. @param {Row} round
+ * @returns {import("nonsuch/draw/block.js").Opened} */
+const blockOf = ({ height, hash, header, nonce, root, timestamp, target }) => ({
+  id: hash,
+  parent: header,
+  nonce,
+  fields: { Height: height, "Merkle root": root, Timestamp: timestamp, Target: target },
+});
+
+/** @param {Row} round @param {(hash: string) => void} open */
+function newBlock({ height, hash, at, solved }, open) {
   const digits = hash ?? "";
   const zeros = Math.min(DIGITS, zeroDigits(digits));
   return html(
@@ -86,6 +112,7 @@ function newBlock({ height, hash, at, solved }) {
     html("span"),
     html("code", {}, html("span", { class: "zeros" }, digits.slice(0, zeros)), `${digits.slice(zeros, DIGITS)}…`),
     html("small", {}, `after ${seconds(solved - at)}`),
+    html("button", { type: "button", "aria-label": `Open block ${count(height)}`, click: () => open(hash) }),
   );
 }
 
