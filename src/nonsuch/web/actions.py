@@ -18,7 +18,7 @@ from msgspec import Meta
 
 from nonsuch.errors import LocalError, UnknownJob, check_text, shown
 from nonsuch.web.feed import TooManyClients
-from nonsuch.web.fleet import Fleet, JobOver, NotAdmitted, UnknownNode, Unsupported
+from nonsuch.web.fleet import SENDER, Fleet, JobOver, NotAdmitted, UnknownNode, Unsupported
 from nonsuch.web.rows import Direction
 from nonsuch.work.target import ZERO_DIGITS_MAX
 
@@ -119,6 +119,14 @@ class Transaction(Wish, frozen=True):
     text: Text
 
 
+class PeerTransaction(Wish, frozen=True):
+    """A transaction for the peer `node`, or for any. The page follows those of the usual sender."""
+
+    text: Text
+    node: Name | None = None
+    sender: Name = SENDER
+
+
 class Directed(Wish, frozen=True):
     """What a contest should do, the person whom it should mute, and the task that should begin."""
 
@@ -209,6 +217,12 @@ ACTIONS = {
         "Send a transaction.",
         Transaction,
         lambda fleet, wish: fleet.transact(wish.text),
+    ),
+    "/api/mempool": Action(
+        "transact_at",
+        "Send a transaction to one peer, or as another sender.",
+        PeerTransaction,
+        lambda fleet, wish: fleet.transact_at(wish.node, wish.sender, wish.text),
     ),
     "/api/reorganise": Action(
         "reorganise",
