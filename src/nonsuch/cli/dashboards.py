@@ -75,11 +75,11 @@ class Say:
 
 
 def observed(
-    network: str, *, json: bool, block_seconds: float = 0.0
+    network: str, *, json: bool, block_seconds: float = 0.0, virtual: bool = False
 ) -> Callable[[Observation], None]:
     """A function that prints observations: as JSON, or as sentences for people.
 
-    A block comes every `block_seconds` on average, if that is known.
+    A block comes every `block_seconds` on average: exactly if `virtual`, or else by an estimate.
     """
     if json:
         encoder = msgspec.json.Encoder()
@@ -89,7 +89,7 @@ def observed(
             print_json(encoder.encode(observation).decode())
 
         return print_line
-    return _Lines(network, block_seconds).hear
+    return _Lines(network, block_seconds, virtual=virtual).hear
 
 
 class _Lines:
@@ -99,11 +99,11 @@ class _Lines:
     comes a few seconds after the start, and later less and less often.
     """
 
-    def __init__(self, network: str, block_seconds: float) -> None:
+    def __init__(self, network: str, block_seconds: float, *, virtual: bool) -> None:
         from nonsuch.web.picture import Picture
         from nonsuch.web.rows import About
 
-        self._picture = Picture(About(network, block_seconds=block_seconds))
+        self._picture = Picture(About(network, virtual=virtual, block_seconds=block_seconds))
         self._pause = SUMMARY_SECONDS_FIRST
         self._last = ""
         self._timer: asyncio.TimerHandle | None = None

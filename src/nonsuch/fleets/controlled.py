@@ -225,7 +225,8 @@ class Controlled(Fleet, ABC):
         await self._begin(member.name, lies=False, again=False)
 
     async def _begin(self, name: str, *, lies: bool, again: bool) -> None:
-        self.tell(_started(self._members[name], lies=lies, again=again))
+        started = _started(self._members[name], lies=lies, again=again)
+        self.tell(msgspec.structs.replace(started, counted=self.plan.counts_hashes))
         self._lives[name] = "up"
         (self.liars.add if lies else self.liars.discard)(name)
         try:

@@ -221,7 +221,10 @@ class LocalHost:
         return self.relays
 
     def hash_rates(self, nodes: int, *, double: bool = False) -> tuple[float, float]:
-        """Hashes a second of `nodes` nodes together, and of each, if they share the processors."""
+        """Estimated hashes a second of `nodes` nodes together, and of each, on an idle machine.
+
+        The estimate serves to choose a target. People see only what the nodes count.
+        """
         threads = min(default_threads(), nodes * self.threads)
         total = hash_rate(double=double) * max(1, threads)
         return total, total / max(1, nodes)

@@ -31,6 +31,7 @@ from nonsuch.reporting import Fact
 from nonsuch.scenarios.plans import Member, Members, Plan
 from nonsuch.search.interpreters import command_of
 from nonsuch.system.processes import ending_of
+from nonsuch.tally import COUNT_VARIABLE
 from nonsuch.text.program import program
 from nonsuch.web.observations import LINE, Observation, observed_line
 from nonsuch.web.rows import About
@@ -261,15 +262,15 @@ class ProcessFleet(Controlled):
         name, host, is_member = member.name, self.host, member.role == self.plan.role
         ports = tuple([await host.port_to(name, each) for each in member.calls])
         variables = {TOKEN_VARIABLE: host.token}  # Other users could read it on a command line.
+        if self.plan.counts_hashes:
+            variables[COUNT_VARIABLE] = "1"
         child, lying = replace(self._child(member, ports), variables=variables), None
         port = host.port(name) if self.members_listen or not is_member else 0
         if is_member and self._about.liar:
             shared = host.threads, self.rate, self.target, TOKEN_VARIABLE
             order = Order(self.plan.network, name, port, ports, *shared)
             lying = Child(name, (msgspec.json.encode(order).decode(),), LIAR, variables=variables)
-        member = member._replace(
-            address=at(port) if port else "", rate=(self.rate or None) if is_member else None
-        )
+        member = member._replace(address=at(port) if port else "")
         self._processes[name] = NodeProcess(member, child, lying)
         self._listening[name] = asyncio.Event()
         return member

@@ -34,6 +34,7 @@ from nonsuch.node import DEADLINE_SECONDS_MAX, Connected, Core, Disconnected, Ev
 from nonsuch.scenarios.plans import Member, Members
 from nonsuch.sim.network import LAN, Conditions
 from nonsuch.sim.world import Ranks, Told, World
+from nonsuch.tally import HashesCounted
 from nonsuch.web.fleet import ProcessReady
 from nonsuch.web.observations import Observation, observed_fact
 from nonsuch.web.rows import About
@@ -457,8 +458,14 @@ class SimulatedFleet(Controlled):
         else:
             self._known.add(name)
             self.add_machine(self._members[name])
+        if self.plan.counts_hashes:
+            # A page with blocks shows no single search, and a simulated machine's rate is known.
+            self.world.count_hashes(name, partial(self._counted, name), is_brief=self.interval > 0)
         if lies or name == self.plan.source:
             self.tell(ProcessReady(name))  # Such a core does not report this itself.
+
+    def _counted(self, name: str, fact: HashesCounted) -> None:
+        self.observe(observed_fact(fact, name, self.world.seconds))
 
     def add_machine(self, member: Member) -> None:
         """Add a member's machine to the world, which starts it."""

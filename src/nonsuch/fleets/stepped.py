@@ -27,12 +27,13 @@ from nonsuch.errors import (
 )
 from nonsuch.fleets.simulated import NODES_MAX, SimulatedFleet
 from nonsuch.system.signals import interrupt_postponed
+from nonsuch.tally import HashesCounted
 from nonsuch.text.drawing import Drawing
 from nonsuch.text.rows import Rows, markup
 from nonsuch.text.words import format_duration
 from nonsuch.web.actions import NAME_CHARACTERS_MAX, UPTO_MAX
 from nonsuch.web.fleet import SENDER
-from nonsuch.web.observations import Observation
+from nonsuch.web.observations import Observation, event_name
 from nonsuch.work.target import ZERO_DIGITS_MAX
 
 NODES = 5
@@ -103,6 +104,7 @@ class Simulation:
         traffic: bool = True,
     ) -> None:
         self._facts = deque[Observation](maxlen=FACTS_MAX)
+        self._fact_count = 0
         kind = SimulatedFleet.of(_text(network, "the network's name"))
         rates = kind.usual_rate or RATE if rate is None else _rates(rate)
         # A fleet of another package may have an `__init__` without this parameter.
@@ -114,7 +116,7 @@ class Simulation:
             speed=SPEED,
             recordings=Path(),
             traffic=traffic,
-            hear=self._facts.append,
+            hear=self._hear,
             rate=rates,
             delay=None if delay is None else _amount(delay, "the delay"),
             **chosen,
@@ -124,6 +126,11 @@ class Simulation:
         _done(self._fleet.start())
         self._advance(0)
         self._warn()
+
+    def _hear(self, observation: Observation) -> None:
+        if observation.fact != event_name(HashesCounted):  # No log of a node has these.
+            self._facts.append(observation)
+            self._fact_count += 1
 
     @property
     def seconds(self) -> float:
@@ -276,7 +283,7 @@ class Simulation:
         if kind is not None and not found and not self._picture.knows(kind):
             kinds = ", ".join(sorted({repr(each.fact) for each in self._facts}))
             raise LocalError(f"there is no log event {_shown(kind)}; so far there are {kinds}")
-        if self._picture.observations > len(self._facts):
+        if self._fact_count > len(self._facts):
             warnings.warn(f"only the newest {len(self._facts):,} log events are kept", stacklevel=2)
         return Rows(map(_row_of, found))
 

@@ -39,9 +39,9 @@ class _NodeFact(Fact, frozen=True):
 
 
 class ProcessStarted(_NodeFact, frozen=True):
-    """A node was started, or started `again`. `rate` is its hash rate, if known.
+    """A node was started, or started `again`. `rate` is that of a simulated machine.
 
-    It connects to the nodes in `calls`.
+    It connects to the nodes in `calls`. A `counted` node reports when it searches.
     """
 
     role: str
@@ -50,6 +50,7 @@ class ProcessStarted(_NodeFact, frozen=True):
     lies: bool = False
     again: bool = False
     calls: tuple[str, ...] = ()
+    counted: bool = False
 
 
 class ProcessReady(_NodeFact, frozen=True):

@@ -77,7 +77,8 @@ class Node(msgspec.Struct):
     A `silent` node may run, but the node that reports it has not heard it for too long. A node of
     other people that has ended its connection has `left`; a node of the fleet is `dead`. `cut` says
     whether it is cut off from all others; while the node runs, `state` says so too.
-    `measured` is false if its `rate` is only a guess. A miner searches `slots` shards at once, on
+    `rate` is its hash rate while it searches, and an estimate unless it is `measured`. `searching`
+    is false while it is idle, and None if that is unknown. A miner has `slots` shards at once, on
     its own threads if `workers` is 0. Only an `own` node, which the dashboard's program has
     started, can be stopped or cut off. A node that is not `linked` runs, but has lost its pool,
     coordinator or keeper. The `note` says what holds for the node now, and is usually empty.
@@ -104,6 +105,7 @@ class Node(msgspec.Struct):
     share_high: float | None = None
     share_expected: float | None = None
     note: str = ""
+    searching: bool | None = None
 
 
 class Weight(IntEnum):

@@ -140,8 +140,9 @@ def up(
     options.refuse_useless(context, _useless(kind, headless=headless))
     say = Say(json=json)
     block_seconds = kind.plan.block.virtual if sim else kind.plan.block.real
-    lines = headless or json
-    hear = observed(network, json=json, block_seconds=block_seconds) if lines else _deaths(say)
+    hear = _deaths(say)
+    if headless or json:
+        hear = observed(network, json=json, block_seconds=block_seconds, virtual=sim)
     hear = _steps(say) if demo and not json else hear
     dashboards = None
     if not headless:
@@ -330,7 +331,7 @@ def _tell_nodes(fleet: Controlled, say: Say) -> None:
     """Print the nodes and their addresses."""
     width = max(len(member.name) for member in fleet.members)
     for member in fleet.members[:NODES_SHOWN]:
-        rate = f"about {format_rate(member.rate)}" if member.rate else ""
+        rate = format_rate(member.rate) if member.rate else ""
         say(f"  {member.name:{width}}  {member.address or rate}".rstrip())
     if len(fleet.members) > NODES_SHOWN:
         say(f"  and {len(fleet.members) - NODES_SHOWN} more")

@@ -52,22 +52,22 @@ export function rate(value) {
 export const isGone = (row) => row.state === "dead" || row.state === "left";
 
 /**
- * The known hash rate of the running nodes together, and whether all of it is measured.
+ * The known hash rate of the searching nodes together, and whether all of it is measured.
  * @param {import("./store.js").Row[]} rows
  */
 export function speedOf(rows) {
   const known = rows.filter(
-    (row) => row.rate && row.linked !== false && (row.state === "up" || row.state === "cut"),
+    (row) => row.rate && row.searching !== false && row.linked !== false && (row.state === "up" || row.state === "cut"),
   );
   const sum = known.reduce((total, row) => total + row.rate, 0);
   return { sum, measured: known.every((row) => row.measured) };
 }
 
-/** The same as text, with "about" if a part of it is not measured.
+/** The same as text, with "estimate" if a part of it is not measured.
  * @param {import("./store.js").Row[]} rows */
 export function speed(...rows) {
   const { sum, measured } = speedOf(rows);
-  return sum ? `${measured ? "" : "about "}${rate(sum)}` : "";
+  return sum ? `${rate(sum)}${measured ? "" : " (estimate)"}` : "";
 }
 
 /**

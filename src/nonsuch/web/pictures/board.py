@@ -26,6 +26,7 @@ from nonsuch.basics.names import Names
 from nonsuch.basics.recent import Recent
 from nonsuch.reporting import Fact
 from nonsuch.scenarios.plans import Plan
+from nonsuch.tally import HashesCounted
 from nonsuch.text.words import format_duration, plural
 from nonsuch.web import fleet, reports
 from nonsuch.web.observations import Observation, event_name
@@ -126,9 +127,13 @@ class Part:
 
     def no_block(self) -> str:
         """The summary before the first block."""
-        seconds = self._board.about.row.block_seconds
-        usual = f" On average, one takes {format_duration(seconds)}." if seconds else ""
-        return f"No block yet.{usual}"
+        about = self._board.about.row
+        if not about.block_seconds:
+            return "No block yet."
+        usual = format_duration(about.block_seconds)
+        if about.virtual:
+            return f"No block yet. On average, one takes {usual}."
+        return f"No block yet. Estimate: one every {usual}, if this machine is not busy."
 
     def settle(self) -> None:
         """Called before the rows are read: compute what need not be known before."""
@@ -353,6 +358,23 @@ class Board:
                 row.share_low, row.share_high = wilson(row.kept, blocks)
             self.touch(row)
 
+    def share_rates(self, rows: Iterable[Node]) -> None:
+        """Update the share that each of these nodes has of their measured hash rate."""
+        rates = {row.name: row.rate for row in rows if row.measured and row.state not in GONE}
+        total = 0.0 if self.about.row.reporter else sum(filter(None, rates.values()))
+        for row in self.nodes.rows.values():
+            rate = rates.get(row.name)
+            row.share_expected = rate / total if total and rate is not None else None
+
+    def counted(self, now: Observation, fact: HashesCounted) -> None:
+        """Show whether a node searches, and how fast. A simulated machine keeps its given rate."""
+        if self._plan is not None and not self._plan.counts_hashes:
+            return
+        row = self.node(now.node)
+        row.searching = fact.searching
+        if fact.rate is not None and not self.about.row.virtual:
+            row.rate, row.measured = fact.rate, True
+
     # Sentences.
 
     def tell(
@@ -435,8 +457,10 @@ class Board:
         self._killed.pop(fact.name, None)
         row.own, row.lies, row.note = True, fact.lies, ""
         self.set_address(row, fact.address)
-        if fact.rate is not None:
+        if fact.rate is not None or fact.counted:
             row.rate, row.measured = fact.rate, self.about.row.virtual
+        if fact.counted:
+            row.searching = False
         self._set(row, "starting", now.at)
         if fact.again:
             self.sentences.end()

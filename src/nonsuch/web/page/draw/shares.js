@@ -48,6 +48,7 @@ export function shares(page, remark) {
     const others = all.length - some.length;
     const parts = [
       "The dot is the share of the best chain, the upright line the share of the hash rate.",
+      some.some((node) => node.rate && !node.measured) && "The hash rates are estimates.",
       remark,
       others > 0 && `${plural(others, "more miner")} not shown.`,
     ];

@@ -47,9 +47,9 @@ export const isNew = (block, height) => !block.best && block.height > height;
 
 /** What to wait for while there is no block. @param {import("../store.js").Row} about */
 export function noBlock(about) {
-  const often = about.block_seconds;
-  const time = about.virtual ? " of the simulation" : "";
-  return often
-    ? `No block yet. On average, one takes ${round(often)}${time}.`
-    : "No block yet.";
+  if (!about.block_seconds) return "No block yet.";
+  const usual = round(about.block_seconds);
+  return about.virtual
+    ? `No block yet. On average, one takes ${usual} of the simulation.`
+    : `No block yet. Estimate: one every ${usual}, if this machine is not busy.`;
 }
