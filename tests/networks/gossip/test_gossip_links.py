@@ -74,7 +74,7 @@ def test_over_a_connection_blocks_go_both_ways_and_people_hear_of_it_once() -> N
         (FIRST, genesis.announcement)
     ]
     assert (FIRST, first.announcement) in sent(hand.hear(first, peer=1))
-    effects = hand.hear(second, peer=FIRST) + hand.waits(3)
+    effects = hand.hear(second, peer=FIRST) + hand.waits(7)
     assert hand.stands_on(second)
     assert told(effects, facts.PeerConnected) == [facts.PeerConnected("10.0.0.1:5000", True)]
     ended = hand.happens(Disconnected(FIRST, "reset"))
@@ -91,6 +91,24 @@ def test_the_call_ends_when_datagrams_arrive_again() -> None:
     assert closed(hand.waits(3)) == {}
     hand.hear(genesis, peer=1)
     assert set(closed(hand.waits(1)).values()) == {"its datagrams arrive again"}
+
+
+def test_the_short_calls_of_a_healthy_start_are_not_reported() -> None:
+    hand = Hand(peers=1, calls=True)
+    (genesis,) = chain(1)
+    hand.waits(6)
+    call(hand, FIRST, "10.0.0.1:5000", "host-1:5000")
+    call(hand, FIRST + 1, "10.0.0.1:40000")
+    hand.waits(8)  # No miner has a block yet.
+    for number in (FIRST, FIRST + 1):
+        hand.hear(genesis, peer=number)
+    hand.waits(2)
+    hand.hear(genesis, peer=1)
+    assert closed(hand.waits(1)) == {FIRST: "its datagrams arrive again"}
+    for number in (FIRST, FIRST + 1):
+        hand.happens(Disconnected(number, "it hung up"))
+    assert not told(hand.effects, facts.PeerConnected)
+    assert not told(hand.effects, facts.PeerDisconnected)
 
 
 def test_a_silent_caller_is_disconnected_without_a_report() -> None:

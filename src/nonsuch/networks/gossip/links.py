@@ -7,7 +7,7 @@ through this connection too. The caller ends it when the peer's datagrams arrive
 
 A miner also calls each peer that has not repeated a block yet (`relay.py`). If it sends a block
 over the connection, it runs this program, and is then sent old blocks in datagrams too. Third-party
-miners cannot be called.
+miners cannot be called. Such a call ends within seconds, so only longer connections are reported.
 
 **Why a connection.** A miner could also answer the address that an unknown datagram comes from. But
 this address may be forged. An attacker could then make many miners send blocks to a victim, or fill
@@ -63,6 +63,10 @@ second."""
 QUIET_SECONDS = 10.0
 """A connection ends after this time without a block."""
 
+REPORTED_SECONDS = 5.0
+"""A connection is reported if it is open for this long after its first block. Between miners whose
+datagrams arrive, it ends after two checks and one datagram: within three seconds."""
+
 PAUSE_SECONDS_MAX = 30.0
 """Longest pause between two attempts to connect to the same peer."""
 
@@ -80,11 +84,15 @@ class _Configured(msgspec.Struct, eq=False):
 
 
 class _Link(msgspec.Struct, eq=False):
-    """A connection. `called` is the configured peer at its other end, or None for a caller."""
+    """A connection. `called` is the configured peer at its other end, or None for a caller.
+
+    Its first block was noticed at `works_since`.
+    """
 
     peer: Peer
     since: float
     called: _Configured | None
+    works_since: float = math.inf
     told: bool = False
 
 
@@ -139,18 +147,20 @@ class Links:
             self._call()
 
     def _check_on(self, link: _Link) -> None:
-        """Report a connection when its first block has come; end it if it is of no use."""
+        """End a connection if it is of no use, and report one that lasts."""
         peer, called = link.peer, link.called
-        if not link.told and peer.heard_at >= link.since:
-            link.told = True
+        if link.works_since == math.inf and peer.heard_at >= link.since:
+            link.works_since = self._core.now
             if called is not None:
                 called.pauses.reset()
                 self._relay.repeated(called.peer)
-            self._report(facts.PeerConnected(peer.address, called is not None))
         elif called is not None and called.peer.heard_at > link.since:
             self._core.close(peer.number, "its datagrams arrive again")
         elif self._core.now >= max(peer.heard_at, link.since) + QUIET_SECONDS:
             self._core.close(peer.number, f"silent for {QUIET_SECONDS:g} s")
+        elif not link.told and self._core.now >= link.works_since + REPORTED_SECONDS:
+            link.told = True
+            self._report(facts.PeerConnected(peer.address, called is not None))
 
     def _call(self) -> None:
         """Call peers that are silent or do not repeat: first those that have waited longest."""
