@@ -131,6 +131,15 @@ async def test_a_viewer_gets_the_whole_picture_of_another_moment(recording: Reco
     assert message["set"]["jobs"]["j"]["done"] == 200_100
 
 
+async def test_a_dragged_slider_skips_the_moments_that_it_has_left(
+    recording: Recording, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    replay, times = Replay(recording, paused=True), []
+    monkeypatch.setattr(replay.feed, "show", lambda _: times.append(replay.at))
+    await asyncio.gather(*(replay.seek(at) for at in (1010.0, 1020.0, 1030.0, 1005.0)))
+    assert times == [1010.0, 1005.0]
+
+
 @pytest.mark.parametrize(
     ("at", "speed"), [(None, 0.0), (None, -1.0), (None, 1e9), (float("nan"), None)]
 )

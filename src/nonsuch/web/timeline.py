@@ -72,6 +72,7 @@ class Timeline:
         self._shown = 0  # observations in the feed's picture
         self._scanned = 0  # observations in the newest picture
         self._moving = asyncio.Lock()
+        self._wanted: float | None = None
         self._distance = CHECKPOINT_OBSERVATIONS
         self._checkpoints: dict[int, bytes] = {}
         self._keep()
@@ -182,9 +183,16 @@ class Timeline:
         return f"The {shown} {state}, {self.at - self._origin:.1f} s after its beginning."
 
     async def seek(self, at: float) -> None:
-        """Show the picture at this time, or at the nearest one within the recording."""
+        """Show the picture at this time, or at the nearest one within the recording.
+
+        A dragged slider asks faster than large pictures are computed. So of all requests that wait,
+        only the newest is carried out.
+        """
+        self._wanted = at
         async with self._moving:
-            await self._seek(max(at, self._recording.begin))
+            wanted, self._wanted = self._wanted, None
+            if wanted is not None:
+                await self._seek(max(wanted, self._recording.begin))
         self.changed.set()
 
     async def _seek(self, at: float) -> None:
