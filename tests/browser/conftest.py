@@ -89,6 +89,13 @@ DRAWN = """async () => {
 }"""
 """The first frame draws the picture, and the next ones fit its parts to each other."""
 
+
+def with_statistics(page: Page) -> Page:
+    """The page, after a click has opened its statistics."""
+    page.locator(".statistics > summary").click()
+    return page
+
+
 BETWEEN = "Between two tests"
 NO_NETWORK = {
     "networks/none/view.js": f"export default {{ draw: (_, root) => root.append('{BETWEEN}') }};",

@@ -69,7 +69,8 @@ class Stage:
         """A file, as a dashboard serves it. The stage has those of all networks."""
         if name in self.files:
             text = self.files[name]
-            return None if text is None else File(text.encode(), TYPES[Path(name).suffix])
+            kind = TYPES.get(Path(name).suffix, "application/json")
+            return None if text is None else File(text.encode(), kind)
         shown = self.tables.get("about", {}).get("about", {}).get("network", "")
         return _page_of(name.split("/")[1] if name.startswith("networks/") else shown).find(name)
 
