@@ -13,7 +13,7 @@ export default {
     "Miners can cheat, so the pool lets others search some parts again: an audit. In the other parts, a miner could hide a lower hash.",
   ],
   tries: [
-    [maySteer, "Click Kill beside a miner. Another miner gets its part."],
+    [maySteer, "Kill a miner with the button beside its name. Another miner gets its part."],
     [maySteer, "Make a miner cheat (⋯ beside its name). How long does it take until an audit detects it?"],
     [mayAct, "Submit a text of your own: the pool finds the nonce with the lowest hash."],
     [mayAct, "Submit two jobs, and pause one. The other gets all miners."],
