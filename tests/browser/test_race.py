@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import pytest
 from playwright.sync_api import expect
 
 from tests.browser.conftest import Visit
@@ -20,12 +21,15 @@ def test_the_lanes_show_the_newest_race_and_the_ledger_its_last_winner(
     expect(page.locator(".winner")).to_contain_text("★ node-1won “Alice pays Bob 5”0000")
     row = tables["races"]["pay 2#1"]
     assert isinstance(row["lanes"], dict)
-    lanes = row["lanes"] | {"node-2": row["lanes"]["node-2"] | {"halted": STARTED + 21}}
+    counts = {"node-1": 40_000, "node-2": 10_000, "node-3": 80_000}
+    lanes = {name: lane | {"hashes": counts[name]} for name, lane in row["lanes"].items()}
     dead = {"node-2": {**tables["nodes"]["node-2"], "state": "dead"}}
     stage.tell(STARTED + 24, {"nodes": dead, "races": {"pay 2#1": {**row, "lanes": lanes}}})
     expect(page.locator(".lane .outcome")).to_have_text(["searches", "✕ dead", "searches"])
     widths = page.locator(".searched").evaluate_all("all => all.map(one => one.offsetWidth)")
-    assert abs(widths[1] / widths[0] - 1 / 4) < 0.01, "it has searched for one of four seconds"
+    assert [round(8 * width / widths[2], 1) for width in widths] == pytest.approx(
+        [4, 1, 8], abs=0.1
+    )
 
 
 def test_a_keeper_alone_shows_the_winner_of_its_last_entry(stage: Stage, visit: Visit) -> None:

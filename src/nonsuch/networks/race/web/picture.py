@@ -17,12 +17,14 @@ from nonsuch.basics.recent import Recent
 from nonsuch.networks.race import facts
 from nonsuch.networks.race.ledger import Entry
 from nonsuch.networks.race.web.rows import Lane, LaneState, Race, RaceTotals
+from nonsuch.tally import HashesCounted, key_of
 from nonsuch.text.words import plural
 from nonsuch.web.observations import Observation
 from nonsuch.web.pictures.board import Board, Part
 from nonsuch.web.pictures.sentences import Again
 from nonsuch.web.rows import NodeState, Weight
 from nonsuch.web.tables import Single, Table, whole
+from nonsuch.work.presets import race as race_puzzle
 
 RACES_MAX = 100
 LEDGER_MAX = 200
@@ -58,6 +60,7 @@ class RacePart(Part):
     def __init__(self, board: Board) -> None:
         super().__init__(board)
         self._counts = Recent[tuple[str, str], _Count](COUNTED_MAX)
+        self._searches = Recent[tuple[str, str], str](COUNTED_MAX)
         self.races = Table("races", Race, RACES_MAX)
         self.ledger = Table("ledger", Entry, LEDGER_MAX)
         self.totals = Single("race_totals", RaceTotals())
@@ -144,6 +147,18 @@ class RacePart(Part):
         lane.started = fact.at
         if lane.state not in _ENDED:
             lane.state = "searching"
+        search = key_of(race_puzzle(fact.text.encode(errors="replace")).prefix)
+        self._searches[now.node, search] = _key(fact.text, fact.number)
+
+    def _counted(self, now: Observation, fact: HashesCounted) -> None:
+        """A node searches one race of a text at a time, so a count is for the latest."""
+        self._board.counted(now, fact)
+        for search, hashes in fact.searches.items():
+            key = self._searches.get((now.node, search), "")
+            race = self.races.get(key)
+            if race is not None and now.node in race.lanes:
+                race.lanes[now.node].hashes = whole(hashes)
+                self.races.touch(key)
 
     def _pow_completed(self, now: Observation, fact: facts.PowCompleted) -> None:
         self._board.node(now.node).mined += 1
@@ -154,6 +169,7 @@ class RacePart(Part):
             race.lanes.pop(next(others, ""), None)
         lane = self._lane(now, fact.text, fact.number)
         lane.completed, lane.seconds = fact.at, fact.seconds
+        lane.hashes = whole(fact.nonce + 1)  # The search begins at 0. The node's count follows.
         if lane.started is None:
             lane.started = fact.at - fact.seconds
         if race.nonce is None or race.winner == now.node:
@@ -201,7 +217,7 @@ class RacePart(Part):
         return count
 
     def _race(self, now: Observation, text: str, number: int) -> Race:
-        key = f"{_named(text)}#{number}"
+        key = _key(text, number)
         race = self.races.get(key)
         if race is None:
             race = Race(_named(text), number, now.at, lanes={})
@@ -218,7 +234,7 @@ class RacePart(Part):
 
     def _withdraw(self, node: str, text: str, number: int) -> float | None:
         """Remove a lane that was assumed wrongly. Returns the time when the transaction came."""
-        key = f"{_named(text)}#{number}"
+        key = _key(text, number)
         race = self.races.get(key)
         lane = None if race is None else race.lanes.get(node)
         if race is None or lane is None or lane.started is not None:
@@ -234,6 +250,10 @@ class RacePart(Part):
     def check_invariants(self) -> None:
         """Assert every invariant."""
         assert all(len(race.lanes) <= LANES_MAX for race in self.races.rows.values())
+
+
+def _key(text: str, number: int) -> str:
+    return f"{_named(text)}#{number}"
 
 
 def _named(text: str) -> str:

@@ -12,7 +12,10 @@ LaneState = Literal["waiting", "searching", "won", "lost", "stopped"]
 
 
 class Lane(msgspec.Struct):
-    """One node in one race. `halted` is the time since which it is dead or frozen in its search."""
+    """One node in one race. `halted` is the time since which it is dead or frozen in its search.
+
+    It has done `hashes` in this race; None if it has reported no count.
+    """
 
     received: float | None = None
     started: float | None = None
@@ -20,6 +23,7 @@ class Lane(msgspec.Struct):
     state: LaneState = "waiting"
     seconds: float | None = None
     halted: float | None = None
+    hashes: Whole | None = None
 
 
 class Race(msgspec.Struct):

@@ -4,13 +4,12 @@
 import { mayAct } from "nonsuch/actions.js";
 import { html, put, say, sync } from "nonsuch/dom.js";
 import { count, median, plural, seconds } from "nonsuch/format.js";
-import { motion } from "nonsuch/frames.js";
 import { largeHash, lineUp, membersOf, sayCut, troubleOf } from "nonsuch/draw/glance.js";
 import { round } from "nonsuch/draw/words.js";
 
 const LANES_MAX = 8;
 const USUAL_RACES = 10; // the latest races, from which a lane gets its length
-const ROOM = 1.1; // of a lane, for the longest search
+const ROOM = 1.1; // of a lane, for the search with the most hashes
 
 /** @typedef {import("nonsuch/store.js").Row} Row @typedef {import("nonsuch/store.js").Store} Store */
 
@@ -22,17 +21,13 @@ export function racePicture(page) {
   const rest = html("p", { class: "rest" });
   const winner = winnerCard(page);
   const root = html("div", { class: "glance track-and-winner" }, heading, lanes, rest, winner.root);
-  /** @type {Row | undefined} */
-  let race;
-  let usual = 0;
 
   /** @param {Row[]} races the newest first */
   function show(races) {
     const known = races.length ? races : [...store.table("ledger").values()].reverse().map(raceOf);
-    race = known[0];
+    const race = known[0];
     const won = known.filter((one) => one.winner).slice(0, USUAL_RACES);
-    const times = won.map((one) => Math.max(0, ...endsOf(one, one.at)));
-    usual = median(times) ?? (store.about.traffic_seconds ?? 0) / 2;
+    const length = Math.max(1, 2 * (median(won.map(mostHashes)) ?? 0), ROOM * mostHashes(race));
     const idea = race && `All nodes search for a nonce, and the first one wins: “${race.text}”`;
     sayCut(heading, idea ?? noRace(store.about));
     const took = [...Object.keys(race?.lanes ?? {}), ...(race?.winner ? [race.winner] : [])];
@@ -46,31 +41,17 @@ export function racePicture(page) {
       const hasEnded = state && state !== "waiting" && state !== "searching";
       const trouble = hasEnded ? "" : troubleOf(node);
       put(item, { class: `lane ${trouble ? "halted" : state.replace("lost", "late")} ${colours.of(name)}` });
+      put(item.children[1], { title: lane?.hashes == null ? null : `${count(lane.hashes)} hashes` });
+      item.style.setProperty("--to", (Number(lane?.hashes ?? 0) / length).toFixed(4));
       say(item.children[2], state === "won" ? "★ won" : trouble || (lane ? wordsOf(lane) : ""));
       say(item.children[3], plural(winsOf(store, races, name), "win"));
     });
     const more = others ? ` The picture has no room for ${plural(others, "more node")}.` : "";
-    say(rest, `A bar shows how long its node has searched.${more}`);
+    say(rest, `A bar shows how many hashes its node has tried.${more}`);
     winner.show(won[0]);
-    move();
   }
 
-  /** Set the lengths of the bars. True while they grow. */
-  function move() {
-    const now = motion() ? store.now() : store.at;
-    const length = Math.max(1e-4, 2 * usual, ROOM * Math.max(0, ...(race ? endsOf(race, now) : [])));
-    let grows = false;
-    for (const item of /** @type {HTMLCollectionOf<HTMLElement>} */ (lanes.children)) {
-      const lane = race?.lanes[item.children[0].textContent ?? ""];
-      const [from, to] = race && lane?.started != null ? [lane.started - race.at, endOf(race, lane, now)] : [0, 0];
-      item.style.setProperty("--from", (Math.max(0, from) / length).toFixed(4));
-      item.style.setProperty("--to", (to / length).toFixed(4));
-      grows ||= !race?.winner && item.classList.contains("searching");
-    }
-    return grows && motion() && !store.about.paused;
-  }
-
-  return { root, show, move };
+  return { root, show };
 }
 
 /** @param {string} name */
@@ -122,7 +103,7 @@ const raceOf = ({ transaction_data: text, node: winner, nonce, hash, time_taken 
   nonce,
   hash,
   at: 0,
-  lanes: { [winner]: { state: "won", started: 0, seconds: time_taken } },
+  lanes: { [winner]: { state: "won", started: 0, seconds: time_taken, hashes: Number(nonce) + 1 } },
 });
 
 /** A single node knows the wins of the others only from its own races.
@@ -134,21 +115,9 @@ const winsOf = (store, races, name) =>
 export const spent = (lane) =>
   lane?.seconds ?? (lane?.completed != null && lane.started != null ? lane.completed - lane.started : null);
 
-/** The end of a node's search, in seconds since the race began.
- * @param {Row} race @param {Row} lane @param {number} now */
-function endOf(race, lane, now) {
-  const took = spent(lane);
-  if (took != null) return lane.started + took - race.at;
-  // A node that is cut off searches on. Its bar ends with the winner's, or the others would shrink.
-  const winner = race.lanes[race.winner];
-  return Math.min(lane.halted ?? Infinity, winner?.completed ?? now) - race.at;
-}
-
-/** @param {Row} race @param {number} now */
-const endsOf = (race, now) =>
-  Object.values(race.lanes)
-    .filter((lane) => lane.started != null)
-    .map((lane) => endOf(race, lane, now));
+/** The hashes of the node that leads. @param {Row | undefined} race */
+const mostHashes = (race) =>
+  Math.max(0, ...Object.values(race?.lanes ?? {}).map((lane) => Number(lane.hashes ?? 0)));
 
 /** @type {Record<string, string>} */
 const STATES = { waiting: "waits", searching: "searches", lost: "too late" };

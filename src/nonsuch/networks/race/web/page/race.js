@@ -3,7 +3,7 @@
 
 import { mayAct } from "nonsuch/actions.js";
 import { html, panel, say, sync, table, tableLine } from "nonsuch/dom.js";
-import { byName, count, plural, seconds, zeroDigits } from "nonsuch/format.js";
+import { byName, count, plural, rate, seconds, zeroDigits } from "nonsuch/format.js";
 import { paced } from "nonsuch/frames.js";
 import { moment } from "nonsuch/moment.js";
 import { transaction } from "nonsuch/draw/transaction.js";
@@ -11,7 +11,7 @@ import { racePicture, spent, wordsOf } from "./lanes.js";
 
 const DRAWN_SECONDS = 0.1; // sorting a thousand nodes in each frame takes too long
 const SHOWN = 6;
-const TIMES = ["Node", "State", "Received", "Started", "Completed", "#Took"];
+const TIMES = ["Node", "State", "Received", "Started", "Completed", "#Took", "#Hashes", "#Hash rate"];
 
 /** @typedef {import("nonsuch/store.js").Row} Row */
 
@@ -25,7 +25,7 @@ export function race(page, root) {
   page.hero.append(picture.root);
   root.append(ask, ledger.root, times.root);
 
-  const draw = paced(page.ask, DRAWN_SECONDS, (changes) => {
+  return paced(page.ask, DRAWN_SECONDS, (changes) => {
     if (changes.any("about")) ask.hidden = !mayAct(store.about);
     ledger.draw(changes);
     if (!changes.any("races", "race_totals", "ledger", "nodes", "about")) return;
@@ -33,10 +33,6 @@ export function race(page, root) {
     picture.show(rows.map(([, row]) => row));
     if (changes.any("races", "race_totals")) times.show(rows);
   });
-  return (changes) => {
-    draw(changes);
-    return picture.move();
-  };
 }
 
 /** For each of the latest races, a table that people can open. @param {import("nonsuch/views.js").Page} page */
@@ -54,7 +50,9 @@ function timeTables({ store }) {
     sync(body, Object.keys(lanes).sort(byName), String, () => tableLine(TIMES), (line, name) => {
       const lane = lanes[name];
       const moments = [lane.received, lane.started, lane.completed].map((at) => moment(at, store.about, 6));
-      const texts = [name, wordsOf(lane), ...moments, seconds(spent(lane))];
+      const [took, hashes] = [spent(lane), lane.hashes];
+      const work = hashes == null ? ["–", "–"] : [count(hashes), rate(took ? Number(hashes) / took : null)];
+      const texts = [name, wordsOf(lane), ...moments, seconds(took), ...work];
       texts.forEach((words, index) => say(line.children[index], words));
     });
   }
