@@ -199,8 +199,21 @@ def test_a_crowd_is_counted_and_a_part_of_it_is_listed(stage: Stage, visit: Visi
     totals = {"totals": {"miners": 20_000, "rate": 4e9}}
     stage.tell(STARTED, {**tables, "nodes": miners, "jobs": {}, "pool_totals": totals})
     page = visit()
-    expect(page.locator(".crew")).to_have_text("20,000miners, 4.00 GH/s")
+    expect(page.locator(".crew")).to_have_text("20,000miners")  # Without a job they are idle.
     expect(page.get_by_text("300 of 20,000 are listed")).to_be_visible()
+
+
+def test_the_picture_has_the_job_that_runs_with_its_own_rate(stage: Stage, visit: Visit) -> None:
+    tables = pool()
+    [runs] = (row for row in tables["jobs"].values() if row["state"] == "running")
+    runs |= {"message": "with SHA-256", "rate": 2_000.0}
+    newer = {"job": "md5", "message": "with MD5", "function": "md5", "waiting": True}
+    tables["jobs"]["md5"] = runs | newer | {"submitted": runs["submitted"] + 1}
+    stage.tell(STARTED, {**tables, "pool_totals": {"totals": {"miners": 3, "rate": 20_000.0}}})
+    page = visit()
+    expect(page.locator(".message")).to_have_text("“with SHA-256”")
+    expect(page.locator(".crew")).to_have_text("3miners, 2.00 kH/s")
+    expect(page.locator(".job-state")).to_contain_text(["running", "waiting"])
 
 
 def test_silent_miners_are_told_from_those_that_left(stage: Stage, visit: Visit) -> None:

@@ -10,7 +10,7 @@ from collections import deque
 from typing import NamedTuple
 
 from nonsuch.errors import LocalError
-from nonsuch.networks.pool.facts import Answered
+from nonsuch.networks.pool.facts import BRIEF_WAITS, Answered
 from nonsuch.networks.pool.web.rows import Job, JobState, Shard
 from nonsuch.networks.pool.web.spans import Spans
 from nonsuch.web.tables import Table, whole
@@ -24,8 +24,8 @@ JOB_RATE_SECONDS = 10.0
 JOB_RATE_SECONDS_MIN = 1.0
 """If two miners end their first shards at almost the same time, that says nothing about speed."""
 
-JOB_RATE_SHARDS_MAX = 1_000
-"""Most shards from which a job's rate is computed."""
+JOB_RATE_SHARDS_MIN, JOB_RATE_SHARDS_MAX = 2, 1_000
+"""Fewest and most shards from which a job's rate is computed."""
 
 MAPPED_WORK_FACTOR = 2
 """The shard map of a job with a target has this many times its expected work. Six of seven searches
@@ -71,7 +71,8 @@ class WatchedJob:
 
     def end(self, state: JobState, at: float) -> None:
         """Mark the job as ended at this time."""
-        self.row.state, self.row.finished, self.row.paused = state, at, False
+        self.row.state, self.row.finished = state, at
+        self.row.paused = self.row.waiting = False
         self.forget_rate()
         self.spans.drop("leased")
 
@@ -82,6 +83,21 @@ class WatchedJob:
         if paused != row.paused and not self.over:
             row.paused, row.why = paused, ""
             self.forget_rate()
+
+    def explain(self, why: str) -> None:
+        """Set the pool's reason why no miner searches it now; empty if one does."""
+        self.row.why = why
+        if why and why not in BRIEF_WAITS:
+            self.forget_rate()
+
+    def is_waiting(self, *, has_miners: bool) -> bool:
+        """Whether it is open and not paused, but no miner works for it."""
+        row = self.row
+        if self.over or row.paused:
+            return False
+        if not has_miners or not (self._reached or int(row.done)):
+            return True
+        return bool(row.why) and not row.rate  # A job that takes turns with others has a rate.
 
     def count_proofs(self, found: int, expected: float) -> None:
         """Set the number of its proofs so far, and the average work for all."""
@@ -143,7 +159,7 @@ class WatchedJob:
         if latest:
             self.latest_nonces += nonces
         latest.append(Searched(nonces, now))
-        while len(latest) > 1 and (
+        while len(latest) > JOB_RATE_SHARDS_MIN and (
             len(latest) > JOB_RATE_SHARDS_MAX or latest[0].at < now - JOB_RATE_SECONDS
         ):
             latest.popleft()

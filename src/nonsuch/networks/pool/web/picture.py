@@ -97,16 +97,34 @@ class PoolPart(Part):
 
     def summary(self) -> str:
         """See `Part`."""
-        rows = self._board.nodes.rows.values()
-        miners = sum(row.role == "miner" and row.state == "up" and row.linked for row in rows)
+        miners = len(self._working_miners())
         who = f"{plural(miners, 'miner')} {'is' if miners == 1 else 'are'} connected"
         running = [job for job in self.jobs.rows.values() if job.state == "running"]
         if not running:
             return f"No job is running; {who}."
         others = len(running) - 1 + self.job_totals.row.unlisted
         more = f"; {plural(others, 'other job')}" if others else ""
-        newest = next((job for job in reversed(running) if not job.paused), running[-1])
+        newest = min(reversed(running), key=lambda job: (job.paused, job.waiting))
         return f"{_progress(newest)}; {who}{more}."
+
+    def _working_miners(self) -> list[Node]:
+        return [row for row in self._board.of_role("miner") if row.state == "up" and row.linked]
+
+    def settle(self) -> None:
+        """Mark the jobs that wait. If no job runs, the miners are idle."""
+        if not (self.jobs.is_changed or self._board.nodes.is_changed):
+            return
+        has_miners, is_busy = bool(self._working_miners()), bool(self.job_totals.row.unlisted)
+        for job in self._jobs.listed.values():
+            is_waiting = job.is_waiting(has_miners=has_miners)
+            is_busy |= not (job.over or job.row.paused or is_waiting)
+            if is_waiting != job.row.waiting:
+                job.row.waiting = is_waiting
+                self.jobs.touch(job.row.job)
+        for row in self._board.of_role("miner"):
+            if row.searching != is_busy:
+                row.searching = is_busy
+                self._board.touch(row)
 
     def drawn(self, title: str, which: range | str | None) -> str:
         """See `Part`."""
@@ -371,7 +389,7 @@ class PoolPart(Part):
             job = self._jobs.listed.get(described.job)
             why = "" if described.paused else described.why
             if job is not None and job.row.why != why:
-                self._job(described.job).row.why = why
+                self._job(described.job).explain(why)
 
     # Facts of a pool that has its own dashboard.
 
@@ -517,8 +535,7 @@ class PoolPart(Part):
 
     def _rest_without_miners(self) -> None:
         """If no miner searches, no job has a speed, and it is not known when the rest is done."""
-        everybody = self._board.nodes.rows.values()
-        if any(row.role == "miner" and row.state == "up" and row.linked for row in everybody):
+        if self._working_miners():
             return
         for job in self._jobs.listed.values():
             if not job.over:
@@ -529,7 +546,6 @@ class PoolPart(Part):
 
     def _progressed(self, now: Observation, fact: facts.Progressed) -> None:
         job = self._job(fact.job)
-        job.row.why = fact.why if fact.why_waiting else ""
         if job.row.submitted is None:
             # Otherwise the pool's own facts decide: this report may be older than they are.
             job.row.count = whole(fact.count)
@@ -540,6 +556,7 @@ class PoolPart(Part):
         if not job.over and fact.done > max(1, job.done):
             job.row.done, job.row.rate = whole(fact.done), fact.rate
             job.show_left(fact.done)
+        job.explain("" if fact.paused else fact.why)
 
     def _answered(self, now: Observation, fact: facts.Answered) -> None:
         job = self._job(fact.job)
@@ -603,5 +620,5 @@ def _quoted(characters: str) -> str:
 
 def _progress(job: rows.Job) -> str:
     rate = f" at {format_rate(job.rate)}" if job.rate else ""
-    left = f", {format_duration(job.seconds_left)} left" if job.seconds_left else ""
+    left = f", about {format_duration(job.seconds_left)} left" if job.seconds_left else ""
     return f"Job {job.message[:SUMMARY_CHARACTERS]!r}: {progress_of(job, 'done')}{rate}{left}"

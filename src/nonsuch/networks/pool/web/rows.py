@@ -16,8 +16,9 @@ ShardState = Literal["leased", "done", "returned", "redone", "audited", "failed"
 class Job(msgspec.Struct):
     """A job, and its answer if there is one. `function` is empty for SHA-256.
 
-    `why` says why no miner can search it, if the pool knows that. `characters` is the answer, or
-    else the best nonce, as it stands in the text, in quotes; it is empty for a plain number.
+    A "running" job is `waiting` if no miner works for it, and `why` has the reason if the pool has
+    given one. `characters` is the answer, or else the best nonce, as it stands in the text, in
+    quotes; it is empty for a plain number.
     `prefers_low` is false if the job wants another hash than a low one. `wanted` is its target in
     words, if it has one.
 
@@ -60,6 +61,7 @@ class Job(msgspec.Struct):
     found: Whole | None = 0
     expected: float = 0.0
     mapped: Whole = 0
+    waiting: bool = False
 
 
 class JobTotals(msgspec.Struct):

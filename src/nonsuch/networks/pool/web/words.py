@@ -7,8 +7,10 @@ from nonsuch.text.words import format_hashes, format_part
 
 
 def state_of(job: Job) -> str:
-    """One word: running, paused, done, cancelled or ended."""
-    return "paused" if job.paused else "cancelled" if job.cancelled else job.state
+    """One word: running, waiting, paused, done, cancelled or ended."""
+    if job.paused or job.waiting:
+        return "paused" if job.paused else "waiting"
+    return "cancelled" if job.cancelled else job.state
 
 
 def progress_of(job: Job, verb: str) -> str:

@@ -3,7 +3,7 @@
 
 import { mayAct } from "nonsuch/actions.js";
 import { html, put, say } from "nonsuch/dom.js";
-import { count, rate, seconds, speed } from "nonsuch/format.js";
+import { count, rate, seconds } from "nonsuch/format.js";
 import { crowdOf } from "nonsuch/members.js";
 import { program } from "nonsuch/program.js";
 import { largeHash, sayCut } from "nonsuch/draw/glance.js";
@@ -75,7 +75,7 @@ function adviceOf(store, job) {
   if (!job) return `No job yet. The command \`${program} submit\` gives the pool one.`;
   if (job.paused) return "The job is paused, and keeps its progress.";
   if (job.cancelled) return "The job was cancelled.";
-  if (isOpen(job) && job.why) return `The job waits: ${job.why}.`;
+  if (isOpen(job) && job.why && job.waiting !== false) return `The job waits: ${job.why}.`;
   if (!isOpen(job) || workingMiners(store).length) return "";
   const how = store.about.reporter ? ` The command \`${program} miner\` starts one.` : "";
   return `The job waits, because no miner is connected.${how}`;
@@ -104,7 +104,7 @@ function progressWords(job) {
   const what = of === "hashes" ? "hashes" : "searched";
   if (job.state === "ended" && !job.cancelled) return "ended before it was done";
   if (job.state === "done" && job.submitted != null) return `${what} in ${seconds(job.finished - job.submitted)}`;
-  return job.seconds_left ? `${what}, ${seconds(job.seconds_left)} left` : what;
+  return job.seconds_left ? `${what}, about ${seconds(job.seconds_left)} left` : what;
 }
 
 /** The miners that can search. @param {Store} store */
@@ -113,14 +113,12 @@ export const workingMiners = (store) =>
     (node) => node.role === "miner" && node.state === "up" && node.linked !== false,
   );
 
-/** The number of these miners, and words with their speed.
+/** The number of these miners, and words with their speed for this job.
  * @param {import("nonsuch/views.js").Page} page @param {Row | undefined} job */
 function crewOf(page, job) {
   const miners = workingMiners(page.store);
   const number = crowdOf(page)?.connected ?? miners.length;
-  const all = page.store.totals("pool").rate;
-  const together = all && number ? rate(all) : speed(...miners);
-  // The rates of the miners may be those of another function, a million times as fast.
-  const fast = !job?.function ? together : job.rate ? rate(job.rate) : "";
+  // The miners' own rates include other jobs, whose function may be a million times as fast.
+  const fast = job?.rate && !job.waiting ? rate(job.rate) : "";
   return [count(number), `${number === 1 ? "miner" : "miners"}${fast && `, ${fast}`}`];
 }

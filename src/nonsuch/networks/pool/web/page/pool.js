@@ -11,7 +11,7 @@ import { best } from "./best.js";
 import { form } from "./form.js";
 import { jobPicture } from "./job.js";
 import { jobTable } from "./jobs.js";
-import { isOpen, nonceOf } from "./words.js";
+import { nonceOf, stateOf } from "./words.js";
 
 const DRAWN_SECONDS = 0.1; // drawing thousands of shards takes long
 const MESSAGE_CHARACTERS = 80; // of a job that is not on top
@@ -58,14 +58,14 @@ export function pool(page, root) {
   });
 }
 
-/** The selected job, or else the newest that runs, the newest that is paused, or that of the latest answer.
+/** The selected job, or else the newest that runs, waits or is paused, or that of the latest answer.
  * @param {import("nonsuch/store.js").Store} store @param {string} chosen */
 function jobNow(store, chosen) {
   const jobs = store.table("jobs");
   if (jobs.has(chosen)) return jobs.get(chosen);
   const rows = [...jobs.values()].sort((left, right) => right.submitted - left.submitted);
-  const open = rows.filter(isOpen);
-  return open.find((row) => !row.paused) ?? open[0] ?? latestAnswer(store) ?? rows[0];
+  const newest = (/** @type {string} */ state) => rows.find((row) => stateOf(row) === state);
+  return newest("running") ?? newest("waiting") ?? newest("paused") ?? latestAnswer(store) ?? rows[0];
 }
 
 /** The job that got its answer last. @param {import("nonsuch/store.js").Store} store @param {string} [but] a job to leave out */

@@ -5,11 +5,12 @@ import { amount, count, percent } from "nonsuch/format.js";
 
 /** @typedef {import("nonsuch/store.js").Row} Row */
 
-/** Whether it runs or is paused. @param {Row} job */
+/** Whether it runs, waits or is paused. @param {Row} job */
 export const isOpen = (job) => job.state === "running";
 
 /** One word. @param {Row} job @returns {string} */
-export const stateOf = (job) => (job.paused ? "paused" : job.cancelled ? "cancelled" : job.state);
+export const stateOf = (job) =>
+  job.paused ? "paused" : job.waiting ? "waiting" : job.cancelled ? "cancelled" : job.state;
 
 /** The answer, or else the best nonce, as it stands in the text. @param {Row} job */
 export const nonceOf = (job) => job.characters || count(job.nonce ?? job.best_nonce);
