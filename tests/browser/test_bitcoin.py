@@ -21,7 +21,9 @@ def test_a_block_that_is_on_the_way_is_won_when_the_node_answers(
     stage.tell(STARTED + 33, tables)
     page = visit()
     expect(page.get_by_text("No answer from the Bitcoin node since 14:13:44")).to_be_visible()
-    expect(page.get_by_text("At this hash rate, one takes 4,200 years on average.")).to_be_visible()
+    expect(
+        page.get_by_text("At the estimated hash rate, one takes 4,200 years on average.")
+    ).to_be_visible()
     expect(page.get_by_text("3.132 BTC").first).to_be_visible()
     workers = page.get_by_role("group", name="Workers")
     expect(workers.locator("tr", has=page.locator(".wrong"))).to_contain_text("871 is below 1059")

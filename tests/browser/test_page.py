@@ -305,7 +305,7 @@ def test_a_rate_that_was_not_measured_is_shown_as_approximate(stage: Stage, visi
     }
     stage.tell(STARTED, {"about": about("gossip"), "nodes": rows})
     page = visit()
-    rates = ["about 2.50 MH/s", "2.50 MH/s", "", ""]
+    rates = ["2.50 MH/s (estimate)", "2.50 MH/s", "", ""]
     expect(page.locator(".nodes .rate")).to_have_text(rates)
 
 

@@ -87,7 +87,7 @@ def test_a_coordinator_shows_its_chain_and_some_of_its_agents() -> None:
     last = BlockAccepted("0123456789abcdef" * 4, 1499, 5, "127.0.0.1:4000", 1.5)
     written = coordinator._table(now, last)
     title, _heading, *agents, more, caption = map(str.split, written.splitlines())
-    assert " ".join(title) == "height 1,499 · 13 agents · about 30.5 MH/s · 1 stale answer"
+    assert " ".join(title) == "height 1,499 · 13 agents · 30.5 MH/s (estimate) · 1 stale answer"
     assert (
         agents == [["127.0.0.1:4000", "1,234", "1", "0", "2.35", "MH/s", "1", "min", "1", "s"]] * 12
     )

@@ -217,9 +217,9 @@ def _table(now: CoordinatorStatistics, last: facts.BlockAccepted | None) -> str:
     """The agents with their rates, and the height of the chain."""
     rate = sum(each.rate_estimate for each in now.agents_described)
     title = [f"height {format_count(now.height)}" if now.height >= 0 else "no block yet"]
-    title += [plural(now.agents, "agent"), f"about {format_rate(rate)}"]
+    title += [plural(now.agents, "agent"), f"{format_rate(rate)} (estimate)"]
     title.append(plural(now.stale, "stale answer"))
-    rows = [["agent", "accepted", "stale", "errors", "rate, about", "connected"]]
+    rows = [["agent", "accepted", "stale", "errors", "estimated rate", "connected"]]
     for each in now.agents_described[:AGENTS_SHOWN]:
         counts = (format_count(count) for count in (each.accepted, each.stale, each.errors))
         rate_text = format_rate(each.rate_estimate)

@@ -223,7 +223,7 @@ def _line(now: PoolStatistics) -> str:
     parts = [
         f"{now.chain} block {format_count(now.height)}",
         plural(now.miners, "miner"),
-        f"about {format_rate(now.rate)}",
+        f"{format_rate(now.rate)} (estimate)",
         plural(now.shares, "share"),
         f"{plural(now.blocks_in_chain, 'block')} won",
     ]

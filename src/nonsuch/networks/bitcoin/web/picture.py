@@ -83,7 +83,11 @@ class BitcoinPart(Part):
             return "The Bitcoin node has not sent a block template yet."
         miners = self.miners.get(TOTALS)
         who = "" if miners is None else f" by {plural(miners.miners, 'miner')}"
-        fast = "" if miners is None or not miners.rate else f" at about {format_rate(miners.rate)}"
+        fast = (
+            ""
+            if miners is None or not miners.rate
+            else f" at an estimated {format_rate(miners.rate)}"
+        )
         counts = f"{format_count(total.shares)} shares, {plural(total.won, 'block')} won"
         return f"Block {total.height:,} is searched{who}{fast}; {counts}."
 

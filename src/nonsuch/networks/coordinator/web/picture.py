@@ -21,6 +21,7 @@ from nonsuch.text.words import plural
 from nonsuch.web.observations import Observation
 from nonsuch.web.pictures.board import Board, Part
 from nonsuch.web.pictures.sentences import general
+from nonsuch.web.rows import NodeState
 from nonsuch.web.tables import Single, Table, whole
 
 ROUNDS_MAX = 200
@@ -60,6 +61,12 @@ class CoordinatorPart(Part):
         if not total.solved:
             return f"{self.no_block()} {agents}."
         return f"{plural(total.solved, 'block')} solved; {agents}, {total.stale:,} stale answers."
+
+    def state_changed(self, name: str, state: NodeState, at: float) -> None:
+        """A coordinator that has ended cannot report that its agents have left."""
+        row = self._board.nodes.get(name)
+        if row is not None and row.role == "coordinator" and state in ("dead", "starting"):
+            self.totals.change().agents = 0
 
     # Facts of the coordinator.
 

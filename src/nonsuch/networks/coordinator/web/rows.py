@@ -11,6 +11,7 @@ class Round(msgspec.Struct):
     """The search for the block at one height, and the agent that found it.
 
     `header` is the hash of its parent. `root`, `timestamp` and `target` are fields of the block.
+    `sent` counts the agents that got a header for it; in a long round, each gets several.
     """
 
     height: int

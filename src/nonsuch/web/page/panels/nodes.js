@@ -83,7 +83,7 @@ export function nodes(page, root) {
     put(swatch, { class: `swatch ${colours.of(row.name)}` });
     say(who.children[1], [hostOf(row), slotsOf(row)].filter(Boolean).join(", "));
     put(who, { title: row.address || null });
-    say(fast, speed(row) || heightOf(row));
+    say(fast, speed(row) || (isIdle(row) ? "idle" : heightOf(row)));
     say(state, `${isAlone(row) ? MARKS.silent : (MARKS[row.state] ?? "?")} ${wordsOf(row)}`);
     const kind = isAlone(row) ? "alone" : row.state;
     put(state, { class: `state state-${kind}${row.lies ? " lies" : ""}` });
@@ -147,6 +147,9 @@ export function nodes(page, root) {
     summarise(changes);
   });
 }
+
+/** Whether a node that has searched before has nothing to search now. @param {import("../store.js").Row} row */
+const isIdle = (row) => row.rate && row.searching === false && (row.state === "up" || row.state === "cut");
 
 /** Whether a node runs, but has lost its hub. @param {import("../store.js").Row} row */
 const isAlone = (row) => row.state === "up" && row.linked === false;

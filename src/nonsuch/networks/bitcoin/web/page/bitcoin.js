@@ -39,7 +39,7 @@ const YEAR = 365.25 * DAY;
 
 const WORKER = [
   "Worker",
-  "#Hash rate",
+  "#Estimated hash rate",
   "#Difficulty",
   "#Shares",
   "#Stale",
@@ -78,7 +78,7 @@ export function bitcoin(page, root) {
   const pair = html(
     "div",
     { class: "pair" },
-    panel("Hash rate by worker", speeds.root),
+    panel("Estimated hash rate by worker", speeds.root),
     panel("Best shares", best.root),
   );
   const panels = [ranks, speeds, friends, best, workers, days, blocks, finders];
@@ -199,7 +199,7 @@ function outlook(store) {
   if (chain === "regtest") return "On regtest, every share is good enough for a block, so the pool sets the pace.";
   const line = `The dashed line is a block: difficulty ${difficulty(block)}.`;
   return fast > 0
-    ? `${line} At this hash rate, one takes ${lasting((block * HASHES) / fast)} on average.`
+    ? `${line} At the estimated hash rate, one takes ${lasting((block * HASHES) / fast)} on average.`
     : line;
 }
 

@@ -40,7 +40,7 @@ function heading(store) {
   if (!height || !chain) return "Blocks";
   if (!miners) return `${blocks}: no miner is connected`;
   const who = `${plural(miners, "miner")} ${miners === 1 ? "searches" : "search"}`;
-  return `${blocks}: ${who} the next one${fast ? ` at ${rate(fast)}` : ""}`;
+  return `${blocks}: ${who} the next one${fast ? ` at an estimated ${rate(fast)}` : ""}`;
 }
 
 /**

@@ -22,7 +22,7 @@ export function week(page) {
   const layers = svg("g", { class: "apart" });
   chart.inner.append(layers);
   const names = legend();
-  const root = panel("Hash rate of the last week", chart.root, names);
+  const root = panel("Estimated hash rate of the last week", chart.root, names);
   root.hidden = true;
 
   /** @param {import("nonsuch/store.js").Changes} changes */
@@ -58,7 +58,7 @@ export function week(page) {
       list.map(({ name, hue }) => ({ key: name, hue, text: name })),
     );
     const most = rate(Math.max(...all.rates));
-    chart.describe(`Hash rate in each hour of the last week, at most ${most}.`);
+    chart.describe(`Estimated hash rate in each hour of the last week, at most ${most}.`);
   }
 
   return { root, draw };

@@ -21,7 +21,11 @@ const KEY = "nonsuch-contest-person";
 /** @type {Column[]} */
 const USUAL = [
   { head: "Blocks", text: ({ blocks }) => count(blocks) },
-  { head: "Hash rate", text: (person) => (person.rate ? rate(person.rate) : "–") },
+  {
+    head: "Estimated rate",
+    title: "Hash rate, estimated from the accepted answers",
+    text: (person) => (person.rate ? rate(person.rate) : "–"),
+  },
   { head: "By luck", text: ({ blocks, luck }) => (blocks ? `± ${Math.round(luck)}` : "–") },
 ];
 

@@ -20,7 +20,7 @@ const ROUND = [
   "#Height",
   "Started",
   "Parent",
-  "#Headers sent",
+  "#Agents",
   "#Answers received",
   "#Stale",
   "#Refused",
@@ -79,9 +79,8 @@ function summarise(store, tiles) {
     answers ? percent(stale / answers) : "–",
     `${count(stale)} came too late`,
   );
-  const names = [...store.table("agents").keys()];
-  const known = names.map((name) => store.table("nodes").get(name)).filter((row) => row != null);
-  tiles.set("Hash rate", speed(...known) || "–", "all agents");
+  const agents = [...store.table("nodes").values()].filter((row) => row.role === "agent");
+  tiles.set("Hash rate", speed(...agents) || "–", "all agents");
 }
 
 /** A bar a round, in its winner's colour. @param {import("nonsuch/views.js").Page} page */
