@@ -62,13 +62,16 @@ class ChainPart(Part):
         most = max(tips.values(), default=0)
         agree = f"{most} of {plural(tips.total(), 'node')} agree"
         stale = f"{total.stale:,} of {plural(total.blocks, 'block')} stale"
-        if total.stale and 2 * most <= tips.total():  # No branch has a majority.
+        if height > self._best_height():  # The blocks above the best chain may still join it.
             stale += " or undecided"
         return f"Height {height:,}: {agree}; {stale}."
 
     def drawn(self, title: str, which: range | str | None) -> str:
         """See `Part`."""
         return tree_svg(title, self.summary(), self.blocks.rows, self._members(), which)
+
+    def _best_height(self) -> int:
+        return max((row.height for row in self.blocks.rows.values() if row.best), default=-1)
 
     def _members(self) -> list[Node]:
         return [row for row in self._board.nodes.rows.values() if row.role != "client"]
@@ -189,11 +192,12 @@ class ChainPart(Part):
     # Tips, and the best chain.
 
     def _move(self, now: Observation, tip: str, height: int) -> None:
-        """Set the tip of a node, which has this block.
-
-        It counts for the best chain, unless the node keeps secrets.
-        """
+        """Set the tip of a node, which has this block."""
         self._block(now, tip, height)
+        self._set_tip(now, tip, height)
+
+    def _set_tip(self, now: Observation, tip: str, height: int) -> None:
+        """The tip counts for the best chain, unless the node keeps secrets."""
         row = self._board.node(now.node)
         row.tip, row.height = tip, height
         is_known = now.node in self._board.nodes.rows

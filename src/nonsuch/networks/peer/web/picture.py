@@ -102,8 +102,10 @@ class PeerPart(ChainPart):
 
     def _tip_moved(self, now: Observation, fact: facts.TipMoved) -> None:
         self._count(now.node, fact.waiting)
-        if fact.height > 0 or self._board.node(now.node).tip:  # No peer has found the genesis.
+        if fact.height > 0:
             self._move(now, fact.tip, fact.height)
+        else:  # No peer has mined the genesis, so it gets no row.
+            self._set_tip(now, fact.tip, fact.height)
         for trail in self._trails.values():
             if left := trail.move(now.node, fact.tip, self.blocks.rows):
                 why = f"block {left.height:,} has left its chain"
@@ -133,7 +135,7 @@ class PeerPart(ChainPart):
         if not has_changed or not self._trails:
             return
         running, trails = self._running(), self._trails.values()
-        height = max((block.height for block in self.blocks.rows.values() if block.best), default=0)
+        height = self._best_height()
         rows = {str(trail.number): trail.row(running, height) for trail in trails}
         self.transactions.replace(rows)
         waiting = defaultdict[str, list[int]](list)
