@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 from playwright.sync_api import Locator, Page, expect
 
-from tests.browser.conftest import Visit
+from tests.browser.conftest import Visit, with_statistics
 from tests.browser.pictures import STARTED, about, block, chain, node
 from tests.browser.stage import Row, Stage
 
@@ -40,7 +40,7 @@ def _level(drawn: Locator) -> float:
 def test_a_fork_and_its_resolution(stage: Stage, visit: Visit) -> None:
     tables = _fork()
     stage.tell(STARTED + 2, tables)
-    page = visit(still=True, anew=True)
+    page = with_statistics(visit(still=True, anew=True))
     root, left, right = tables["blocks"].values()
     stale = page.locator(".block.stale")
     expect(stale).to_have_count(1)
@@ -107,9 +107,12 @@ def test_the_tree_is_read_by_keyboard(stage: Stage, visit: Visit) -> None:
     detail = page.locator(".detail")
     page.keyboard.press("ArrowRight")
     confirmed = "Height 1, on the best chain with 1 confirmation"
-    expect(detail).to_contain_text(f"{confirmed}: {left['id']}, mined by node-1")
+    expect(detail).to_contain_text(f"{confirmed}: mined by node-1")
+    opened = page.get_by_role("region", name="The opened block").locator("code")
+    expect(opened).to_have_text([left["id"], left["parent"]])
     page.keyboard.press("ArrowDown")
-    expect(detail).to_contain_text(f"Height 1, stale: {right['id']}, mined by node-2")
+    expect(detail).to_contain_text("Height 1, stale: mined by node-2")
+    expect(opened.first).to_have_text(right["id"])
     page.keyboard.press("ArrowLeft")
     expect(detail).to_contain_text("Height 0, on the best chain with 2 confirmations")
     page.keyboard.press("Escape")
@@ -183,7 +186,7 @@ def test_a_node_that_is_behind_stays_in_sight(stage: Stage, visit: Visit) -> Non
 def test_the_tree_is_a_table_too(stage: Stage, visit: Visit) -> None:
     tables = _fork()
     stage.tell(STARTED, tables)
-    page = visit()
+    page = with_statistics(visit())
     page.get_by_text("The newest blocks as a table").click()
     rows = page.get_by_role("group", name="The newest blocks").locator("tbody tr")
     expect(rows).to_have_count(3)
@@ -193,7 +196,7 @@ def test_the_tree_is_a_table_too(stage: Stage, visit: Visit) -> None:
 
 def test_shares_have_their_error_bars_and_what_was_expected(stage: Stage, visit: Visit) -> None:
     stage.tell(STARTED, chain())
-    page = visit()
+    page = with_statistics(visit())
     row = page.get_by_role("group", name="Blocks by miner").locator("tr", has_text="node-2")
     expect(row).to_contain_text("15.0 %")
     expect(row).to_contain_text("20.0 %")
@@ -227,7 +230,7 @@ def test_the_tree_is_moved_by_hand(stage: Stage, visit: Visit) -> None:
 def test_tiles_count_blocks_whose_rows_have_gone(stage: Stage, visit: Visit) -> None:
     totals = {"totals": {"blocks": 4000, "stale": 100}}
     stage.tell(STARTED + 40, {**chain(), "block_totals": totals})
-    page = visit()
+    page = with_statistics(visit())
     for text in ("2.5 %", "100 of 4,000"):
         expect(page.get_by_text(text, exact=True)).to_be_visible()
 
@@ -239,7 +242,7 @@ def test_a_block_that_few_nodes_have_yet_is_new_and_not_stale(stage: Stage, visi
     blocks = {str(row["id"]): row for row in (root, left, young)}
     totals = {"totals": {"blocks": 3, "stale": 1}}
     stage.tell(STARTED + 2, {**tables, "blocks": blocks, "block_totals": totals})
-    page = visit(still=True)
+    page = with_statistics(visit(still=True))
     expect(page.get_by_text("0 of 3", exact=True)).to_be_visible()
     assert _level(_at(page, young)) == pytest.approx(_level(_at(page, root)), abs=3)
     _at(page, young).click()

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from playwright.sync_api import expect
 
-from tests.browser.conftest import Visit
+from tests.browser.conftest import Visit, with_statistics
 from tests.browser.pictures import STARTED, coordinator, node
 from tests.browser.stage import Stage
 
@@ -26,6 +26,18 @@ def test_a_round_is_open_until_it_is_won(stage: Stage, visit: Visit) -> None:
     expect(page.locator(".next b")).to_have_text("41")
 
 
+def test_a_block_opens_with_the_fields_of_its_header(stage: Stage, visit: Visit) -> None:
+    tables = coordinator()
+    fields = {"root": "ab" * 32, "timestamp": 1_700_000_000, "target": "0001" + "ff" * 30}
+    row = tables["rounds"]["39"] = {**tables["rounds"]["39"], **fields}
+    stage.tell(STARTED + 80, tables)
+    page = visit(anew=True)
+    page.get_by_role("button", name="Open block 39").click()
+    values = [row["hash"], row["header"], row["nonce"], 39, *fields.values()]
+    opened = page.get_by_role("region", name="The opened block")
+    expect(opened.locator("code")).to_have_text([str(value) for value in values])
+
+
 def test_of_a_crowd_the_last_winner_is_in_the_picture(stage: Stage, visit: Visit) -> None:
     tables = coordinator()
     tables["nodes"] |= {f"agent-{n}": node(f"agent-{n}", "agent") for n in range(1, 201)}
@@ -40,7 +52,7 @@ def test_of_a_crowd_the_last_winner_is_in_the_picture(stage: Stage, visit: Visit
 
 def test_an_agent_whose_answers_are_refused_stands_out(stage: Stage, visit: Visit) -> None:
     stage.tell(STARTED + 80, coordinator())
-    page = visit()
+    page = with_statistics(visit())
     agents = page.get_by_role("group", name="Agents")
     expect(agents.locator("tr", has=page.locator(".wrong"))).to_contain_text("agent-3")
     expect(agents.get_by_role("columnheader", name="Refused")).to_be_visible()
@@ -50,7 +62,7 @@ def test_tiles_count_rounds_whose_rows_have_gone(stage: Stage, visit: Visit) -> 
     tables = coordinator()
     totals = {"solved": 1234, "answers": 2000, "stale": 500, "refused": 7}
     stage.tell(STARTED + 80, {**tables, "round_totals": {"totals": totals}})
-    page = visit()
+    page = with_statistics(visit())
     for text in ("1,234 accepted", "median of the last 39", "7 refused", "500 came too late"):
         expect(page.get_by_text(text)).to_be_visible()
     expect(page.get_by_text("25.0 %")).to_be_visible()
@@ -60,7 +72,7 @@ def test_addresses_are_shown_where_they_are_not_the_names(stage: Stage, visit: V
     tables = coordinator()
     stranger = {**tables["agents"]["agent-1"], "address": "127.0.0.1:7"}
     stage.tell(STARTED + 80, {**tables, "agents": {"127.0.0.1:7": stranger}})
-    page = visit()
+    page = with_statistics(visit())
     agents = page.get_by_role("group", name="Agents")
     expect(agents).to_contain_text("127.0.0.1:7")
     heading = agents.get_by_role("columnheader", name="Address")

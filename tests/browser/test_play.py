@@ -274,6 +274,9 @@ def test_each_network_obeys_its_buttons(student, name):
     student.rows(
         "nodes", f"rows.some(row => row.name === '{plan.name(1)}' && row.state === 'dead')"
     )
+    if name == "peer":
+        student.dashboard.get_by_role("button", name="Send").click()
+        expect(student.dashboard.locator(".own > li")).to_contain_text("★1 Alice pays Bob 5")
     if name == "contest":
         student.dashboard.get_by_role("button", name="Pause").click()
         student.rows("contest_totals", "rows[0]?.paused")

@@ -451,6 +451,12 @@ def test_peers_take_a_transaction_from_the_page(up: Start) -> None:
     assert "accepted the transaction" in peers.do("transactions", {"text": "Alice pays Bob 5"})
     status, answer = peers.ask("POST", "/api/transactions", {"text": "a bar | is not allowed"})
     assert (status, b"may not have a bar" in answer) == (400, True)
+    status, answer = peers.ask("POST", "/api/mempool", {"text": "x" * 5000, "node": "peer-2"})
+    assert (status, b"at most 70 characters" in answer) == (400, True)
+    peers.see_told("was refused by peer-2: a content has at most 70 characters")
+    for _ in range(4):
+        peers.do("mempool", {"text": "A payment", "node": "peer-1", "sender": "abcd1234"})
+    peers.see_told("is in block 1 of peer-")
     peers.stop()
 
 

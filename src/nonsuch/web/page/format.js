@@ -147,12 +147,12 @@ export function elapsed(value, digits = 0) {
   return `${value < 0 ? "−" : ""}${text}${digits ? "." + padded(ticks % unit, digits) : ""}`;
 }
 
-/** Six digits of an id after its leading zeros, which all ids have.
+/** The beginning of an id: its leading zeros, which are its proof of work, and six more digits.
  * @param {string | null | undefined} id */
 export function shortId(id) {
   if (!id) return "–";
-  const rest = id.replace(/^0+(?=.{6})/, "");
-  return rest.slice(0, 6);
+  const length = zeroDigits(id) + 6;
+  return id.length > length ? `${id.slice(0, length)}…` : id;
 }
 
 /** The number of leading zeros of a hash. @param {string} hash */

@@ -2,7 +2,7 @@
 /** A network with a chain: the block tree, the spread and finders of blocks, reorganisations. */
 
 import { mayAct, maySteer } from "../actions.js";
-import { html, panel, say, sync, table } from "../dom.js";
+import { html, panel, say, statistics, sync, table } from "../dom.js";
 import { count, median, percent, plural, seconds, shortId, whole } from "../format.js";
 import { READABLE_SECONDS, paced } from "../frames.js";
 import { moment } from "../moment.js";
@@ -24,7 +24,7 @@ export const PLAIN = {
   tries: [
     [maySteer, "Cut a node off (⋯ beside its name), and reconnect it some blocks later. Which branch wins after this partition?"],
     [maySteer, "Kill a node, and restart it later. Does it get the blocks that it has missed?"],
-    "Click a block to see its hash, its miner and its confirmations.",
+    "Click a block to see its hash, its parent and its content.",
     "Find a pale block in the tree. It is stale: the miners built on another block.",
     "Watch the circles of the nodes move to a new block while it spreads.",
   ],
@@ -33,11 +33,11 @@ export const PLAIN = {
 
 /**
  * @param {import("../views.js").Page} page @param {HTMLElement} root
- * @param {{hasTransactions?: boolean, remark?: string}} [more] a form for transactions, and a sentence
- *   below the finders of blocks
+ * @param {{hasTransactions?: boolean, remark?: string, forest?: ReturnType<typeof tree>}} [more] a form
+ *   for transactions, a sentence below the finders of blocks, and a tree that the caller has made
  * @returns {import("../views.js").Draw}
  */
-export function chain(page, root, { hasTransactions = false, remark = "" } = {}) {
+export function chain(page, root, { hasTransactions = false, remark = "", forest = tree(page) } = {}) {
   const { store } = page;
   // One node alone does not know how fast blocks travel, or which node found them.
   const alone = Boolean(store.about.reporter);
@@ -46,7 +46,6 @@ export function chain(page, root, { hasTransactions = false, remark = "" } = {})
     ...(alone ? ["Found here"] : ["Reach 50 %", "Reach 90 %"]),
   ]);
   const ask = transaction(page);
-  const forest = tree(page);
   const travel = propagation(page);
   const found = shares(page, remark);
   const undone = reorgList(page);
@@ -58,9 +57,10 @@ export function chain(page, root, { hasTransactions = false, remark = "" } = {})
     found.root,
   );
   page.hero.append(forest.root);
-  root.append(ask, summary.root, pair, undone.root, listed.root);
+  if (hasTransactions) root.append(ask);
+  root.append(statistics(summary.root, pair, undone.root, listed.root));
   const slow = paced(page.ask, READABLE_SECONDS, (changes) => {
-    if (changes.any("about")) ask.hidden = !mayAct(store.about) || !hasTransactions;
+    if (changes.any("about")) ask.hidden = !mayAct(store.about);
     if (changes.any("blocks", "nodes")) summarise(store, summary);
     listed.root.hidden = !store.table("blocks").size;
     pair.hidden = alone || listed.root.hidden;
@@ -73,7 +73,7 @@ export function chain(page, root, { hasTransactions = false, remark = "" } = {})
   });
   return (changes, elapsed) => {
     slow(changes);
-    if (changes.any("nodes")) say(forest.title, whole(`Block tree${agreement(store)}`));
+    if (changes.any("nodes", "blocks")) say(forest.title, whole(`Block tree${agreement(store)}`));
     return forest.draw(changes, elapsed);
   };
 }
@@ -84,7 +84,7 @@ const BEHIND_LEAST = 3; // a node that lacks fewer blocks may just be getting th
  * @param {import("../store.js").Store} store */
 function agreement(store) {
   const groups = [...byTip(store).values()];
-  if (!groups.length) return "";
+  if (!groups.length || !store.table("blocks").size) return "";
   const all = groups.flat();
   const [most] = groups.sort((a, b) => b.length - a.length || b[0].height - a[0].height);
   const block = `block ${count(most[0].height)}`;

@@ -3,8 +3,12 @@
 
 import { html } from "../dom.js";
 
-/** @param {import("../views.js").Page} page */
-export function transaction({ act }) {
+/**
+ * @param {import("../views.js").Page} page
+ * @param {{fields?: Node[], send?: (text: string) => Promise<boolean>}} [more] further fields, and the
+ *   request that uses them
+ */
+export function transaction({ act }, { fields = [], send = (text) => act("/api/transactions", { text }) } = {}) {
   const text = html("input", {
     name: "text",
     maxlength: 65536,
@@ -15,11 +19,12 @@ export function transaction({ act }) {
     "form",
     { class: "ask", "aria-label": "Send a transaction" },
     html("label", { class: "grow" }, "Transaction", text),
+    ...fields,
     html("button", { type: "submit", class: "main" }, "Send"),
   );
   form.addEventListener("submit", async (event) => {
     event.preventDefault();
-    if (await act("/api/transactions", { text: text.value || text.placeholder })) text.value = "";
+    if (await send(text.value || text.placeholder)) text.value = "";
   });
   return form;
 }

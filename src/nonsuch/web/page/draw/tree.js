@@ -10,6 +10,7 @@ import { count, isGone, plural, seconds, shortId, whole } from "../format.js";
 import { motion } from "../frames.js";
 import { moment } from "../moment.js";
 import { approach, clamp, niceStep } from "../scale.js";
+import { openedBlock } from "./block.js";
 import { steer } from "./steering.js";
 import { LANES_MAX, layOut } from "./tree_layout.js";
 import { FLAG, HOLDS, fillBlock, fillFlag, flagsOf, makeBlock, makeFlag } from "./tree_parts.js";
@@ -29,7 +30,7 @@ const ZOOM = 1.4;
 
 /**
  * What a tree shows. A block has `id`, `parent`, `height`, `at`, `best` and `miner`. A `label` takes
- * the place of the miner's name on it.
+ * the place of the miner's name on it. What else it has is shown when it is opened (`block.js`).
  *
  * @typedef {object} Source
  * @property {string[]} tables those of which the blocks are made
@@ -97,7 +98,11 @@ export function tree(page, source = known(page.store)) {
     drawing,
     waiting,
   );
-  const root = html("div", { class: "tree-box" }, title, tools, stage, detail);
+  const opened = openedBlock((id) => {
+    select(id);
+    stage.focus({ preventScroll: true }); // the button that was pressed disappears
+  });
+  const root = html("div", { class: "tree-box" }, title, tools, stage, detail, opened.root);
 
   /** @type {ReadonlyMap<string, Block>} */
   let rows = new Map();
@@ -394,10 +399,11 @@ export function tree(page, source = known(page.store)) {
       goal.side < HOLDS.height * em && "A number names the miner.",
       standing.size && `${hasFlagEach() ? "Circles are nodes on" : "Labels count the nodes on"} their tips.`,
       source.legend(),
-      "Click a block or use the arrow keys for details.",
+      "Click a block or use the arrow keys to open it.",
     ];
     const usual = rows.size ? hint.filter(Boolean).join(" ") : "";
     say(detail, whole(block ? source.words(block, stateOf(block)) : usual));
+    opened.show(/** @type {any} */ (block), rows.has(block?.parent));
     say(waiting, rows.size ? "" : whole(source.empty()));
     put(follow, { "aria-pressed": String(looked === null) });
   }
@@ -407,7 +413,8 @@ export function tree(page, source = known(page.store)) {
   /** @type {import("../views.js").Draw} */
   function draw(changes, elapsed) {
     if (changes.any(...source.tables)) arrange(changes.reset);
-    if (isStale || changes.any("nodes", "about", ...source.tables)) {
+    // The text of an empty tree may depend on any table.
+    if (isStale || !rows.size || changes.any("nodes", "about", ...source.tables)) {
       standing = new Map([...byTip(store)].filter(([tip]) => rows.has(tip)));
       fit();
       const counted = goal.side >= HOLDS.note * em ? "words" : "number";
@@ -432,9 +439,8 @@ function wordsOf(block, state, store) {
   const depth = bestHeight(store.table("blocks").values()) - block.height + 1; // the block itself counts
   const chain = state === "best" ? `on the best chain with ${plural(depth, "confirmation")}` : state;
   const who = block.miner ? ` by ${block.miner}` : "";
-  const data = block.data ? ` Data: “${block.data}”.` : "";
   const seen = `known to ${plural(block.seen ?? 0, "node")}`;
   const kept = block.sent == null ? "" : ` It was secret for ${seconds(block.sent - block.at)}.`;
   const secret = block.secret ? " It is secret." : kept;
-  return `Height ${block.height}, ${chain}: ${block.id}, mined${who} at ${moment(block.at, store.about, 3)}, ${seen}.${secret}${spread}${data}`;
+  return `Height ${block.height}, ${chain}: mined${who} at ${moment(block.at, store.about, 3)}, ${seen}.${secret}${spread}`;
 }

@@ -3,6 +3,7 @@
 
 import { put, say, svg } from "../dom.js";
 import { badge, byName, count, plural } from "../format.js";
+import { OWN } from "./block.js";
 import { fitting } from "./words.js";
 
 /** In em: the smallest letters, and the smallest blocks that hold one, two and three lines. */
@@ -19,11 +20,12 @@ export const makeBlock = () =>
     "g",
     {},
     svg("rect"),
-    ...["height", "finder", "note"].map((name) => svg("text", { class: name, dy: "0.35em" })),
+    ...["height", "finder", "note", "star"].map((name) => svg("text", { class: name, dy: "0.35em" })),
   );
 
 /**
- * A square with as many lines as it can hold: its height, its finder, and a note.
+ * A square with as many lines as it can hold: its height, its finder, and a note. A mark in its corner
+ * says that it has a transaction of the user.
  * @param {Element} group @param {Row} block @param {string} note
  * @param {number} side @param {number} em both in pixels
  */
@@ -40,6 +42,9 @@ export function fillBlock(group, block, note, side, em) {
     put(texts[place], { "font-size": font.toFixed(1), y: (top + font * 0.56).toFixed(1) });
     top += font * 1.12;
   });
+  const [star, inset] = [Math.max(side * 0.2, Math.min(side, em) * 0.7), side / 2];
+  say(texts[3], block.own?.length ? OWN : "");
+  put(texts[3], { "font-size": star.toFixed(1), x: (inset - star * 0.6).toFixed(1), y: (star * 0.6 - inset).toFixed(1) });
 }
 
 /**
@@ -56,11 +61,12 @@ function linesOf({ height, miner, label = miner ?? "" }, note, room, size, em) {
     const mark = miner && size >= HOLDS.badge ? badge(miner) : "";
     return [none, [mark, font(mark, room * 0.7)], none];
   }
-  const name = fitting(label, Math.floor(room / (LETTERS * em * CHARACTER)));
+  const characters = Math.floor(room / (LETTERS * em * CHARACTER));
+  const name = fitting(label, characters);
   const finder = name !== label && name === badge(label) ? `by ${name}` : name;
   const small = (/** @type {string} */ words, /** @type {number} */ part) =>
     words ? Math.max(LETTERS * em, font(words, room * part)) : 0;
-  const third = size < HOLDS.note ? "" : note;
+  const third = size < HOLDS.note ? "" : note.length <= characters ? note : `${note.slice(0, characters - 1)}…`;
   const isLong = font(count(height), room) < LETTERS * em && height > 9_999;
   const number = isLong ? `…${String(height).slice(-3)}` : count(height);
   return [

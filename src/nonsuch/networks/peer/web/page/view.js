@@ -2,7 +2,12 @@
 /** What the dashboard shows and says of peers. */
 
 import { mayAct, maySteer } from "nonsuch/actions.js";
+import { html } from "nonsuch/dom.js";
+import { READABLE_SECONDS, paced } from "nonsuch/frames.js";
 import { chain } from "nonsuch/draw/chain.js";
+import { known, tree } from "nonsuch/draw/tree.js";
+import { awaited, mempools } from "./mempools.js";
+import { ownTransactions } from "./transactions.js";
 
 /** @type {import("nonsuch/views.js").View} */
 export default {
@@ -13,12 +18,30 @@ export default {
     "Two blocks with the same parent are a fork. The nodes reach consensus by the longest-chain rule: the branch with the most work wins, and the other is stale.",
   ],
   tries: [
-    [mayAct, "Send some transactions. The peers mine a block as soon as their mempool has five."],
+    [mayAct, "Send a transaction, and follow it (★). A peer mines a block as soon as its mempool has five."],
     [maySteer, "Cut a peer off (⋯ beside its name), and reconnect it some blocks later. Which branch wins after this partition?"],
     [maySteer, "Kill a peer, and restart it later: it gets the blocks that it has missed."],
-    "Click a block to see its hash, its confirmations, and how many peers know it.",
+    "Click a block to see its hash, its nonce and its transactions.",
     "Find a pale block in the tree. It is stale: the miners built on another block.",
     "Watch the circles of the nodes move to a new block while it spreads.",
   ],
-  draw: (page, root) => chain(page, root, { hasTransactions: true }),
+  draw,
 };
+
+/** @type {import("nonsuch/views.js").Part} */
+function draw(page, root) {
+  const { store } = page;
+  const forest = tree(page, { ...known(store), empty: () => awaited(store) });
+  const own = ownTransactions(page, forest.select);
+  const waiting = mempools(page);
+  root.append(html("div", { class: "following" }, own.form, own.root, waiting.root));
+  const blocks = chain(page, root, { forest });
+  const slow = paced(page.ask, READABLE_SECONDS, (changes) => {
+    own.draw(changes);
+    waiting.draw(changes);
+  });
+  return (changes, elapsed) => {
+    slow(changes);
+    return blocks(changes, elapsed);
+  };
+}

@@ -1,0 +1,66 @@
+// @ts-check
+/** The user's own transactions: the form that sends one, and where each of them is. */
+
+import { mayAct, maySteer } from "nonsuch/actions.js";
+import { html, panel, put, say, sync } from "nonsuch/dom.js";
+import { byName, isolated, plural, whole } from "nonsuch/format.js";
+import { OWN } from "nonsuch/draw/block.js";
+import { transaction } from "nonsuch/draw/transaction.js";
+
+/** @typedef {import("nonsuch/store.js").Row} Row */
+
+/** @param {import("nonsuch/views.js").Page} page @param {(block: string) => void} open */
+export function ownTransactions(page, open) {
+  const { store, act } = page;
+  const receiver = html("select", { name: "node" });
+  const to = html("label", {}, "To", receiver);
+  const form = transaction(page, {
+    fields: [to],
+    send: (text) => act("/api/mempool", { text, node: receiver.value || null }, true),
+  });
+  const list = html("ol", { class: "own" });
+  const box = html("div", { class: "scroll", tabindex: 0, role: "group", "aria-label": "The newest first" }, list);
+  const none = html("p", { class: "quiet" }, "Send a transaction, and follow it into a block.");
+  const root = panel("Your transactions", none, box);
+
+  /** @param {Row} row */
+  function make({ number, content }) {
+    const click = () => open(store.table("transactions").get(String(number))?.block ?? "");
+    return html(
+      "li",
+      {},
+      html("p", {}, html("b", {}, `${OWN}${number} `), html("q", {}, isolated(content))),
+      html("ol", { class: "steps", "aria-label": "Its steps" }),
+      html("p", { class: "where" }, html("span"), " ", html("button", { type: "button", class: "plain", click }, "Open block")),
+    );
+  }
+
+  /** @param {HTMLLIElement} item @param {Row} row */
+  function update(item, row) {
+    const [, steps, where] = item.children;
+    const [text, button] = where.children;
+    put(item, { "data-state": row.state });
+    /** @type {string[]} */
+    const words = [...row.steps, ...(row.confirmations ? [plural(row.confirmations, "confirmation")] : [])];
+    sync(steps, words.keys(), String, () => html("li"), (step, index) => say(step, isolated(words[index])));
+    say(text, whole(row.text));
+    put(button, { hidden: !store.table("blocks").has(row.block) });
+  }
+
+  /** @param {import("nonsuch/store.js").Changes} changes */
+  function draw(changes) {
+    const { about } = store;
+    const rows = [...store.table("transactions").values()].sort((left, right) => right.number - left.number);
+    form.hidden = !mayAct(about);
+    to.hidden = !maySteer(about);
+    root.hidden = form.hidden && !rows.length;
+    [none.hidden, box.hidden] = [rows.length > 0, !rows.length];
+    if (changes.any("transactions")) sync(list, rows, (row) => `${row.number} ${row.at}`, make, update);
+    if (changes.any("mempools")) {
+      const names = ["", ...[...store.table("mempools").keys()].sort(byName)];
+      sync(receiver, names, String, (name) => html("option", { value: name }, name || "any peer"));
+    }
+  }
+
+  return { form, root, draw };
+}
