@@ -43,6 +43,7 @@ class ChainPart(Part):
     def __init__(self, board: Board) -> None:
         super().__init__(board)
         self._holders = Recent[str, set[str]](BLOCKS_MAX)
+        self._first_children = Recent[str, str](BLOCKS_MAX)
         self._tips: dict[str, str] = {}
         self._secretive: frozenset[str] = frozenset()
         self._best_count = 0
@@ -129,7 +130,9 @@ class ChainPart(Part):
         """A node has this block, and says more about it. Returns its row, as `_block` does."""
         row = self._block(now, block.block, block.height)
         if row is not None:
-            row.parent = row.parent or block.parent or self._tip_below(now.node, block.height)
+            if not row.parent:
+                row.parent = block.parent or self._tip_below(now.node, block.height)
+                self._mark_if_fork(row)
             is_long = len(block.data) > DATA_CHARACTERS_MAX
             row.data = row.data or block.data[: DATA_CHARACTERS_MAX - is_long] + "…" * is_long
             if isinstance(block.nonce, int):
@@ -154,6 +157,14 @@ class ChainPart(Part):
         self.blocks.touch(name)
         self._has(now, row)
         return row
+
+    def _mark_if_fork(self, row: Block) -> None:
+        """Mark a block on the timeline if its parent has another child already."""
+        if row.parent and self._first_children.get(row.parent, row.id) != row.id:
+            text = f"A fork: another block was found at height {row.height:,}."
+            self._board.marks.add(row.at, "fork", text)
+        else:
+            self._first_children[row.parent] = row.id
 
     def _tip_below(self, node: str, height: int) -> str:
         """The tip of a node, if it is the parent of a block that was reported without one."""
