@@ -253,12 +253,7 @@ class ChainPart(Part):
     def _share_out(self) -> None:
         rows = self._members()
         self._board.share_out(rows, self._best_count)
-        running = [row for row in rows if row.state not in GONE]
-        rates = [row.rate for row in running if row.rate is not None]
-        total = sum(rates)
-        if total and len(rates) == len(running):
-            for row, rate in zip(running, rates, strict=True):
-                row.share_expected = rate / total
+        self._board.share_rates(rows)
 
     def check_invariants(self) -> None:
         """Assert every invariant."""
