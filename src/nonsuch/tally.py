@@ -71,10 +71,10 @@ class _Sample(NamedTuple):
 
 
 class Tally:
-    """Calls `report` with the counts soon after each change, and regularly during a search.
+    """Calls `report` with the counts soon after each change, and every `seconds` during a search.
 
-    `call_later` plans a call in the time of `clock`. If the tally `is_brief`, it reports only when
-    the node begins to search or becomes idle.
+    `call_later` plans a call in the time of `clock`. If `seconds` is None, the tally reports only
+    when the node begins to search or becomes idle.
     """
 
     def __init__(
@@ -82,13 +82,12 @@ class Tally:
         clock: Callable[[], float],
         call_later: Callable[[float, Callable[[], None]], object],
         report: Callable[[HashesCounted], None],
-        *,
-        is_brief: bool = False,
+        seconds: float | None = REPORT_SECONDS,
     ) -> None:
         self._clock = clock
         self._call_later = call_later
         self._report = report
-        self._is_brief = is_brief
+        self._report_seconds = seconds
         self._running: dict[int, _Running] = {}
         self._ended: dict[str, int] = {}
         self._ended_hashes = 0
@@ -135,11 +134,11 @@ class Tally:
             return  # An earlier report has replaced this one.
         self._report_at = math.inf
         counted = self._count()
-        if not self._is_brief or counted.searching != self._was_searching:
+        if self._report_seconds or counted.searching != self._was_searching:
             self._was_searching = counted.searching
             self._report(counted)
-        if self._running and not self._is_brief:
-            self._plan(REPORT_SECONDS)
+        if self._running and self._report_seconds:
+            self._plan(self._report_seconds)
 
     def _count(self) -> HashesCounted:
         self._count_time()

@@ -190,12 +190,17 @@ class World:
     def count_hashes(
         self, name: str, report: Callable[[HashesCounted], None], *, is_brief: bool = False
     ) -> None:
-        """Report the hashes of the node's next searches, until it ends; see `nonsuch.tally`."""
+        """Report the hashes of the node's next searches, until it ends; see `nonsuch.tally`.
+
+        With `is_brief`, report only when the node begins to search or becomes idle.
+        """
 
         def call_later(seconds: float, action: Callable[[], None]) -> None:
             self.at(self.seconds + seconds, partial(self.when_awake, name, action))
 
-        tally = Tally(lambda: self.seconds, call_later, report, is_brief=is_brief)
+        tally = Tally(
+            lambda: self.seconds, call_later, report, None if is_brief else self.advanced_seconds
+        )
         self._node(name).processor.tally = tally
 
     def _node(self, name: str) -> Machine:

@@ -156,7 +156,7 @@ class RacePart(Part):
         for search, hashes in fact.searches.items():
             key = self._searches.get((now.node, search), "")
             race = self.races.get(key)
-            if race is not None and now.node in race.lanes:
+            if race is not None and now.node in race.lanes:  # A crowd has too few lanes.
                 race.lanes[now.node].hashes = whole(hashes)
                 self.races.touch(key)
 
