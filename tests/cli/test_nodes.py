@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import re
+from datetime import datetime
 
 import pytest
 
@@ -19,6 +20,7 @@ from nonsuch.networks.race.cli import race
 from nonsuch.networks.race.ledger import Entry
 from nonsuch.web.observations import LINE
 
+STOPPED_AT = datetime.fromisoformat("2025-02-13 19:16:00").timestamp()
 ENTRY = Entry("Node2", "a text", 7, "00ab", 0.5, "begun", "done")
 
 
@@ -32,8 +34,8 @@ ENTRY = Entry("Node2", "a text", 7, "00ab", 0.5, "begun", "done")
             "Node1 received transaction: {node} pays 5",
         ),
         (
-            facts.RaceStopped("a text", 1, "Node2", 0.1, 0.0),
-            "Node1 stopped POW, because Node2 already won.",
+            facts.RaceStopped("a text", 1, "Node2", 0.1, STOPPED_AT),
+            "Node1 stopped POW at 2025-02-13 19:16:00.000000, because Node2 already won.",
         ),
         (facts.LedgerUpdated(ENTRY), f"Ledger updated with: {ENTRY.plain()}"),
         (facts.Restored(1, 5), "Node1 continues with 1 transaction from its journal"),

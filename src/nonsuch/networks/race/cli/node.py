@@ -277,7 +277,6 @@ _LINES: Mapping[type, str] = {
     facts.TransactionReceived: "{node} received transaction: {text}",
     facts.RaceWon: "{node} wins the POW competition!",
     facts.RaceLost: "{node} finished POW, but another node already won.",
-    facts.RaceStopped: "{node} stopped POW, because {winner} already won.",
     # The exercise does not have these.
     facts.TransactionRefused: "{node} refused a transaction: {reason}",
     facts.LedgerReplaced: "{node} found a replaced ledger, and uses the new one",
@@ -310,6 +309,8 @@ def _line(node: str, fact: object) -> str:
             return f"{node} started POW at {time_text(at, None)}"
         case facts.PowCompleted(at=at):
             return f"{node} completed POW at {time_text(at, None)}"
+        case facts.RaceStopped(at=at, winner=winner):
+            return f"{node} stopped POW at {time_text(at, None)}, because {winner} already won."
         case facts.LedgerUpdated(entry=entry):
             return f"Ledger updated with: {entry.plain()}"
         case facts.Restored(waiting=waiting) if waiting:
