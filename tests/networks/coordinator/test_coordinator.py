@@ -124,12 +124,12 @@ def test_the_second_good_answer_is_stale_and_that_is_no_fault() -> None:
     bench = CoordinatorBench(agents=2)
     late = solved(bench.headers[2])
     bench.solve(1)
-    assert bench.answer(2, late) == [Emit(facts.AnswerStale("agent-2:1", 0))]
+    assert bench.answer(2, late) == [Emit(facts.AnswerStale("agent-2:1", 0, late.data.hex()))]
     for _ in range(3):
         late = solved(bench.headers[2])
         bench.solve(1)
         assert told(bench.answer(2, late)) == [
-            facts.AnswerStale("agent-2:1", bench.core.ledger.height)
+            facts.AnswerStale("agent-2:1", bench.core.ledger.height, late.data.hex())
         ]
     assert bench.core.ledger.height == 3
     one, other = bench.core.statistics(10.0).agents_described
@@ -277,7 +277,9 @@ def test_a_replay_of_the_last_block_is_stale_and_then_too_much() -> None:
     bench.answer(1, answer)
     # It was sent five headers, and has answered one.
     for _ in range(4):
-        assert told(bench.answer(1, answer)) == [facts.AnswerStale("agent-1:1", 3)]
+        assert told(bench.answer(1, answer)) == [
+            facts.AnswerStale("agent-1:1", 3, answer.data.hex())
+        ]
     rules = [told(bench.answer(1, answer))[0] for _ in range(10)]
     assert {fact.rule for fact in rules if isinstance(fact, facts.AnswerRefused)} == {"unasked"}
     assert not bench.answer(1, answer), "it was let go"
@@ -511,3 +513,17 @@ def test_the_end_of_a_connection_causes_no_message_to_others() -> None:
     bench = CoordinatorBench()
     effects = bench.answer(1, WORTHLESS)
     assert [type(each) for each in effects] == [Emit, Close, Emit]
+
+
+def test_with_rounds_each_fifteen_seconds_have_one_block() -> None:
+    bench = CoordinatorBench(0, settings=CoordinatorSettings(target=EASY, rounds=True))
+    bench.waits(10)
+    assert set(sent([*bench.join(1), *bench.join(2)])) == {1, 2}, "the first round begins now"
+    for height in range(3):
+        bench.waits(1)
+        after = [*bench.solve(1), *bench.solve(2), *bench.join(3 + height), *bench.waits(13)]
+        assert (sent(after), bench.core.ledger.height) == ({}, height)
+        headers = sent(bench.waits(1))
+        assert set(headers) == set(range(1, 4 + height))
+        assert {header.parent for header in headers.values()} == {bench.core.ledger.tip}
+    assert set(sent(bench.join(9))) == {9}, "this round has no block yet"

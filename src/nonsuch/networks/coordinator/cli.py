@@ -92,6 +92,7 @@ def coordinator(
     metrics: options.Metrics = None,
     verbose: Annotated[bool, options.verbose("every block")] = False,
     json: options.JsonLines = False,
+    rounds: bool = SETTINGS.rounds,
 ) -> int:
     """Each solved header becomes the next block of a blockchain; the first valid answer wins.
 
@@ -103,10 +104,11 @@ def coordinator(
     """
     token = dashboard_token(dashboard, token_file)
     check_strangers(host, "agents", insecure=insecure)
-    log = _BlockLog(json=json, verbose=verbose or json)
+    log = _BlockLog(json=json, verbose=verbose or json, rounds=rounds)
     settings = CoordinatorSettings(
         target=chosen_target(target) or STOCK_TARGET,
         block_seconds=block_seconds,
+        rounds=rounds,
         retarget=cast(RetargetName, retarget),  # The settings refuse other names.
         spacing_seconds=spacing_seconds,
         period_blocks=period_blocks,
@@ -168,10 +170,13 @@ def _agent_line(core: Agent, place: Place) -> str:
 
 
 class _BlockLog:
-    """Logs facts, and keeps the last block for the table. Without a table, it logs some blocks."""
+    """Logs facts, and keeps the last block for the table.
 
-    def __init__(self, *, json: bool, verbose: bool) -> None:
-        rare = () if is_shown_live() else (facts.BlockAccepted,)
+    Without a table, or with `rounds`, it logs some blocks.
+    """
+
+    def __init__(self, *, json: bool, verbose: bool, rounds: bool = False) -> None:
+        rare = () if is_shown_live() and not rounds else (facts.BlockAccepted,)
         self._log = fact_logger(json=json, verbose=verbose, rare=rare)
         self._verbose = verbose
         self._quiet_seconds = 0.0

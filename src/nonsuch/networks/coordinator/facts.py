@@ -57,6 +57,7 @@ class AnswerStale(reporting.Fact, frozen=True):
 
     agent: str
     height: int
+    header: str = ""
 
 
 class AnswerRefused(reporting.Fact, frozen=True):

@@ -80,6 +80,9 @@ class CoordinatorSettings(Settings, frozen=True):
     error_budget: Annotated[int, COUNT] = 1000
     """What an agent's errors may cost before it is disconnected. It refills in an hour."""
 
+    rounds: Annotated[bool, Setting("At most one block in each --block-seconds")] = False
+    """Whether agents get a new header only every `block_seconds`, also after a block."""
+
     def __post_init__(self) -> None:
         super().__post_init__()
         if self.ahead_seconds_max < ROLL_SECONDS_MAX:

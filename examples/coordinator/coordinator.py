@@ -1,0 +1,14 @@
+#!/usr/bin/env python3
+"""The task's coordinator with five agents, and a round every 15 s: `python3 coordinator.py`.
+
+The program runs `nonsuch coordinator` and takes its options too. Like the task's program, it logs
+each solved header, and begins a new chain at each start; `--journal` changes that.
+"""
+
+import sys
+
+from nonsuch.cli import main
+
+if __name__ == "__main__":
+    options = ["--agents", "5", "--rounds", "--verbose", "--journal", "off"]
+    main(["coordinator", *options, *sys.argv[1:]])
