@@ -134,7 +134,9 @@ def test_another_program_s_client_is_served(network: Network, dialect: Dialect) 
         assert str(ask("up | 33")) == "Reward", "it is kept for the next block"
         chain = ast.literal_eval(str(ask("pb")))
         assert [block["proof"] for block in chain] == [100, 5]
-        assert chain[1]["transaction"] == [f"tx|abcd1234|content {n}" for n in range(5)]
+        mined = chain[1]["transaction"]
+        texts = [text for text, _time in mined] if dialect.name == "pickle" else mined
+        assert texts == [f"tx|abcd1234|content {n}" for n in range(5)]
         assert chain[1]["previousHash"] == chain[0]["currentHash"]
         assert chain[0]["previousHash"] == GENESIS[dialect.name]
         if dialect.name == "pickle":

@@ -1,4 +1,4 @@
-"""`examples/race` and `examples/comp3221`, run with the commands of their READMEs.
+"""The examples `race`, `comp3221` and `coordinator`, run with the commands of their READMEs.
 
 Each test has a copy of the folder, and free ports in place of those in the text.
 """
@@ -17,6 +17,7 @@ import socket
 import subprocess
 import sys
 from collections.abc import Iterator
+from hashlib import sha256
 from pathlib import Path
 
 import pytest
@@ -72,7 +73,7 @@ def read_until(process: subprocess.Popen[str], text: str) -> str:
     return next(line for line in process.stdout if text in line)
 
 
-@pytest.mark.parametrize("name", ["race", "comp3221"])
+@pytest.mark.parametrize("name", ["race", "comp3221", "coordinator"])
 def test_the_code_of_a_readme_works_in_its_folder(name: str, tmp_path: Path) -> None:
     shown = Example(name, 5000, tmp_path).output_of("-m", "doctest", "-v", "README.md")
     assert re.search(r"^[1-9]\d* passed", shown, re.MULTILINE)
@@ -112,7 +113,7 @@ def test_three_peers_of_the_assignment_agree_on_a_block(tmp_path: Path) -> None:
         ]
         for peer in peers:
             read_until(peer, "listening")
-        peers[0].stdin.write("".join(f"tx abcd1234 coffee {number}\n" for number in range(5)))
+        peers[0].stdin.write("tx abcd1234 one coffee\n" * 5)
         for peer, port in zip(peers, example.ports, strict=True):
             read_until(peer, " block ")
             peer.stdin.write("pb\n")
@@ -123,4 +124,20 @@ def test_three_peers_of_the_assignment_agree_on_a_block(tmp_path: Path) -> None:
         for peer in peers:
             peer.stdin.write("cc\n")
             assert peer.wait(EVENT_SECONDS) == 0
+    assert not list(example.folder.rglob("*.journal")), "the next start begins a new chain"
+
+
+def test_one_command_starts_five_agents_and_logs_each_solved_header(tmp_path: Path) -> None:
+    example = Example("coordinator", 3000, tmp_path)
+    (command,) = example.commands("python3 coordinator.py")
+    with example.started(f"{command} --port {example.ports[0]} --block-seconds 1") as coordinator:
+        read_until(coordinator, "agents=5")
+        lines = [read_until(coordinator, "block accepted") for _ in range(2)]
+        assert re.search(r"header=\w{216}$", read_until(coordinator, "answer stale"))
+        controls.send(coordinator, signal.SIGINT)
+        coordinator.wait(EVENT_SECONDS)
+    first, second = (dict(re.findall(r"(\w+)=(\S+)", line)) for line in lines)
+    header = bytes.fromhex(second["header"])
+    assert sha256(sha256(header).digest()).hexdigest() == second["block"] < "0002"
+    assert header[4:36].hex() == first["block"]
     assert not list(example.folder.rglob("*.journal")), "the next start begins a new chain"

@@ -9,8 +9,10 @@ import pytest
 from nonsuch.chain.tree import Reorged
 from nonsuch.networks.peer.block import Block
 from nonsuch.networks.peer.clocks import Clocks
+from nonsuch.networks.peer.commands import Commands
 from nonsuch.networks.peer.ledger import Ledger
 from nonsuch.networks.peer.links import State
+from nonsuch.networks.peer.messages import SubmitTransaction
 from nonsuch.networks.peer.scenarios.cheats import CHEATS
 from nonsuch.networks.peer.scenarios.peer import Broken, Play
 from nonsuch.networks.peer.sync import Sync
@@ -74,6 +76,19 @@ def test_a_transaction_that_is_accepted_before_it_is_on_disk_is_found(
     error = _first_failure(2)
     assert isinstance(error, Broken)
     assert "accepted, but is lost" in str(error)
+
+
+def test_a_peer_that_takes_a_repeated_payment_for_the_first_is_found(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    submit, stamps = Commands._submit, {}
+
+    def merging(commands: Commands, request: SubmitTransaction, address: str) -> object:
+        first = stamps.setdefault(request.content, request.timestamp)
+        return submit(commands, SubmitTransaction(request.sender, request.content, first), address)
+
+    monkeypatch.setattr(Commands, "_submit", merging)
+    assert "payer-1's transaction was accepted, but is lost" in str(_first_failure())
 
 
 def test_a_peer_that_keeps_its_blocks_from_the_future_is_found(

@@ -10,7 +10,7 @@ from collections.abc import Mapping
 import pytest
 
 from nonsuch.networks.peer import facts
-from nonsuch.networks.peer.dialects.messages import Transaction
+from nonsuch.networks.peer.dialects.messages import Transaction, Verdict
 from nonsuch.networks.peer.dialects.peer import DialectPeer
 from nonsuch.networks.peer.dialects.proofs import Proofs
 from nonsuch.networks.peer.scenarios.mixed import WIRES, Broken, Play, chances
@@ -105,6 +105,21 @@ def test_a_peer_that_hands_published_peers_what_it_mines_is_found(
 ) -> None:
     monkeypatch.setattr(DialectPeer, "_makes_blocks", lambda *_: False)
     assert "in the chain 2 times" in _first_failure()
+
+
+@pytest.mark.parametrize("dialect", ["pickle", "text"])
+def test_a_peer_that_accepts_a_repeated_payment_and_drops_it_is_found(
+    dialect: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    submit = DialectPeer._submit
+
+    def dropping(peer, request, session):
+        texts = {*peer.chain.confirmed, *(text for text, _ in peer.waiting)}
+        drops = peer._dialect == dialect and request.text in texts
+        return Verdict(True) if drops else submit(peer, request, session)
+
+    monkeypatch.setattr(DialectPeer, "_submit", dropping)
+    assert "times, and kept 1" in _first_failure()
 
 
 # Stories with one of ours, "a", and one published peer, "x".

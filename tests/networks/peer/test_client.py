@@ -229,3 +229,14 @@ def test_a_client_that_is_stopped_hangs_up() -> None:
 def test_a_transaction_says_when_it_was_made() -> None:
     with pytest.raises(LocalError, match="needs a timestamp"):
         Desk(messages.SubmitTransaction("abcd1234", "hello"))
+
+
+def test_in_a_dialect_a_transaction_is_not_sent_again() -> None:
+    """The peer may have it, and would take it for a second payment."""
+    desk = Desk(dialect.Transaction("abcd1234", "hello"), contact_seconds=30.0)
+    desk.happens(Started())
+    assert Finish() not in desk.happens(Disconnected(0, "refused")), "nothing was sent yet"
+    desk.ticks()
+    desk.happens(Connected(1, "peer:1"))
+    assert Finish() in desk.happens(Disconnected(1, "reset"))
+    assert "before you send it again" in str(desk.core.failure)

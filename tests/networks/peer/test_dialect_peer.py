@@ -32,6 +32,7 @@ from nonsuch.networks.peer.dialects.messages import (
     Heartbeat,
     HeartbeatAnswer,
     Proof,
+    Relayed,
     Reward,
     Transaction,
     Unacceptable,
@@ -217,8 +218,9 @@ def test_the_peer_s_own_user_hears_why() -> None:
     desk = Desk()
     assert "a bar (|)" in desk.asked(LOCAL, Unacceptable("tx|abcd1234|a|b")).reason
     assert "a sender and a content" in desk.asked(LOCAL, Unacceptable("tx|abcd1234")).reason
+    desk = Desk(dialect="text")
     assert desk.asked(LOCAL, transaction(1)) == Verdict(True)
-    assert "counts once" in desk.asked(LOCAL, transaction(1)).reason
+    assert "change its content" in desk.asked(LOCAL, transaction(1)).reason
 
 
 def test_the_text_dialect_always_shows_its_chain() -> None:
@@ -228,14 +230,13 @@ def test_the_text_dialect_always_shows_its_chain() -> None:
     assert answers == [HeartbeatAnswer(None, desk.blocks, False, True)] * 2
 
 
-def test_a_transaction_is_on_disk_before_it_is_accepted_and_is_there_once() -> None:
-    desk = Desk()
+@pytest.mark.parametrize("dialect", ["pickle", "text"])
+def test_a_transaction_is_on_disk_before_it_is_accepted(dialect: str) -> None:
+    desk = Desk(dialect=dialect)
     client = desk.called()
     effects = desk.hears(client, transaction(1))
     (kept,) = of(Persist, effects)
     assert effects.index(kept) < effects.index(Send(client, Verdict(True)))
-    again = desk.hears(client, transaction(1))
-    assert (of(Persist, again), sent(again, client)) == ([], [Verdict(True)])
     assert len(desk.peer.waiting) == 1
 
 
@@ -384,9 +385,9 @@ BAD = {
     "link": edited(GOOD, 2, previous_hash="0" * 64),
     "hash": edited(GOOD, 1, current_hash="0" * 64),
     "proof": edited(GOOD, 2, proof=34),
-    "four": edited(GOOD, 2, transactions=TEXTS[:4]),
-    "six": edited(GOOD, 2, transactions=(*TEXTS, entry(99)[0])),
-    "no transaction": edited(GOOD, 2, transactions=(*TEXTS[:4], "tx|nobody|x")),
+    "four": edited(GOOD, 2, transactions=TEXTS[:4], times=()),
+    "six": edited(GOOD, 2, transactions=(*TEXTS, entry(99)[0]), times=()),
+    "no transaction": edited(GOOD, 2, transactions=(*TEXTS[:4], "tx|nobody|x"), times=()),
     "hole": [GOOD[0], *GOOD[2:], GOOD[1]],
 }
 
@@ -460,13 +461,15 @@ def test_where_times_are_in_a_block_its_hash_is_checked() -> None:
 
 def test_what_a_published_peer_has_mined_twice_does_not_split_the_network() -> None:
     desk = Desk(neighbours=["a"])
-    twice = edited(GOOD, 3, transactions=GOOD[1].transactions)
+    repeated = [entry(number) for number in range(5)]
+    digest = current_hash(GOOD[3].previous_hash, repeated, GOOD[3].proof)
+    twice = edited(GOOD, 3, transactions=GOOD[1].transactions, current_hash=digest)
     peer = desk.calls("a")
     desk.hears(peer, HeartbeatAnswer((), tuple(twice), False))
     assert desk.blocks == tuple(twice)
     desk.hears(peer, HeartbeatAnswer((), tuple(chain(4)), False))
     assert desk.blocks == tuple(chain(4))
-    desk.says(*range(5))
+    desk.hears(peer, HeartbeatAnswer(tuple(repeated), None, False))
     assert len(desk.peer.waiting) == 0, "they are in the chain, and not mined again"
 
 
@@ -489,7 +492,8 @@ def test_our_own_peers_are_sent_all_that_waits_once_for_each_connection(dialect:
         peer = desk.calls("a")
         (first,) = sent(desk.hears(peer, HeartbeatAnswer(None, desk.blocks, False, True)), peer)
         (second,) = sent(desk.hears(peer, Verdict(True)), peer)
-        assert [first, second] == [transaction(1), transaction(2)]
+        relayed = [transaction(n) if dialect == "text" else Relayed(*entry(n)) for n in (1, 2)]
+        assert [first, second] == relayed
         assert sent(desk.hears(peer, Verdict(True)), peer) == []
         assert sent(desk.waits(5), peer) == [Heartbeat()]
         desk.happens(Disconnected(peer, "reset"))
@@ -533,7 +537,8 @@ def test_no_more_is_shown_than_a_published_peer_can_mine_and_none_as_older_than_
     desk.hears(peer, HeartbeatAnswer((), shown, False))
     desk.waits(10)
     answer = desk.asked(desk.called(), Heartbeat())
-    assert answer.pool == tuple((transaction(n).text, late.timestamp) for n in range(100, 105))
+    assert [text for text, _ in answer.pool] == [transaction(n).text for n in range(100, 105)]
+    assert all(late.timestamp <= when < "2099-01-01 00:00:00.000001" for _, when in answer.pool)
 
 
 @pytest.mark.parametrize("dialect", ["pickle", "text"])

@@ -3,7 +3,8 @@
 If the connection breaks, or the peer is silent for a while, the client sends the request again.
 That does no harm, because a transaction contains the time at which its client made it, so it stays
 the same transaction. In a dialect the client repeats the request only on a new connection, because
-answers there do not say which request they belong to.
+answers there do not say which request they belong to. It never repeats a transaction there: the
+peer would take it for a second payment, or reject it.
 
 In a dialect the last request on a connection is `gp`. A third-party peer that speaks `pickle`
 repeats the last request for ever after its client has disconnected; repeating a transaction would
@@ -74,8 +75,8 @@ class Client(Caller):
 
     `reached` says whether it has ever connected. Before that, it tries for `contact_seconds`;
     afterwards, it waits until the peer is back. It fails after `FRUITLESS_MAX` connections without
-    a valid answer. With `patient` it never gives up. Raises `LocalError` for a transaction without
-    a timestamp.
+    a valid answer. With `patient` it gives up only a transaction of a dialect. Raises `LocalError`
+    for a transaction without a timestamp.
     """
 
     def __init__(
@@ -118,6 +119,11 @@ class Client(Caller):
         """Whether `cc` was sent, so that the peer should stop."""
         return self.reached and isinstance(self._request, dialect.CloseConnection)
 
+    @property
+    def _has_paid(self) -> bool:
+        """Whether a transaction was sent that cannot be sent again."""
+        return self.reached and isinstance(self._request, dialect.Transaction)
+
     def on_connected(self, event: Connected) -> None:
         """Say hello, or send the request at once in a dialect."""
         super().on_connected(event)
@@ -146,6 +152,11 @@ class Client(Caller):
 
     def _failure_after(self, event: Disconnected) -> str:
         """Why the client gives up now; empty if it does not."""
+        if self._has_paid:
+            return (
+                f"the connection ended ({event.why}); check that this is a peer of this dialect,"
+                " and that it lacks the transaction before you send it again"
+            )
         if self._ended >= FRUITLESS_MAX and not self._patient:
             return (
                 f"{FRUITLESS_MAX} connections ended without a valid answer"
@@ -171,7 +182,8 @@ class Client(Caller):
     def _say(self, message: object) -> None:
         """Send the hello or the request. The peer must answer in time."""
         self.link.send(message)
-        self.at(self.now + ASK_AGAIN_SECONDS, self._remind)
+        waits = FRUITLESS_MAX if self._has_paid else 1  # The only attempt gets the time of all.
+        self.at(self.now + waits * ASK_AGAIN_SECONDS, self._remind)
 
     def _remind(self) -> None:
         """The peer is silent: send the request again, in a dialect on a new connection."""

@@ -7,8 +7,8 @@ every chain and without end. So anyone can write any history without work. A blo
 does not help: it is a hash of joined texts, and needs no search. Our own peers use the rule in
 `rules.py`, whose proofs do commit to the block.
 
-**Blocks.** When five transactions wait, a peer makes a block of them with the next proof. Two
-transactions with the same sender and content are the same transaction, whatever their times.
+**Blocks.** When five transactions wait, a peer makes a block of them with the next proof. In
+`pickle` their times tell equal payments apart; in `text` they cannot (`dialects/entries.py`).
 
 **The longest valid chain wins** (`standing`, `check_block`). Every five seconds, a peer asks its
 neighbours for their whole chains (`dialects/peer.py`). Of two with the same length, the one whose

@@ -13,6 +13,7 @@ import msgspec
 
 from nonsuch.chain.validation import WrongGenesis
 from nonsuch.networks.peer import original
+from nonsuch.networks.peer.dialects.entries import key_of
 from nonsuch.networks.peer.dialects.messages import ANSWER_BYTES_MAX, BLOCKS_MAX, Block, Entry
 from nonsuch.networks.peer.dialects.records import chain_text, json_chain_text
 from nonsuch.networks.peer.dialects.text import TEXT
@@ -23,18 +24,24 @@ WAITING_BYTES_MAX = 2**19
 CHAIN_BYTES_MAX = ANSWER_BYTES_MAX - WAITING_BYTES_MAX
 """A longer chain would not fit into one answer, so it is never made."""
 
-BLOCK_BYTES_MAX = 5000
-"""Our longest block: five contents of 70 characters, each printed by Python in ten bytes."""
+BLOCK_BYTES_MAX = 7000
+"""Our longest block: five contents and times, if Python prints each character in ten bytes."""
 
 
 class OriginalChain:
-    """The blocks, how often each transaction is in them, and their size in an answer."""
+    """The blocks, how often each transaction's text is in them, and their size in an answer.
+
+    `_keys` are the transactions that the blocks identify. In `pickle`, a block without times does
+    not: `_untimed` has the date of the latest such block for each text.
+    """
 
     def __init__(self, dialect: str, timestamp: str) -> None:
         self._dialect = dialect
         self._printed = json_chain_text if dialect == TEXT else chain_text
         self.blocks = [original.genesis(dialect, timestamp)]
         self.confirmed: Counter[str] = Counter()
+        self._keys: set[str] = set()
+        self._untimed: dict[str, str] = {}
         self.size = self._size(self.blocks[0])
         self._shown: tuple[Block, ...] = ()
         self._checked: tuple[Block, ...] | None = None
@@ -65,13 +72,30 @@ class OriginalChain:
         """Whether this block is in the chain, at its own index."""
         return self.blocks[block.index - 1 : block.index] == [block]
 
+    def confirms(self, entry: Entry) -> bool:
+        """Whether a block has exactly this transaction."""
+        return key_of(entry, self._dialect) in self._keys
+
+    def may_confirm(self, entry: Entry) -> bool:
+        """Whether a block has this transaction, or a later block without times has its text."""
+        text, time = entry
+        return self.confirms(entry) or (text in self._untimed and time <= self._untimed[text])
+
+    def keys_in(self, block: Block) -> list[str]:
+        """The keys of a block's transactions; none if it does not identify them."""
+        if self._dialect == TEXT:
+            return list(block.transactions)
+        entries = zip(block.transactions, block.times, strict=False)
+        return [key_of(entry, self._dialect) for entry in entries]
+
     def next_block(self, entries: Sequence[Entry], proof: int, timestamp: str) -> Block:
         """The next block, with these entries of the pool."""
         tip = self.tip
         texts = tuple(text for text, _ in entries)
         parent = tip.current_hash or original.whole_hash(tip)
         digest = original.current_hash(parent, entries, proof)
-        return Block(tip.index + 1, timestamp, texts, proof, parent, digest)
+        times = () if self._dialect == TEXT else tuple(time for _, time in entries)
+        return Block(tip.index + 1, timestamp, texts, proof, parent, digest, times)
 
     def begin(self, block: Block) -> None:
         """Replace the genesis. Raises `WrongGenesis`."""
@@ -110,8 +134,11 @@ class OriginalChain:
         self.begin(blocks[0])
         left, joined = self.blocks[fork:], list(blocks[fork:])
         del self.blocks[fork:]
-        self.confirmed -= Counter(text for block in left for text in block.transactions)
         self.size -= sum(map(self._size, left))
+        if left:
+            self.confirmed, self._keys, self._untimed = Counter(), set(), {}
+            for block in self.blocks:
+                self._index(block)
         for block in joined:
             self._place(block)
         return left, joined
@@ -125,10 +152,18 @@ class OriginalChain:
         )
 
     def _place(self, block: Block) -> None:
-        self.confirmed.update(block.transactions)
+        self._index(block)
         self.blocks.append(block)
         self._shown = ()
         self.size += self._size(block)
+
+    def _index(self, block: Block) -> None:
+        self.confirmed.update(block.transactions)
+        if keys := self.keys_in(block):
+            self._keys.update(keys)
+            return
+        for text in block.transactions:
+            self._untimed[text] = max(block.timestamp, self._untimed.get(text, ""))
 
     def _size(self, block: Block) -> int:
         """Bytes that a block takes in an answer."""

@@ -206,9 +206,9 @@ def ask(
     the state of the peer, "gp" shows the last proof and a template to mine, "up TEMPLATE NONCE"
     offers a proof for it, and "cc" stops the peer. In the dialects it is "up NONCE".
 
-    A transaction is sent again until the peer answers, but gets into the chain only once. If the
-    peer cannot be reached, the command tries for 30 seconds. The exit code is 1 if the peer refuses
-    the request.
+    A transaction is sent again until the peer answers, but gets into the chain only once. In the
+    dialects it is not sent again. If the peer cannot be reached, the command tries for 30 seconds.
+    The exit code is 1 if the peer refuses the request.
 
     Example: nonsuch ask 6000 tx abcd1234 "a first transaction"
     """

@@ -25,7 +25,9 @@ from datetime import datetime, timedelta, tzinfo
 from nonsuch.chain.budget import Reports
 from nonsuch.networks.peer import facts
 from nonsuch.networks.peer.clocks import FAR_SECONDS, span
+from nonsuch.networks.peer.dialects.entries import key_of, shown_date
 from nonsuch.networks.peer.dialects.messages import Entry
+from nonsuch.networks.peer.dialects.text import TEXT
 from nonsuch.networks.peer.links import BasePeer, Session
 
 STEP = timedelta(microseconds=1)
@@ -39,16 +41,16 @@ class Dates:
     """The clock of this peer, and what its neighbours' dates say.
 
     `zone` is that of all dates; None is the system's. Our dates may be earlier than our clock only
-    if it `follows` published neighbours.
+    if they follow published neighbours, which depends on the `dialect`.
 
     `_there` is the Unix time at published neighbours when our monotonic clock showed 0, as far as
-    it is known. `_seen` has the dates that waiting transactions have at neighbours.
+    it is known. `_seen` has the dates that waiting transactions have at neighbours, by key.
     """
 
-    def __init__(self, peer: BasePeer, zone: tzinfo | None, *, follows: bool) -> None:
+    def __init__(self, peer: BasePeer, zone: tzinfo | None, dialect: str) -> None:
         self._peer = peer
         self._zone = zone
-        self._follows = follows
+        self._dialect = dialect
         self._there: float | None = None
         self._seen: dict[str, str] = {}
         self._reports = Reports()
@@ -60,15 +62,18 @@ class Dates:
 
     # Our dates.
 
-    def written(self, at: float | None = None) -> str:
-        """The date for something that happens now, or that happened `at` another time."""
+    def written(self, at: float | None = None, steps: int = 0) -> str:
+        """The date for something that happens now or `at` another time, plus `steps` of `STEP`."""
         here = self._peer.origin_seconds
         when = self._peer.now if at is None else at
-        return self._text(when + (here if self._there is None else min(here, self._there)))
+        return self._text(
+            when + (here if self._there is None else min(here, self._there)), steps * STEP
+        )
 
     def of_block(self, entries: Iterable[Entry]) -> str:
         """The date for a block that is made now with these transactions."""
-        seen = (self._unix(self._seen[text]) for text, _ in entries if text in self._seen)
+        keys = (key_of(entry, self._dialect) for entry in entries)
+        seen = (self._unix(self._seen[key]) for key in keys if key in self._seen)
         latest = max((unix for unix in seen if unix is not None), default=None)
         after = "" if latest is None else self._text(latest, STEP)
         # Later transactions of a published neighbour are not known here: it must not forget them.
@@ -78,7 +83,7 @@ class Dates:
 
     def show(self, pool: Iterable[Entry]) -> None:
         """Neighbours see these dates now."""
-        self._seen.update(pool)
+        self._seen.update((key_of(entry, self._dialect), shown_date(entry[1])) for entry in pool)
 
     # Dates of neighbours.
 
@@ -88,7 +93,7 @@ class Dates:
         if unix is None:
             return
         ahead, now = unix - self._peer.unix, self._peer.now
-        if self._follows and not session.nonsuch:
+        if self._dialect != TEXT and not session.nonsuch:
             there = unix - now
             self._there = there if self._there is None else max(self._there, there)
             if since is not None and ahead + (now - since) < -FAR_SECONDS:
@@ -98,16 +103,16 @@ class Dates:
 
     def heard_entry(self, session: Session, entry: Entry, *, is_new: bool) -> None:
         """A neighbour has shown a transaction that waits there and here."""
-        text, date = entry
+        key, date = key_of(entry, self._dialect), shown_date(entry[1])
         if is_new:
             self.heard(session, date, session.pool_at)
         if not (session.nonsuch and self.is_alone):  # Only third-party peers go by these dates.
-            self._seen[text] = max(date, self._seen.get(text, ""))
+            self._seen[key] = max(date, self._seen.get(key, ""))
 
     def heard_pool(self, session: Session, waiting: Container[str]) -> None:
         """A neighbour has shown all that waits there; `waiting` is what waits here."""
         session.pool_at = self._peer.now
-        self._seen = {text: date for text, date in self._seen.items() if text in waiting}
+        self._seen = {key: date for key, date in self._seen.items() if key in waiting}
 
     def _warn(self, session: Session, ahead: float) -> None:
         if not self._reports.is_news(self._peer.now, session.place):

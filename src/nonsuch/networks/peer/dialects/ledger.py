@@ -5,6 +5,9 @@ chain, and so does one that only a neighbour's worse chain has.
 
 A block that replaces another in the chain also replaces it on disk. The chain never gets shorter,
 so no old block stays.
+
+`entries.py` says which transactions are the same. A `pickle` block of an old journal has no times.
+Each of its texts stands for one transaction that was accepted before the block was made.
 """
 
 from __future__ import annotations
@@ -19,6 +22,7 @@ from nonsuch.chain.validation import InvalidBlock
 from nonsuch.errors import LocalError
 from nonsuch.networks.peer import facts
 from nonsuch.networks.peer.block import BLOCK_TRANSACTIONS
+from nonsuch.networks.peer.dialects.entries import as_accepted, key_of
 from nonsuch.networks.peer.dialects.messages import POOL_MAX, Block, Entry, Number
 from nonsuch.networks.peer.links import BasePeer
 from nonsuch.networks.peer.original import GENESIS_INDEX, is_transaction
@@ -35,9 +39,13 @@ class ChainBlock(msgspec.Struct, frozen=True, array_like=True, tag=0):
 
 
 class WaitingEntry(msgspec.Struct, frozen=True, array_like=True, tag=1):
-    """An accepted transaction that waits for a block."""
+    """An accepted transaction that waits for a block.
+
+    In old journals, its subject is made from its text. Now it is made from its key: `has_key`.
+    """
 
     entry: Entry
+    has_key: bool = False
 
 
 class NextProof(msgspec.Struct, frozen=True, array_like=True, tag=2):
@@ -52,9 +60,9 @@ def block_subject(index: int) -> str:
     return f"block:{index}"
 
 
-def entry_subject(text: str) -> str:
-    """The subject of a transaction."""
-    return f"tx:{hashlib.sha256(text.encode()).hexdigest()}"
+def entry_subject(key: str) -> str:
+    """The subject of the transaction with this key."""
+    return f"tx:{hashlib.sha256(key.encode()).hexdigest()}"
 
 
 encode_record, decode_record = record_codec(ChainBlock | WaitingEntry | NextProof)
@@ -83,7 +91,19 @@ class DialectLedger:
         self.chain = OriginalChain(self._dialect, timestamp)
         kept = tuple(kept)
         self._restore_chain([each.block for each in kept if isinstance(each, ChainBlock)])
-        self._wait_again(each.entry for each in kept if isinstance(each, WaitingEntry))
+        records = (each for each in kept if isinstance(each, WaitingEntry))
+        self._wait_again([entry for record in records for entry in self._converted(record)])
+
+    def _converted(self, record: WaitingEntry) -> Iterator[Entry]:
+        """The entry of a record. That of an old journal gets its new subject first."""
+        text, entry = record.entry[0], as_accepted(record.entry)
+        if record.has_key or self.key(entry) == text:
+            yield entry
+            return
+        if text not in self.chain.confirmed:
+            self._keep_entry(entry)
+            yield entry
+        self._peer.replace(entry_subject(text), None)
 
     def _restore_chain(self, blocks: list[Block]) -> None:
         """Journals of early releases have no genesis."""
@@ -100,13 +120,26 @@ class DialectLedger:
 
     # Transactions.
 
-    def add(self, entry: Entry, address: str) -> bool:
-        """Let a transaction wait. Returns whether it is new, and there is room."""
-        text = entry[0]
-        if text in self.chain.confirmed:
+    def key(self, entry: Entry) -> str:
+        """The key of a transaction in `waiting`."""
+        return key_of(entry, self._dialect)
+
+    def has(self, entry: Entry) -> bool:
+        """Whether a transaction waits, or is in the chain."""
+        return self.key(entry) in self.waiting or self.chain.confirms(entry)
+
+    def learn(self, entry: Entry, address: str) -> bool:
+        """Let a transaction of another peer wait. Returns whether it is new, and there is room."""
+        entry = as_accepted(entry)
+        if self.chain.may_confirm(entry) or not is_transaction(entry[0], self._dialect):
             return False
+        return self.add(entry, address)
+
+    def add(self, entry: Entry, address: str) -> bool:
+        """Let a transaction wait that the chain lacks. False if it waits, or there is no room."""
+        text = entry[0]
         try:
-            self.waiting.add(text, entry, _size(entry))
+            self.waiting.add(self.key(entry), entry, _size(entry))
         except TransactionRefused:
             return False
         self._keep_entry(entry)
@@ -122,23 +155,33 @@ class DialectLedger:
         The neighbour will replace that chain by ours, and a third-party peer forgets what was in
         it.
         """
-        return [
-            entry[0]
-            for entry in _entries_in(blocks)
-            if is_transaction(entry[0], self._dialect) and self.add(entry, address)
-        ]
+        return [entry[0] for entry in self._entries_in(blocks) if self.learn(entry, address)]
+
+    def _entries_in(self, blocks: Iterable[Block]) -> Iterator[Entry]:
+        """The transactions of blocks that are not in the chain.
+
+        One without a time gets that of its block, and is left out if its text is known here.
+        """
+        waiting = {text for text, _ in self.waiting}
+        for block in blocks:
+            if block.times:
+                yield from map(as_accepted, zip(block.transactions, block.times, strict=True))
+                continue
+            for text in block.transactions:
+                if text not in self.chain.confirmed and text not in waiting:
+                    yield as_accepted((text, block.timestamp))
 
     def _wait_again(self, entries: Iterable[Entry]) -> list[Entry]:
         """Let accepted transactions wait, even if there are more than the limit.
 
         Returns them without those that are in the chain.
         """
-        waiting = [entry for entry in entries if entry[0] not in self.chain.confirmed]
-        self.waiting.restore((entry[0], entry, _size(entry)) for entry in waiting)
+        waiting = [entry for entry in entries if not self.chain.confirms(entry)]
+        self.waiting.restore((self.key(entry), entry, _size(entry)) for entry in waiting)
         return waiting
 
     def _keep_entry(self, entry: Entry) -> None:
-        self._peer.replace(entry_subject(entry[0]), WaitingEntry(entry))
+        self._peer.replace(entry_subject(self.key(entry)), WaitingEntry(entry, has_key=True))
 
     # Blocks.
 
@@ -152,10 +195,10 @@ class DialectLedger:
         left, joined = self.chain.adopt(blocks)
         if self.chain.blocks[0] != genesis:
             self.keep_blocks(self.chain.blocks[:1])
-        self.keep_blocks(joined)
-        returned = self._wait_again(_entries_in(left))
+        returned = self._wait_again(self._entries_in(left))
         for entry in returned:
             self._keep_entry(entry)
+        self.keep_blocks(joined)
         return left, joined, [text for text, _ in returned]
 
     def append(self, block: Block) -> None:
@@ -167,20 +210,24 @@ class DialectLedger:
         """Write blocks of the chain to disk, and delete their transactions from the pool."""
         for block in blocks:
             self._peer.replace(block_subject(block.index), ChainBlock(block))
-            for text in block.transactions:
-                if text in self.waiting:
-                    self._peer.replace(entry_subject(text), None)
-            self.waiting.confirm(block.transactions)
+            for key in self.chain.keys_in(block) or self._oldest_for(block):
+                if key in self.waiting:
+                    self._peer.replace(entry_subject(key), None)
+                    self.waiting.confirm([key])
+
+    def _oldest_for(self, block: Block) -> list[str]:
+        """The keys of the waiting transactions that a block without times stands for."""
+        wanted, keys = list(block.transactions), []
+        for text, time in self.waiting:
+            if text in wanted and time <= block.timestamp:
+                wanted.remove(text)
+                keys.append(self.key((text, time)))
+        return keys
 
     def check(self) -> None:
         """Assert every invariant."""
         self.chain.check()
-        assert not any(text in self.chain.confirmed for text, _ in self.waiting)
-
-
-def _entries_in(blocks: Iterable[Block]) -> Iterator[Entry]:
-    """The transactions of these blocks, with the times of their blocks."""
-    return ((text, block.timestamp) for block in blocks for text in block.transactions)
+        assert not any(map(self.chain.confirms, self.waiting))
 
 
 def _size(entry: Entry) -> int:

@@ -1,17 +1,18 @@
 """The messages between independent programs of the peer network, in all dialects.
 
     tx|sender|content   Transaction        Verdict            is it in the pool now?
+    (tx|…, time)        Relayed            Verdict            only between our `pickle` peers
     gp                  GetProof           Proof              of the last block
     up|proof            UpdateProof        Reward             is it the next one?
     pb                  GetChain           Chain
     hb                  Heartbeat          HeartbeatAnswer    pool and chain
     cc                  CloseConnection    (none)
 
-A request is a text. Some programs write blanks around the bars (`up | 33`), and people who type a
-request end it with a new line: both are ignored. Neither a request nor its answer has a number: one
-end answers in the order of the requests, and the other remembers what it asked. Existing programs
-lose the second of two requests that arrive together, so a client should wait for each answer before
-it sends the next request.
+All requests but `Relayed` are texts. Some programs write blanks around the bars (`up | 33`), and
+people who type a request end it with a new line: both are ignored. Neither a request nor its answer
+has a number: one end answers in the order of the requests, and the other remembers what it asked.
+Existing programs lose the second of two requests that arrive together, so a client should wait for
+each answer before it sends the next request.
 
 People type transactions by hand, so an invalid one is not a protocol error: it arrives as
 `Unacceptable`, and the answer is `Rejected`. A decoded message has the right types and sizes, but
@@ -87,6 +88,13 @@ class Unacceptable(msgspec.Struct, frozen=True):
         return transaction_fault(sender, content) or "a transaction needs a sender and a content"
 
 
+class Relayed(msgspec.Struct, frozen=True):
+    """A transaction's text and the time at which a peer accepted it. A `tx` would be a new one."""
+
+    text: str
+    time: str
+
+
 class GetProof(msgspec.Struct, frozen=True):
     """Ask for the proof of the last block."""
 
@@ -120,9 +128,9 @@ Request = (
 class Block(msgspec.Struct, frozen=True, omit_defaults=True, rename="camel"):
     """A block. `index` is 1 for the genesis; `timestamp` is `YYYY-MM-DD HH:MM:SS.ffffff`.
 
-    `transactions` are `tx|sender|content`. In `pickle`, a third-party peer adds to each the time at
-    which it arrived: these are the `times`; our blocks have none. An empty `current_hash` is sent
-    as None: a third-party `text` peer gives its genesis no hash.
+    `transactions` are `tx|sender|content`. In `pickle`, a peer adds to each the time at which it
+    was accepted: these are the `times`; blocks of old journals have none. An empty `current_hash`
+    is sent as None: a third-party `text` peer gives its genesis no hash.
     """
 
     index: Number

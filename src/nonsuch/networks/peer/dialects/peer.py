@@ -41,13 +41,14 @@ from nonsuch.networks.peer.block import BLOCK_TRANSACTIONS
 from nonsuch.networks.peer.commands import TOO_FAST, is_near
 from nonsuch.networks.peer.dialects import messages
 from nonsuch.networks.peer.dialects.dates import Dates
+from nonsuch.networks.peer.dialects.entries import postdated
 from nonsuch.networks.peer.dialects.ledger import DialectLedger
 from nonsuch.networks.peer.dialects.mistakes import explained
 from nonsuch.networks.peer.dialects.proofs import Proofs
 from nonsuch.networks.peer.dialects.published import PublishedPeers
 from nonsuch.networks.peer.dialects.text import TEXT
 from nonsuch.networks.peer.links import REFUSAL_COST, BasePeer, Session
-from nonsuch.networks.peer.original import GENESIS_INDEX, is_transaction, proves
+from nonsuch.networks.peer.original import GENESIS_INDEX, proves
 from nonsuch.networks.peer.original_chain import OriginalChain
 from nonsuch.networks.peer.settings import PeerSettings
 from nonsuch.networks.peer.statistics import Standing
@@ -70,7 +71,7 @@ DATED_BLOCKS = 3
 CHAIN_HEARTBEATS = 2
 """After this many heartbeats without its chain, a neighbour is asked for it."""
 
-KNOWN = "it was accepted before, and counts once; change its content for another transaction"
+REPEATED = "the peer has this transaction already; change its content for another one"
 
 
 class DialectPeer(BasePeer):
@@ -91,8 +92,8 @@ class DialectPeer(BasePeer):
     ) -> None:
         super().__init__(settings, rng, origin_seconds)
         self._dialect = dialect
-        self._dates = Dates(self, zone, follows=dialect != TEXT)
-        self._published = PublishedPeers(self)
+        self._dates = Dates(self, zone, dialect)
+        self._published = PublishedPeers(self, dialect)
         self._ledger = DialectLedger(dialect, self)
         self._proofs = Proofs(self)
         self._alone: str | None = None  # The last block, if no third-party peer has seen it.
@@ -219,7 +220,7 @@ class DialectPeer(BasePeer):
     def _refuse(self, session: Session, message: object) -> None:
         """Refuse a request. The dialects cannot give a reason, only a no or an empty chain."""
         match message:
-            case messages.Transaction() | messages.Unacceptable():
+            case messages.Transaction() | messages.Unacceptable() | messages.Relayed():
                 self.counts["refused"] += 1
                 self.send(session.number, messages.Verdict(False))
             case messages.GetChain():
@@ -243,8 +244,11 @@ class DialectPeer(BasePeer):
         """The answer to a request; None if it has no answer, or gets it later."""
         match message:
             case messages.Transaction() | messages.Unacceptable():
-                verdict = self._submit(message, session.address)
+                verdict = self._submit(message, session)
                 return verdict if session is self._user else messages.Verdict(verdict.accepted)
+            case messages.Relayed(text=text, time=time):
+                self._ledger.learn((text, time), session.address)
+                return messages.Verdict(self._ledger.has((text, time)))
             case messages.GetProof():
                 return messages.Proof(self.chain.tip.proof)
             case messages.UpdateProof(proof=proof):
@@ -260,16 +264,27 @@ class DialectPeer(BasePeer):
                 raise RemoteProtocolError(f"{type(message).__name__} is not a request")
 
     def _submit(
-        self, request: messages.Transaction | messages.Unacceptable, address: str
+        self, request: messages.Transaction | messages.Unacceptable, session: Session
     ) -> messages.Verdict:
         if isinstance(request, messages.Unacceptable):
             self.counts["refused"] += 1
             return messages.Verdict(False, request.reason)
-        if request.text in self.waiting or request.text in self.chain.confirmed:
-            return messages.Verdict(True, KNOWN)
-        accepted = self._ledger.add((request.text, self._dates.written()), address)
+        entry = self._dated(request.text)
+        if self._ledger.has(entry):
+            # Peers pass known transactions on all the time, which is no refusal of a client.
+            self.counts["refused"] += session.is_client or session is self._user
+            return messages.Verdict(False, REPEATED)
+        accepted = self._ledger.add(entry, session.address)
         self.counts["refused"] += not accepted
         return messages.Verdict(accepted, "" if accepted else "the mempool is full")
+
+    def _dated(self, text: str) -> messages.Entry:
+        """A client's transaction. In `pickle` it gets a time that no equal one has."""
+        entry, steps = (text, self._dates.written()), 0
+        while self._dialect != TEXT and self._ledger.has(entry):  # Each step passes a known one.
+            steps += 1
+            entry = text, self._dates.written(steps=steps)
+        return entry
 
     def _postpone(self, session: Session) -> bool:
         """Whether neighbours must be read before this caller sees the chain."""
@@ -299,7 +314,7 @@ class DialectPeer(BasePeer):
         if self._makes_blocks():
             return (first or None) if session.is_client or not self._published.names else None
         since = self.chain.tip.timestamp
-        pool = tuple((text, max(when, since)) for text, when in first)
+        pool = tuple(postdated(entry, since) for entry in first)
         self._dates.show(pool)
         return pool
 
@@ -315,7 +330,7 @@ class DialectPeer(BasePeer):
 
     def _on_answer(self, session: Session, message: object) -> None:
         self.settled(session)
-        request: messages.Request | None = None
+        request: messages.Request | messages.Relayed | None = None
         match message:
             case messages.HeartbeatAnswer(pool=pool, chain=chain, nonsuch=nonsuch):
                 session.nonsuch = nonsuch
@@ -348,8 +363,8 @@ class DialectPeer(BasePeer):
 
     def _on_pool(self, session: Session, pool: Iterable[messages.Entry]) -> None:
         for entry in pool:
-            is_new = is_transaction(entry[0]) and self._ledger.add(entry, session.address)
-            if entry[0] in self.waiting:
+            is_new = self._ledger.learn(entry, session.address)
+            if self._ledger.key(entry) in self.waiting:
                 self._dates.heard_entry(session, entry, is_new=is_new)
         self._dates.heard_pool(session, self.waiting)
         self._correct_date()

@@ -81,7 +81,11 @@ class PickleServerWire(DialectWire):
 
     def _messages(self) -> Iterator[object]:
         while taken := self._reader.take(self._buffer, messages.REQUEST_BYTES_MAX):
-            yield messages.parse_request(_text(taken[0]))
+            match taken[0]:
+                case tuple((str(text), str(time))):
+                    yield messages.Relayed(text, time)
+                case value:
+                    yield messages.parse_request(_text(value))
 
 
 class PickleClientWire(ClientWire):
@@ -95,10 +99,16 @@ class PickleClientWire(ClientWire):
         super().__init__()
         self._reader = PickleReader()
 
+    def encode(self, message: object) -> bytes:
+        """See `ClientWire`. Only this dialect can relay a transaction with its time."""
+        if isinstance(message, messages.Relayed):
+            return self._ask(message, _pickled((message.text, message.time)))
+        return super().encode(message)
+
     def _written(self, text: str) -> bytes:
         return _pickled(text)
 
-    def _answer(self, request: messages.Request) -> messages.Answer | None:
+    def _answer(self, request: messages.Request | messages.Relayed) -> messages.Answer | None:
         is_long = isinstance(request, messages.GetChain | messages.Heartbeat)
         bytes_max = messages.ANSWER_BYTES_MAX if is_long else messages.REQUEST_BYTES_MAX
         taken = self._reader.take(self._buffer, bytes_max)
@@ -114,7 +124,7 @@ _printed: EncodedOnce[tuple[messages.Block, ...]] = EncodedOnce(
 )
 
 
-def _answer_of(value: object, request: messages.Request) -> messages.Answer:
+def _answer_of(value: object, request: messages.Request | messages.Relayed) -> messages.Answer:
     match request:
         case messages.GetProof():
             return messages.Proof(_proof(value))

@@ -3,8 +3,9 @@
 **Not twice.** A third-party peer mines everything that it gets, even if the transaction is in the
 chain by then. So it gets none while this peer can make blocks. Otherwise, in `text`, it gets those
 that a user has given to this peer, as third-party peers do it, and does not pass them on. In
-`pickle` a heartbeat shows what waits. One of our own peers gets all that wait: it knows which of
-them it has, or are in the chain. A mark in its heartbeats identifies it.
+`pickle` a heartbeat shows what waits. One of our own peers gets all that wait, in `pickle` with
+their times: it knows which of them it has, or are in the chain. A mark in its heartbeats identifies
+it.
 
 **Which transactions came from a user?** A third-party peer that sends us a transaction disconnects
 after the answer. `nonsuch ask` sends `gp` before it disconnects (`client.py` says why).
@@ -21,13 +22,16 @@ from __future__ import annotations
 import math
 from collections.abc import Iterable
 
+from nonsuch.networks.peer.dialects.entries import key_of
 from nonsuch.networks.peer.dialects.messages import (
     Block,
     Entry,
     GetProof,
+    Relayed,
     Transaction,
     parse_request,
 )
+from nonsuch.networks.peer.dialects.text import TEXT
 from nonsuch.networks.peer.links import BasePeer, Session
 from nonsuch.node import LOCAL
 
@@ -42,8 +46,9 @@ class PublishedPeers:
     `names` are the neighbours that have not shown the mark of ours.
     """
 
-    def __init__(self, peer: BasePeer) -> None:
+    def __init__(self, peer: BasePeer, dialect: str) -> None:
         self._peer = peer
+        self._dialect = dialect
         self._unread: dict[str, None] = {}
         self._callers: dict[int, Session] = {}
         self.names: set[str] = set()
@@ -70,13 +75,16 @@ class PublishedPeers:
         self.names.add(neighbour)
         self._told.pop(neighbour, None)
 
-    def next_for(self, session: Session, waiting: Iterable[Entry]) -> Transaction | None:
+    def next_for(self, session: Session, waiting: Iterable[Entry]) -> Transaction | Relayed | None:
         """The next waiting transaction to send to a neighbour."""
         told = self._told.setdefault(session.name, set())
-        for text, _ in waiting:
-            if text in told or not (session.nonsuch or text in self._typed):
+        for text, time in waiting:
+            key = key_of((text, time), self._dialect)
+            if key in told or not (session.nonsuch or text in self._typed):
                 continue
-            told.add(text)
+            told.add(key)
+            if self._dialect != TEXT:
+                return Relayed(text, time)
             request = parse_request(text)
             if isinstance(request, Transaction):
                 return request

@@ -145,7 +145,7 @@ class TextClientWire(ClientWire):
     def _written(self, text: str) -> bytes:
         return text.encode()
 
-    def _answer(self, request: messages.Request) -> messages.Answer | None:
+    def _answer(self, request: messages.Request | messages.Relayed) -> messages.Answer | None:
         match request:
             case messages.GetProof():
                 proof = self._number()

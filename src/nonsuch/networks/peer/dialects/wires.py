@@ -10,7 +10,13 @@ from collections import deque
 from collections.abc import Iterator
 
 from nonsuch.errors import LocalError, RemoteProtocolError
-from nonsuch.networks.peer.dialects.messages import Answer, CloseConnection, Request, request_text
+from nonsuch.networks.peer.dialects.messages import (
+    Answer,
+    CloseConnection,
+    Relayed,
+    Request,
+    request_text,
+)
 
 ASKED_MAX = 16
 """Requests that may wait for answers. A client should send them one by one."""
@@ -53,7 +59,7 @@ class ClientWire(DialectWire):
 
     def __init__(self) -> None:
         super().__init__()
-        self._asked: deque[Request] = deque()
+        self._asked: deque[Request | Relayed] = deque()
         self._has_left = False
 
     def encode(self, message: object) -> bytes:
@@ -64,7 +70,10 @@ class ClientWire(DialectWire):
         """
         if not isinstance(message, Request):
             return b""
-        written = self._written(request_text(message))
+        return self._ask(message, self._written(request_text(message)))
+
+    def _ask(self, message: Request | Relayed, written: bytes) -> bytes:
+        """Remember that a request waits for its answer. Returns `written`, its bytes."""
         if isinstance(message, CloseConnection):
             self._has_left = True
         elif len(self._asked) >= ASKED_MAX:
@@ -89,6 +98,6 @@ class ClientWire(DialectWire):
     def _written(self, text: str) -> bytes:
         raise NotImplementedError
 
-    def _answer(self, request: Request) -> Answer | None:
+    def _answer(self, request: Request | Relayed) -> Answer | None:
         """Take the answer to a request out of the buffer; None if it is not complete."""
         raise NotImplementedError

@@ -5,6 +5,7 @@ third-party program knew is lost then. Clocks may be hours wrong. Then all fault
 keep coming for a while, and these must hold:
 
 * all peers end on one chain;
+* no peer of ours has accepted a transaction and dropped it, also if a payment was sent again;
 * each transaction that one of our peers has accepted is in the chain, once;
 * no block of ours repeats a transaction;
 * the miners of one of the peers share its next blocks as their speeds say.
@@ -29,6 +30,7 @@ import math
 from collections import Counter
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from functools import partial
+from itertools import zip_longest
 
 from nonsuch.networks.peer import facts
 from nonsuch.networks.peer.block import BLOCK_TRANSACTIONS
@@ -64,6 +66,9 @@ WAIT_SECONDS_MAX = 40.0
 """Longest wait without a fault: a call fails after 10 s, the next follows within 5 s, a neighbour's
 chain is read within three heartbeats of 5 s, and a hostile line may be blocked for 10 s."""
 
+RESTORED_SECONDS = 1.0
+"""After this time, a peer that was started has read its journal."""
+
 RACES = 20
 """Blocks for which the miners of one peer race at the end."""
 
@@ -81,6 +86,9 @@ ROUNDS_MAX = 30
 """After the faults, five transactions come in each round until all peers agree. The rounds get
 longer: third-party `pickle` peers show their chain only now and then, so a block may need a minute
 to pass three of them, and blocks at both ends would keep two branches equal."""
+
+REPEATED_EVERY = 3
+"""During the faults, one in this many transactions to our peers is the same payment again."""
 
 WIRES: Mapping[str, Wires] = {
     TEXT: (TextClientWire, TextServerWire),
@@ -112,7 +120,7 @@ class Play(Scenario[Story]):
         self._ours = self.member_names(rng.randint(1, 3))
         self._program = rng.choice(PROGRAMS)
         self._clients: dict[str, str] = {}
-        self._sent = 0
+        self._sent: Counter[str] = Counter()
         self._add_nodes()
 
     def play(self) -> Story:
@@ -121,7 +129,9 @@ class Play(Scenario[Story]):
         self.bound_waits(self._waits, WAIT_SECONDS_MAX)
         self.run_faults()
         self.end_faults((*self._theirs, *self._ours, *self._clients, *self._miners))
-        self._due = set(self._accepted())
+        world.run(world.seconds + RESTORED_SECONDS)
+        self._check_kept()
+        self._due = self._accepted(*self._ours)
         for number in range(ROUNDS_MAX):
             until = world.seconds + ROUND_SECONDS * (1 + number / 2)
             while not self._agree() and world.seconds < until:
@@ -134,7 +144,8 @@ class Play(Scenario[Story]):
         else:
             raise Broken(f"the peers do not agree: {self.progress()}")
         self._judge()
-        height, accepted = len(self._contents(self._ours[0])) - 1, len(self._accepted())
+        height = len(self._contents(self._ours[0])) - 1
+        accepted = self._accepted(*self._ours).total()
         shares = self._race()
         return Story(*self.story_fields(), self._dialect, height, accepted, shares)
 
@@ -161,9 +172,11 @@ class Play(Scenario[Story]):
         for name in names:
             for says_gp in (True, False):
                 self._add_client(name, says_gp=says_gp)
-        for _ in range(rng.randint(0, 80)):
+        for number in range(rng.randint(0, 80)):
             client = rng.choice(list(self._clients))
-            world.at(rng.uniform(0, self.trouble_seconds), partial(self._send, client))
+            repeats = self._clients[client] in self._ours and number % REPEATED_EVERY == 0
+            send = self._repeat if repeats else self._send
+            world.at(rng.uniform(0, self.trouble_seconds), partial(send, client))
 
     def _clock(self) -> Callable[[], float]:
         """A clock for a third-party program."""
@@ -226,10 +239,15 @@ class Play(Scenario[Story]):
 
         return end(dialler, 0), end(listener, 1)
 
-    def _send(self, client: str) -> None:
-        self._sent += 1
-        text = f"tx|abcd{self._sent:04}|hello"
+    def _send(self, client: str, text: str = "") -> None:
+        text = text or f"tx|abcd{self._sent.total() + 1:04}|hello"
+        self._sent[text] += 1
         self.world.deliver(client, Received(LOCAL, text))
+
+    def _repeat(self, client: str) -> None:
+        """Send the same payment again. In `text`, equal requests to two peers are one payment."""
+        payee = self._clients[client] if self._dialect == TEXT else "all"
+        self._send(client, f"tx|same0000|one coffee for {payee}")
 
     # Faults.
 
@@ -351,40 +369,54 @@ class Play(Scenario[Story]):
         assert isinstance(core, PublishedPeer | PublishedPicklePeer)
         return core.contents
 
-    def _accepted(self) -> list[str]:
-        """The transactions that one of ours has accepted from a client."""
-        return [
+    def _confirmed(self, name: str) -> Counter[str]:
+        """How often each transaction is in the chain of this peer."""
+        return Counter(text for block in self._contents(name) for text in block)
+
+    def _accepted(self, *peers: str) -> Counter[str]:
+        """How often these peers have answered `Accepted` to each transaction of a client."""
+        return Counter(
             text
             for name, peer in self._clients.items()
-            if peer in self._ours
+            if peer in peers
             for text in self.world.core_of(name, PublishedClient).accepted
-        ]
+        )
+
+    def _check_kept(self) -> None:
+        """Each of our peers has all that it has accepted, in its chain or in its mempool."""
+        for name in self._ours:
+            waiting = self.world.core_of(name, DialectPeer).waiting
+            kept = self._confirmed(name) + Counter(text for text, _ in waiting)
+            for text, count in self._accepted(name).items():
+                if kept[text] < count:
+                    raise Broken(f"{name} has accepted {text} {count} times, and kept {kept[text]}")
 
     def _agree(self) -> bool:
         first, *others = (self._contents(name) for name in (*self._ours, *self._theirs))
         if any(other != first for other in others):
             return False
-        said = {text for block in first for text in block}
-        return said >= self._due
+        return self._confirmed(self._ours[0]) >= self._due
 
     def progress(self) -> str:
         """See `Scenario`."""
         stands = {name: len(self._contents(name)) for name in (*self._ours, *self._theirs)}
-        said = {text for block in self._contents(self._ours[0]) for text in block}
-        return f"{stands}, missing: {sorted(self._due - said)[:10]}"
+        return f"{stands}, missing: {sorted(self._due - self._confirmed(self._ours[0]))[:10]}"
 
     def _judge(self) -> None:
+        self._check_kept()
         chain = self.world.core_of(self._ours[0], DialectPeer).chain.blocks
-        count = Counter(text for block in chain for text in block.transactions)
-        for text in self._accepted():
-            if count[text] != 1 and (text in self._due or count[text]):
+        count = self._confirmed(self._ours[0])
+        for text in self._accepted(*self._ours):
+            # A crash may lose the answer to a transaction that the peer has kept.
+            if count[text] > (1 if self._dialect == TEXT else self._sent[text]):
                 raise Broken(f"{text} was accepted, and is in the chain {count[text]} times")
         ours = {fact.block for _, fact in self.facts_of(facts.BlockMined)}
-        said: set[str] = set()
+        said: set[tuple[str, str | None]] = set()
         for block in chain:
-            if block.current_hash in ours and not said.isdisjoint(block.transactions):
+            entries = set(zip_longest(block.transactions, block.times))
+            if block.current_hash in ours and not said.isdisjoint(entries):
                 raise Broken(f"block {block.index} of ours repeats a transaction")
-            said.update(block.transactions)
+            said |= entries
 
 
 def chances(programs: Sequence[float], own_seconds: float) -> tuple[float, ...]:

@@ -5,7 +5,8 @@ crashes, frozen processes, cut links, partitions, and clocks that are hours or y
 faults end, and these must hold:
 
 * all honest peers have the same tip, and the same waiting transactions;
-* each transaction that a client was told is `Accepted` is in the chain or waits, exactly once;
+* each transaction that a client was told is `Accepted` is in the chain or waits, exactly once,
+  also if the same payment is sent again;
 * no honest peer was treated as a liar, and no correct ID was called wrong;
 * every core's own `check_invariants` held after every event.
 
@@ -49,6 +50,9 @@ WAITING_MAX = 200
 
 DIGITS = "0123456789"
 
+REPEATS = 3
+"""Clients that send the same payment in the end, one each second."""
+
 WRONG_SECONDS = (-5e7, -3 * 3600.0, 3 * 3600.0, 5e7)
 """How far a wrong clock is ahead: it shows another time zone, or another year."""
 
@@ -91,6 +95,10 @@ class Play(Scenario[Story]):
             world.crash("floods")
         world.run(world.seconds + HEARTBEATS_SECONDS)
         self.wait_until(self._agree, MENDED_SECONDS, "the peers do not agree")
+        for number in range(REPEATS):
+            self._client(f"payer-{number}", ("same0000", "one coffee"))
+            world.run(world.seconds + 1.0)
+        self.wait_until(self._agree, MENDED_SECONDS, "the peers do not agree on repeated payments")
         accepted = self._judge()
         reorgs = max(self._ledger(name).reorgs for name in self._honest)
         height = self._ledger(self._honest[0]).tip.height
@@ -134,12 +142,13 @@ class Play(Scenario[Story]):
         release = self.rng.uniform(5, self.trouble_seconds)
         return Cheat(self._peer(settings), settings.name, self.world.new_rng(), release)
 
-    def _client(self, name: str) -> None:
-        """Add a client that sends a transaction to one of the honest peers."""
+    def _client(self, name: str, payment: tuple[str, str] | None = None) -> None:
+        """Add a client that sends a `payment` (sender, content) or a greeting to an honest peer."""
         rng = self.rng
         sender = "".join(rng.choices("abcXYZ", k=4)) + "".join(rng.choices(DIGITS, k=4))
         timestamp = int((ORIGIN_SECONDS + self.world.seconds) * MICROSECONDS)
-        request = messages.SubmitTransaction(sender, f"{name} says hello", timestamp)
+        sender, content = payment or (sender, f"{name} says hello")
+        request = messages.SubmitTransaction(sender, content, timestamp)
         whom = rng.choice(self._honest)
         self._clients[name] = whom, Transaction(sender, request.content, timestamp)
         client = partial(Client, request, patient=True)
@@ -223,15 +232,17 @@ class Play(Scenario[Story]):
 
     def _judge(self) -> int:
         ledger = self._ledger(self._honest[0])
-        accepted = 0
+        accepted: list[bytes] = []
         for name, (_, transaction) in self._clients.items():
             verdict = self._verdict(name)
             assert verdict is not None
-            accepted += verdict.accepted
+            if not verdict.accepted:
+                continue
             key = transaction.key
             # `Ledger.check` has made sure that it is in only one of them, once.
-            if verdict.accepted and not (key in ledger.waiting or ledger.is_confirmed(key)):
+            if key in accepted or not (key in ledger.waiting or ledger.is_confirmed(key)):
                 raise Broken(f"{name}'s transaction was accepted, but is lost")
+            accepted.append(key)
         for node, misnamed in [
             *self.facts_of(facts.NeighbourMisnamed),
             *self.facts_of(facts.SameId),
@@ -241,4 +252,4 @@ class Play(Scenario[Story]):
             are_honest = {node, dropped.address} <= set(self._honest)
             if are_honest and not dropped.reason.startswith(BLAMELESS):
                 raise Broken(f"{dropped.address} is honest, but was disconnected: {dropped.reason}")
-        return accepted
+        return len(accepted)
