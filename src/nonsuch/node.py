@@ -111,12 +111,14 @@ class Connected(msgspec.Struct, frozen=True):
     """A connection is open; `wire` names its protocol.
 
     `dialled` is the address of the core's own `Dial`, or None if the other end connected.
+    `is_self` says that this `Dial` has reached a port of the node itself.
     """
 
     peer: int
     address: str
     wire: str = ""
     dialled: str | None = None
+    is_self: bool = False
 
 
 class Received(msgspec.Struct, frozen=True):

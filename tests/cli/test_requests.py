@@ -85,7 +85,9 @@ def test_the_same_words_in_a_dialect() -> None:
         (
             dialect.Chain((BLOCK, dialect.Block(2, "now", ("tx|a|b",), 5, "genesis", "ab12"))),
             "     1    2023-05-01 10:00:00.000000  proof 100\n"
+            "        previous hash genesis\n"
             "     2  ab12  now  proof 5\n"
+            "        previous hash genesis\n"
             "        tx|a|b",
         ),
         (dialect.Stopped(), "the peer has stopped"),
@@ -159,7 +161,7 @@ def test_times_of_a_chain_are_local_as_in_the_log() -> None:
     transaction = Transaction("abcd1234", "hello", 1)
     block = Template(bytes(32), [transaction] * 5, 10, 0x207FFFFF).block(0)
     text = format_answer(messages.Chain(0, 0, (block.form,)))
-    assert "  1970-01-01 02:00:10  nonce 0" in text
+    assert f"  1970-01-01 02:00:10  nonce 0\n        previous hash {'0' * 64}\n" in text
     assert "1970-01-01 02:00:00.000001  abcd1234  hello" in text
 
 

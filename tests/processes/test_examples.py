@@ -117,7 +117,9 @@ def test_three_peers_of_the_assignment_agree_on_a_block(tmp_path: Path) -> None:
         for peer, port in zip(peers, example.ports, strict=True):
             read_until(peer, " block ")
             peer.stdin.write("pb\n")
+            genesis = read_until(peer, "  proof 100").split()[1]
             assert read_until(peer, "  proof 5").split()[0] == "2"
+            assert read_until(peer, "previous hash").split()[-1] == genesis
             with socket.create_connection(("127.0.0.1", port), EVENT_SECONDS) as client:
                 client.sendall(pickle.dumps("gp", 4))
                 assert pickle.loads(client.recv(100)) == 5

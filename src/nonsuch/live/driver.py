@@ -101,7 +101,11 @@ class Node:
         self._datagram_peers = 0 if datagrams is None else len(datagrams.peers)
         self._datagrams = None if datagrams is None else self._datagram_network(datagrams)
         self._network = Network(
-            self.deliver, {} if book is None else book, self._datagram_peers, fail=self._fail
+            self.deliver,
+            {} if book is None else book,
+            self._datagram_peers,
+            fail=self._fail,
+            own_ports=(listener.port for listener in self._listeners),
         )
         self._engine, self._threads = engine, threads
         self._searches: Searches | None = None

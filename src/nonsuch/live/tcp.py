@@ -61,7 +61,8 @@ class Network:
     """All connections of a node; the first gets the number after `number`.
 
     `deliver` hands events to its core, which may dial the addresses of `book` by their names.
-    `fail` ends the node with an error. `resolve` finds the addresses of a host.
+    `fail` ends the node with an error. `resolve` finds the addresses of a host. The node will
+    listen on `own_ports`: a call to such a port waits for that, because it may reach the node.
     """
 
     def __init__(
@@ -72,8 +73,11 @@ class Network:
         *,
         fail: Callable[[LocalError], None],
         resolve: Resolve = resolved,
+        own_ports: Iterable[int] = (),
     ) -> None:
         self._deliver = deliver
+        self._book = book
+        self._held_calls: dict[int, list[str]] = {port: [] for port in own_ports}
         self._listeners = Listeners(self)
         self._calls = Calls(self, book, deliver=deliver, fail=fail, resolve=resolve)
         self._connections: dict[int, Connection] = {}
@@ -92,10 +96,16 @@ class Network:
     async def listen(self, listener: Listener) -> None:
         """Let peers in. Raises `LocalError` if the port is not available."""
         await self._listeners.listen(listener)
+        for name in self._held_calls.pop(listener.port, ()):
+            self.dial(name)
 
     def dial(self, name: str) -> None:
         """Call the address of this name. An event tells the core how the call ended."""
-        self._calls.dial(name)
+        address = self._book.get(name)
+        if address is not None and address.port in self._held_calls:
+            self._held_calls[address.port].append(name)
+        else:
+            self._calls.dial(name)
 
     # Reports of connections; see `connections.ConnectionHandler`.
 
@@ -117,7 +127,8 @@ class Network:
         if name is not None:
             self._calls.greet(connection, name)
         wire = connection.wire.name
-        self._deliver((Connected(connection.number, connection.address, wire, name),))
+        is_self = name is not None and self._listeners.is_reached_by(connection)
+        self._deliver((Connected(connection.number, connection.address, wire, name, is_self),))
 
     def received(self, connection: Connection, data: bytes) -> None:
         """Bytes have come."""

@@ -19,6 +19,7 @@ from nonsuch.errors import LocalError
 from nonsuch.live.journal import Journal
 from nonsuch.networks.peer import facts, messages, records
 from nonsuch.networks.peer.block import Block, BlockForm, Header, Transaction, target_of_bits
+from nonsuch.networks.peer.cli.requests import format_answer
 from nonsuch.networks.peer.commands import TOO_FAST, is_near
 from nonsuch.networks.peer.peer import Peer
 from nonsuch.networks.peer.relay import work_bytes
@@ -142,7 +143,7 @@ def test_neighbours_are_called_until_they_answer_and_people_hear_of_it_once() ->
     assert facts.NeighbourReached("a", "anna", 10) in told(effects)
     assert isinstance(sent(effects, 1)[0], messages.Heartbeat)
     lost = desk.happens(Disconnected(1, "reset"))
-    assert told(lost) == [facts.NeighbourLost("a", "reset")]
+    assert told(lost) == [facts.NeighbourLost("a", "reset", "anna")]
 
 
 def test_a_neighbour_is_listed_once_and_also_while_it_is_away() -> None:
@@ -213,6 +214,22 @@ def test_a_peer_that_was_given_its_own_address_does_not_talk_to_itself() -> None
     hello = messages.Hello("peer", ledger.genesis.id, desk.peer.node)
     effects = desk.hears(2, hello)
     assert Close(2, "this peer has connected to itself") in effects
+    effects += desk.hears(1, *sent(effects, 2))
+    assert Close(1, "this peer has connected to itself") in effects
+    for number in (1, 2):
+        effects += desk.happens(Disconnected(number, "it hung up"))
+    effects += desk.waits(100)
+    assert [type(fact) for fact in told(effects)] == [facts.NeighbourIsSelf]
+    assert of(Dial, effects) == []
+
+
+def test_a_status_lists_the_neighbours_that_fit_into_it() -> None:
+    desk = Desk(neighbours=tuple(f"{'h' * 250}:{6000 + number}" for number in range(30)))
+    (status,) = sent(desk.hears(LOCAL, messages.AskStatus()), LOCAL)
+    assert len(status.statistics) <= messages.STATUS_BYTES_MAX
+    _, *listed, last = format_answer(status).splitlines()
+    assert listed[0] == f"  a peer at {'h' * 250}:6000: not connected"
+    assert last == f"  and {30 - len(listed)} more"
 
 
 def test_there_is_room_for_so_many() -> None:

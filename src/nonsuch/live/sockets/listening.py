@@ -43,7 +43,7 @@ from nonsuch.system.sockets import (
     have_ended,
     taken_advice,
 )
-from nonsuch.text.addresses import Place, unmapped
+from nonsuch.text.addresses import Place, is_loopback, unmapped
 
 BACKLOG = 4096
 """Connections that the system keeps until they are accepted: thousands may come at once."""
@@ -131,6 +131,18 @@ class Listeners:
         """Host and port of each listening socket."""
         names = (each.getsockname() for server in self._servers for each in server.sockets)
         return [(name[0], name[1]) for name in names]
+
+    def is_reached_by(self, connection: Connection) -> bool:
+        """Whether a connection that the node has dialled ends at one of these ports."""
+        assert connection.transport is not None
+        ends = [connection.transport.get_extra_info(name) for name in ("sockname", "peername")]
+        if None in ends:  # The connection has ended already.
+            return False
+        here, there = (unmapped(end[0]) for end in ends)
+        hosts = {there}
+        if there == here or is_loopback(there):
+            hosts |= {"::"} if ":" in there else {"::", "0.0.0.0"}
+        return any(host in hosts and port == ends[1][1] for host, port in self.addresses)
 
     async def close(self) -> set[asyncio.Task[None]]:
         """Let no more peers in, and return the handshakes that are still to end.

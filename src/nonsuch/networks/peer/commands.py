@@ -53,7 +53,7 @@ class Commands:
             case messages.AskChain():
                 return self._chain(request)
             case messages.AskStatus():
-                return messages.Status(msgspec.json.encode(self._peer.statistics(self._peer.now)))
+                return self._status()
             case messages.Stop():
                 return self._stop(address, may_stop=may_stop)
 
@@ -70,6 +70,17 @@ class Commands:
             self._peer.emit(facts.TransactionRefused(*said, str(error), address))
             return messages.Verdict(False, str(error))
         return messages.Verdict(True, self._clocks.warning)
+
+    def _status(self) -> messages.Status:
+        """The statistics, with the neighbours that fit into the message."""
+        statistics = self._peer.statistics(self._peer.now)
+        described = statistics.neighbours_described
+        while (
+            len(data := msgspec.json.encode(statistics)) > messages.STATUS_BYTES_MAX and described
+        ):
+            described = described[:-1]
+            statistics = msgspec.structs.replace(statistics, neighbours_described=described)
+        return messages.Status(data)
 
     def _next_stamp(self) -> int:
         """A timestamp that was not used before: two equal transactions may both be meant."""

@@ -35,6 +35,17 @@ class NeighbourLost(reporting.Fact, frozen=True):
 
     address: str
     why: str
+    name: str = ""
+
+
+class NeighbourIsSelf(reporting.Fact, frozen=True):
+    """The address of a configured neighbour is this peer's own, so it is not called again."""
+
+    sentence = reporting.Sentence(" found itself at {address}, and does not connect to it again.")
+
+    address: str
+    name: str
+    advice: str
 
 
 class NeighbourMisnamed(reporting.Fact, frozen=True):

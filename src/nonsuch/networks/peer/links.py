@@ -6,7 +6,7 @@
 **Neighbours** are configured. The peer tries to connect to each, and again when the connection is
 lost. Each neighbour has its own wait between attempts, which doubles up to a maximum. The peer
 reports once that a neighbour is gone and once that it is back. So peers can be started in any
-order.
+order. If a neighbour turns out to be the peer itself, the peer reports that once, and forgets it.
 
 **Two peers that call each other** have two connections, and keep both. To close one, a peer would
 have to believe that an unknown caller is that neighbour.
@@ -19,7 +19,6 @@ from __future__ import annotations
 
 import math
 import random
-from functools import partial
 from typing import NamedTuple
 
 import msgspec
@@ -46,6 +45,9 @@ QUESTIONS_RATE, QUESTIONS_BURST = 20.0, 200.0
 SHOWN_RATE = SHOWN_BURST = 4.0 * 2**20
 """Bytes of the chain that one client is sent, a second and at once. The longest chain of a dialect
 fits. The limit for unread data is twice as high, so no client is disconnected for its requests."""
+
+NEIGHBOURS_DESCRIBED_MAX = 20
+"""Neighbours that the statistics list one by one: about as many as fit into a status message."""
 
 REFUSAL_COST = 1
 """What a client's request above these rates costs: after a thousand the connection ends."""
@@ -124,7 +126,7 @@ class Neighbour(Link):
             peer,
             peer.rng,
             reached=lambda _, tries: facts.NeighbourReached(address, self.known_as, tries),
-            lost=partial(facts.NeighbourLost, address),
+            lost=lambda why: facts.NeighbourLost(address, why, self.known_as),
             name=address,
         )
         self.configured_id = self.known_as = configured_id
@@ -158,8 +160,22 @@ class BasePeer(Server[Session]):
     def on_connected(self, event: Connected) -> None:
         """A neighbour has answered, or another peer or client has called."""
         session = Session(event.peer, event.address, self.now)
-        if self.admit(session):
+        if not self.admit(session):
+            return
+        if event.is_self:
+            self.met_itself(session)
+        else:
             self.opened(session)
+
+    def met_itself(self, session: Session) -> None:
+        """A configured neighbour is this peer: end the connection, and forget the neighbour."""
+        link, why = session.link, "this peer has connected to itself"
+        assert link is not None
+        self._remove(session, why)
+        self.unlink(link, why)
+        del self.links[link.name]
+        advice = "the peer ignores its own address; correct it if you meant another peer"
+        self.emit(facts.NeighbourIsSelf(link.name, link.configured_id, advice))
 
     def opened(self, session: Session) -> None:
         """A connection is open."""
@@ -195,6 +211,7 @@ class BasePeer(Server[Session]):
 
     def statistics(self, now: float) -> PeerStatistics:
         """The state of the peer at this moment."""
+        neighbours = self.neighbours()
         return PeerStatistics(
             name=self.settings.name,
             seconds=now - self.began,
@@ -207,7 +224,8 @@ class BasePeer(Server[Session]):
             refused=self.counts["refused"],
             errors=self.counts["errors"],
             dropped=self.counts["dropped"],
-            callers=len(self.neighbours()) - len(self.links),
+            callers=len(neighbours) - len(self.links),
+            neighbours_described=tuple(neighbours[:NEIGHBOURS_DESCRIBED_MAX]),
             **msgspec.structs.asdict(self.standing()),
         )
 

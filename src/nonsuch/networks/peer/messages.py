@@ -60,7 +60,7 @@ TEXT_MAX = 128
 """Characters of a name or a text in a message."""
 
 _WORK_BYTES = 32
-_REPORT_MAX = 4096
+STATUS_BYTES_MAX = 4096
 
 Id = Annotated[bytes, Meta(min_length=ID_BYTES, max_length=ID_BYTES)]
 Name = Annotated[str, Meta(max_length=TEXT_MAX)]
@@ -252,7 +252,7 @@ class Chain(_Message, frozen=True, tag="chain"):
 class Status(_Message, frozen=True, tag="status"):
     """`PeerStatistics` as JSON."""
 
-    statistics: Annotated[bytes, Meta(max_length=_REPORT_MAX)]
+    statistics: Annotated[bytes, Meta(max_length=STATUS_BYTES_MAX)]
 
 
 class Stopped(_Message, frozen=True, tag="stopped"):

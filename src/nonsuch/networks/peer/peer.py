@@ -109,7 +109,10 @@ class Peer(State):
             self._hello(session, message)
         elif isinstance(message, messages.Welcome) and session.link is not None:
             session.name, session.node = message.name, message.node
-            self._joined(session)
+            if message.node == self.node:  # The driver cannot see this behind a forwarded port.
+                self.met_itself(session)
+            else:
+                self._joined(session)
         elif isinstance(message, messages.Refused) and session.link is not None:
             self.drop(session, f"it says: {message.reason}")
         else:
@@ -121,7 +124,9 @@ class Peer(State):
             return
         session.name, session.node = hello.name, hello.node
         self.send(session.number, messages.Welcome(self.node, self.settings.name))
-        if hello.role == "peer":
+        if hello.role == "peer" and hello.node == self.node:
+            self.release(session, "this peer has connected to itself")  # The other end reports it.
+        elif hello.role == "peer":
             self._joined(session)
         else:
             self.greeted(session, "client")
@@ -137,8 +142,6 @@ class Peer(State):
             return f"this peer speaks {spoken}, not {said}"
         if hello.role == "peer" and hello.network != self.ledger.genesis.id:
             return "this peer belongs to another network: the name or the target differs"
-        if hello.role == "peer" and hello.node == self.node:
-            return "this peer has connected to itself"
         return ""
 
     def _joined(self, session: Session) -> None:

@@ -65,12 +65,15 @@ class PeerStatistics(Standing, frozen=True):
     callers: int = 0
     """Peers that have connected to this one, without the neighbours that it has reached itself."""
 
+    neighbours_described: tuple[NeighbourStatistics, ...] = ()
+    """The first of the configured neighbours and the callers."""
+
 
 class NeighbourStatistics(msgspec.Struct, frozen=True):
     """Another peer, as this one knows it."""
 
     name: str
-    """Its name; empty if it was never reached."""
+    """Its own name, or else the configured one; it may be empty."""
 
     address: str
     reached: bool

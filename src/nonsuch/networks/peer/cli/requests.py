@@ -2,7 +2,7 @@
 
 tx|abcd1234|hello   or   tx abcd1234 hello   add a transaction
 pb                  or   pb 64               print blocks, from a height on
-hb                                           show the state of the peer
+hb                                           show the state of the peer, and its neighbours
 gp                                           show the last proof, and what to mine
 up|NONCE            or   up NONCE            offer a proof for the last `gp`; or up TEMPLATE NONCE
 cc                                           stop the peer
@@ -12,6 +12,8 @@ from __future__ import annotations
 
 import datetime
 import re
+from collections.abc import Iterable
+from itertools import zip_longest
 
 import msgspec
 
@@ -28,7 +30,7 @@ from nonsuch.networks.peer.block import (
 )
 from nonsuch.networks.peer.client import Answer
 from nonsuch.networks.peer.dialects import messages as dialect
-from nonsuch.networks.peer.statistics import PeerStatistics
+from nonsuch.networks.peer.statistics import NeighbourStatistics, PeerStatistics
 from nonsuch.text.words import format_count, format_duration, plural
 
 WORDS = "tx SENDER CONTENT · pb [HEIGHT] · hb · gp · up [TEMPLATE] NONCE · cc"
@@ -170,7 +172,15 @@ def _waiting_text(shown: int) -> str:
 
 def _original_text(block: dialect.Block) -> str:
     first = f"{block.index:6}  {block.current_hash}  {block.timestamp}  proof {block.proof}"
-    return "\n".join([first, *(f"        {each}" for each in block.transactions)])
+    times = (f"{time}  " for time in block.times)
+    lines = (time + text for time, text in zip_longest(times, block.transactions, fillvalue=""))
+    return _with_details(first, block.previous_hash, lines)
+
+
+def _with_details(first: str, previous: str, transactions: Iterable[str]) -> str:
+    """The first line of a block, and below it the previous hash and the transactions."""
+    details = f"previous hash {previous}", *transactions
+    return "\n".join([first, *(f"        {line}" for line in details)])
 
 
 def _with_reason(text: str, reason: str) -> str:
@@ -200,7 +210,7 @@ def _block_text(height: int, form: BlockForm) -> str:
     header = Header(form.header)
     when = _time_text(header.timestamp * MICROSECONDS, "seconds")
     first = f"{height:6}  {header.id.hex()}  {when}  nonce {header.nonce}"
-    return "\n".join([first, *(f"        {_transaction_text(each)}" for each in form.transactions)])
+    return _with_details(first, header.parent.hex(), map(_transaction_text, form.transactions))
 
 
 def _transaction_text(transaction: Transaction) -> str:
@@ -223,8 +233,17 @@ def _time_text(microseconds: int, precision: str = "microseconds") -> str:
 
 def _status_text(now: PeerStatistics) -> str:
     reached, neighbours = now.neighbours_reached + now.callers, now.neighbours + now.callers
-    return (
+    summary = (
         f"height {format_count(now.height)} · {now.tip[:16]}… · {now.waiting} in the mempool ·"
         f" {reached} of {neighbours} neighbours · {now.mined} mined here ·"
         f" up {format_duration(now.seconds)}"
     )
+    lines = [summary, *map(_neighbour_text, now.neighbours_described)]
+    if now.neighbours_described and (more := neighbours - len(now.neighbours_described)):
+        lines.append(f"  and {more} more")
+    return "\n".join(lines)
+
+
+def _neighbour_text(neighbour: NeighbourStatistics) -> str:
+    state = "connected" if neighbour.reached else "not connected"
+    return f"  {printable(neighbour.name) or 'a peer'} at {neighbour.address}: {state}"

@@ -143,9 +143,9 @@ class DialectPeer(BasePeer):
         if session.link is None:
             self.greeted(session, "client")
         else:
-            session.name = session.address
+            session.name = session.link.configured_id or session.address
             self.reached(session)
-            self._published.met(session.name)
+            self._published.met(session.place)
             self._ask(session)
 
     def last_word(self, reason: str, *, final: bool) -> object:
@@ -335,7 +335,7 @@ class DialectPeer(BasePeer):
             case messages.HeartbeatAnswer(pool=pool, chain=chain, nonsuch=nonsuch):
                 session.nonsuch = nonsuch
                 if nonsuch:
-                    self._published.names.discard(session.name)
+                    self._published.names.discard(session.place)
                 self._on_chain(session, chain)
                 if pool is not None:
                     self._on_pool(session, pool)

@@ -43,7 +43,7 @@ class PublishedPeers:
     """What neighbours were sent, which of them are being read, and which callers wait for that.
 
     Only accepted transactions are listed, so their number is limited by the pool and the chain.
-    `names` are the neighbours that have not shown the mark of ours.
+    `names` are the addresses of the neighbours that have not shown the mark of ours.
     """
 
     def __init__(self, peer: BasePeer, dialect: str) -> None:
@@ -77,7 +77,7 @@ class PublishedPeers:
 
     def next_for(self, session: Session, waiting: Iterable[Entry]) -> Transaction | Relayed | None:
         """The next waiting transaction to send to a neighbour."""
-        told = self._told.setdefault(session.name, set())
+        told = self._told.setdefault(session.place, set())
         for text, time in waiting:
             key = key_of((text, time), self._dialect)
             if key in told or not (session.nonsuch or text in self._typed):
