@@ -361,10 +361,12 @@ class Board:
     def share_rates(self, rows: Iterable[Node]) -> None:
         """Update the share that each of these nodes has of their measured hash rate."""
         rates = {row.name: row.rate for row in rows if row.measured and row.state not in GONE}
-        total = 0.0 if self.about.row.reporter else sum(filter(None, rates.values()))
+        total = sum(filter(None, rates.values()))
+        if not total or self.about.row.reporter:  # One node alone knows only its own rate.
+            return
         for row in self.nodes.rows.values():
             rate = rates.get(row.name)
-            row.share_expected = rate / total if total and rate is not None else None
+            row.share_expected = None if rate is None else rate / total
 
     def counted(self, now: Observation, fact: HashesCounted) -> None:
         """Show whether a node searches, and how fast. A simulated machine keeps its given rate."""
