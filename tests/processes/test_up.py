@@ -428,7 +428,7 @@ def test_a_miner_of_gossip_that_is_cut_off_finds_back(
     gossip.see_until(lambda now: len({node.tip for node in now.nodes.values()}) == 1)
     assert "can reach each other again" in gossip.do("heal")
     gossip.do("nodes/node-3/lie")
-    gossip.see_told("an invalid message by node-3")
+    assert gossip.see_told("an invalid message by node-3").nodes["node-3"].rate is None
     gossip.do("nodes", {"role": "gossip"})
     gossip.see_until(lambda now: "node-4" in now.nodes and now.nodes["node-4"].tip is not None)
     gossip.stop()
@@ -436,11 +436,13 @@ def test_a_miner_of_gossip_that_is_cut_off_finds_back(
 
 def test_a_race_from_the_page_whose_nodes_can_be_cut_off(up: Start) -> None:
     race = up("--network", "race", "--nodes", "2", "--control", "--no-traffic")
-    race.see_until(all_up)
+    assert [node.rate for node in race.see_until(all_up).nodes.values()] == [None] * 3
     race.do("nodes/Node1/cut")
     assert "Node2 accepted the transaction" in race.do("transactions", {"text": "Alice pays Bob 5"})
     race.see_told("Node2 won the race for 'Alice pays Bob 5'")
     assert race.see().nodes["Node1"].state == "cut"
+    now = race.see_until(lambda now: now.nodes["Node2"].rate and not now.nodes["Node2"].searching)
+    assert now.nodes["Node2"].measured
     race.do("nodes/Node1/mend")
     race.stop()
 
@@ -453,10 +455,12 @@ def test_peers_take_a_transaction_from_the_page(up: Start) -> None:
     assert (status, b"may not have a bar" in answer) == (400, True)
     status, answer = peers.ask("POST", "/api/mempool", {"text": "x" * 5000, "node": "peer-2"})
     assert (status, b"at most 70 characters" in answer) == (400, True)
-    peers.see_told("was refused by peer-2: a content has at most 70 characters")
+    now = peers.see_told("was refused by peer-2: a content has at most 70 characters")
+    assert [(node.rate, node.searching) for node in now.nodes.values()] == [(None, False)] * 2
     for _ in range(4):
         peers.do("mempool", {"text": "A payment", "node": "peer-1", "sender": "abcd1234"})
     peers.see_told("is in block 1 of peer-")
+    peers.see_until(lambda now: any(node.rate and node.measured for node in now.nodes.values()))
     peers.stop()
 
 
