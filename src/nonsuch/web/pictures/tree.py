@@ -134,7 +134,7 @@ class _Tree:
         (x, y), number = self._places[block.id], self._numbers.get(block.miner, -1)
         paint = svg.filled(number) if block.best else svg.dashed(number)
         yield f'<rect {paint} x="{x}" y="{y}" width="{BOX_WIDTH}" height="{BOX_HEIGHT}" rx="5"/>'
-        kind, middle = "p" if block.best else "t", x + BOX_WIDTH / 2
+        kind, middle = svg.on_filled(number) if block.best else "t", x + BOX_WIDTH / 2
         yield '<g font-size="15" font-weight="600">'
         yield svg.label(middle, y + 17, str(block.height), kind, "middle") + "</g>"
         if block.own:
@@ -151,5 +151,6 @@ class _Tree:
             left, number = x + (place - len(nodes) / 2) * PIN, self._numbers[node.name]
             size = f'width="{PIN}" height="{PIN}" rx="{PIN / 2}"'
             yield f'<rect {svg.filled(number)} x="{left}" y="{y}" {size}/>'
-            digit = svg.label(left + PIN / 2, y + 9.5, str(number + 1), "p", "middle")
+            kind = svg.on_filled(number)
+            digit = svg.label(left + PIN / 2, y + 9.5, str(number + 1), kind, "middle")
             yield f'<g font-size="9" font-weight="600">{digit}</g>'
