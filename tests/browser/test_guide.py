@@ -2,10 +2,9 @@
 
 from __future__ import annotations
 
-from typing import get_args
-
 from playwright.sync_api import expect
 
+from nonsuch import registry
 from tests.browser.conftest import Visit
 from tests.browser.pictures import STARTED, about, pool
 from tests.browser.stage import Stage
@@ -23,7 +22,7 @@ def test_each_network_has_three_sentences_and_three_things_to_try_in_every_mode(
     stage: Stage, visit: Visit
 ) -> None:
     stage.tell(STARTED, pool())
-    rows = [about(each, **mode)["about"] for each in get_args(str) for mode in MODES]
+    rows = [about(each, **mode)["about"] for each in registry.built_in() for mode in MODES]
     for row, texts in zip(rows, visit().evaluate(TRIES, rows), strict=True):
         assert [len(set(each)) for each in texts] == [3, 3], row
 

@@ -17,6 +17,7 @@ export default {
     [({ join }) => Boolean(join), "Type the command beside the table in a terminal, and then HELP."],
     "Click your name: your row stays on top.",
     "Compare two people: is the difference of their blocks larger than what luck explains?",
+    "Watch the column “By luck”. Does it grow as fast as the number of blocks?",
   ],
   draw: contest,
   servers: ["pool"], // The role of the contest on its own page.
