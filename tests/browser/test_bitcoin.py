@@ -9,7 +9,7 @@ import pytest
 from playwright.sync_api import expect
 
 from nonsuch.networks.bitcoin.cli.bitcoin import OWN_MINER
-from tests.browser.conftest import Visit
+from tests.browser.conftest import Visit, with_statistics
 from tests.browser.pictures import PAYS, STARTED, Tables, about, bitcoin, node
 from tests.browser.stage import Stage
 
@@ -19,7 +19,7 @@ def test_a_block_that_is_on_the_way_is_won_when_the_node_answers(
 ) -> None:
     tables = bitcoin()
     stage.tell(STARTED + 33, tables)
-    page = visit()
+    page = with_statistics(visit())
     expect(page.get_by_text("No answer from the Bitcoin node since 14:13:44")).to_be_visible()
     expect(
         page.get_by_text("At the estimated hash rate, one takes 4,200 years on average.")
@@ -83,7 +83,7 @@ def test_a_class_of_thirty_is_one_ranking_at_the_top(stage: Stage, visit: Visit)
     expect(places.first).to_have_text("1student-305")  # place, name and blocks
     expect(places.nth(4)).to_have_text("5student-65")
     expect(places.nth(5)).to_have_text("6student-294")
-    shown = "[...document.querySelectorAll('.panel:not([hidden])')]"
+    shown = "[...document.querySelectorAll('.panel')].filter(each => each.checkVisibility())"
     tops = f"{shown}.map(each => each.getBoundingClientRect().top)"
     assert ranking.evaluate(f"own => own.getBoundingClientRect().top === Math.min(...{tops})")
     expect(ranking.get_by_role("status")).to_have_text("student-30 is number 1 of 30.")
@@ -116,7 +116,7 @@ def test_the_page_begins_with_the_settings_of_a_miner_and_the_blocks(
     tables = bitcoin()
     tables["found_blocks"] = dict(list(tables["found_blocks"].items())[:2])
     stage.tell(STARTED + 33, tables)
-    page = visit(still=True)
+    page = with_statistics(visit(still=True))
     join = page.locator("#hero").get_by_role("region", name="Connect a miner")
     settings = ["stratum+tcp://192.168.1.20:3333", "your Bitcoin address", "x"]
     expect(join.get_by_role("definition")).to_have_text(settings)
@@ -155,7 +155,9 @@ def test_no_circle_covers_another(stage: Stage, visit: Visit, width: int) -> Non
 
 def test_on_a_phone_no_day_of_the_week_covers_the_next(stage: Stage, visit: Visit) -> None:
     stage.tell(STARTED + 33, bitcoin())
-    days = visit(width=360).get_by_role("region", name="Hash rate of the last week")
+    days = with_statistics(visit(width=360)).get_by_role(
+        "region", name="Hash rate of the last week"
+    )
     expect(days.get_by_text("Mon", exact=True)).to_be_visible()
     boxes = "names => names.map(each => each.getBoundingClientRect())"
     below = days.locator(".axis").first.locator("text").evaluate_all(boxes)
@@ -168,7 +170,7 @@ def test_friends_see_how_the_next_block_is_shared(stage: Stage, visit: Visit) ->
     totals = {**tables["bitcoin_totals"]["totals"], "share_window": 1e18, "share_filled": 0.4}
     parts = {PAYS: {"part": 0.75, "reward": 225_000_000}, "1Friend": {"part": 0.25, "reward": 75e6}}
     stage.tell(STARTED + 33, tables)
-    page = visit()
+    page = with_statistics(visit())
     panel = page.get_by_role("region", name="How the next block is shared")
     expect(panel).to_have_count(0)
     paid = page.get_by_role("group", name="Workers").get_by_text("2.25 BTC to bc1qw508…v8f3t4")

@@ -8,7 +8,7 @@ import pytest
 from playwright.sync_api import Page, expect
 
 from nonsuch.web.rows import Weight
-from tests.browser.conftest import TWO_ROWS, Visit
+from tests.browser.conftest import TWO_ROWS, Visit, with_statistics
 from tests.browser.pictures import STARTED, about, chain, node, pool, race, told
 from tests.browser.stage import Row, Stage
 
@@ -68,7 +68,7 @@ def test_after_a_missing_message_the_picture_is_asked_for_anew(
 
 def test_another_network_takes_the_place_of_the_first(stage: Stage, visit: Visit) -> None:
     stage.tell(STARTED, pool())
-    page = visit()
+    page = with_statistics(visit())
     expect(page.get_by_role("heading", name="Audits")).to_be_visible()
     stage.seek(STARTED, chain())
     expect(page.get_by_role("heading", name="Block tree")).to_be_visible()
@@ -396,7 +396,7 @@ def test_what_has_just_happened_stays_in_view_and_is_announced_once(
     stage: Stage, visit: Visit, width: int
 ) -> None:
     stage.tell(STARTED + 19, pool() | {"told": told((1, "b", "b joined the pool.", "info"))})
-    page = visit(width=width)
+    page = with_statistics(visit(width=width))
     page.get_by_role("button", name="Actions for miner-2").click()
     page.get_by_role("menuitem", name="Make it cheat").click()
     assert stage.next_asked() == ("/api/nodes/miner-2/lie", {})

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from playwright.sync_api import Page, expect
 
-from tests.browser.conftest import Visit
+from tests.browser.conftest import Visit, with_statistics
 from tests.browser.pictures import STARTED, node, pool, proof, told
 from tests.browser.stage import Stage
 
@@ -84,7 +84,7 @@ def test_a_killed_miners_shards_go_back(stage: Stage, visit: Visit) -> None:
 
 def test_a_failed_audit_is_not_shown_as_passed(stage: Stage, visit: Visit) -> None:
     stage.tell(STARTED + 33, pool())
-    page = visit()
+    page = with_statistics(visit())
     expect(page.get_by_role("row", name="2 of 31 were left out")).to_contain_text("✕ failed")
     expect(page.get_by_text("✓ passed")).to_have_count(6)
     expect(page.get_by_text("6 audits found nothing missing, 1 failed.")).to_be_visible()
@@ -234,8 +234,8 @@ def test_silent_miners_are_told_from_those_that_left(stage: Stage, visit: Visit)
 def test_a_miner_keeps_its_speed_while_it_searches_a_long_shard(stage: Stage, visit: Visit) -> None:
     tables = pool()
     stage.tell(STARTED + 45, tables)  # the last shards ended twelve seconds ago
-    page = visit()
-    speeds = page.locator(".panel", has=page.get_by_role("heading", name="Hash rate by miner"))
+    page = with_statistics(visit())
+    speeds = page.get_by_role("region", name="Hash rate by miner")
     expect(speeds).to_contain_text("miner-2 12.2 MH/s")
     expect(speeds).to_contain_text("miner-4 0 H/s")
     done = {key: {**row, "state": "done"} for key, row in tables["jobs"].items()}
@@ -249,8 +249,8 @@ def test_after_all_miners_have_left_no_part_of_the_page_shows_a_speed(
     """Their last reports come within one second, and then nothing changes any more."""
     tables = pool()
     stage.tell(STARTED + 33, tables)
-    page = visit()
-    speeds = page.locator(".panel", has=page.get_by_role("heading", name="Hash rate by miner"))
+    page = with_statistics(visit())
+    speeds = page.get_by_role("region", name="Hash rate by miner")
     expect(speeds).to_contain_text("miner-2 12.1 MH/s")
     miners = {name: row for name, row in tables["nodes"].items() if row["role"] == "miner"}
     left = {name: {**row, "state": "left", "rate": 0.0} for name, row in miners.items()}

@@ -49,7 +49,7 @@ def test_a_network_without_a_view_is_shown_as_a_chain(stage: Stage, visit: Visit
     stage.tell(STARTED, _toy())
     page = visit(anew=True)
     expect(page.locator("#network")).to_have_text("toy: a blockchain")
-    expect(page.locator(".tree .block.hue-1").first).to_be_visible()
+    expect(page.locator(".tree .block:not(.hue-none)").first).to_be_visible()
     hub, first = page.locator(".nodes li").nth(0), page.locator(".nodes li").nth(1)
     expect(hub).to_contain_text("office")
     expect(hub.locator(".hue-none")).to_be_visible()
