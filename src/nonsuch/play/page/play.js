@@ -7,6 +7,7 @@
  *     ?network=gossip&nodes=8&seed=1    a simulated network
  *     ?study=selfish&attacker=0.3,0.4   a study
  *     …&edit                            the same with the editor, which waits for a click on Run
+ *     …&projector                       the same in the layout for a projector (`page/projector.js`)
  */
 
 import { html, put, say } from "nonsuch/dom.js";
@@ -42,6 +43,7 @@ const contents = await fetch("contents.json", { cache: "no-cache" })
   .then((answer) => answer.json())
   .catch(() => refuse("The file contents.json is missing or damaged. Load the page again."));
 const megabytes = Object.values(contents.files).reduce((sum, { bytes }) => sum + bytes / 1e6, 0);
+const FLAGS = ["edit", "projector"]; // parts of the address that are not settings
 const LOADING = `Python is loading into this browser (${megabytes.toFixed(0)} MB) …`;
 const python = new Python(contents.files, hear);
 const code = editor(element("editor"), start, stop);
@@ -82,7 +84,7 @@ function addressed() {
 /** Commas and colons need no escape, and people read the address. @param {URLSearchParams} query */
 const addressOf = (query) =>
   query.size
-    ? `?${query}`.replace(/%2C|%3A/g, decodeURIComponent).replace(/\bedit=(?=&|$)/, "edit")
+    ? `?${query}`.replace(/%2C|%3A/g, decodeURIComponent).replace(/\b(edit|projector)=(?=&|$)/g, "$1")
     : location.pathname + lessonHash;
 
 /** @param {URLSearchParams} query */
@@ -191,13 +193,13 @@ async function start() {
   if (edits) next.scrollIntoView({ block: "nearest" }); // on a phone it is below the code
 }
 
-/** Without what sites add to links that lead out of them. @param {URLSearchParams} query */
+/** Without the layout, and what sites add to links that lead out of them. @param {URLSearchParams} query */
 const known = (query) =>
-  new URLSearchParams([...query].filter(([key]) => !/^(utm_.*|.*clid)$/.test(key)));
+  new URLSearchParams([...query].filter(([key]) => !/^(projector|utm_.*|.*clid)$/.test(key)));
 
 /** Fill the form. @param {Record<string, [string, string]>} settings values and their help */
 function offer(settings) {
-  const others = Object.entries(settings).filter(([name]) => !["study", "network", "edit"].includes(name));
+  const others = Object.entries(settings).filter(([name]) => !["study", "network", ...FLAGS].includes(name));
   const field = (/** @type {[string, string[]]} */ [name, [value, help]]) =>
     html("label", {}, name, html("input", { name, value }), html("small", {}, help));
   fields.replaceChildren(...others.map(field));
@@ -208,7 +210,8 @@ function offer(settings) {
 function chosen(kind, name, isKept = () => true) {
   const inputs = [...fields.querySelectorAll("input")].filter(isKept);
   const values = inputs.filter(({ value }) => value).map(({ name, value }) => [name, value]);
-  return new URLSearchParams([[kind, name], ...values, ...(addressed().edits ? [["edit", ""]] : [])]);
+  const flags = FLAGS.filter((flag) => addressed().query.has(flag)).map((flag) => [flag, ""]);
+  return new URLSearchParams([[kind, name], ...values, ...flags]);
 }
 
 /** @param {string} text */
