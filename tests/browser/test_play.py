@@ -278,7 +278,8 @@ def test_each_network_obeys_its_buttons(student, name):
         student.dashboard.get_by_role("button", name="Send").click()
         expect(student.dashboard.locator(".own > li")).to_contain_text("★1 Alice pays Bob 5")
     if name == "contest":
-        student.dashboard.get_by_role("button", name="Pause").click()
+        contest = student.dashboard.get_by_role("group", name="Contest")
+        contest.get_by_role("button", name="Pause").click()
         student.rows("contest_totals", "rows[0]?.paused")
     expect(student.play.locator("#problem")).to_be_hidden()
     expect(student.dashboard.locator("#failed")).to_be_hidden()
@@ -430,6 +431,15 @@ def test_a_node_is_typed_and_runs_as_the_second_member(student):
     student.box.press("Control+Enter")
     student.dashboard.get_by_text("node-2 runs node.py").wait_for()
     expect(student.play.locator("#printed")).to_have_text("typed")
+    # On a busy machine, Stop would interrupt a network that runs, which cannot continue then.
+    student.dashboard.get_by_role("button", name="Pause").click()
+    student.rows("about", "rows[0].paused")
+    student.button("Stop").click()
+    expect(student.dashboard.locator("#replay")).to_be_hidden()
+    expect(student.dashboard.locator("#controls")).to_be_hidden()
+    student.button("Continue").click()
+    expect(student.dashboard.locator("#replay")).to_be_visible()
+    expect(student.dashboard.locator("#controls")).to_be_visible()
     student.button("Settings").click()
     student.play.evaluate(AXE.read_text(encoding="utf-8"))
     assert _violations(student.play, "html", "iframes: false") == []

@@ -61,7 +61,7 @@ export function replay({ store, act, ask }, root) {
   const track = html("div", { class: "track" }, slider, marks);
   root.append(back, play, step, html("div", { class: "timeline" }, first, track, clock), now, speed);
   let held = -Infinity; // last move of the slider
-  let drawn = -Infinity;
+  let drawn = -Infinity; // when the position was drawn; -Infinity if it has changed since
   let timer = 0;
   let tick = 0;
 
@@ -190,14 +190,16 @@ export function replay({ store, act, ask }, root) {
     root.hidden = about.begin == null;
     if (root.hidden) return;
     if (changes.any("about")) showState();
-    const isChanged = changes.any("about", "marks");
-    if (isChanged) sync(marks, reachable(), ([key, row]) => `${key} ${row.at}`, drawMark);
+    if (changes.any("about", "marks")) {
+      sync(marks, reachable(), ([key, row]) => `${key} ${row.at}`, drawMark);
+      drawn = -Infinity;
+    }
     const isHeld = performance.now() - held < HELD_SECONDS * 1000;
-    if (!isHeld && (isChanged || performance.now() - drawn >= (TICK_SECONDS * 1000) / 2)) {
+    if (!isHeld && performance.now() - drawn >= (TICK_SECONDS * 1000) / 2) {
       drawn = performance.now();
       showPosition();
     }
     clearTimeout(tick);
-    if (!about.paused) tick = window.setTimeout(ask, TICK_SECONDS * 1000);
+    if (!about.paused || drawn < 0) tick = window.setTimeout(ask, TICK_SECONDS * 1000);
   };
 }
