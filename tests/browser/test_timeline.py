@@ -56,6 +56,7 @@ def test_one_click_shows_the_moment_before_a_fork(chromium: Browser) -> None:
         expect(mode).to_have_text("The past ×10, paused")
         expect(page.locator(".clock")).to_contain_text(f"of {PRESENT}")
         expect(page.locator(".told")).not_to_contain_text("can reach the others")
+        expect(page.locator("#news")).to_contain_text("found block")
         heights = page.locator(".block .height")
         before = heights.count()
         bar.get_by_role("button", name="Step").click()

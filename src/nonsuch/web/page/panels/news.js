@@ -85,7 +85,8 @@ export function news({ store }, root) {
   function begin() {
     choice = new Choice();
     const now = clock();
-    for (const row of inOrder(store)) {
+    // A reader who goes back in a simulation wants the last sentence before that moment.
+    for (const row of inOrder(store).slice(store.about.past ? -1 : 0)) {
       const then = now - readOf(row);
       choice.advance(then);
       choice.offer(row, then);
