@@ -201,3 +201,13 @@ def test_a_dead_miner_has_no_share_of_the_hash_rate(monkeypatch) -> None:
     outside.network.run(100)
     shares = [row["share_expected"] for row in outside.network.nodes()]
     assert shares == [None, *(pytest.approx(rate / 60) for rate in RATES[1:])]
+
+
+def test_a_peer_that_another_has_dialled_counts_it_as_a_neighbour(monkeypatch) -> None:
+    outside = Outside(monkeypatch, "peer", nodes=1, traffic=False)
+    outside.network.add()
+    outside.network.run(10)
+    assert list(outside.peers["peer-1"].values()) == ["peer-2"]
+    now = outside.world.core("peer-1").statistics(outside.now)
+    assert (now.neighbours, now.callers) == (0, 1)
+    assert " 1 of 1 neighbours " in _status_text(now)
