@@ -47,7 +47,7 @@ export function openedBlock(open) {
 /** @param {string} name @param {Node[]} value */
 const entry = (name, ...value) => [html("dt", {}, name), html("dd", {}, ...value)];
 
-/** A study names its blocks by short numbers, which are not hashes. @param {string} id */
+/** An id may also be a short number, which has no zeros to show. @param {string} id */
 const digits = (id, withBits = true) => (/^[\da-f]{32,}$/.test(id) ? hash(id, withBits) : html("code", {}, id));
 
 /** @param {string} data @param {number[]} own */
