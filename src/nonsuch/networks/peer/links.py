@@ -93,6 +93,7 @@ class Session(core.Session, eq=False, kw_only=True):
     questions: Budget = _budget(QUESTIONS_RATE, QUESTIONS_BURST)
     shown: Budget = _budget(SHOWN_RATE, SHOWN_BURST)
     nonsuch: bool = False
+    keeps_times: bool | None = None
     asked: bool = False
     tip: dialect.Block | None = None
     pool_at: float | None = None

@@ -22,7 +22,7 @@ from nonsuch.chain.validation import InvalidBlock
 from nonsuch.errors import LocalError
 from nonsuch.networks.peer import facts
 from nonsuch.networks.peer.block import BLOCK_TRANSACTIONS
-from nonsuch.networks.peer.dialects.entries import as_accepted, key_of
+from nonsuch.networks.peer.dialects.entries import NO_TIME, as_accepted, key_of
 from nonsuch.networks.peer.dialects.messages import POOL_MAX, Block, Entry, Number
 from nonsuch.networks.peer.links import BasePeer
 from nonsuch.networks.peer.original import GENESIS_INDEX, is_transaction
@@ -134,6 +134,12 @@ class DialectLedger:
         if self.chain.may_confirm(entry) or not is_transaction(entry[0], self._dialect):
             return False
         return self.add(entry, address)
+
+    def learn_text(self, text: str, address: str) -> bool:
+        """The same for a peer that has each text once, whatever its time."""
+        if text in self.chain.confirmed or any(text == known for known, _ in self.waiting):
+            return False
+        return self.learn((text, NO_TIME), address)
 
     def add(self, entry: Entry, address: str) -> bool:
         """Let a transaction wait that the chain lacks. False if it waits, or there is no room."""

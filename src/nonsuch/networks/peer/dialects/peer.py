@@ -243,6 +243,10 @@ class DialectPeer(BasePeer):
     def _reply(self, session: Session, message: object) -> messages.Answer | None:
         """The answer to a request; None if it has no answer, or gets it later."""
         match message:
+            case messages.KEEPS_TIMES if self._dialect != TEXT and self._is_peer(session):
+                return messages.Verdict(True)
+            case messages.Transaction(text=text) if self._is_earlier_release(session):
+                return messages.Verdict(self._ledger.learn_text(text, session.address))
             case messages.Transaction() | messages.Unacceptable():
                 verdict = self._submit(message, session)
                 return verdict if session is self._user else messages.Verdict(verdict.accepted)
@@ -263,6 +267,14 @@ class DialectPeer(BasePeer):
             case _:
                 raise RemoteProtocolError(f"{type(message).__name__} is not a request")
 
+    def _is_peer(self, caller: Session) -> bool:
+        """Whether a caller has begun with a heartbeat, as peers do."""
+        return not caller.is_client and caller is not self._user
+
+    def _is_earlier_release(self, caller: Session) -> bool:
+        """Whether a caller may be a neighbour that relays transactions without their times."""
+        return self._is_peer(caller) and any(peer.keeps_times is False for peer in self.peers())
+
     def _submit(
         self, request: messages.Transaction | messages.Unacceptable, session: Session
     ) -> messages.Verdict:
@@ -272,7 +284,7 @@ class DialectPeer(BasePeer):
         entry = self._dated(request.text)
         if self._ledger.has(entry):
             # Peers pass known transactions on all the time, which is no refusal of a client.
-            self.counts["refused"] += session.is_client or session is self._user
+            self.counts["refused"] += not self._is_peer(session)
             return messages.Verdict(False, REPEATED)
         accepted = self._ledger.add(entry, session.address)
         self.counts["refused"] += not accepted
@@ -343,18 +355,25 @@ class DialectPeer(BasePeer):
                     request = messages.GetChain()
             case messages.Chain(blocks=chain):
                 self._on_chain(session, chain)
-            case messages.Verdict():
-                pass
+            case messages.Verdict(accepted=accepted):
+                if self._is_release_unknown(session):
+                    session.keeps_times = accepted
             case _:
                 raise RemoteProtocolError(f"{type(message).__name__} was not asked for")
         # Published neighbours are sent transactions only if this peer cannot make blocks.
         hands_over = self._dialect == TEXT and not self._makes_blocks()
-        if request is None and (session.nonsuch or hands_over):
+        if request is None and self._is_release_unknown(session):
+            request = messages.KEEPS_TIMES
+        elif request is None and (session.nonsuch or hands_over):
             request = self._published.next_for(session, self.waiting)
         if request is None:
             session.asked = False
         else:
             self.send(session.number, request)
+
+    def _is_release_unknown(self, neighbour: Session) -> bool:
+        """Whether one of our peers must still answer `KEEPS_TIMES`."""
+        return self._dialect != TEXT and neighbour.nonsuch and neighbour.keeps_times is None
 
     def _makes_blocks(self) -> bool:
         """Whether this peer can make blocks. A miner program needs some time to find it."""
@@ -362,7 +381,12 @@ class DialectPeer(BasePeer):
         return self.settings.mines or self._proofs.has_miner or awaits
 
     def _on_pool(self, session: Session, pool: Iterable[messages.Entry]) -> None:
+        if self._is_release_unknown(session):
+            return  # Its next heartbeat shows the pool again.
         for entry in pool:
+            if session.keeps_times is False:
+                self._ledger.learn_text(entry[0], session.address)
+                continue
             is_new = self._ledger.learn(entry, session.address)
             if self._ledger.key(entry) in self.waiting:
                 self._dates.heard_entry(session, entry, is_new=is_new)

@@ -5,7 +5,7 @@ chain by then. So it gets none while this peer can make blocks. Otherwise, in `t
 that a user has given to this peer, as third-party peers do it, and does not pass them on. In
 `pickle` a heartbeat shows what waits. One of our own peers gets all that wait, in `pickle` with
 their times: it knows which of them it has, or are in the chain. A mark in its heartbeats identifies
-it.
+it. A `pickle` peer of an earlier release gets texts alone, and sends them (`KEEPS_TIMES`).
 
 **Which transactions came from a user?** A third-party peer that sends us a transaction disconnects
 after the answer. `nonsuch ask` sends `gp` before it disconnects (`client.py` says why).
@@ -31,7 +31,6 @@ from nonsuch.networks.peer.dialects.messages import (
     Transaction,
     parse_request,
 )
-from nonsuch.networks.peer.dialects.text import TEXT
 from nonsuch.networks.peer.links import BasePeer, Session
 from nonsuch.node import LOCAL
 
@@ -83,7 +82,7 @@ class PublishedPeers:
             if key in told or not (session.nonsuch or text in self._typed):
                 continue
             told.add(key)
-            if self._dialect != TEXT:
+            if session.keeps_times:
                 return Relayed(text, time)
             request = parse_request(text)
             if isinstance(request, Transaction):
