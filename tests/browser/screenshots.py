@@ -37,6 +37,9 @@ def take(browser: Browser, url: str, folder: Path, name: str) -> None:
             page.wait_for_timeout(DRAWN_MS)
             page.screenshot(path=folder / f"{name}-{width}-{scheme}.png")
         page.evaluate("document.querySelectorAll('.statistics').forEach(one => one.open = true)")
+        # A browser does not draw what is outside its window, even for a picture of all.
+        height = page.evaluate("document.documentElement.scrollHeight")
+        page.set_viewport_size({"width": width, "height": height})
         page.wait_for_timeout(DRAWN_MS)
         page.screenshot(path=folder / f"{name}-{width}-whole.png", full_page=True)
         page.close()

@@ -59,6 +59,7 @@ READ: Mapping[str, object] = {
     "elapsed(12.345, 2)": "0:12.35",
     "shortId('0000000a1b2c3d4e')": "0000000a1b2c3…",
     "shortId('000000000000')": "000000000000",
+    "shortId('0'.repeat(64))": "000000000000…",
     "zeroBits('00ff')": 8.0056466,
     "zeroBits('7fff')": 1.000044,
     "zeroBits('0000')": 16,

@@ -151,7 +151,7 @@ export function elapsed(value, digits = 0) {
  * @param {string | null | undefined} id */
 export function shortId(id) {
   if (!id) return "–";
-  const length = zeroDigits(id) + 6;
+  const length = /[^0]/.test(id) ? zeroDigits(id) + 6 : 12; // the first block's parent has only zeros
   return id.length > length ? `${id.slice(0, length)}…` : id;
 }
 

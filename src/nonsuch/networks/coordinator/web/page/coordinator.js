@@ -134,6 +134,7 @@ function roundTimes(page) {
 function roundTable({ store, colours }) {
   const { box, body } = table("Rounds, the newest first", ROUND);
   const root = panel("Rounds", box);
+  root.classList.add("rounds");
 
   /** @param {HTMLTableRowElement} line @param {Row} round */
   function update(line, round) {
