@@ -30,10 +30,10 @@ def press(page: Page | FrameLocator, message: str, verb: str, state: str) -> Non
     expect(line_of(page, message).locator(".job-state")).to_have_text(state)
 
 
-def press_each_button(page: Page | FrameLocator, message: str) -> None:
+def press_each_button(page: Page | FrameLocator, message: str, resumed: str = "running") -> None:
     """The page must accept dialogs."""
     press(page, message, "Pause", "paused")
-    press(page, message, "Resume", "running")
+    press(page, message, "Resume", resumed)
     press(page, message, "Cancel", "cancelled")
     expect(line_of(page, message).get_by_role("button")).to_have_count(1)
 
@@ -111,13 +111,13 @@ def test_a_pool_with_a_token_and_tls_keeps_a_pause_through_a_restart(chromium, n
     with started() as page:
         goal = "--zeros", "15", "--tls-ca", str(certificate)
         client = network.start("submit", network.address, "theirs", *goal, **token)
-        press_each_button(page, "theirs")
+        press_each_button(page, "theirs", "waiting")  # This pool has no miner.
         assert client.wait() != 0
         submit_endless(page, "ours")
         press(page, "ours", "Pause", "paused")
     with started() as page:
         expect(line_of(page, "ours")).to_contain_text("dashboardpaused0 % of expected")
-        press(page, "ours", "Resume", "running")
+        press(page, "ours", "Resume", "waiting")
 
 
 # Pictures.
