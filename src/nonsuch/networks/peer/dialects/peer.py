@@ -360,16 +360,21 @@ class DialectPeer(BasePeer):
                     session.keeps_times = accepted
             case _:
                 raise RemoteProtocolError(f"{type(message).__name__} was not asked for")
-        # Published neighbours are sent transactions only if this peer cannot make blocks.
-        hands_over = self._dialect == TEXT and not self._makes_blocks()
-        if request is None and self._is_release_unknown(session):
-            request = messages.KEEPS_TIMES
-        elif request is None and (session.nonsuch or hands_over):
-            request = self._published.next_for(session, self.waiting)
+        request = request or self._next_for(session)
         if request is None:
             session.asked = False
         else:
             self.send(session.number, request)
+
+    def _next_for(self, neighbour: Session) -> messages.Request | messages.Relayed | None:
+        """The next request that passes transactions on to a neighbour."""
+        if self._is_release_unknown(neighbour):
+            return messages.KEEPS_TIMES
+        # Published neighbours are sent transactions only if this peer cannot make blocks.
+        hands_over = self._dialect == TEXT and not self._makes_blocks()
+        if neighbour.nonsuch or hands_over:
+            return self._published.next_for(neighbour, self.waiting)
+        return None
 
     def _is_release_unknown(self, neighbour: Session) -> bool:
         """Whether one of our peers must still answer `KEEPS_TIMES`."""
