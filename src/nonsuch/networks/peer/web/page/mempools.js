@@ -7,6 +7,7 @@ import { byName, count, isGone } from "nonsuch/format.js";
 import { OWN } from "nonsuch/draw/block.js";
 import { troubleOf } from "nonsuch/draw/glance.js";
 import { node, noBlock } from "nonsuch/draw/words.js";
+import { send } from "./transactions.js";
 
 const LISTED = 50; // peers
 const MARKS_MAX = 3; // of the user's transactions in one mempool; more get a count
@@ -25,7 +26,8 @@ export function awaited(store) {
 }
 
 /** @param {import("nonsuch/views.js").Page} page */
-export function mempools({ store, colours, act }) {
+export function mempools(page) {
+  const { store, colours } = page;
   const list = html("ul", { class: "mempools" });
   const box = html("div", { class: "scroll", tabindex: 0, role: "group", "aria-label": "The mempool of each peer" }, list);
   const more = html("p", { class: "quiet caption" });
@@ -35,7 +37,7 @@ export function mempools({ store, colours, act }) {
   async function fill(name) {
     const { waiting = 0, needed = 0 } = store.table("mempools").get(name) ?? {};
     for (let number = waiting + 1; number <= needed; number += 1)
-      if (!(await act("/api/mempool", { text: `Payment ${number}`, node: name, sender: STRANGER }, true))) return;
+      if (!(await send(page, { text: `Payment ${number}`, node: name, sender: STRANGER }))) return;
   }
 
   /** @param {Row} row */

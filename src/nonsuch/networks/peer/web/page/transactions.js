@@ -9,14 +9,18 @@ import { transaction } from "nonsuch/draw/transaction.js";
 
 /** @typedef {import("nonsuch/store.js").Row} Row */
 
+/** The picture itself answers this request. While it is paused, a sentence must do so.
+ * @param {import("nonsuch/views.js").Page} page @param {{text: string, node: string | null, sender?: string}} body */
+export const send = ({ store, act }, body) => act("/api/mempool", body, !store.about.paused);
+
 /** @param {import("nonsuch/views.js").Page} page @param {(block: string) => void} open */
 export function ownTransactions(page, open) {
-  const { store, act } = page;
+  const { store } = page;
   const receiver = html("select", { name: "node" });
   const to = html("label", {}, "To", receiver);
   const form = transaction(page, {
     fields: [to],
-    send: (text) => act("/api/mempool", { text, node: receiver.value || null }, true),
+    send: (text) => send(page, { text, node: receiver.value || null }),
   });
   const list = html("ol", { class: "own" });
   const box = html("div", { class: "scroll", tabindex: 0, role: "group", "aria-label": "The newest first" }, list);
