@@ -103,8 +103,7 @@ export function links(page, root) {
     put(drawing, { "aria-label": wordsOf(shown, pairs.length) });
   }
 
-  /** @param {Place} place */
-  const make = (place) =>
+  const make = () =>
     svg(
       "g",
       {},
