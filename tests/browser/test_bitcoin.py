@@ -126,6 +126,7 @@ def test_the_page_begins_with_the_settings_of_a_miner_and_the_blocks(
     expect(blocks.last).to_contain_text("870,004next")
     page.locator(".block.stale", has_text="870,001").click()
     expect(page.locator("#hero .detail")).to_contain_text("has lost: another block came first")
+    expect(page.locator(".opened")).to_be_hidden()  # The pool does not know the parents of blocks.
 
     totals = {**tables["bitcoin_totals"]["totals"], "chain": "regtest", "difficulty": 4.66e-10}
     slow = {**tables["workers"]["alice"], "difficulty": 5.8e-7, "best": 9.1e-7}

@@ -8,6 +8,8 @@ import { hash } from "./words.js";
 /** Marks a transaction of the user, and a block that has one. */
 export const OWN = "★";
 
+const HASH = /^[\da-f]{32,}$/; // an id may also be a short number
+
 /**
  * @typedef {object} Opened
  * @property {string} id
@@ -34,7 +36,7 @@ export function openedBlock(open) {
     if (state === shown) return; // new elements would end a selection of text
     shown = state;
     const link = html("button", { type: "button", class: "plain", hidden: !hasParent, click: () => open(parent ?? "") }, "Open");
-    list.replaceChildren(...entry("Hash", digits(id)));
+    list.replaceChildren(...entry(HASH.test(id) ? "Hash" : "Id", digits(id)));
     if (parent) list.append(...entry("Parent", digits(parent, false), link));
     for (const [name, value] of Object.entries({ Nonce: nonce, ...fields }))
       if (value != null && value !== "") list.append(...entry(name, html("code", {}, String(value))));
@@ -47,8 +49,8 @@ export function openedBlock(open) {
 /** @param {string} name @param {Node[]} value */
 const entry = (name, ...value) => [html("dt", {}, name), html("dd", {}, ...value)];
 
-/** An id may also be a short number, which has no zeros to show. @param {string} id */
-const digits = (id, withBits = true) => (/^[\da-f]{32,}$/.test(id) ? hash(id, withBits) : html("code", {}, id));
+/** @param {string} id */
+const digits = (id, withBits = true) => (HASH.test(id) ? hash(id, withBits) : html("code", {}, id));
 
 /** @param {string} data @param {number[]} own */
 const lines = (data, own) =>

@@ -30,13 +30,14 @@ const ZOOM = 1.4;
 
 /**
  * What a tree shows. A block has `id`, `parent`, `height`, `at`, `best` and `miner`. A `label` takes
- * the place of the miner's name on it. What else it has is shown when it is opened (`block.js`).
+ * the place of the miner's name on it.
  *
  * @typedef {object} Source
  * @property {string[]} tables those of which the blocks are made
  * @property {() => ReadonlyMap<string, Block>} blocks by their ids
  * @property {(block: Block, state: State) => string} note the third line on a block
  * @property {(block: Block, state: State) => string} words about the selected block
+ * @property {boolean} [opens] whether the selected block shows its id, parent and content (`block.js`)
  * @property {() => string} legend what its blocks mean, beyond their words and flags
  * @property {() => string} empty while there is no block
  *
@@ -50,6 +51,7 @@ export const known = (store) => ({
   blocks: () => store.table("blocks"),
   note: (block, state) => (block.secret ? "secret" : state === "best" ? shortId(block.id) : state),
   words: (block, state) => wordsOf(block, state, store),
+  opens: true,
   legend: () => "Pale blocks are not on the best chain.",
   empty: () => noBlock(store.about),
 });
@@ -403,7 +405,7 @@ export function tree(page, source = known(page.store)) {
     ];
     const usual = rows.size ? hint.filter(Boolean).join(" ") : "";
     say(detail, whole(block ? source.words(block, stateOf(block)) : usual));
-    opened.show(/** @type {any} */ (block), rows.has(block?.parent));
+    opened.show(/** @type {any} */ (source.opens ? block : undefined), rows.has(block?.parent));
     say(waiting, rows.size ? "" : whole(source.empty()));
     put(follow, { "aria-pressed": String(looked === null) });
   }

@@ -66,7 +66,8 @@ function linesOf({ height, miner, label = miner ?? "" }, note, room, size, em) {
   const finder = name !== label && name === badge(label) ? `by ${name}` : name;
   const small = (/** @type {string} */ words, /** @type {number} */ part) =>
     words ? Math.max(LETTERS * em, font(words, room * part)) : 0;
-  const third = size < HOLDS.note ? "" : note.length <= characters ? note : `${note.slice(0, characters - 1)}…`;
+  const cut = note.length < characters || !note.endsWith("…") ? note : `${note.slice(0, characters - 2)}…`;
+  const third = size < HOLDS.note ? "" : cut;
   const isLong = font(count(height), room) < LETTERS * em && height > 9_999;
   const number = isLong ? `…${String(height).slice(-3)}` : count(height);
   return [
