@@ -34,6 +34,9 @@ if TYPE_CHECKING:
     from nonsuch.web.feed import Feed
     from nonsuch.web.mining import Mining
 
+CLIENT = "client"
+"""The name that people see for all clients."""
+
 NAMES_SHOWN = 12
 
 

@@ -25,7 +25,7 @@ from typing import ClassVar
 
 from nonsuch import registry
 from nonsuch.errors import LocalError, shown
-from nonsuch.fleets.controlled import Controlled, Meanwhile, refusals_ignored
+from nonsuch.fleets.controlled import CLIENT, Controlled, Meanwhile, refusals_ignored
 from nonsuch.fleets.history import SPEED_MAX, History
 from nonsuch.fleets.message_counts import Passed
 from nonsuch.fleets.own import OwnNode
@@ -94,9 +94,6 @@ BUSY_NODES = 20
 
 TIMEOUT_DELAYS = 4
 """A timeout allows at least two round trips."""
-
-CLIENT = "client"
-"""The name that people see for all clients."""
 
 RESTART_SECONDS = 0.1
 """Virtual time that a node needs to start again. Meanwhile a hub sees its old connection end; it

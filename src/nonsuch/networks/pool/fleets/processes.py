@@ -10,9 +10,9 @@ from functools import cached_property
 from typing import TYPE_CHECKING
 
 from nonsuch.errors import LocalError
+from nonsuch.fleets.controlled import CLIENT
 from nonsuch.fleets.localhost import HOST
 from nonsuch.fleets.processes import Arguments, Order, Ports, ProcessFleet, Tell, at
-from nonsuch.fleets.simulated import CLIENT
 from nonsuch.live.driver import Node
 from nonsuch.live.tcp import Address
 from nonsuch.networks.pool.client import Client

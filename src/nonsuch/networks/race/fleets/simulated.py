@@ -6,8 +6,9 @@ import datetime
 import math
 
 from nonsuch.errors import LocalError
+from nonsuch.fleets.controlled import CLIENT
 from nonsuch.fleets.payments import Payment
-from nonsuch.fleets.simulated import CLIENT, SimulatedFleet
+from nonsuch.fleets.simulated import SimulatedFleet
 from nonsuch.networks.race.clients import transaction_of
 from nonsuch.networks.race.facts import TransactionRefused
 from nonsuch.networks.race.fleets import RACE_SECONDS_MAX, RaceFleet
