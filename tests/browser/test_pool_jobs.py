@@ -43,7 +43,6 @@ def submit(page: Page | FrameLocator, message: str, zeros: int) -> None:
     page.get_by_label("Leading zeros").fill(str(zeros))
     page.get_by_role("button", name="Submit").click()
     expect(page.get_by_label("Message", exact=True)).to_have_value("")
-    page.locator("#answer").evaluate("answer => answer.hidden = true")  # It may cover a button.
 
 
 def submit_endless(page: Page | FrameLocator, message: str) -> None:

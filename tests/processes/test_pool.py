@@ -85,7 +85,9 @@ def test_status_shows_the_letters_of_a_detached_job_after_a_kill(network: Networ
     pool, end = network.pool(), hashlib.sha256(b"my cat sleeps").hexdigest()[-11:]
     question = "--template", "my {nonce:[a-z]{1,4}} sleeps", "--ends", end
     job = run_here("submit", network.address, *question, "--detach").output.strip()
-    assert "zzzz" in run_here("status", network.address).output
+    table = run_here("status", network.address).output
+    assert "my {nonce" in table
+    assert "zzzz" not in table  # No miner has searched, so the last nonce is not the best so far.
     pool.kill()
     network.pool()
     network.miner()

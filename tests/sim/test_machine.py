@@ -156,7 +156,7 @@ def test_what_fails_in_a_core_names_the_seed_and_the_last_events() -> None:
     assert caught.value.__notes__ == [
         "seed 7, at 1.001000 s of virtual time",
         "1.000000 b Dial(address='')",
-        "1.001000 a Connected(peer=1, address='b', wire='', dialled=None)",
+        "1.001000 a Connected(peer=1, address='b', wire='', dialled=None, is_self=False)",
     ]
 
 
