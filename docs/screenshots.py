@@ -99,7 +99,11 @@ SCENES = {
         ],
         When("reorgs", 1),
     ),
-    "peer": Scene(["--network", "peer"], [], When("blocks", 5)),
+    "peer": Scene(
+        ["--network", "peer"],
+        [Act(When("blocks", 2), "transactions", {"text": "Alice pays Bob 5"})],
+        When("blocks", 5),
+    ),
     "race": Scene(["--network", "race"], [], When("ledger", 4)),
     "coordinator": Scene(["--network", "coordinator", "--nodes", "3"], [], When("rounds", 12)),
     "simulation": Scene(["--network", "gossip", *SIMULATION], [], When("blocks", 40)),
