@@ -187,7 +187,7 @@ def _tried(search: Search, now: float) -> int:
 NOT_MEASURED = {
     rows.About: "settings of the run, and the clock of the page",
     rows.Told: "times and weights of sentences: tests/web/test_sentences.py",
-    rows.Mark: "the time of a sentence or a block, for the timeline",
+    rows.TimelineMark: "the time of a sentence or a block, for the timeline",
     rows.Travel: "the time of an animation",
     rows.Traffic: "reported in real time: test_tally.py compares it with the wire",
 }

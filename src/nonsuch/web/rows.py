@@ -136,7 +136,7 @@ class Told(msgspec.Struct):
     last: str = ""
 
 
-class Mark(msgspec.Struct):
+class TimelineMark(msgspec.Struct):
     """An event on the timeline: a fork, a fault, or something `bad` such as a reorganisation."""
 
     at: float

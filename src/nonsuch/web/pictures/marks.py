@@ -2,26 +2,26 @@
 
 from __future__ import annotations
 
-from nonsuch.web.rows import Mark, MarkKind, Told, Weight
+from nonsuch.web.rows import MarkKind, TimelineMark, Told, Weight
 from nonsuch.web.tables import Table
 
 MARKS_MAX = 200
 """The newest marks that are kept. A timeline has no room for more."""
 
 
-class Marks(Table[Mark]):
+class Marks(Table[TimelineMark]):
     """The marks of a picture, the oldest first."""
 
     __slots__ = ("_follows",)
 
     def __init__(self) -> None:
-        super().__init__("marks", Mark, MARKS_MAX)
+        super().__init__("marks", TimelineMark, MARKS_MAX)
         self._follows = False
 
     def add(self, at: float, kind: MarkKind, text: str) -> None:
         """Mark an event."""
         if not self._follows:
-            self.append(Mark(at, kind, text))
+            self.append(TimelineMark(at, kind, text))
 
     def add_if_trouble(self, told: Told) -> None:
         """Mark a new sentence if it is about a fault, or about a loss such as a reorganisation."""
