@@ -521,9 +521,12 @@ def test_with_rounds_each_fifteen_seconds_have_one_block() -> None:
     assert set(sent([*bench.join(1), *bench.join(2)])) == {1, 2}, "the first round begins now"
     for height in range(3):
         bench.waits(1)
-        after = [*bench.solve(1), *bench.solve(2), *bench.join(3 + height), *bench.waits(13)]
+        parent, late = bench.core.ledger.tip, 3 + height
+        after = [*bench.solve(1), *bench.solve(2)]
+        assert sent(bench.join(late))[late].parent == parent, "it gets the header of this round"
+        after += [*bench.solve(late), *bench.waits(13)]
         assert (sent(after), bench.core.ledger.height) == ({}, height)
         headers = sent(bench.waits(1))
         assert set(headers) == set(range(1, 4 + height))
         assert {header.parent for header in headers.values()} == {bench.core.ledger.tip}
-    assert set(sent(bench.join(9))) == {9}, "this round has no block yet"
+    assert bench.core.statistics(bench.now).stale == 6
