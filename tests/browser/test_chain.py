@@ -110,6 +110,7 @@ def test_the_tree_is_read_by_keyboard(stage: Stage, visit: Visit) -> None:
     expect(detail).to_contain_text(f"{confirmed}: mined by node-1")
     opened = page.get_by_role("region", name="The opened block").locator("code")
     expect(opened).to_have_text([left["id"], left["parent"]])
+    expect(_at(page, left).locator(".note")).to_contain_text(left["id"][:5])  # With its zeros.
     page.keyboard.press("ArrowDown")
     expect(detail).to_contain_text("Height 1, stale: mined by node-2")
     expect(opened.first).to_have_text(right["id"])

@@ -61,7 +61,6 @@ def test_from_the_form_to_a_block_back_to_the_mempool_and_to_another_block(chrom
         block_id = page.locator(".block.selected").get_attribute("data-id")
         expect(opened.locator("code").first).to_have_text(block_id)
         assert block_id.startswith("00")
-        expect(page.locator(".block.selected .note")).to_contain_text(block_id[:5])
         expect(opened.locator("li")).to_have_count(5)
         expect(opened.locator("li").first).to_have_text(f"user0001: {TEXT} ★ yours")
         expect(opened).to_contain_text("Nonce")

@@ -39,7 +39,7 @@ class Trail:
         self._at = at
         self._refusal = refusal
         self._state: State = "refused" if refusal else "waiting"
-        self._steps = deque[str]([self._state], STEPS_MAX)
+        self._steps = deque[str | Block]([self._state], STEPS_MAX)
         self._blocks = Recent[str, Block](BLOCKS_MAX)
         self._left = Recent[str, None](BLOCKS_MAX)
         self._found = Recent[str, str](TIPS_MAX)
@@ -57,7 +57,7 @@ class Trail:
         self._blocks[block.id] = block
         if is_new:
             self._found.clear()
-            self._steps.append(f"block {block.height:,}" + f" by {block.miner}" * bool(block.miner))
+            self._steps.append(block)
         return is_new
 
     def move(self, node: str, tip: str, blocks: Mapping[str, Block]) -> Block | None:
@@ -93,8 +93,9 @@ class Trail:
 
     def row(self, running: Collection[str], best_height: int) -> OwnTransaction:
         """The present state, if these peers run and the best chain has this height."""
+        steps = tuple(map(_worded, self._steps))
         row = OwnTransaction(
-            self.number, self._content, self._at, self._state, self._refusal, tuple(self._steps)
+            self.number, self._content, self._at, self._state, self._refusal, steps
         )
         if self._refusal:
             return row
@@ -115,6 +116,13 @@ class Trail:
         else:
             row.text = "No running peer has it."
         return row
+
+
+def _worded(step: str | Block) -> str:
+    """A miner reports its block when that is on disk, so other peers may report it earlier."""
+    if isinstance(step, str):
+        return step
+    return f"block {step.height:,} by {step.miner}" if step.miner else f"block {step.height:,}"
 
 
 def _some(names: Collection[str], running: Collection[str]) -> str:
