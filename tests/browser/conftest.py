@@ -56,7 +56,7 @@ class Visit(Protocol):
 
     Loading the page takes most of a test's processor time. So it is loaded once, and each test
     gives it another picture. With `anew`, it is loaded for this test alone: use that if the test is
-    about loading or colours of nodes, or changes more than the picture.
+    about loading, or changes more than the picture.
     """
 
     def __call__(

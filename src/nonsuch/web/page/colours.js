@@ -1,8 +1,8 @@
 // @ts-check
 /**
- * A colour for each node, which stays the same while the page is open. People with colour blindness
- * can also distinguish the eight hues (style.css). If there are more nodes than hues, the number on
- * a block or next to a colour shows which node it is.
+ * A colour for each node, which stays the same while the page shows its network. People with colour
+ * blindness can also distinguish the eight hues (style.css). If there are more nodes than hues, the
+ * number on a block or next to a colour shows which node it is.
  */
 
 import { byName } from "./format.js";
@@ -25,6 +25,11 @@ export class Colours {
     const names = new Set([...nodes.map((node) => node.name), ...others]);
     const fresh = [...names].filter((name) => !this.#given.has(name)).sort(byName);
     for (const name of fresh) this.#given.set(name, this.#given.size % HUES);
+  }
+
+  /** Begin again with the first hue, for the nodes of another network. */
+  clear() {
+    this.#given.clear();
   }
 
   /** The class that carries a node's colour. @param {string | null | undefined} name */

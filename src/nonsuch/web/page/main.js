@@ -60,6 +60,7 @@ function start() {
     if (network !== wanted) return;
     page.view = view ?? {};
     page.hero.replaceChildren();
+    page.colours.clear();
     own = [fill("view", page.view.draw), fill("own-controls", page.view.controls)];
     store.renew();
     ask();
