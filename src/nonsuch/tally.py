@@ -73,7 +73,7 @@ class _Sample(NamedTuple):
 class Tally:
     """Calls `report` with the counts soon after each change, and every `seconds` during a search.
 
-    `call_later` plans a call in the time of `clock`. If `seconds` is None, the tally reports only
+    `call_later` plans a call in the time of `clock`. With `seconds=None`, the tally reports only
     when the node begins to search or becomes idle.
     """
 

@@ -106,8 +106,8 @@ class Picture:
         if self._seen() != seen and name != _MESSAGES:
             self.events += 1
             for number in range(sentences, self.board.sentences.count):
-                if told := self.board.told.get(str(number + 1)):
-                    self.board.marks.add_if_trouble(told)
+                if sentence := self.board.told.get(str(number + 1)):
+                    self.board.marks.add_if_trouble(sentence)
 
     def _seen(self) -> int:
         """A number that grows with each event."""

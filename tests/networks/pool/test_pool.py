@@ -70,7 +70,7 @@ def test_a_job_from_beginning_to_end() -> None:
     welcome = Welcome(1.0, "pool", job_version=2, jobs_max=250)
     assert pool.handle(Received(1, Hello("client")), 0.0) == [Send(1, welcome)]
     opened = JobOpened("job", FORM, 0, 1000, None, owner="client")
-    # The job is on disk before anybody hears of it. Its last nonce is hashed, but not shown.
+    # The job is on disk before the client hears of it. Its last nonce is hashed, not shown.
     assert pool.handle(Received(1, submit(1000)), 1.0) == [
         Persist("job:job", opened),
         Emit(facts.JobAccepted("job", 0, 1000, 0, *KNOWN_AS, address="client:1", owner="client")),

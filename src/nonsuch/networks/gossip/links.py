@@ -93,7 +93,7 @@ class _Link(msgspec.Struct, eq=False):
     since: float
     called: _Configured | None
     works_since: float = math.inf
-    told: bool = False
+    is_reported: bool = False
 
 
 class Links:
@@ -158,8 +158,8 @@ class Links:
             self._core.close(peer.number, "its datagrams arrive again")
         elif self._core.now >= max(peer.heard_at, link.since) + QUIET_SECONDS:
             self._core.close(peer.number, f"silent for {QUIET_SECONDS:g} s")
-        elif not link.told and self._core.now >= link.works_since + REPORTED_SECONDS:
-            link.told = True
+        elif not link.is_reported and self._core.now >= link.works_since + REPORTED_SECONDS:
+            link.is_reported = True
             self._report(facts.PeerConnected(peer.address, called is not None))
 
     def _call(self) -> None:
@@ -206,7 +206,7 @@ class Links:
             self._relay.leave(link.peer)
             if link.called is not None:
                 link.called.end(self._core.now)
-            if link.told:
+            if link.is_reported:
                 self._report(facts.PeerDisconnected(link.peer.address, event.why))
 
     def _report(self, fact: Fact) -> None:

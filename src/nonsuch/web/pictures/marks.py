@@ -23,10 +23,10 @@ class Marks(Table[TimelineMark]):
         if not self._follows:
             self.append(TimelineMark(at, kind, text))
 
-    def add_if_trouble(self, told: Told) -> None:
+    def add_if_trouble(self, sentence: Told) -> None:
         """Mark a new sentence if it is about a fault, or about a loss such as a reorganisation."""
-        if told.kind in ("bad", "fault") and told.weight > Weight.ROUTINE:
-            self.add(told.at, "fault" if told.kind == "fault" else "bad", told.text)
+        if sentence.kind in ("bad", "fault") and sentence.weight > Weight.ROUTINE:
+            self.add(sentence.at, "fault" if sentence.kind == "fault" else "bad", sentence.text)
 
     def follow(self, newest: Marks) -> None:
         """In a picture of the past: have the marks of a later picture, and add no others."""

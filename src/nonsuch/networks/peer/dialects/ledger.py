@@ -91,7 +91,7 @@ class DialectLedger:
         self.chain = OriginalChain(self._dialect, timestamp)
         kept = tuple(kept)
         self._restore_chain([each.block for each in kept if isinstance(each, ChainBlock)])
-        records = (each for each in kept if isinstance(each, WaitingEntry))
+        records = (record for record in kept if isinstance(record, WaitingEntry))
         self._wait_again([entry for record in records for entry in self._converted(record)])
 
     def _converted(self, record: WaitingEntry) -> Iterator[Entry]:

@@ -52,7 +52,7 @@ class PublishedPeers:
         self._callers: dict[int, Session] = {}
         self.names: set[str] = set()
         self._typed: set[str] = set()
-        self._told: dict[str, set[str]] = {}
+        self._sent_keys: dict[str, set[str]] = {}
 
     # Transactions for neighbours.
 
@@ -72,16 +72,16 @@ class PublishedPeers:
     def met(self, neighbour: str) -> None:
         """A neighbour has connected. A third-party peer forgets everything when it restarts."""
         self.names.add(neighbour)
-        self._told.pop(neighbour, None)
+        self._sent_keys.pop(neighbour, None)
 
     def next_for(self, session: Session, waiting: Iterable[Entry]) -> Transaction | Relayed | None:
         """The next waiting transaction to send to a neighbour."""
-        told = self._told.setdefault(session.place, set())
+        sent_keys = self._sent_keys.setdefault(session.place, set())
         for text, time in waiting:
             key = key_of((text, time), self._dialect)
-            if key in told or not (session.nonsuch or text in self._typed):
+            if key in sent_keys or not (session.nonsuch or text in self._typed):
                 continue
-            told.add(key)
+            sent_keys.add(key)
             if session.keeps_times:
                 return Relayed(text, time)
             request = parse_request(text)

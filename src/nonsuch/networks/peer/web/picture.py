@@ -110,8 +110,8 @@ class PeerPart(ChainPart):
             if left := trail.move(now.node, fact.tip, self.blocks.rows):
                 why = f"block {left.height:,} has left its chain"
                 self._tell(now, trail, f"is back in the mempool of {now.node}: {why}.", "bad")
-            if not fact.waiting and trail.places.get(now.node) == MEMPOOL:
-                del trail.places[now.node]  # The peer has crashed before it was on disk.
+            if not fact.waiting and trail.locations.get(now.node) == MEMPOOL:
+                del trail.locations[now.node]  # The peer has crashed before it was on disk.
 
     def _count(self, node: str, waiting: int) -> None:
         row = self.mempools.get(node) or Mempool(node, 0)
@@ -128,7 +128,7 @@ class PeerPart(ChainPart):
         self._have_trails_changed = True
 
     def settle(self) -> None:
-        """Find the best chain, and then the place of each transaction of the user."""
+        """Find the best chain, and then the location of each transaction of the user."""
         has_changed = self._have_trails_changed or self._have_tips_moved
         self._have_trails_changed = False
         super().settle()
@@ -140,8 +140,8 @@ class PeerPart(ChainPart):
         self.transactions.replace(rows)
         waiting = defaultdict[str, list[int]](list)
         for trail in trails:
-            for node, place in trail.places.items():
-                if place == MEMPOOL:
+            for node, location in trail.locations.items():
+                if location == MEMPOOL:
                     waiting[node].append(trail.number)
         for node, row in self.mempools.rows.items():
             if row.own != tuple(waiting[node]):

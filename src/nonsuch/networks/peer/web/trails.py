@@ -1,8 +1,8 @@
 """The way of one transaction through the peers: which mempools and which chains have it.
 
 Peers report a transaction when it arrives, the blocks that join their chains, and their tips. The
-rest follows from the rule of `ledger.py`: a peer that has had a transaction keeps it in exactly one
-place, in its chain or in its mempool.
+rest follows from the rule of `ledger.py`: a peer that has had a transaction keeps it either in its
+chain or in its mempool.
 """
 
 from __future__ import annotations
@@ -26,15 +26,15 @@ TIPS_MAX = 64
 """Tips for which the result of a search is kept. Most searches end at the last of them."""
 
 MEMPOOL = ""
-"""The place of a transaction that waits. Any other place is the id of a block."""
+"""The location of a transaction that waits. Any other location is the id of a block."""
 
 
 class Trail:
-    """What is known of a transaction of the user. `places` says where each peer has it."""
+    """What is known of a transaction of the user. `locations` says where each peer has it."""
 
     def __init__(self, number: int, content: str, at: float, refusal: str = "") -> None:
         self.number = number
-        self.places = Recent[str, str](NODES_MAX)
+        self.locations = Recent[str, str](NODES_MAX)
         self._content = content
         self._at = at
         self._refusal = refusal
@@ -46,8 +46,8 @@ class Trail:
 
     def arrive(self, node: str) -> None:
         """Note that a peer has put the transaction into its mempool."""
-        self.places[node] = MEMPOOL
-        if self._state == "waiting" and len(self.places) > 1 and not self._blocks:
+        self.locations[node] = MEMPOOL
+        if self._state == "waiting" and len(self.locations) > 1 and not self._blocks:
             self._state = "passed on"
             self._steps.append(self._state)
 
@@ -65,11 +65,11 @@ class Trail:
 
         Returns the block that the transaction has left for the mempool, for the first such peer.
         """
-        place, before = self._search(tip, blocks), self.places.get(node, MEMPOOL)
-        if place is None or place == before:
+        location, before = self._search(tip, blocks), self.locations.get(node, MEMPOOL)
+        if location is None or location == before:
             return None
-        self.places[node] = place
-        if place != MEMPOOL or before in self._left:
+        self.locations[node] = location
+        if location != MEMPOOL or before in self._left:
             return None
         self._left[before] = None
         self._state = "back in the mempool"
@@ -77,15 +77,15 @@ class Trail:
         return self._blocks.get(before)
 
     def _search(self, tip: str, blocks: Mapping[str, Block]) -> str | None:
-        """The place of the transaction for a peer with this tip; None if a block is unknown."""
+        """The location of the transaction for a peer with this tip; None if a block is unknown."""
         if not self._blocks:
             return MEMPOOL
         lowest = min(block.height for block in self._blocks.values())
         block = blocks.get(tip)
         while block is not None:
-            place = block.id if block.id in self._blocks else self._found.get(block.id)
-            if place is not None or block.height <= lowest:
-                self._found[tip] = place or MEMPOOL
+            block_id = block.id if block.id in self._blocks else self._found.get(block.id)
+            if block_id is not None or block.height <= lowest:
+                self._found[tip] = block_id or MEMPOOL
                 return self._found[tip]
             parent = blocks.get(block.parent)
             block = parent if parent is not None and parent.height == block.height - 1 else None
@@ -99,8 +99,8 @@ class Trail:
         )
         if self._refusal:
             return row
-        places = {node: place for node, place in self.places.items() if node in running}
-        chains = Counter(place for place in places.values() if place in self._blocks)
+        locations = {node: self.locations[node] for node in self.locations if node in running}
+        chains = Counter(location for location in locations.values() if location in self._blocks)
         if best := next((block for block in self._blocks.values() if block.best), None):
             row.state, row.block, row.height = "confirmed", best.id, best.height
             row.confirmations = max(1, best_height - best.height + 1)
@@ -109,10 +109,10 @@ class Trail:
         elif chains:
             block = self._blocks[chains.most_common(1)[0][0]]
             row.state, row.block, row.height = "in a block", block.id, block.height
-            peers = _some([node for node in places if places[node] == block.id], running)
+            peers = _some([node for node in locations if locations[node] == block.id], running)
             row.text = f"In block {block.height:,} of {peers}, which is not on the best chain."
-        elif places:
-            row.text = f"In the mempool of {_some(places, running)}."
+        elif locations:
+            row.text = f"In the mempool of {_some(locations, running)}."
         else:
             row.text = "No running peer has it."
         return row
