@@ -16,6 +16,9 @@ from itertools import groupby
 from nonsuch.errors import LocalError
 from nonsuch.work.nonce import Alphabet, Decimal, Hex, NonceEncoding
 
+FORMS_MAX = 1000
+"""How often `{nonce:` may occur. One is the nonce; to rule out each other one takes time."""
+
 # Between the brackets there is room for all 256 bytes as `\xNN`.
 _PLACE = re.compile(
     r"\{nonce(:\[(?:\\.|[^\\\]]){0,1024}\](?:\{[^{}]{0,16}\}|[+*?]?)|:[^{}]{0,16})?\}", re.DOTALL
@@ -35,6 +38,11 @@ _FORMS = (
 
 def split_template(template: bytes) -> tuple[bytes, Decimal | Hex | Alphabet, bytes]:
     """The prefix, the encoding and the suffix. Raises `LocalError` for an invalid template."""
+    if (count := template.count(b"{nonce:")) > FORMS_MAX:
+        raise LocalError(
+            "a template must have {nonce} exactly once, as in 'block {nonce} of Anna';"
+            f" this one has '{{nonce:' {count} times"
+        )
     text = template.decode("latin-1")  # one character for each byte
     before, *rest = _PLACE.split(text, maxsplit=2)
     if not rest and "{nonce:" in text:
