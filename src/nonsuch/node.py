@@ -59,6 +59,7 @@ __all__ = [
     "Event",
     "Finish",
     "HalfClosable",
+    "Listen",
     "Persist",
     "Received",
     "Search",
@@ -234,6 +235,15 @@ class Dial(msgspec.Struct, frozen=True):
     address: str = ""
 
 
+class Listen(msgspec.Struct, frozen=True):
+    """Close the node's TCP ports, or open them again. They are open at the start.
+
+    The system refuses calls to a closed port. Open connections stay, and a few may still arrive.
+    """
+
+    is_open: bool
+
+
 class Search(msgspec.Struct, frozen=True, omit_defaults=True):
     """Search these nonces. `task` is a number that the core has not used before.
 
@@ -285,7 +295,7 @@ class Finish(msgspec.Struct, frozen=True):
     """The core has finished its work, and the driver can stop."""
 
 
-Effect = Send | Close | Dial | Search | Cancel | Persist | Emit | Finish
+Effect = Send | Close | Dial | Listen | Search | Cancel | Persist | Emit | Finish
 
 
 class Core(Protocol):

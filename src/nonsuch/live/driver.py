@@ -332,10 +332,12 @@ class Node:
                 self._network.hang_up(peer, why)
             case node.Dial(address=address):
                 self._network.dial(address)
+            case node.Listen(is_open=is_open):
+                self._network.set_open(is_open=is_open)
             case node.Finish():
                 self._over.set()
-            case node.Persist():
-                pass  # Without a journal there is nothing to do.
+            case _:
+                pass  # A `Persist` without a journal needs nothing.
 
     def _start_search(self, effect: node.Search) -> None:
         if self._searches is None and self._may_search:

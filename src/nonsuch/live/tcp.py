@@ -78,7 +78,7 @@ class Network:
         self._deliver = deliver
         self._book = book
         self._held_calls: dict[int, list[str]] = {port: [] for port in own_ports}
-        self._listeners = Listeners(self)
+        self._listeners = Listeners(self, fail)
         self._calls = Calls(self, book, deliver=deliver, fail=fail, resolve=resolve)
         self._connections: dict[int, Connection] = {}
         self._number = number
@@ -98,6 +98,10 @@ class Network:
         await self._listeners.listen(listener)
         for name in self._held_calls.pop(listener.port, ()):
             self.dial(name)
+
+    def set_open(self, *, is_open: bool) -> None:
+        """Close all ports, or open them again."""
+        self._listeners.set_open(is_open=is_open)
 
     def dial(self, name: str) -> None:
         """Call the address of this name. An event tells the core how the call ended."""

@@ -19,7 +19,8 @@ class Host:
 
     `dials` has the names of nodes by the addresses that its core dials, `dialling` the addresses
     that it dials now, and `dark` the connections that were open when its power failed. Peers get
-    the numbers after `first`. If it has `moved`, no other machine knows its address.
+    the numbers after `first`. If it has `moved`, no other machine knows its address. Its core
+    may close its port: `is_open` is then false.
     """
 
     name: str
@@ -30,6 +31,7 @@ class Host:
     life: int = 0
     number: int = 0
     moved: bool = False
+    is_open: bool = True
     dialling: set[str] = field(default_factory=set)
     ends: dict[int, End] = field(default_factory=dict)
     dark: list[Connection] = field(default_factory=list)

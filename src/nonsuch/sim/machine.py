@@ -291,6 +291,8 @@ class Machine:
                 network.hang_up(name, peer, why)
             case node.Dial(address=address):
                 network.dial(name, address)
+            case node.Listen(is_open=is_open):
+                network.set_open(name, is_open=is_open)
             case node.Finish():
                 self.stop_soon()
             case node.Persist():

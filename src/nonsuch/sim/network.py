@@ -119,13 +119,17 @@ class Network:
     def start(self, name: str) -> None:
         """Start a machine. Peers from before a power failure now see their connections reset."""
         host = self._hosts[name]
-        host.state = "up"
+        host.state, host.is_open = "up", True
         host.life += 1
         host.number = host.first
         dark, host.dark = host.dark, []
         for connection in dark:
             for end in connection.ends:
                 self._end_from_afar_later(end, "connection reset")
+
+    def set_open(self, name: str, *, is_open: bool) -> None:
+        """Close a machine's port, or open it again."""
+        self._hosts[name].is_open = is_open
 
     def crash(self, name: str, *, silent: bool) -> None:
         """Kill the process: its system hangs up for it. With `silent`, the power fails instead."""
@@ -243,7 +247,7 @@ class Network:
                 self._fail_later(host, address, until, "no answer")
         elif partition is not None:
             self._fail_later(host, address, self._soon(), "no route")
-        elif target.state == "down" or not target.listens:
+        elif target.state == "down" or not (target.listens and target.is_open):
             self._fail_later(host, address, self._soon(), "connection refused")
         else:
             self._accept(host, address, target)

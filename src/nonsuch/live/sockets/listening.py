@@ -19,7 +19,7 @@ import socket
 import ssl
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import NamedTuple, TypeVar, cast
 
 from nonsuch.errors import LocalError
@@ -116,11 +116,19 @@ class _Handshake(NamedTuple):
 
 
 class Listeners:
-    """All ports of a node. `handler` gets the connections, after their TLS handshakes."""
+    """All ports of a node. `handler` gets the connections, after their TLS handshakes.
 
-    def __init__(self, handler: ConnectionHandler) -> None:
+    `fail` gets the error if a port cannot be opened again.
+    """
+
+    def __init__(self, handler: ConnectionHandler, fail: Callable[[LocalError], None]) -> None:
         self._handler = handler
-        self._servers: list[asyncio.Server] = []
+        self._fail = fail
+        self._servers: dict[asyncio.Server, Listener] = {}
+        self._closed: list[Listener] = []
+        self._addresses: dict[tuple[str, int], None] = {}
+        self._is_open = True
+        self._changing: asyncio.Task[None] | None = None
         self._handshakes: dict[asyncio.Task[None], _Handshake] = {}
         self._ending: set[asyncio.Task[None]] = set()
         self._hosts_told: set[str] = set()
@@ -128,9 +136,8 @@ class Listeners:
 
     @property
     def addresses(self) -> list[tuple[str, int]]:
-        """Host and port of each listening socket."""
-        names = (each.getsockname() for server in self._servers for each in server.sockets)
-        return [(name[0], name[1]) for name in names]
+        """Host and port of each listening socket, also while it is closed."""
+        return list(self._addresses)
 
     def is_reached_by(self, connection: Connection) -> bool:
         """Whether a connection that the node has dialled ends at one of these ports."""
@@ -145,25 +152,50 @@ class Listeners:
         return any(host in hosts and port == ends[1][1] for host, port in self.addresses)
 
     async def close(self) -> set[asyncio.Task[None]]:
-        """Let no more peers in, and return the handshakes that are still to end.
-
-        asyncio never closes a connection that it accepted just before its server closed. So its
-        loop stops accepting, and gets a turn to finish, before the servers close.
-        """
+        """Let no more peers in, and return the handshakes that are still to end."""
         self._closing = True
-        for server in self._servers:
-            for each in server.sockets:
-                with suppress(NotImplementedError):  # Python's usual loop for Windows
-                    asyncio.get_running_loop().remove_reader(each)
-        await asyncio.sleep(0)
-        for server in self._servers:
-            server.close()
+        if self._changing is not None:
+            self._changing.cancel()
+            await asyncio.wait([self._changing])
+        await self._close_ports()
         for handshake in self._handshakes.values():
             handshake.end()
         return {*self._handshakes, *self._ending}
 
+    async def _close_ports(self) -> None:
+        """asyncio never closes a connection that it accepted just before its server closed. So its
+        loop stops accepting, and gets a turn to finish, before the servers close."""
+        servers = list(self._servers)
+        for server in servers:
+            for each in server.sockets:
+                with suppress(NotImplementedError):  # Python's usual loop for Windows
+                    asyncio.get_running_loop().remove_reader(each)
+        await asyncio.sleep(0)
+        for server in servers:
+            server.close()
+            self._closed.append(self._servers.pop(server))
+
+    def set_open(self, *, is_open: bool) -> None:
+        """Begin to close all ports, or to open them again."""
+        self._is_open = is_open
+        if not self._closing and (self._changing is None or self._changing.done()):
+            self._changing = asyncio.create_task(self._change())
+
+    async def _change(self) -> None:
+        """Open or close ports until all are as the last `set_open` wants them."""
+        try:
+            while self._closed if self._is_open else self._servers:
+                await (self._open(self._closed.pop()) if self._is_open else self._close_ports())
+        except LocalError as error:
+            self._fail(error)
+
     async def listen(self, listener: Listener) -> None:
         """Let peers in. Raises `LocalError` if the port is not available."""
+        await self._open(listener)
+        if not self._is_open:
+            self.set_open(is_open=False)
+
+    async def _open(self, listener: Listener) -> None:
         coming: Callable[[], asyncio.Protocol] = (
             functools.partial(Newcomer, self, listener)
             if listener.tls
@@ -175,7 +207,9 @@ class Listeners:
             where = Place(listener.host, listener.port)
             why = reason_of(error) + _hint(error, listener.port)
             raise LocalError(f"cannot listen on {where}: {why}") from None
-        self._servers.append(server)
+        names = [each.getsockname()[:2] for each in server.sockets]
+        self._addresses |= dict.fromkeys(names)
+        self._servers[server] = replace(listener, port=names[0][1])  # Port 0 gets the same again.
 
     def shake_hands(self, raw: socket.socket, listener: Listener) -> None:
         """Begin the handshake on a duplicate of this socket, if there is room for one more."""
