@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import binascii
-import re
 
+from nonsuch.basics.hex_digits import joined_digits
 from nonsuch.errors import LocalError
 from nonsuch.text.encodings import decode_text, saved_here
 
@@ -22,12 +22,12 @@ def text_message(content: bytes, source: str, binary: str, *, is_file: bool) -> 
         text = decode_text(content, source, saved_here(source) if is_file else None)
     except LocalError as error:
         raise LocalError(f"{error}, or use {binary} to hash its bytes unchanged") from None
-    return text.removesuffix("\n").removesuffix("\r").encode()
+    return text.encode().removesuffix(b"\n").removesuffix(b"\r")
 
 
 def hex_message(text: str, source: str) -> bytes:
     """The bytes of hex digits, which may have blanks and `0x`."""
     try:
-        return binascii.unhexlify("".join(re.sub(r"(?<!\S)0[xX]", "", text).split()))
+        return binascii.unhexlify(joined_digits(text))
     except ValueError:
         raise LocalError(f"{source} must be hex digits, two for each byte") from None

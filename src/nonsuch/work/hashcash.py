@@ -22,6 +22,9 @@ ZERO_BITS_MAX = 160
 RESOURCE_CHARACTERS_MAX = 256
 """`hashcash -c -r RESOURCE` accepts no stamp for a longer one."""
 
+STAMP_BYTES_MAX = 2**20
+"""A stamp has about 60 bytes, and a line of a mail at most 1,000."""
+
 _FORM = "1:BITS:DATE:RESOURCE:EXTENSION:RANDOM:COUNTER"
 _NONCE_DIGITS = len(str(NONCE_COUNT_MAX))
 _PADDING_SIZE = 9
@@ -93,8 +96,10 @@ class Stamp:
 
 def _unwrapped(message: bytes | str) -> str:
     """The text without the name of a mail's header and its folds, or the program's own label."""
+    if len(content := as_bytes(message)) > STAMP_BYTES_MAX:
+        raise LocalError(f"the stamp has more than {STAMP_BYTES_MAX} bytes: give one stamp")
     try:
-        text = as_bytes(message).decode().strip()
+        text = content.decode().strip()
     except UnicodeDecodeError:
         raise LocalError("a stamp must be UTF-8 text, and this one is not") from None
     text = re.sub(r"(?i)\A(x-hashcash|hashcash stamp):\s*", "", text)

@@ -73,6 +73,10 @@ def verify(
     if template is None:
         mail = preset == "hashcash"
         given = read_message(message, file, hexadecimal=hexadecimal, binary=binary, mail=mail)
+        if chosen.takes_blocks:
+            given, remark = headers.chosen(given, claimed)
+            if remark:
+                warn(remark)
         verdicts = _of_message(Subject.of(given, preset, function), given, nonce, claimed, wanted)
     else:
         subject = read_subject(
