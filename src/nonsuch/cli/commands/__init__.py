@@ -186,6 +186,8 @@ def _run(arguments: list[str]) -> int:
         return _complain(str(error))
     except typer.TyperException as error:
         return _complain(error.format_message())
+    except MemoryError:  # A traceback would have the exit code of "the proof is invalid".
+        return _complain("out of memory: check that each file is the right one, or free memory")
     except OSError as error:
         if output.is_writable():
             return _complain(_unexpected(error))
