@@ -5,18 +5,17 @@ Import this module only for a workbook, because openpyxl is slow to load.
 
 from __future__ import annotations
 
-import io
 import re
 import warnings
-import zipfile
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from datetime import datetime
 from itertools import islice
 from pathlib import Path
 from typing import NamedTuple, TypeAlias, cast
 
-from openpyxl import load_workbook
 from openpyxl.cell.read_only import ReadOnlyCell
+from openpyxl.reader.excel import ExcelReader
+from openpyxl.styles.stylesheet import apply_stylesheet
 from openpyxl.utils.escape import unescape
 from openpyxl.worksheet._read_only import ReadOnlyWorksheet
 
@@ -32,12 +31,7 @@ from nonsuch.text.tables import (
     fitted,
     too_large,
 )
-
-UNPACKED_BYTES_MAX = 2**27
-"""2,000 students with 1,000 marks each need about 70 MB of XML."""
-
-TAGS_MAX = 2**23
-"""Each of these marks has four tags. openpyxl's time and memory grow with the tags."""
+from nonsuch.text.workbook_parts import UNPACKED_BYTES_MAX, Parts
 
 SHEETS_MAX = 100
 """The table is in one of the first sheets."""
@@ -62,9 +56,8 @@ def read_sheet(path: Path, is_wanted: Callable[[Sequence[Row]], bool], rows_max:
     """
     content = read_bytes(path, FILE_BYTES_MAX)
     try:
-        _check_size(path.name, content)
         with warnings.catch_warnings(action="ignore"):  # They are about styles and extensions.
-            return _read(path.name, content, is_wanted, rows_max)
+            return _read(path.name, Parts(path.name, content), is_wanted, rows_max)
     except LocalError:
         raise
     except Exception as error:  # For a damaged file, openpyxl raises errors of all types.
@@ -74,19 +67,10 @@ def read_sheet(path: Path, is_wanted: Callable[[Sequence[Row]], bool], rows_max:
         ) from error
 
 
-def _check_size(file: str, content: bytes) -> None:
-    with zipfile.ZipFile(io.BytesIO(content)) as archive:
-        if sum(each.file_size for each in archive.infolist()) > UNPACKED_BYTES_MAX:
-            raise too_large(file, UNPACKED_BYTES_MAX, "bytes after unpacking")
-        parts = (archive.open(each).read(each.file_size) for each in archive.infolist())
-        if sum(each.count(b"<") for each in parts) > TAGS_MAX:
-            raise too_large(file, TAGS_MAX, "XML tags")
-
-
 def _read(
-    file: str, content: bytes, is_wanted: Callable[[Sequence[Row]], bool], rows_max: int
+    file: str, parts: Parts, is_wanted: Callable[[Sequence[Row]], bool], rows_max: int
 ) -> Sheet:
-    sheets = _sheets(content, results=True)
+    sheets = _sheets(parts, results=True)
     tops = {name: _rows(_cells(file, each), HEADER_ROWS_MAX) for name, each in sheets.items()}
     filled = [name for name, rows in tops.items() if rows]
     if not filled:
@@ -99,7 +83,7 @@ def _read(
         remarks.append(
             f'the sheet "{name}" is read, and not {others}; to read another sheet, hide the rest'
         )
-    if cell := _without_result(file, content, name, cells):
+    if cell := _without_result(file, parts, name, cells):
         remarks.append(
             f"formulas such as that in {cell} have no saved result, and count as empty; open the"
             " workbook in a spreadsheet program, and save it"
@@ -107,24 +91,42 @@ def _read(
     return Sheet(rows, remarks)
 
 
-def _sheets(content: bytes, *, results: bool) -> dict[str, ReadOnlyWorksheet]:
+def _sheets(parts: Parts, *, results: bool) -> dict[str, ReadOnlyWorksheet]:
     """The visible sheets by name. With `results`, a formula gives the value that was saved."""
-    book = load_workbook(io.BytesIO(content), read_only=True, data_only=results, keep_links=False)
-    sheets = cast("list[ReadOnlyWorksheet]", book.worksheets)
-    visible = [each for each in sheets if each.sheet_state == "visible"]
-    return {each.title: each for each in visible[:SHEETS_MAX]}
+    # `load_workbook` would also read all charts, names and hidden sheets.
+    reader = ExcelReader(parts.stream, read_only=True, data_only=results, keep_links=False)
+    reader.archive = parts
+    reader.read_manifest()
+    reader.read_strings()
+    reader.read_workbook()
+    apply_stylesheet(parts, reader.wb)
+    present = set(reader.valid_files)
+    titles = {
+        link.target: sheet.name
+        for sheet, link in reader.parser.find_sheets()
+        if sheet.state == "visible" and "chartsheet" not in link.Type and link.target in present
+    }
+    return {
+        title: ReadOnlyWorksheet(reader.wb, title, part, reader.shared_strings)
+        for part, title in islice(titles.items(), SHEETS_MAX)
+    }
 
 
 def _cells(file: str, sheet: ReadOnlyWorksheet) -> Iterator[_Cells]:
     """The cells that the file has for each row."""
     sheet.reset_dimensions()  # Some programs state a wrong size, which would hide students.
-    count = 0
+    count = characters = 0
     for number, cells in enumerate(cast("Iterable[Sequence[object]]", sheet), 1):
         if (count := count + len(cells)) > CELLS_MAX:
             raise too_large(file, CELLS_MAX, "cells")
         if number > ROW_NUMBER_MAX:
             raise too_large(file, ROW_NUMBER_MAX, "rows")
-        yield [each for each in cells if isinstance(each, ReadOnlyCell)]
+        present = [each for each in cells if isinstance(each, ReadOnlyCell)]
+        # The file has a text only once, however many cells show it.
+        characters += sum(len(each.value) for each in present if isinstance(each.value, str))
+        if characters > UNPACKED_BYTES_MAX:
+            raise too_large(file, UNPACKED_BYTES_MAX, "characters")
+        yield present
 
 
 def _rows(rows: Iterable[_Cells], count: int) -> list[Row]:
@@ -163,10 +165,10 @@ def _text(cell: ReadOnlyCell) -> str:
             return unescape(str(value)).replace("\r\n", "\n")
 
 
-def _without_result(file: str, content: bytes, name: str, rows: Iterable[_Cells]) -> str:
+def _without_result(file: str, parts: Parts, name: str, rows: Iterable[_Cells]) -> str:
     """The address of the first formula that was never computed, as when a script has written it."""
     # The type tells these cells from formulas whose result is an empty text.
     empty = {c.coordinate for row in rows for c in row if c.value is None and c.data_type == "n"}
-    again = _cells(file, _sheets(content, results=False)[name]) if empty else ()
+    again = _cells(file, _sheets(parts, results=False)[name]) if empty else ()
     formulas = (cell.coordinate for row in again for cell in row if cell.data_type == "f")
     return next((each for each in formulas if each in empty), "")
