@@ -265,8 +265,9 @@ def test_code_for_a_machine_is_not_loaded_where_features_are_hidden(
 def test_an_arm64_processor_is_known_without_proc_cpuinfo() -> None:
     """By AT_HWCAP, whose bits are in Linux's asm/hwcap.h: a Raspberry Pi 4 has no SHA-256."""
     raspberry_pi_4, with_cryptography = 0x887, 0x8FF
-    assert processors.arm64_features(raspberry_pi_4) == {"neon": True, "sha2": False}
-    assert processors.arm64_features(with_cryptography) == {"neon": True, "sha2": True}
+    later = {"sha3": False, "sve": False, "sve2": False}
+    assert processors.arm64_features(raspberry_pi_4) == {"neon": True, "sha2": False, **later}
+    assert processors.arm64_features(with_cryptography) == {"neon": True, "sha2": True, **later}
 
 
 @needs_compiler

@@ -228,7 +228,7 @@ def _why_no_groups() -> str:
 
 def _present_groups() -> tuple[str, ...]:
     needed = _NEEDED.get(processors.architecture(), {})
-    if native.host_model().startswith("apple-"):
+    if native.target_model().startswith("apple-"):
         return tuple(needed)  # Every Apple arm64 has them; LLVM does not report features there.
     features = native.host_features()
     return tuple(
@@ -250,7 +250,7 @@ def host_processor() -> native.Processor:
     features = native.host_features()
     present = [f"+{name}" for name in sorted(features) if features[name]]
     absent = [f"-{name}" for name in sorted(features) if not features[name]]
-    return native.Processor(native.host_model(), ",".join(present + absent + _unwanted(groups)))
+    return native.Processor(native.target_model(), ",".join(present + absent + _unwanted(groups)))
 
 
 def _unwanted(groups: tuple[str, ...]) -> list[str]:

@@ -8,9 +8,19 @@ import os
 import platform
 import sys
 
-_AT_HWCAP = 16
-_HWCAP_BITS = {"neon": 1 << 1, "sha2": 1 << 5 | 1 << 6}
-"""Linux's elf.h, and its asm/hwcap.h for arm64; LLVM's `sha2` is SHA-1 and SHA-256."""
+_AT_HWCAP, _AT_HWCAP2 = 16, 26
+_HWCAP_BITS = {
+    "neon": 1 << 1,
+    "sha2": 1 << 5 | 1 << 6,
+    "sha3": 1 << 17 | 1 << 21,
+    "sve": 1 << 22,
+    "sve2": 1 << 22 | 1 << 64 + 1,
+}
+"""Linux's elf.h, and its asm/hwcap.h for arm64, with HWCAP2 from bit 64.
+
+LLVM's `sha2` includes SHA-1, and its `sha3` includes SHA-512. SVE2 needs the bit of SVE too: on an
+Apple M4, some versions of Linux set only that of SVE2.
+"""
 
 if sys.platform == "win32":
     # A function with more than 4 KB of stack calls `__chkstk` in a DLL. The small model cannot
@@ -40,13 +50,22 @@ def is_described() -> bool:
     return not _is_arm64_linux() or os.access("/proc/cpuinfo", os.R_OK)
 
 
+def may_trust_model() -> bool:
+    """Whether code may be generated for the processor's model, less the features named as absent.
+
+    A hypervisor or a kernel may switch off what the model has. On x86-64, LLVM names all that is
+    absent. On arm64 it does not, and only macOS enables all features of each model.
+    """
+    return architecture() != "aarch64" or sys.platform == "darwin"
+
+
 def told_features() -> dict[str, bool]:
-    """The features that the system tells each process, by LLVM's names; often none."""
+    """All features that code may use, by LLVM's names; empty if the system does not tell them."""
     if not _is_arm64_linux():
         return {}
     getauxval = ctypes.CDLL(None).getauxval
     getauxval.argtypes, getauxval.restype = (ctypes.c_ulong,), ctypes.c_ulong
-    return arm64_features(getauxval(_AT_HWCAP))
+    return arm64_features(getauxval(_AT_HWCAP) | getauxval(_AT_HWCAP2) << 64)
 
 
 def _is_arm64_linux() -> bool:
@@ -54,7 +73,7 @@ def _is_arm64_linux() -> bool:
 
 
 def arm64_features(capabilities: int) -> dict[str, bool]:
-    """What an arm64 processor has, from the word in which Linux tells each process."""
+    """What an arm64 processor has, from the words in which Linux tells each process."""
     return {name: capabilities & bits == bits for name, bits in _HWCAP_BITS.items()}
 
 

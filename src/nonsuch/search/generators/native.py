@@ -60,6 +60,12 @@ def host_model() -> str:
     return str(binding.get_host_cpu_name()) if processors.is_described() else "generic"
 
 
+def target_model() -> str:
+    """The model that code is generated for. Raises `KernelUnavailable`."""
+    model = host_model()
+    return model if processors.may_trust_model() else "generic"
+
+
 @functools.cache
 def host_features() -> Mapping[str, bool]:
     """LLVM's names of features, and whether the host's processor has each.
@@ -67,8 +73,8 @@ def host_features() -> Mapping[str, bool]:
     Raises `KernelUnavailable`.
     """
     binding = _binding()
-    found = binding.get_host_cpu_features() if processors.is_described() else {}
-    return {str(name): bool(has) for name, has in found.items()} | processors.told_features()
+    found = processors.told_features() or binding.get_host_cpu_features()
+    return {str(name): bool(has) for name, has in found.items()}
 
 
 @functools.cache
