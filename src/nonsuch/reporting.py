@@ -57,7 +57,10 @@ class Counter(NamedTuple):
 
 
 class Measured(Protocol):
-    """Statistics whose marked fields are metrics."""
+    """Statistics whose marked fields are metrics.
+
+    They may have an `outage`: a text that says why the node cannot do its work, or is empty.
+    """
 
     metrics_prefix: ClassVar[str]
     """The beginning of each metric's name."""

@@ -86,6 +86,12 @@ def test_a_node_that_starts_again_is_no_news() -> None:
     assert notices.take(1000.0) == ["The Bitcoin node serves the pool again."]
 
 
+def test_a_closed_port_is_news_unless_it_soon_opens() -> None:
+    closed = facts.PortClosed("it hung up")
+    assert told(closed) == ["The pool refuses miners until a Bitcoin node works."]
+    assert told(closed, facts.PortOpened()) == []
+
+
 def test_a_pool_that_waits_for_its_node_says_so() -> None:
     waits = NodeAwaited("it is starting")
     assert told(waits) == ["The Bitcoin node does not serve the pool: it is starting."]

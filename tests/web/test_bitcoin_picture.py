@@ -118,6 +118,23 @@ def test_the_chart_of_a_week_has_the_pool_and_its_busiest_workers() -> None:
     assert (weeks[""].at, weeks[""].rates[-1] > 0) == (0, True)
 
 
+def test_a_pool_that_has_closed_its_port_says_so_until_it_works_again() -> None:
+    pool = Watched()
+    pool.grow()
+    pool.join("alice")
+    pool.node(NodeTold("connection refused"))
+    assert not pool.look().port_closed
+    pool.waits(SOLO.outage_seconds)
+    assert pool.look().port_closed
+    closed = "closed its port, so that the miners change to their fallback pool."
+    assert any(each.endswith(closed) for each in pool.story.told)
+    restarted = Watched()
+    restarted.story = pool.story
+    restarted.grow()
+    totals = restarted.look()
+    assert (totals.port_closed, totals.trouble) == (False, "")
+
+
 def test_a_block_waits_for_the_node_and_is_still_known_after_a_restart() -> None:
     pool = Watched()
     pool.grow()

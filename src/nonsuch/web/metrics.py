@@ -16,9 +16,8 @@ from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metri
 from prometheus_client.registry import Collector
 from starlette.applications import Starlette
 from starlette.requests import Request
-from starlette.responses import Response
+from starlette.responses import PlainTextResponse, Response
 from starlette.routing import Mount, Route
-from starlette.types import ASGIApp
 
 from nonsuch.errors import LocalError
 from nonsuch.live.httpserver import HttpServer
@@ -36,6 +35,7 @@ Report = Callable[[str], object]
 Raises `LocalError` if the address is invalid."""
 
 REPORT_PATH = "/mining.json"
+HEALTH_PATH = "/health"
 
 _NAMES = {"rate": "hashes_per_second"}
 """Metric names that are clearer than the name of the field."""
@@ -81,7 +81,16 @@ def _registry(statistics: Callable[[], Measured]) -> prometheus_client.Collector
 # A node.
 
 
-def _with_report(metrics: ASGIApp, report: Report) -> ASGIApp:
+def _health_route(statistics: Callable[[], Measured]) -> Route:
+    async def answer(_request: Request) -> Response:
+        outage = getattr(statistics(), "outage", "")
+        status = HTTPStatus.SERVICE_UNAVAILABLE if outage else HTTPStatus.OK
+        return PlainTextResponse(f"{escape_controls(outage) or 'ok'}\n", status)
+
+    return Route(HEALTH_PATH, answer)
+
+
+def _report_route(report: Report) -> Route:
     # Starlette calls it in the event loop because it is `async`. Only there the core may be read.
     async def answer(request: Request) -> Response:
         try:
@@ -91,18 +100,19 @@ def _with_report(metrics: ASGIApp, report: Report) -> ASGIApp:
         text = escape_controls(msgspec.json.encode(found).decode())
         return Response(text, status, media_type="application/json")
 
-    return Starlette(routes=[Route(REPORT_PATH, answer), Mount("/", metrics)])
+    return Route(REPORT_PATH, answer)
 
 
 async def served(
     statistics: Callable[[], Measured], host: str, port: int, report: Report | None = None
 ) -> HttpServer:
-    """Serve the metrics of a node. Raises `OSError` if the port is not available.
+    """Serve the metrics of a node, and its health. Raises `OSError` if the port is not available.
 
     With `report`, the server also has JSON at `REPORT_PATH`.
     """
-    app = prometheus_client.make_asgi_app(_registry(statistics))
-    server = HttpServer(app if report is None else _with_report(app, report))
+    routes = [_health_route(statistics), *([] if report is None else [_report_route(report)])]
+    metrics = Mount("/", prometheus_client.make_asgi_app(_registry(statistics)))
+    server = HttpServer(Starlette(routes=[*routes, metrics]))
     await server.listen(host, port)
     return server
 

@@ -84,6 +84,10 @@ class Notices:
                     self._hold("node", text, now)
             case facts.NodeReached():
                 self._node_is_back()
+            case facts.PortClosed():
+                self._hold("closed", "The pool refuses miners until a Bitcoin node works.", now)
+            case facts.PortOpened():
+                self._held.pop("closed", None)
             case facts.NodeChanged():
                 text = f"The pool uses the Bitcoin node at {fact.node} now: {fact.why.rstrip('.')}."
                 self._hold("changed", text, now)

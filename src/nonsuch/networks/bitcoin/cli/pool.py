@@ -218,6 +218,8 @@ async def _report(core: Pool, log: Logger) -> None:
 
 def _line(now: PoolStatistics) -> str:
     """The line that shows what the pool does."""
+    if now.outage:
+        return "no usable Bitcoin node · the port for miners is closed"
     if not now.height:
         return "waiting for the Bitcoin node"
     parts = [

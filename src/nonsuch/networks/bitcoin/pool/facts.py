@@ -49,13 +49,24 @@ class NextBlock(reporting.Fact, frozen=True):
 
 
 class NodeLost(reporting.Fact, frozen=True):
-    """The node does not serve the pool. Its miners keep their job."""
+    """The node does not serve the pool. Its miners keep their job for some minutes."""
 
     why: str
 
 
 class NodeReached(reporting.Fact, frozen=True):
     """The node serves the pool again."""
+
+
+class PortClosed(reporting.Fact, frozen=True):
+    """The pool has no usable node, because of `why`. It disconnects its miners, and takes none."""
+
+    why: str
+    then: str = "miners change to their fallback pool; the port opens when a node works again"
+
+
+class PortOpened(reporting.Fact, frozen=True):
+    """The pool has a usable node again, and takes miners."""
 
 
 class NodeChanged(reporting.Fact, frozen=True):

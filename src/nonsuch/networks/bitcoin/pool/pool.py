@@ -12,7 +12,8 @@ difficulty of its own job, because a new one counts from the next job on.
 Stratum V2. Jobs, shares and blocks are the same for both.
 
 **Jobs.** All miners get a job when the chain has a new tip, and then every `job_seconds`, so that
-they do not take the pool for dead. If the node does not answer, they go on with its last template.
+they do not take the pool for dead. If the node does not answer, they go on with its last template
+for some minutes; then the pool closes its port (`node_health`).
 
 **The disk.** Only the answers to shares wait for it, so that none is accepted and then lost. All
 other messages go at once: a slow disk must not delay the job of a new block.
@@ -40,6 +41,7 @@ from nonsuch.networks.bitcoin.pool.channel import REQUEST_COST, Channel, Session
 from nonsuch.networks.bitcoin.pool.found_blocks import Find, FoundBlocks
 from nonsuch.networks.bitcoin.pool.jobs import MARK_BYTES, Jobs, read_job
 from nonsuch.networks.bitcoin.pool.miners import Miners
+from nonsuch.networks.bitcoin.pool.node_health import NO_NODE, NodeHealth
 from nonsuch.networks.bitcoin.pool.records import (
     KEY_SUBJECT,
     OfBlocks,
@@ -120,7 +122,7 @@ class Pool(Server[Session]):
         self._reporter = Reporter(settings, self._workers)
         self._blocks = FoundBlocks(self, settings, rng.randbytes(MARK_BYTES))
         self._refused: Counter[str] = Counter()
-        self._trouble = ""
+        self._health = NodeHealth(self, settings.outage_seconds)
         self._began = 0.0
 
     def on_started(self, event: Started) -> None:
@@ -159,8 +161,11 @@ class Pool(Server[Session]):
         match message:
             case NewTemplate(template=template):
                 self._on_template(template)
+            case NodeTold(why=""):
+                self._health.reached()
+                self._blocks.send_again()
             case NodeTold(why=why):
-                self._on_told(why)
+                self._health.lost(why)
             case BlockJudged():
                 self._blocks.judge(message)
             case ChainTold(blocks=blocks):
@@ -173,33 +178,28 @@ class Pool(Server[Session]):
         try:
             is_new = self._jobs.take(template)
         except LocalError as error:
-            self._on_told(str(error))
+            self._health.lost(str(error))
             return
         difficulty = template.target.difficulty
         if is_new:
             # On regtest every hash of a share is far below the target.
             self._miners.highest = NEVER if self._settings.is_regtest else difficulty
             self._miners.send_jobs(is_clean=True)
-        self._on_told("")
+        self._health.served()
+        self._blocks.send_again()
         if is_new:
             count, reward = template.transaction_count, template.reward
             self.emit(facts.NextBlock(template.height, difficulty, count, reward))
             self._blocks.chain_changed(template)
 
-    def _on_told(self, why: str) -> None:
-        before, self._trouble = self._trouble, why
-        if why and why != before:
-            self.emit(facts.NodeLost(why))
-        elif not why:
-            if before:
-                self.emit(facts.NodeReached())
-            self._blocks.send_again()
-
     # Connections.
 
     def on_connected(self, event: Connected) -> None:
         """A miner, or something else, has connected."""
-        self.admit(Session(event.peer, event.address, self.now))
+        if self._health.outage:  # It has connected just before the port closed.
+            self.close(event.peer, NO_NODE)
+        else:
+            self.admit(Session(event.peer, event.address, self.now))
 
     def silence_allowed(self, session: Session) -> float:
         """Stratum V2 has no ping, so a proxy is silent while its miners are off. That of the
@@ -349,7 +349,10 @@ class Pool(Server[Session]):
             seconds=now - self._began,
             height=0 if work is None else work.template.height,
             difficulty=0.0 if work is None else work.template.target.difficulty,
-            node_trouble=self._trouble,
+            node_trouble=self._health.trouble,
+            node_reached=work is not None and not self._health.trouble,
+            outage=self._health.outage,
+            port_open=not self._health.outage,
             connections=len(self.sessions),
             miners=len(miners),
             rate=sum(rates),
@@ -372,7 +375,7 @@ class Pool(Server[Session]):
             self.origin_seconds + now,
             self._miners,
             self._jobs.current,
-            self._trouble,
+            self._health.trouble,
             self._blocks.statistics(),
             address,
         )
@@ -388,6 +391,7 @@ class Pool(Server[Session]):
     def check_invariants(self) -> None:
         """Assert every invariant."""
         super().check_invariants()
+        assert not (self._health.outage and self.sessions), "a connection without a node"
         self._jobs.check()
         self._blocks.check()
         if self._window is not None:

@@ -70,6 +70,10 @@ class PoolSettings(Settings, frozen=True):
     idle_seconds: Annotated[float, SECONDS] = 1800.0
     """The pool disconnects a miner that has sent nothing for this time."""
 
+    outage_seconds: Annotated[float, SECONDS] = 360.0
+    """Without a usable node for this time, the pool disconnects its miners and closes its port. A
+    node on a small computer needs a few minutes to restart."""
+
     error_budget: Annotated[int, COUNT] = 1000
     """Requests and refused shares of a connection that are forgiven in an hour."""
 

@@ -115,6 +115,13 @@ class PoolStatistics(msgspec.Struct, frozen=True, kw_only=True):
     sharing: Sharing | None = None
     """None if each block pays only its finder."""
 
+    node_reached: Annotated[bool, Gauge("1 if a Bitcoin node gives usable templates, else 0")] = (
+        True
+    )
+    port_open: Annotated[bool, Gauge("1 if miners can connect, else 0")] = True
+    outage: str = ""
+    """Why the pool has closed its port; empty if it is open."""
+
 
 class PoolWeek(msgspec.Struct, frozen=True):
     """Hashes a second in each hour of the last week, the oldest first: of some workers, and of all.

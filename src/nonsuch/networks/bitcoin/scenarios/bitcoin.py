@@ -5,7 +5,7 @@ One or two miners speak Stratum V2, and the others Stratum v1.
 A seed draws the network, the kind of chain, the miners' addresses and the faults. The pool crashes,
 often just after a miner has found a block, and starts again from its journal. Miners crash, freeze
 and are cut off, sometimes all at once. The node answers late or not at all, and its chain changes.
-Then all faults end, and these must hold:
+In some seeds, the pool then soon closes its port. At last all faults end, and these must hold:
 
 * the pool finds blocks again, and all miners search the next block of the node's chain;
 * every accepted share is on the pool's disk, and none is there twice;
@@ -24,6 +24,8 @@ from __future__ import annotations
 from collections import Counter, defaultdict
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import partial
+
+from msgspec.structs import replace
 
 from nonsuch.networks.bitcoin.difficulty import HASHES, REGTEST_BITS
 from nonsuch.networks.bitcoin.miner import facts as miner_facts
@@ -68,6 +70,10 @@ SHARING_EACH = 3
 
 STRATUM2_EACH = 3
 """Every third miner speaks Stratum V2; the seed says which."""
+
+IMPATIENT_EACH = 4
+OUTAGE_SECONDS = 3.0
+"""In every fourth seed, the pool closes its port after this short time without its node."""
 
 WINDOWS = (2.0 * BLOCK_WORK, 1e9)
 """The window of their work is soon full, or never."""
@@ -131,6 +137,8 @@ class Play(Scenario[Story]):
             share=seed % SHARING_EACH == 0,
             share_window=WINDOWS[seed // SHARING_EACH % 2],
         )
+        if seed % IMPATIENT_EACH == 1:
+            self._settings = replace(self._settings, outage_seconds=OUTAGE_SECONDS)
         bits = REGTEST_BITS if self._settings.is_regtest else Target.from_work(BLOCK_WORK).bits
         self._node = SimulatedNode(world, bits, rng.choice(ANSWER_SECONDS_MAX))
         self._log = WorkLog(self._on_found)

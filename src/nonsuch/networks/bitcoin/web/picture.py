@@ -79,6 +79,8 @@ class BitcoinPart(Part):
     def summary(self) -> str:
         """See `Part`."""
         total = self.totals.row
+        if total.port_closed:
+            return "The pool has no usable Bitcoin node, and refuses miners."
         if not total.height:
             return "The Bitcoin node has not sent a block template yet."
         miners = self.miners.get(TOTALS)
@@ -122,13 +124,23 @@ class BitcoinPart(Part):
         if not total.trouble:
             total.trouble_since = now.at
         total.trouble = fact.why.rstrip(".")
-        after = f" lost its Bitcoin node: {total.trouble}. The miners keep their jobs."
+        kept = " The miners keep their jobs." if total.height and not total.port_closed else ""
+        after = f" lost its Bitcoin node: {total.trouble}.{kept}"
         self._board.tell_of(now, after, "fault", cause=general(fact.why))
 
     def _node_reached(self, now: Observation, fact: facts.NodeReached) -> None:
         total = self.totals.change()
         total.trouble, total.trouble_since = "", None
         self._board.tell_of(now, " reached its Bitcoin node again.", "good")
+
+    def _port_closed(self, now: Observation, fact: facts.PortClosed) -> None:
+        self.totals.change().port_closed = True
+        after = " closed its port, so that the miners change to their fallback pool."
+        self._board.tell_of(now, after, "fault")
+
+    def _port_opened(self, now: Observation, fact: facts.PortOpened) -> None:
+        self.totals.change().port_closed = False
+        self._board.tell_of(now, " opened its port for miners again.", "good")
 
     # Miners.
 
@@ -255,6 +267,9 @@ class BitcoinPart(Part):
     def _described(self, now: Observation, fact: PoolStatistics) -> None:
         total, causes = self.totals.change(), dict(fact.refused)
         total.chain, total.shares = fact.chain, fact.shares
+        total.port_closed = not fact.port_open
+        if not fact.node_trouble:  # A pool that has restarted does not report the end of it.
+            total.trouble, total.trouble_since = "", None
         total.stale = causes.pop("stale", 0)
         total.refused = sum(causes.values())
         known = {self._named(each.worker): each for each in fact.workers_described}

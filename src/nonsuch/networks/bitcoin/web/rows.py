@@ -70,9 +70,10 @@ class BitcoinTotals(msgspec.Struct):
     """The next block of the chain, all shares of a pool, and its number of blocks.
 
     `trouble` is what has been wrong with the Bitcoin node since `trouble_since`. It is empty if the
-    node answers. `best` is the difficulty of the best share. If miners share a block, they are paid
-    for the last `share_window` hashes, of which the part `share_filled` is done. Miners connect to
-    `url`, which is empty unless the pool's own process serves the page.
+    node answers. After some minutes of trouble, `port_closed` is true. `best` is the difficulty of
+    the best share. If miners share a block, they are paid for the last `share_window` hashes, of
+    which the part `share_filled` is done. Miners connect to `url`, which is empty unless the pool's
+    own process serves the page.
     """
 
     chain: str = ""
@@ -91,3 +92,4 @@ class BitcoinTotals(msgspec.Struct):
     share_window: float = 0.0
     share_filled: float = 0.0
     url: str = ""
+    port_closed: bool = False

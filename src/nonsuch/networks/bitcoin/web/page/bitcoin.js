@@ -86,9 +86,12 @@ export function bitcoin(page, root) {
   root.append(trouble, ranks.root, friends.root, blocks.root, folded);
   const slow = paced(page.ask, READABLE_SECONDS, (changes) => {
     if (changes.any("bitcoin_totals", "pool_totals")) {
-      const { won, trouble: why, trouble_since: since } = store.totals("bitcoin");
+      const { won, trouble: why, trouble_since: since, port_closed } = store.totals("bitcoin");
       trouble.hidden = !why;
-      const text = `No answer from the Bitcoin node since ${when(since, store)}: ${why}. The miners keep their jobs.`;
+      const miners = port_closed
+        ? "The pool refuses miners until a node works, so they use their fallback pool."
+        : "The miners keep their jobs.";
+      const text = `No answer from the Bitcoin node since ${when(since, store)}: ${why}. ${miners}`;
       say(trouble, why ? text : "");
       finders.root.hidden = !won;
       summarise(store, summary);

@@ -16,7 +16,7 @@ export default {
   ],
   tries: [
     [maySteer, "Click “Reorganise the chain”: the finders of the last blocks lose their rewards."],
-    [maySteer, "Kill the node. The miners keep their jobs until it is back."],
+    [maySteer, "Kill the node. The miners keep their jobs for six minutes; then the pool refuses them."],
     [maySteer, "Make a miner cheat (⋯ beside its name): the pool refuses its invalid shares, and says why."],
     "Open “Statistics”, and compare the best shares. Luck decides, but a faster miner has more tries.",
     "Compare the shares of the miners with their hash rates. At the same difficulty, twice the hash rate gives twice the shares.",
