@@ -61,7 +61,7 @@ MAY_IMPORT = {
     },
     "checking": {
         *("networks", "live", "search", "system", "chain", "node"),
-        *("protocols", "text", "work", "errors"),
+        *("protocols", "text", "basics", "work", "errors"),
     },
     FACADE: {"drivers", "live", "search", "version", "work", "errors"},  # drivers and live lazily
 }

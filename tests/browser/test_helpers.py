@@ -8,6 +8,7 @@ import pytest
 from playwright.sync_api import Page
 
 from tests.browser.conftest import Visit
+from tests.numerals import CASES
 from tests.rates import RATES
 
 
@@ -38,11 +39,6 @@ READ: Mapping[str, object] = {
     **{f"rate({rate})": text for rate, text in RATES.items()},
     "rate(null)": "–",
     "percent(0.0643)": "6.4 %",
-    "wholeOf('1e7')": 10_000_000,
-    "wholeOf('1_000_000')": 1_000_000,
-    "wholeOf('1.5e3')": 1500,
-    "wholeOf('2**20') + wholeOf('0xff')": 2**20 + 255,
-    "Number.isNaN(wholeOf('1,5') + wholeOf('ten') + wholeOf('1.5'))": True,
     "whole('after 16 s, or 5 shares')": "after 16\u00a0s, or 5 shares",
     "seconds(0.00034)": "340 µs",
     "seconds(0.0123)": "12.3 ms",
@@ -90,6 +86,16 @@ SCALES: Mapping[str, object] = {
 
 def test_what_people_read(page: Page) -> None:
     assert _called(page, "format.js", READ) == READ
+
+
+def test_the_page_reads_each_whole_number_as_the_commands_do(page: Page) -> None:
+    read = page.evaluate(
+        "async texts => texts.map((await import('/format.js')).wholeOf).map(String)", [*CASES]
+    )
+    found = {
+        text: float(number) for text, number in zip(CASES, read, strict=True) if number != "NaN"
+    }
+    assert found == {text: float(each) for text, each in CASES.items() if isinstance(each, int)}
 
 
 def test_scales(page: Page) -> None:

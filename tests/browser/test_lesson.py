@@ -194,6 +194,11 @@ def test_a_nonce_is_found_by_keyboard_and_the_command_finds_the_same(
         numbers = page.locator(".figures dd:not(.quiet)").all_inner_texts()
         assert numbers[:2] == ["4,096", f"{past[-1]:,}"]
         assert printed(page, capsys)["hash"] == page.locator(".digits").inner_text()
+    page.get_by_label("Nonce").fill("")
+    page.get_by_label("Nonce").press_sequentially("1e3")
+    expect(page.get_by_text("Hash of “hello1000”")).to_be_visible()
+    page.get_by_label("Nonce").fill("0,001")
+    expect(page.get_by_text("Write the nonce as a whole number")).to_be_visible()
     page.get_by_label("Nonce").fill("28")
     page.get_by_role("slider").fill("1")
     assert printed(page, capsys)["hash"] == page.locator(".digits").inner_text()

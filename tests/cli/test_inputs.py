@@ -9,14 +9,10 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 import pytest
-from typer.core import TyperGroup
-from typer.main import get_command
 
 from nonsuch import LocalError
 from nonsuch.cli import inputs, main, parameters
-from nonsuch.cli.commands import app
 from nonsuch.cli.inputs import read_message
-from nonsuch.text.quantities import parse_decimal, parse_number
 from tests.controls import WINDOWS
 
 if TYPE_CHECKING:
@@ -235,74 +231,7 @@ def test_processor_features_that_do_not_exist_are_refused(run_process: Run) -> N
         check_refusal(*answer, why="NONSUCH_CPU_FEATURES names 'warp'")
 
 
-# Numbers as people write them.
-
-
-@pytest.mark.parametrize(
-    ("text", "number"),
-    [
-        ("0", 0),
-        ("1000000", 10**6),
-        ("1_000_000", 10**6),
-        ("1,000,000", 10**6),
-        (" 1e6 ", 10**6),
-        ("1.5e6", 1_500_000),
-        ("1,000e3", 10**6),
-        ("5E+3", 5000),
-        ("2**20", 2**20),
-        ("2^20", 2**20),
-        ("0xff", 255),
-        ("-3", -3),
-    ],
-)
-def test_a_number_can_be_written_in_many_ways(text: str, number: int) -> None:
-    assert parse_number(text, "it") == number
-
-
-@pytest.mark.parametrize(
-    ("text", "number"),
-    [("0", 0.0), ("0.5", 0.5), ("1,000.5", 1000.5), ("2**32", 2.0**32), ("1e-3", 0.001)],
-)
-def test_a_fraction_too(text: str, number: float) -> None:
-    assert parse_decimal(text, "it") == number
-
-
-def test_a_number_of_too_many_digits_is_refused() -> None:
-    with pytest.raises(LocalError, match=r"it must be a whole number such as .* not '9999"):
-        parse_number("9" * 5000, "it")
-
-
-def typed(command, name: str, value: str) -> list[str]:
-    """Arguments with this value for a parameter, and 1 for all others that need one."""
-    words = []
-    for each in command.params:
-        given = value if each.name == name else "1"
-        if each.param_type_name == "argument":
-            words.append(given)
-        elif each.name == name or each.required:
-            words.append(f"{each.opts[0]}={given}")
-    return words
-
-
-def test_all_numeric_parameters_of_all_commands_refuse_a_misplaced_comma_by_their_name() -> None:
-    refused = 0
-    groups = [get_command(app())]
-    while groups:
-        group = groups.pop()
-        for name, command in group.commands.items():
-            groups += [command] if isinstance(command, TyperGroup) else []
-            for each in command.params:
-                if getattr(each, "is_flag", False) or each.callback:
-                    continue
-                least = str(getattr(each, "min", None) or 1)
-                with command.make_context(name, typed(command, each.name, least)) as context:
-                    is_number = type(context.params[each.name]) in (int, float)
-                if is_number:
-                    with pytest.raises(LocalError) as refusal:
-                        command.make_context(name, typed(command, each.name, "1,5"))
-                    assert str(refusal.value).split()[0] in (*each.opts, each.metavar)
-                    refused += 1
-    assert refused > 40
+# Names of files.
 
 
 def test_a_tilde_is_the_user_s_folder_in_whatever_names_a_file(

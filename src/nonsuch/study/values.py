@@ -195,7 +195,14 @@ def _read_number(parameter: Parameter, given: object, where: str) -> int | float
     if isinstance(given, str):
         text = given.strip()
         if re.match(r"0\d", text):
-            raise LocalError(f"{where}: a comma separates two values; write 1000 or 1e3, not 1,000")
+            raise LocalError(
+                f"{where}: a comma separates two values; write 1000 or 1e3, not 1,000, and 0.001,"
+                " not 0,001"
+            )
+        if re.search(r"\d\s+\d", text):
+            raise LocalError(
+                f"{where}: {text[:40]!r} is not clear: write 100,200 for two values, or 100200"
+            )
         if isinstance(parameter.usual[0], int) and not parameter.unit:
             return parse_number(text, where)
         return parse_quantity(text, where, parameter.unit)

@@ -2,12 +2,11 @@
 
 from __future__ import annotations
 
-import math
 import re
 from collections.abc import Mapping
 from decimal import Decimal
 
-from nonsuch.basics.numerals import NUMERAL_DIGITS_MAX, whole_numeral
+from nonsuch.basics.numerals import numeral, real_numeral, whole_numeral
 from nonsuch.errors import LocalError, shown
 
 UNITS: Mapping[str, Mapping[str, str]] = {
@@ -44,34 +43,27 @@ UNITS: Mapping[str, Mapping[str, str]] = {
 }
 """Units that people may write, by the unit in which the program counts, and their sizes."""
 
-_GROUPS = re.compile(r"[+-]?\d{1,3}(,\d{3})+(?!\d)")
+DIGITS_MAX = 100
+"""Digits of a whole number. Python cannot even print the largest powers."""
+
 _WITH_UNIT = re.compile(r"(.*[\d.])\s*([^\d\s.][^\d]{0,40})")
 
 
 def parse_number(text: str, what: str) -> int:
     """Read a whole number: `1000000`, `1,000,000`, `1e6`, `2**20`, `0xff`."""
-    number = whole_numeral(_without_groups(text, what))
+    number = whole_numeral(text)
     if number is None:
-        raise LocalError(
-            f"{what} must be a whole number such as 1000000, 1_000_000, 1e6 or 2**20,"
-            f" not {text[:40]!r}"
-        )
-    if number >= 10**NUMERAL_DIGITS_MAX:  # Python cannot even print the largest powers.
-        raise LocalError(f"{what} must have at most {NUMERAL_DIGITS_MAX} digits, not {text[:40]}")
+        raise _refusal(text, what, "a whole number such as 1000000, 1_000_000, 1e6 or 2**20")
+    if abs(number) >= 10**DIGITS_MAX:
+        raise LocalError(f"{what} must have at most {DIGITS_MAX} digits, not {text[:40]}")
     return number
 
 
 def parse_decimal(text: str, what: str) -> float:
-    """Read a number, whole or not: `0.5`, `1,000.5`, `2**32`."""
-    compact = _without_groups(text, what)
-    try:
-        number = float(whole_numeral(compact) or compact)
-    except (ValueError, OverflowError):
-        number = math.nan
-    if not math.isfinite(number):
-        raise LocalError(
-            f"{what} must be a finite number such as 0.5, 1000 or 1e6, not {text[:40]!r}"
-        )
+    """Read a number, whole or not: `0.5`, `0,5`, `1,000.5`, `2**32`."""
+    number = real_numeral(text)
+    if number is None:
+        raise _refusal(text, what, "a finite number such as 0.5, 1000 or 1e6")
     return number
 
 
@@ -80,7 +72,7 @@ def parse_quantity(text: str, what: str, unit: str) -> float:
     text = text.strip()
     units = UNITS.get(unit or "share", {unit: "1"})
     split = _WITH_UNIT.fullmatch(text)
-    if split is None:
+    if split is None or numeral(text) is not None:  # 0xff has no unit.
         return parse_decimal(text, what)
     if split[2] not in units:
         advice = f"write it in {', '.join(units)}" if unit else f"write {split[1].strip()[:40]}"
@@ -95,20 +87,13 @@ def unit_in(text: str) -> str:
     return "" if split is None else split[2]
 
 
-def _without_groups(text: str, what: str) -> str:
-    """Remove the separators of a number. A comma may only separate thousands.
-
-    In many countries `1,5` means one and a half, so it is refused.
-    """
-    compact = text.strip().replace("_", "")
-    if grouped := _GROUPS.match(compact):
-        compact = grouped[0].replace(",", "") + compact[grouped.end() :]
-    if "," in compact:
-        raise LocalError(
+def _refusal(text: str, what: str, wanted: str) -> LocalError:
+    if "," in text and numeral(text) is None and not unit_in(text):
+        return LocalError(
             f"{what} {text[:40]!r} has a comma that does not separate thousands:"
             " write 1,500,000 or 1.5"
         )
-    return compact
+    return LocalError(f"{what} must be {wanted}, not {text[:40]!r}")
 
 
 def check_bounds(

@@ -74,7 +74,7 @@ def test_devices_get_a_difficulty_in_plain_digits(number: float, digits: str) ->
         ("1e999", None),
         ("-1", None),
         ("nan", None),
-        ("1_000", None),
+        ("1_000", 1000),
         ("1,000", 1000),
         ("12 500.5", 12500.5),
         ("1'000'000", 1_000_000),

@@ -9,11 +9,11 @@ difficulties are never compared.
 
 from __future__ import annotations
 
-import re
 from decimal import Decimal
 from fractions import Fraction
 from functools import lru_cache
 
+from nonsuch.basics.numerals import real_numeral
 from nonsuch.work.target import DIFFICULTY_ONE, TARGET_MAX, Target
 
 HASHES = 2**32
@@ -35,16 +35,13 @@ _DECIMAL_COMMA = r"0,[0-9]{1,80}"
 _PLAIN = r"[0-9]{0,80}\.?[0-9]{1,80}(?:[eE][-+]?[0-9]{1,3})?"
 
 NUMBER = f"(?:{_THOUSANDS}|{_DECIMAL_COMMA}|{_PLAIN})"
-"""How people and devices write a difficulty: `512`, `1,000`, `0.001` or `0,001`.
+"""Finds a difficulty in a password or a user name: `512`, `1,000`, `0.001` or `0,001`.
 
 80 digits are enough for `DIFFICULTY_MAX`.
 """
 
 UNITS = {"k": 1e3, "m": 1e6, "g": 1e9, "t": 1e12}
 """Devices show difficulties such as 4.29G."""
-
-_NUMBER = re.compile(rf"\s*({NUMBER})\s?([{''.join(UNITS)}]?)\s*", re.IGNORECASE)
-_SEPARATOR = re.compile(r"[,'’\s]")
 
 
 def bdiff_target(difficulty: float) -> Target:
@@ -95,9 +92,6 @@ def read_difficulty(value: float | str) -> float | None:
 
 def _typed(text: str) -> float:
     """The number that a person or a device wrote; 0 if the text is not a number."""
-    found = _NUMBER.fullmatch(text)
-    if found is None:
-        return 0.0
-    digits, unit = found.groups()
-    digits = digits.replace(",", ".") if digits.startswith("0,") else _SEPARATOR.sub("", digits)
-    return float(digits) * UNITS.get(unit.lower(), 1.0)
+    text = text.strip().lower()
+    digits, size = (text[:-1], UNITS[text[-1]]) if text[-1:] in UNITS else (text, 1.0)
+    return (real_numeral(digits) or 0.0) * size

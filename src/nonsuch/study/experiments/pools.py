@@ -10,6 +10,7 @@ from __future__ import annotations
 import math
 from collections.abc import Mapping, Sequence
 
+from nonsuch.basics.numerals import real_numeral
 from nonsuch.errors import LocalError
 from nonsuch.study import theory
 from nonsuch.study.blocks import Blocks
@@ -114,10 +115,7 @@ def _shares(point: Point) -> list[float]:
 
 
 def _size(word: str, text: str) -> float:
-    try:
-        size = float(word.strip().removesuffix("%"))
-    except ValueError:
-        size = math.nan
+    size = real_numeral(word.strip().removesuffix("%")) or 0
     if not 0 < size < SIZE_MAX:
         raise LocalError(
             f"sizes has {word.strip()[:40]!r} in {text[:80]!r}: write numbers above 0 with +"

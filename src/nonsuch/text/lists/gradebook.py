@@ -11,6 +11,7 @@ import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import NamedTuple
 
+from nonsuch.basics.numerals import real_numeral
 from nonsuch.errors import LocalError
 from nonsuch.text.lists.reading import ClassList
 from nonsuch.text.lists.rows import Entry
@@ -75,8 +76,7 @@ class Gradebook:
             texts = re.findall(f"MaxPoints:({NUMBER})", self._title)
             texts += (e.cells[place] for e in self._listed.rows if _POINTS_POSSIBLE in e.cells[0])
         # Canvas separates thousands: 1,000.00 or 1.000,00.
-        text = re.sub(r"[., ](?=\d{3}[.,])", "", texts[0].strip()) if texts else ""
-        return float(text.replace(",", ".")) if re.fullmatch(NUMBER, text) else None
+        return real_numeral(texts[0], decimal_comma=True) if texts else None
 
     @property
     def remarks(self) -> Iterator[str]:

@@ -70,19 +70,35 @@ export function speed(...rows) {
   return sum ? `${rate(sum)}${measured ? "" : " (estimate)"}` : "";
 }
 
+const NUMERAL_CHARACTERS_MAX = 200;
+const DECIMAL_COMMA = /^([+-]?0),(?=\d+(?![\d,.]))/;
+const GROUPS = /^[+-]?(?!0+\D\d+(?![\d,]))\d{1,3}([,'’\s])\d{3}(?:\1\d{3})*(?!\d)/;
+
+/** The value of a digit of any script: Unicode lists them from 0 to 9. @param {string} digit */
+function digitOf(digit) {
+  const code = digit.codePointAt(0) ?? 0;
+  let zero = code;
+  while (/\p{Nd}/u.test(String.fromCodePoint(zero - 1))) zero -= 1;
+  return String((code - zero) % 10);
+}
+
 /**
- * A whole number as people type it: "1000000", "1,000,000", "1e6", "2**20", "0xff", as on the command
- * line. NaN if it is not one.
- * @param {string} text
+ * A whole number as people type it: "1000000", "1,000,000", "1e6", "2**20", "0xff". NaN if it is not
+ * one. These are the rules of `basics/numerals.py`; `tests/data/numbers.json` tests both.
+ * @param {string} typed
  */
-export function wholeOf(text) {
-  let digits = text.replace(/[\s_]/g, "").replace(/^\+/, "");
-  const groups = /^\d{1,3}(,\d{3})+(?!\d)/.exec(digits)?.[0];
-  if (groups) digits = groups.replaceAll(",", "") + digits.slice(groups.length);
-  const power = /^(\d{1,3})(?:\*\*|\^)(\d{1,4})$/.exec(digits);
-  if (power) return Number(power[1]) ** Number(power[2]);
-  const whole = /^(\d+|0x[\da-f]+|\d+(\.\d+)?e\+?\d{1,2})$/i.test(digits) ? Number(digits) : NaN;
-  return Number.isInteger(whole) ? whole : NaN;
+export function wholeOf(typed) {
+  const text = typed.trim().replaceAll("_", "").toLowerCase().replace(/\p{Nd}/gu, digitOf);
+  if (text.length > NUMERAL_CHARACTERS_MAX) return NaN;
+  const power = /^\+?(\d{1,3}) ?(?:\*\*|\^) ?(\d{1,4})$/.exec(text);
+  if (power) return Number(BigInt(power[1]) ** BigInt(power[2]));
+  if (/^\+?0x[\da-f]+$/.test(text)) return Number(text.replace("+", ""));
+  const plain = text.replace(DECIMAL_COMMA, "$1.").replace(GROUPS, (groups, mark) => groups.replaceAll(mark, ""));
+  const found = /^[+-]?(?=\.?\d)(\d*)(?:\.(\d*))?(?:e([+-]?\d{1,3}))?$/.exec(plain);
+  if (!found || (plain.includes(".") && !found[3])) return NaN;
+  const [, whole, fraction = "", exponent = 0] = found;
+  const afterPoint = (whole + fraction).slice(Math.max(0, whole.length + Number(exponent)));
+  return /[1-9]/.test(afterPoint) ? NaN : Number(plain);
 }
 
 const TURNS = /[\p{Bidi_Control}\u2028\u2029]/gu;

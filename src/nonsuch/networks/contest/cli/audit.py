@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from nonsuch import LocalError
+from nonsuch.basics.numerals import real_numeral
 from nonsuch.networks.contest.chainfile import COLUMNS, answers_of, with_header
 from nonsuch.networks.contest.cli.marks import (
     CHAIN,
@@ -180,7 +181,4 @@ def _compared(row: Sequence[str]) -> tuple[object, ...]:
 
 def _number(cell: str) -> float | None:
     """The number in a cell. Some spreadsheets write a comma as the decimal point."""
-    try:
-        return float(cell.replace(",", "."))
-    except ValueError:
-        return None
+    return real_numeral(cell, decimal_comma=True)

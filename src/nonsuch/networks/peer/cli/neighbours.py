@@ -16,6 +16,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from nonsuch import LocalError
+from nonsuch.basics.numerals import whole_numeral
 from nonsuch.cli.access import parse_address
 from nonsuch.networks.peer.settings import NEIGHBOURS_MAX, PEER_PORT
 from nonsuch.text.addresses import Place
@@ -44,9 +45,9 @@ def read_neighbours(path: Path) -> list[Neighbour]:
             f"{path} is empty: write the number of neighbours, then one line 'ID PORT' for each"
         )
     (number, first), *rest = lines
-    if not _is_number(first):
+    count = whole_numeral(first)
+    if count is None or not 0 <= count < 10**NUMBER_DIGITS_MAX:
         raise LocalError(f"{path}, line {number} must be the number of neighbours, not {first!r}")
-    count = int(first)
     if count > NEIGHBOURS_MAX:
         raise LocalError(
             f"{path}, line {number}: a peer has at most {NEIGHBOURS_MAX} neighbours, not {count}"
@@ -72,7 +73,3 @@ def _neighbour(line: str, where: str) -> Neighbour:
         raise LocalError(f"{where} must be 'ID PORT' or 'ID HOST:PORT', not {line!r}")
     name, address = words
     return Neighbour(name, parse_address(address, f"{where}: the address of {name}", PEER_PORT))
-
-
-def _is_number(text: str) -> bool:
-    return text.isascii() and text.isdigit() and len(text) <= NUMBER_DIGITS_MAX

@@ -18,6 +18,7 @@ from itertools import zip_longest
 import msgspec
 
 from nonsuch import LocalError
+from nonsuch.basics.numerals import whole_numeral
 from nonsuch.cli.terminal import printable
 from nonsuch.errors import RemoteProtocolError
 from nonsuch.networks.peer import messages
@@ -42,7 +43,6 @@ _EPOCH = datetime.datetime(1970, 1, 1, tzinfo=datetime.UTC)
 _TEXT_CHARACTERS = 128
 """More than a transaction may have, so that the peer refuses it, but not too much to be sent."""
 
-_NUMBER = re.compile(r"[0-9]{1,20}")
 _WITH_BARS = re.compile(r"\w+\s*\|")
 
 
@@ -106,9 +106,10 @@ def _split(text: str) -> list[str]:
 
 
 def _number(text: str) -> int:
-    if not _NUMBER.fullmatch(text) or int(text) >= 2**64:
+    number = whole_numeral(text)
+    if number is None or not 0 <= number < 2**64:
         raise LocalError(f"a height or nonce must be a whole number below 2**64, not {text[:40]!r}")
-    return int(text)
+    return number
 
 
 def format_answer(answer: Answer) -> str:

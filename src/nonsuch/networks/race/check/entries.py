@@ -8,6 +8,7 @@ import re
 from collections.abc import Sequence
 from typing import NamedTuple
 
+from nonsuch.basics.numerals import real_numeral
 from nonsuch.checking import Advice, Wrong
 from nonsuch.checking.links import shown
 from nonsuch.networks.race.ledger import Entry, mistake_in_claim
@@ -203,8 +204,9 @@ def _seconds(each: Race, key: str) -> float:
     text = str(each.entry[key])
     if found := _TIME_OF_DAY.search(text):
         return 60 * int(found[1]) + float(f"{found[2]}.{found[3] or 0}")
-    if found := _NUMBER.fullmatch(text):
-        return float(found[1].replace(",", "."))
+    found = _NUMBER.fullmatch(text)
+    if found and (seconds := real_numeral(found[1], decimal_comma=True)) is not None:
+        return seconds
     wanted = "a number of seconds" if key == "time_taken" else f"a time like {_EXAMPLE}"
     raise each.wrong(f"Your {key} is {as_json(each.entry[key])}. Write {wanted}.")
 

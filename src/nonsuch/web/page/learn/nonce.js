@@ -55,13 +55,18 @@ export const noncePage = {
     const tiles = figures(names);
     const same = parts.command(texts, words.command);
 
+    /** What the student has typed as the nonce; null if the field shows the lesson's own number.
+     * @type {string | null} */
+    let draft = null;
+
     /** @param {string} value */
     function typed(value) {
-      lesson.edit("nonce", { nonce: Number(value.replace(/\D/g, "")), from: -1 });
-      nonce.set(String(lesson.state.nonce));
+      draft = value;
+      lesson.edit("nonce", { nonce: Math.max(0, nonceOf(value)), from: -1 });
     }
 
     function toggle() {
+      draft = null;
       if (lesson.isRunning) return lesson.stop();
       const { state } = lesson;
       const puzzle = textPuzzle(state.text, state.zeros);
@@ -96,12 +101,14 @@ export const noncePage = {
         const { past, zeros } = state;
         const valid = isValid();
         text.set(state.text);
-        nonce.set(String(state.nonce));
+        if (draft !== null && Math.max(0, nonceOf(draft)) !== state.nonce) draft = null;
+        nonce.set(draft ?? String(state.nonce));
         difficulty.set(zeros);
         say(hashed, fill(words.hash, { text: state.text + state.nonce }));
         digits.set(hashWith(textPuzzle(state.text, zeros), state.nonce), zeros);
         const told = valid ? words.valid : words.invalid;
-        parts.judge(verdict, valid, fill(told, { zeros: parts.zerosText(texts, zeros) }));
+        if (draft && nonceOf(draft) < 0) parts.judge(verdict, false, words.notNumber);
+        else parts.judge(verdict, valid, fill(told, { zeros: parts.zerosText(texts, zeros) }));
         say(button, isRunning ? texts.common.stop : valid ? words.next : words.find);
         put(button, { class: isRunning ? "large running" : "main large" });
         const needed = isRunning ? lesson.tried : state.from < 0 ? 0 : state.nonce - state.from + 1;
@@ -120,6 +127,9 @@ export const noncePage = {
     };
   },
 };
+
+/** -1 if the text is not a nonce. @param {string} text */
+const nonceOf = (text) => parts.numberIn(text, 0, Number.MAX_SAFE_INTEGER, -1);
 
 /** @param {State} state */
 function commandFor({ text, nonce, from, zeros }) {

@@ -7,7 +7,7 @@
 
 import { copyable } from "../copyable.js";
 import { html, put, say } from "../dom.js";
-import { count, seconds, zeroDigits } from "../format.js";
+import { count, seconds, wholeOf, zeroDigits } from "../format.js";
 import { workOf } from "./blocks.js";
 
 export const TEXT_MAX = 100; // characters of a message, here and in links
@@ -138,8 +138,8 @@ export const opening = ({ title, about }) => [
   html("p", { class: "about" }, about),
 ];
 
-/** A whole number from a link, or `otherwise`. @param {string | null} text @param {number} least @param {number} most @param {number} otherwise */
+/** A whole number from a link or a field, or `otherwise`. @param {string | null} text @param {number} least @param {number} most @param {number} otherwise */
 export function numberIn(text, least, most, otherwise) {
-  const number = Number(text);
-  return text && Number.isInteger(number) && number >= least && number <= most ? number : otherwise;
+  const number = wholeOf(text ?? "");
+  return number >= least && number <= most ? number : otherwise;
 }

@@ -53,7 +53,9 @@ export function form({ store, act, ask }, sent) {
     complain(zeros, areZerosValid ? "" : `Write a number from 1 to ${ZEROS_MAX}, or leave this field empty.`);
     complain(
       upto,
-      Number.isSafeInteger(last ?? 0) ? "" : "Write a whole number such as 1000000, 1,000,000, 1e6 or 2**20, below 2**53.",
+      Number.isSafeInteger(last ?? 0) && (last ?? 0) >= 0
+        ? ""
+        : "Write a whole number such as 1000000, 1,000,000, 1e6 or 2**20, below 2**53.",
     );
   }
 
