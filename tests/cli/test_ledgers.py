@@ -148,6 +148,22 @@ async def test_a_watching_node_hears_that_it_has_lost_although_the_file_was_not_
     assert len(open_ledger(str(tmp_path / "ledger.json")).read()) == 1
 
 
+async def test_a_ledger_server_hears_that_its_file_is_usable_again_although_no_question_waits(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("nonsuch.networks.race.cli.owner.AGAIN_SECONDS", 0.01)
+    file = tmp_path / "ledger.json"
+    owner = LedgerOwner(str(file), Log(), tells_core=True)
+    file.write_text("[{")
+    async with served(owner) as core:
+        owner.hear(Asked(1, Join(0)))
+        await core.until(lambda: bool(core.messages))
+        assert isinstance(core.messages[0], LedgerUnusable)
+        owner.hear(Asked(1, Leave()))
+        file.unlink()
+        await core.until(lambda: facts.LedgerUsable() in core.messages)
+
+
 def posted(folder: Path) -> list[Path]:
     return list(folder.glob(".ledger.claim-*"))
 

@@ -181,6 +181,8 @@ class Clients:
         if not self._races.history.known:
             # A race for what arrives now might be in the ledger before the node has read it.
             self._refuse(client, "This node has not read the ledger yet. Try again soon.")
+        elif self._node.outage:
+            self._refuse(client, "This node cannot use the ledger. Try again later.")
         elif waiting >= most:
             self._refuse(client, f"{most} transactions are already waiting. Try again later.")
         else:

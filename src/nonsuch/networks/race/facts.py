@@ -34,6 +34,34 @@ class LedgerReplaced(reporting.Fact, frozen=True):
     waiting: int
 
 
+class LedgerUnusable(reporting.Fact, frozen=True):
+    """The ledger cannot be read or written. Races wait until it can. No reason is repeated."""
+
+    sentence = reporting.Sentence(" cannot use the ledger: {reason}.", "fault", cause="reason")
+
+    reason: str
+
+
+class LedgerUsable(reporting.Fact, frozen=True):
+    """The ledger can be read and written again."""
+
+    sentence = reporting.Sentence(" can use the ledger again.", "good")
+
+
+class TransactionsStopped(reporting.Fact, frozen=True):
+    """The node refuses new transactions, because of `why`. It keeps those that it has accepted."""
+
+    sentence = reporting.Sentence(" refuses new transactions: {why}.", "fault")
+
+    why: str
+
+
+class TransactionsResumed(reporting.Fact, frozen=True):
+    """The ledger answers again, and the node accepts transactions."""
+
+    sentence = reporting.Sentence(" accepts transactions again.", "good")
+
+
 class ClientConnected(reporting.Fact, frozen=True):
     """A client has connected."""
 

@@ -33,6 +33,8 @@ class State(BaseCore):
         self.known_as = ""
         """Its name in the ledger, if the keeper has given it another one."""
         self.ledger: int | None = None
+        self.outage = ""
+        """Why the node refuses all transactions; empty if it accepts them."""
 
     def ask(self, question: messages.Question) -> None:
         """Ask the ledger, if it is available. No question waits for the disk; see `races.py`."""

@@ -9,6 +9,9 @@ Three nodes get the same text and search for the same nonce; the ledger decides 
 (`ledger.py`). This file receives the events of the core. `clients` finds where a transaction ends,
 `races` searches and claims, and `link` is the connection to the ledger.
 
+**Outages.** A node accepts transactions while its ledger is away, and finishes their races later.
+After `outage_seconds` it refuses new ones, or clients would never learn that no race ends.
+
 **LOCAL.** The driver sends the time (`Clock`). If the ledger is a file on this machine, the driver
 also answers all questions to the ledger (`serving.py`).
 """
@@ -69,8 +72,10 @@ class RaceStatistics(msgspec.Struct, frozen=True):
     """Hashes of all searches that have found their nonce."""
 
     rate: Annotated[float, Gauge("Hashes per second of one search")]
-    reached: bool
-    """Whether the node is connected to the ledger."""
+    reached: Annotated[bool, Gauge("1 if the node is connected to the ledger, else 0")]
+    accepts: Annotated[bool, Gauge("1 if the node accepts transactions, else 0")] = True
+    outage: str = ""
+    """Why the node refuses all transactions; empty if it accepts them."""
 
 
 class RaceNode(State):
@@ -109,12 +114,30 @@ class RaceNode(State):
     def settle(self) -> None:
         """Begin searches and send claims. The first open question must be answered in time."""
         self.races.settle()
+        self._watch_ledger()
         if self.ledger in (None, LOCAL):
             return
         times = self.races.sent_at.values() if self.races.history.known else [self._reached_at]
         due_at = min(times, default=math.inf) + ANSWER_SECONDS
         if due_at > self.now:  # A time that has passed is planned already, and may be put off once.
             self._link.expect(due_at - self.now, "no answer")
+
+    def _watch_ledger(self) -> None:
+        """Limit the wait for the ledger. A connection is no answer: its file may be unusable."""
+        if self.ledger is not None and self.races.history.known and not self.races.claims:
+            self._end_outage()
+        elif not self.outage and self.planned_at(self._begin_outage) == math.inf:
+            self.at_silence(self.now + self.settings.outage_seconds, self._begin_outage)
+
+    def _begin_outage(self) -> None:
+        self.outage = f"the ledger has not answered for {self.settings.outage_seconds:g} s"
+        self.emit(facts.TransactionsStopped(self.outage))
+
+    def _end_outage(self) -> None:
+        self.cancel(self._begin_outage)
+        if self.outage:
+            self.outage = ""
+            self.emit(facts.TransactionsResumed())
 
     def on_searched(self, event: Searched) -> None:
         """Claim a race."""
@@ -170,6 +193,7 @@ class RaceNode(State):
         if not isinstance(message, Answer):
             return
         self._link.settled()
+        self._end_outage()
         if not self.races.history.take(message):
             return
         if isinstance(message, Joined):
@@ -194,6 +218,7 @@ class RaceNode(State):
     def statistics(self, now: float) -> RaceStatistics:
         """The state of the node at this moment."""
         races, counts = self.races, self.counts
+        outage = self.outage or ("" if races.history.known else "the node has not read the ledger")
         return RaceStatistics(
             name=self.settings.name,
             seconds=now - self._began,
@@ -211,6 +236,8 @@ class RaceNode(State):
             hashes=races.hashes,
             rate=races.hashes / races.seconds if races.seconds else 0.0,
             reached=self.ledger is not None,
+            accepts=not outage,
+            outage=outage,
         )
 
     def check_invariants(self) -> None:

@@ -68,6 +68,9 @@ class RaceSettings(_Settings, frozen=True):
     transaction_seconds: Annotated[float, SECONDS] = 60.0
     """A client must send its whole transaction within this time."""
 
+    outage_seconds: Annotated[float, SECONDS] = 120.0
+    """After this time without an answer of the ledger, the node refuses new transactions."""
+
     connections_max: Annotated[int, COUNT] = 1024
     """Clients at once; the node refuses further ones."""
 

@@ -19,6 +19,8 @@ import msgspec
 from nonsuch.cli.logs import Logger
 from nonsuch.errors import LocalError
 from nonsuch.live.driver import Node
+from nonsuch.networks.race.facts import LedgerUnusable as LedgerUnusable
+from nonsuch.networks.race.facts import LedgerUsable
 from nonsuch.networks.race.ledger import POSTING_SECONDS
 from nonsuch.networks.race.ledgers import open_ledger
 from nonsuch.networks.race.messages import Asked, Claim, Question
@@ -36,23 +38,19 @@ SERVED_MAX = 256
 """Questions that are answered under one lock; then other processes get a turn."""
 
 
-class LedgerUnusable(msgspec.Struct, frozen=True):
-    """The ledger cannot be read or written. Races wait until it can. No reason is repeated."""
-
-    reason: str
-
-
 class LedgerOwner:
     """Answers the questions of one core. Raises `LocalError` if the ledger cannot be used now.
 
     `RaceLedger` decides the answers. A thread runs `RaceLedger.serve` and uses the file; there is
-    one such thread at a time. The event loop does all the rest.
+    one such thread at a time. The event loop does all the rest. `log` hears when the ledger
+    becomes unusable, and usable again. With `tells_core`, the core hears that too.
     """
 
-    def __init__(self, name: str, log: Logger) -> None:
+    def __init__(self, name: str, log: Logger, *, tells_core: bool = False) -> None:
         self._file = open_ledger(name)
         self._name = name.removeprefix("sqlite:")
         self._log = log
+        self._tells_core = tells_core
         self._ledger = RaceLedger()
         self._using = threading.Lock()
         self._asked = asyncio.Event()
@@ -94,9 +92,14 @@ class LedgerOwner:
             self._file.interrupt()
             await asyncio.to_thread(self.close)
 
+    @property
+    def _has_work(self) -> bool:
+        """Whether questions wait, or the last turn has failed."""
+        return bool(self._ledger.questions or self._told_reason)
+
     async def _wait(self) -> None:
         """Wait for a question, or for the time of the next check."""
-        if not self._ledger.questions:
+        if not self._has_work:
             self._asked.clear()
             with contextlib.suppress(TimeoutError):
                 async with asyncio.timeout(LOOK_SECONDS if self._ledger.watches else None):
@@ -104,7 +107,7 @@ class LedgerOwner:
 
     async def _turn(self, node: Node) -> None:
         """Answer the waiting questions, or check the file. Answers wait until they are on disk."""
-        if not self._ledger.questions and not self._file.changed():
+        if not self._has_work and not self._file.changed():
             return
         questions = self._ledger.begin(SERVED_MAX)
         own_claims = self._posted.keys() & questions
@@ -113,14 +116,21 @@ class LedgerOwner:
         await asyncio.to_thread(self._serve, questions)
         for claim in own_claims:
             discard(self._posted.pop(claim))
-        self._told_reason = ""
+        if self._told_reason:
+            self._told_reason = ""
+            self._tell(LedgerUsable())
         node.deliver([Received(LOCAL, answer) for answer in self._ledger.finish()])
 
     async def _bear(self, error: LocalError) -> None:
         if str(error) != self._told_reason:
             self._told_reason = str(error)
-            self._log(LedgerUnusable(str(error)))
+            self._tell(LedgerUnusable(str(error)))
         await asyncio.sleep(AGAIN_SECONDS)
+
+    def _tell(self, fact: LedgerUnusable | LedgerUsable) -> None:
+        self._log(fact)
+        if self._tells_core and self._node is not None:
+            self._node.deliver([Received(LOCAL, fact)])
 
     def _serve(self, questions: list[Question | Asked]) -> None:
         """In a thread: read the new winners and answer the questions, under one lock."""

@@ -1,0 +1,62 @@
+"""A node whose ledger stays away refuses new transactions, loses none, and accepts them again."""
+
+from __future__ import annotations
+
+from nonsuch.networks.race import facts
+from nonsuch.networks.race.messages import ACCEPTED
+from nonsuch.networks.race.node import ANSWER_SECONDS
+from nonsuch.networks.race.settings import RaceSettings
+from tests.networks.race.test_keeper import Away
+from tests.networks.race.track import Track, node
+
+OUTAGE = RaceSettings().outage_seconds
+REFUSED = "This node cannot use the ledger. Try again later."
+
+
+def test_a_node_whose_file_cannot_be_written_stops_accepting_transactions() -> None:
+    track = Track()
+    one = track.add("Node1", node())
+    one.waits(10 * OUTAGE)  # Without a race, the ledger owes no answer.
+    track.serves = False
+    assert one.is_fed("first") == ACCEPTED
+    one.waits(10 * OUTAGE)  # A long search is no outage either.
+    one.finds()
+    one.waits(OUTAGE - 1)
+    assert one.is_fed("second") == ACCEPTED
+    one.waits(1)
+    assert one.is_fed("third") == REFUSED
+    why = "the ledger has not answered for 120 s"
+    assert one.told(facts.TransactionsStopped) == [facts.TransactionsStopped(why)]
+    assert (one.statistics.accepts, one.statistics.outage) == (False, why)
+    track.serves = True
+    one.finds()
+    assert track.winners() == [("Node1", "first"), ("Node1", "second")]
+    assert one.told(facts.TransactionsResumed)
+    assert (one.is_fed("third"), one.statistics.accepts) == (ACCEPTED, True)
+
+
+def test_a_node_whose_ledger_server_is_gone_stops_accepting_transactions() -> None:
+    away = Away()
+    one = away.node("Node1")
+    assert not one.statistics.accepts
+    for seconds, reply in ((OUTAGE - 1, ACCEPTED), (OUTAGE - 1, ACCEPTED), (OUTAGE, REFUSED)):
+        away.cut(away.connect(one))
+        one.waits(seconds)
+        assert one.is_fed(f"after {seconds} s") == reply
+    away.connect(one)
+    assert one.is_fed("again") == ACCEPTED
+
+
+def test_a_ledger_server_that_welcomes_and_decides_nothing_does_not_count() -> None:
+    away = Away()
+    one = away.node("Node1")
+    number = away.connect(one)
+    away.track.serves = False
+    one.is_fed("first")
+    one.finds()
+    for _ in range(int(OUTAGE / ANSWER_SECONDS)):
+        one.waits(ANSWER_SECONDS)
+        away.cut(number)
+        number = away.connect(one)
+    assert one.statistics.reached
+    assert one.is_fed("second") == REFUSED
