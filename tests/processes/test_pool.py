@@ -124,6 +124,7 @@ def test_a_pool_that_is_killed_goes_on_where_it_was(
     pool = network.pool("--shard-seconds", "0.1")
     miners = [network.miner(name, "--verbose") for name in ("a", "b")]
     client = network.submit("kill -9", upto)
+    pool.wait_for("job accepted")  # Miners get leases before the job is on disk.
     miners[0].wait_for("worked")
     pool.kill()
     for miner in miners:
