@@ -794,7 +794,7 @@ def test(arguments: list[str]) -> int:
     environment = next(chosen, QUICK if is_quick else DEVELOPER)
     python = enter(environment)
     os.chdir(ROOT)
-    options = ["-p", "tests.selection", *processes(arguments)]
+    options = ["-p", "tests.selection", "-p", "tests.failures", *processes(arguments)]
     if is_quick:
         options += ["--quick", "-rfE"]
     variant = "".join(each for each in ours if each not in ("--all", "--fast"))

@@ -23,7 +23,7 @@ from nonsuch.search.backends import FEATURES_VARIABLE, NO_FEATURES
 from nonsuch.search.halt import Halt
 from nonsuch.search.scanners import HashlibScanner
 from nonsuch.work.presets import plain
-from tests import controls
+from tests import controls, failures
 from tests.cli.conftest import run_here
 from tests.ports import free_port
 from tests.processes.ready import Copy
@@ -105,7 +105,7 @@ class Process:
         self.facts: list[Fact] = []
         self.lines: list[bytes] = []
         self.complaints: list[bytes] = []
-        self._is_frozen = False
+        self.is_closed = self._is_frozen = False
         self._complained = threading.Condition()
         self._unread: queue.SimpleQueue[Fact | None] = queue.SimpleQueue()
         self._readers = [
@@ -114,6 +114,7 @@ class Process:
         ]
         for reader in self._readers:
             reader.start()
+        failures.watch(self)
 
     def _read_log(self) -> None:
         assert self.process.stdout is not None
@@ -171,6 +172,11 @@ class Process:
         """What stands on standard output."""
         return controls.text_of(b"".join(self.lines))
 
+    @property
+    def log(self) -> str:
+        """Its command, and all that it has written."""
+        return f"$ nonsuch {shlex.join(map(str, self.arguments))}\n{self.output}{self.errors}"
+
     def say(self, line: str) -> None:
         """Type a line."""
         assert self.process.stdin is not None
@@ -207,6 +213,7 @@ class Process:
 
     def close(self) -> None:
         """Whatever it is doing: end it."""
+        self.is_closed = True
         if self.process.poll() is None:
             self.process.kill()
         self.wait()
@@ -282,8 +289,7 @@ class Network:
 
     def logs(self) -> Iterator[str]:
         """The command of each process so far, and what it has written."""
-        for each in self._running:
-            yield f"\n$ nonsuch {shlex.join(each.arguments)}\n{each.output}{each.errors}"
+        return (f"\n{each.log}" for each in self._running)
 
     def close(self) -> None:
         """End them all."""

@@ -7,6 +7,7 @@ import http.client
 import os
 import queue
 import re
+import shlex
 import signal
 import socket
 import subprocess
@@ -28,7 +29,7 @@ from nonsuch.networks.contest.web.rows import Person
 from nonsuch.networks.pool.web.rows import Job, Shard
 from nonsuch.web.observations import Observation
 from nonsuch.web.rows import About, Node, Told
-from tests import controls
+from tests import controls, failures
 from tests.controls import arguments_of, living
 from tests.ports import free_port, free_ports, taken
 from tests.processes.conftest import exact
@@ -89,6 +90,13 @@ class Command:
         self._reader.start()
         self.port = 0
         self.token = ""
+        self.arguments, self.is_closed = arguments, False
+        failures.watch(self)
+
+    @property
+    def log(self) -> str:
+        """Its command, and all that it has written."""
+        return "\n".join([f"$ nonsuch {shlex.join(map(str, self.arguments))}", *self.lines])
 
     def _started(self, folder, arguments, is_installed) -> Copy | subprocess.Popen[bytes]:
         variables = {**os.environ, "TMPDIR": str(folder)}
@@ -198,6 +206,7 @@ class Command:
 
     def close(self) -> None:
         """Whatever it is doing: end it."""
+        self.is_closed = True
         if self.process.poll() is None:
             self.process.kill()
             self.process.wait()
