@@ -18,6 +18,7 @@ from nonsuch.checking.trial import Setup, Trial, placeholders_in
 from nonsuch.errors import LocalError
 from nonsuch.system import quoting
 from nonsuch.system.clock import monotonic
+from nonsuch.system.timers import Timer, timeout
 from nonsuch.work.target import TARGET_MAX, Target
 
 SECONDS_MAX = 540.0
@@ -125,6 +126,7 @@ async def check(order: Order, tell: Callable[[Result], object] = lambda _: None)
             results.append(await task)
             tell(results[-1])
     finally:
+        run.timer.cancel()
         for task in run.tasks.values():
             task.cancel()
         await asyncio.gather(*run.tasks.values(), return_exceptions=True)
@@ -165,7 +167,7 @@ class _Run:
         self._role = order.role()
         target = order.target or order.role.usual_target or Target(TARGET_MAX)
         self._setup = Setup(order.words, order.folder, target, order.fixed_ports, order.patience)
-        self._deadline = asyncio.get_running_loop().time() + order.seconds_max
+        self.timer = Timer(order.seconds_max)
         self._trials: dict[Step, Trial] = {}
         self._blocked_by: dict[Step, str] = {}
         self._is_serial = bool(order.fixed_ports) or order.role.together == 1
@@ -223,9 +225,8 @@ class _Run:
         return CannotTell("This machine is too busy for this step. Try it again later.")
 
     async def _tried(self, step: Step, trial: Trial) -> Finding | None:
-        limit = asyncio.timeout_at(self._deadline)
         try:
-            async with limit:
+            async with timeout(self.timer.seconds_left) as limit:
                 async with _beginning(asyncio.get_running_loop()):
                     await asyncio.sleep(0)  # After the deadline, no program is started.
                 await step.run(self._role, trial)

@@ -31,6 +31,7 @@ from nonsuch.reporting import Fact
 from nonsuch.scenarios.plans import Member, Members, Plan
 from nonsuch.search.interpreters import command_of
 from nonsuch.system.processes import ending_of
+from nonsuch.system.timers import timeout
 from nonsuch.tally import COUNT_VARIABLE
 from nonsuch.text.program import program
 from nonsuch.web.observations import LINE, Observation, observed_line
@@ -294,7 +295,7 @@ class ProcessFleet(Controlled):
     async def wait_for(self, names: Iterable[str]) -> None:
         """Wait until these nodes listen or have ended, but not longer than `LISTENING_SECONDS`."""
         with contextlib.suppress(TimeoutError):
-            async with asyncio.timeout(LISTENING_SECONDS):
+            async with timeout(LISTENING_SECONDS):
                 for name in tuple(names):  # Nodes may be added meanwhile.
                     if self._processes[name].member.address:
                         await self._listening[name].wait()

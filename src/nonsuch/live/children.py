@@ -29,6 +29,7 @@ from nonsuch.system import fork_server
 from nonsuch.system.pipes import Piped
 from nonsuch.system.processes import PARENT_VARIABLE, Group, Lifeline, parent_waiter
 from nonsuch.system.signals import terminate_self
+from nonsuch.system.timers import Timer, timeout
 
 END_SECONDS = 2.0
 """How long a child may take to end after SIGTERM, unless its parent says otherwise."""
@@ -251,7 +252,7 @@ class _Process(asyncio.SubprocessProtocol):
             self._rest = b""
 
     def process_exited(self) -> None:
-        asyncio.get_running_loop().call_later(OUTPUT_SECONDS, self._cut)
+        Timer(OUTPUT_SECONDS, self._cut)
 
     def _cut(self) -> None:
         """Kill the processes that the child has started and that still have its output open."""
@@ -274,7 +275,7 @@ async def _end(processes: Iterable[_Process], seconds: float) -> None:
         process.was_stopped = True
         process.act(Group.terminate)
     with contextlib.suppress(TimeoutError):
-        async with asyncio.timeout(seconds):
+        async with timeout(seconds):
             for process in processes:
                 await process.ended.wait()
     await _kill(processes)

@@ -24,6 +24,7 @@ from uvicorn.protocols.http.h11_impl import H11Protocol
 from uvicorn.server import ServerState
 
 from nonsuch.live.sockets.listening import opened
+from nonsuch.system.timers import Timer
 
 if TYPE_CHECKING:
     from starlette.types import ASGIApp
@@ -126,7 +127,7 @@ class _Protocol(H11Protocol):
     """A connection with a time limit for requests. Each request has it as `state.connection`."""
 
     server_state: _Connections
-    _late: asyncio.TimerHandle | None = None
+    _late: Timer | None = None
 
     def connection_made(self, transport: asyncio.Transport) -> None:  # type: ignore[override]
         super().connection_made(transport)
@@ -156,7 +157,7 @@ class _Protocol(H11Protocol):
         """Begin the time for a request, unless it runs already."""
         if self._late is None:
             self.server_state.incomplete.setdefault(self)
-            self._late = self.loop.call_later(self.server_state.seconds(), self.transport.abort)
+            self._late = Timer(self.server_state.seconds(), self.transport.abort)
 
     def _expect_no_more(self) -> None:
         if self._late is not None:

@@ -23,6 +23,7 @@ from nonsuch.live.notifying import Answer
 from nonsuch.live.tcp import reason_of
 from nonsuch.system.processes import Group
 from nonsuch.system.programs import startable
+from nonsuch.system.timers import timeout
 from nonsuch.text.addresses import read_url
 
 ANSWER_SECONDS = 20.0
@@ -59,7 +60,7 @@ class WebReceiver:
         """Post one text."""
         body = msgspec.json.encode({"text": text, "content": text, "message": text})
         try:
-            async with asyncio.timeout(ANSWER_SECONDS):
+            async with timeout(ANSWER_SECONDS):
                 streams = await self._client.connect()
                 reply = await self._client.post(
                     streams, body, self._headers, bytes_max=ANSWER_BYTES_MAX

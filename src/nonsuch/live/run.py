@@ -26,6 +26,7 @@ from nonsuch.search.machine import may_start
 from nonsuch.system.loops import crowd_loop, new_loop, run_in_loop
 from nonsuch.system.signals import ENDING
 from nonsuch.system.sockets import open_files_max
+from nonsuch.system.timers import timeout
 
 __all__ = ["open_files_max", "run", "run_until_signal"]
 
@@ -187,7 +188,7 @@ def _stopped_by_signals(
 async def answered_in_time() -> AsyncIterator[None]:
     """Raise `LocalError` if the block takes longer than `ANSWER_SECONDS`."""
     try:
-        async with asyncio.timeout(ANSWER_SECONDS):
+        async with timeout(ANSWER_SECONDS):
             yield
     except TimeoutError:
         raise LocalError(f"no answer within {ANSWER_SECONDS:.0f} s") from None

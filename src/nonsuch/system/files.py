@@ -18,6 +18,8 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Literal, TypeVar
 
+from nonsuch.system.clock import Stopwatch
+
 WAIT_SECONDS = 5.0
 """How long to wait for a file that another program has open."""
 
@@ -105,13 +107,13 @@ def patiently(action: Callable[[], T], *paths: Path, seconds: float | None = Non
     """Do something with these files. Raises `InUse` after `seconds`, or `WAIT_SECONDS`."""
     if sys.platform == "win32":
         seconds = WAIT_SECONDS if seconds is None else seconds
-        begin = seen = time.monotonic()
+        stopwatch, seen = Stopwatch(), 0.0
         while True:
             try:
                 return action()
             except PermissionError:  # The same error stands for a missing right.
-                held, now = next(filter(is_in_use, paths), None), time.monotonic()
-                if held is not None and now >= begin + seconds:
+                held, now = next(filter(is_in_use, paths), None), stopwatch.read()
+                if held is not None and now >= seconds:
                     raise InUse(held) from None
                 if held is not None:
                     seen = now
@@ -124,9 +126,9 @@ def patiently(action: Callable[[], T], *paths: Path, seconds: float | None = Non
 
 def wait_until_free(path: Path, seconds: float | None = None) -> None:
     """Return once no program has a file open, if that matters. Raises `InUse`."""
-    until = time.monotonic() + (WAIT_SECONDS if seconds is None else seconds)
+    stopwatch, seconds = Stopwatch(), WAIT_SECONDS if seconds is None else seconds
     while is_in_use(path):
-        if time.monotonic() >= until:
+        if stopwatch.read() >= seconds:
             raise InUse(path)
         time.sleep(PAUSE_SECONDS)
 
@@ -219,7 +221,7 @@ def remove(path: Path, seconds: float | None = None) -> None:
 def remove_folder(folder: Path, last: str = "", seconds: float | None = None) -> None:
     """Delete a folder as far as that is possible. The file `last` stays if another one does."""
     seconds = WAIT_SECONDS if seconds is None else seconds
-    until = time.monotonic() + (seconds if sys.platform == "win32" else 0)
+    stopwatch, seconds = Stopwatch(), seconds if sys.platform == "win32" else 0
     while True:
         with contextlib.suppress(OSError):
             for each in [each for each in folder.iterdir() if each.name != last]:
@@ -228,6 +230,6 @@ def remove_folder(folder: Path, last: str = "", seconds: float | None = None) ->
                     each.unlink()
             if all(each.name == last for each in folder.iterdir()):
                 shutil.rmtree(folder)
-        if not os.path.lexists(folder) or time.monotonic() >= until:
+        if not os.path.lexists(folder) or stopwatch.read() >= seconds:
             return
         time.sleep(PAUSE_SECONDS)

@@ -26,6 +26,7 @@ from typing import IO
 
 from nonsuch.system.forks import close_unshared, keep_from_forks
 from nonsuch.system.processes import KILLED, PARENT_VARIABLE, Lifeline
+from nonsuch.system.timers import timeout
 
 IS_USED = sys.platform == "linux"
 
@@ -109,7 +110,7 @@ class ForkServer:
     async def _answer(self, report: socket.socket) -> bytes:
         report.setblocking(False)
         try:
-            async with asyncio.timeout(FORK_SECONDS):
+            async with timeout(FORK_SECONDS):
                 return await asyncio.get_running_loop().sock_recv(report, _NUMBER.size)
         except TimeoutError:
             self._process.kill()  # Or it could still start this child.

@@ -14,7 +14,7 @@ import threading
 import time
 from typing import TYPE_CHECKING, Generic, TypeAlias, TypeVar
 
-from nonsuch.system.clock import monotonic
+from nonsuch.system.clock import Stopwatch
 
 if TYPE_CHECKING:
     from concurrent.futures import Future
@@ -59,13 +59,13 @@ class Latch(Generic[T]):
 
 
 def result_of(future: Future[T], seconds: float | None = None) -> T:
-    """Like `future.result(seconds)`."""
-    if sys.platform == "win32":
-        latch, deadline = Latch(future), _deadline(seconds)
-        while not latch.is_open and monotonic() < deadline:
-            latch.wait()
-        seconds = 0
-    return future.result(seconds)
+    """Like `future.result(seconds)`, but a pause of this process does not count."""
+    if seconds is None and sys.platform != "win32":
+        return future.result()
+    latch, stopwatch = Latch(future), Stopwatch()
+    while not latch.is_open and (seconds is None or stopwatch.read() < seconds):
+        latch.wait()
+    return future.result(0)
 
 
 def ready(pipe: Pipe | int, seconds: float) -> bool:
@@ -83,16 +83,12 @@ def read_within(descriptor: int, size: int, seconds: float) -> bytes | None:
         import _winapi
         import msvcrt
 
-        deadline = _deadline(seconds)
+        stopwatch = Stopwatch()
         with contextlib.suppress(BrokenPipeError):  # Windows cannot wait for such a pipe.
             while not _winapi.PeekNamedPipe(msvcrt.get_osfhandle(descriptor))[0]:
-                if monotonic() >= deadline:
+                if stopwatch.read() >= seconds:
                     return None
                 time.sleep(LOOK_SECONDS)
     elif not ready(descriptor, seconds):
         return None
     return os.read(descriptor, size)
-
-
-def _deadline(seconds: float | None) -> float:
-    return math.inf if seconds is None else monotonic() + seconds

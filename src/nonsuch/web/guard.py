@@ -29,7 +29,6 @@ cannot be shown in a frame, and runs only scripts that are files of this package
 
 from __future__ import annotations
 
-import asyncio
 import hmac
 from http import HTTPStatus
 from urllib.parse import quote, urlencode
@@ -39,6 +38,7 @@ from starlette.requests import Request
 from starlette.responses import HTMLResponse, JSONResponse, Response
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
+from nonsuch.system.timers import timeout
 from nonsuch.web.access import CONTROL, Access, host_name
 
 BODY_BYTES_MAX = 512 * 1024
@@ -312,7 +312,7 @@ async def _body(request: Request, receive: Receive) -> bytes:
         raise _told(HTTPStatus.REQUEST_ENTITY_TOO_LARGE, too_long)
     body = bytearray()
     try:
-        async with asyncio.timeout(BODY_SECONDS):
+        async with timeout(BODY_SECONDS):
             is_whole = False
             while not is_whole:
                 message = await receive()

@@ -27,7 +27,7 @@ from typing import BinaryIO
 from nonsuch.errors import LocalError
 from nonsuch.live.databases import put_aside, remove_logs
 from nonsuch.live.journal.lines import Damaged, Entry, Kept, Reader, Unreadable, first_line, written
-from nonsuch.system.clock import monotonic
+from nonsuch.system.clock import Stopwatch
 from nonsuch.system.files import read_at, remove, sync, sync_folder
 from nonsuch.system.locks import KEEPS_OTHERS_OUT, locked, replace_locked
 from nonsuch.system.privacy import give, private_folder
@@ -208,7 +208,7 @@ class JournalFile:
         """Return once the path names a file with all commits. Usually it takes one system call."""
         if self._failure:
             raise JournalChanged(self._failure)
-        until = monotonic() + RETURN_SECONDS
+        stopwatch = Stopwatch()
         while self._left is not None and not self._is_in_place():
             kept = self._read_again()
             try:
@@ -217,7 +217,7 @@ class JournalFile:
                 time.sleep(RETURN_PAUSE_SECONDS)
             except OSError as error:
                 raise self._stop_with_copy(kept, why_not(error)) from None
-            if monotonic() > until and not self._is_in_place():
+            if stopwatch.read() > RETURN_SECONDS and not self._is_in_place():
                 raise self._stop_with_copy(kept, "another process uses that path now")
 
     def _is_in_place(self) -> bool:

@@ -12,7 +12,6 @@ Dask's public names. Each connection tries what a search will read later; if tha
 
 from __future__ import annotations
 
-import asyncio
 import contextlib
 import functools
 import logging
@@ -33,6 +32,7 @@ from nonsuch.errors import LocalError, extra_advice
 from nonsuch.search.engines.engine import Piece, perform, prepare_spawning, spawning
 from nonsuch.search.engines.loop import Loop
 from nonsuch.search.machine import default_threads
+from nonsuch.system.timers import timeout
 from nonsuch.system.workers import can_serve_forks, ignore_keys, start_fork_server
 from nonsuch.text.addresses import is_loopback, read_url
 from nonsuch.work.goals import Lowest
@@ -156,7 +156,7 @@ async def _met(client: Client) -> None:
         # `_check_fit` finds out whether the versions fit together.
         warnings.filterwarnings("ignore", "Mismatched versions")
         try:
-            async with asyncio.timeout(CONNECT_SECONDS):
+            async with timeout(CONNECT_SECONDS):
                 await client
         except ImportError as error:
             raise LocalError(f"the scheduler has other versions: {error}. {INSTALL}") from None
@@ -171,7 +171,7 @@ def size_of(client: Client) -> Size:
 async def leave(client: Client) -> None:
     """Disconnect from the scheduler, if it is still there."""
     with contextlib.suppress(OSError):
-        async with asyncio.timeout(CLOSE_SECONDS):
+        async with timeout(CLOSE_SECONDS):
             await client.close()
 
 
@@ -197,7 +197,7 @@ async def _probed(client: Client) -> dict[str, object]:
     workers = list(identity["workers"])
     answers: dict[str, object] = {}
     with contextlib.suppress(TimeoutError):
-        async with asyncio.timeout(CHECK_SECONDS):
+        async with timeout(CHECK_SECONDS):
             answers = await client.run(perform, PROBE, workers=workers, on_error="return")
     return answers
 

@@ -26,7 +26,7 @@ from nonsuch.search.gpu import webgpu
 from nonsuch.search.halt import Halt
 from nonsuch.search.machine import ThreadsRefused, refusals_told
 from nonsuch.search.workers import END_SECONDS, Call, Reply, Worker
-from nonsuch.system.clock import monotonic
+from nonsuch.system.clock import Stopwatch
 from nonsuch.system.waiting import read_within
 
 if TYPE_CHECKING:
@@ -76,8 +76,8 @@ class GpuProcess(Worker):
             self._free.put(pipe)
         self._asked: set[int] = set()
         """The pipes on which a reply is due. It stays so if the thread that asked was halted."""
-        self._limits: dict[int, tuple[float, float]] = {}
-        """For each pipe that a thread uses: when its call began, and how long it may take."""
+        self._limits: dict[int, tuple[Stopwatch, float]] = {}
+        """For each pipe that a thread uses: the time of its call, and how long it may take."""
         self._unused: deque[int] = deque()
         self._written = b""
         self._watcher = threading.Thread(target=self._watch, name="nonsuch-gpu", daemon=True)
@@ -91,7 +91,8 @@ class GpuProcess(Worker):
     def ask(self, call: Callable[[], T], seconds_max: float) -> T:
         """Have a function called there. Raises `DriverFailed`.
 
-        If the answer takes longer than `seconds_max`, the process is ended.
+        If the answer takes longer than `seconds_max`, the process is ended. A pause of the calling
+        process does not count.
         """
         return cast(T, self.ask_unless(Halt(), call, seconds_max))
 
@@ -100,7 +101,7 @@ class GpuProcess(Worker):
         pipe = self._free_pipe(halt)
         if pipe is None:
             return None
-        self._limits[pipe] = monotonic(), seconds_max
+        self._limits[pipe] = Stopwatch(WATCH_SECONDS), seconds_max
         try:
             # The worker reads no call while it waits to send a long reply.
             if pipe in self._asked and self._reply(pipe, halt) is None:
@@ -146,8 +147,8 @@ class GpuProcess(Worker):
         assert self.process.stdout is not None
         with self.process.stdout as stream:
             while self._read_or_wait(stream.fileno()):
-                for began, seconds_max in self._limits.copy().values():
-                    if monotonic() > began + seconds_max:
+                for stopwatch, seconds_max in self._limits.copy().values():
+                    if stopwatch.read() > seconds_max:
                         self.kill(f"no answer for {seconds_max:g} s")
                         self.end()
 

@@ -22,6 +22,7 @@ from nonsuch.errors import LocalError
 from nonsuch.live.driver import Node
 from nonsuch.live.tcp import Address
 from nonsuch.node import LOCAL, Capacity, Core, Received
+from nonsuch.system.clock import Stopwatch
 from nonsuch.web.feed import Client, Feed, TooManyClients, as_event
 from nonsuch.web.fleet import UnknownNode
 from nonsuch.web.mining.engine import TabEngine
@@ -75,7 +76,7 @@ class Tab(ABC):
         self._timer: asyncio.TimerHandle
         self._engine: TabEngine
         self._node: Node | None = None
-        self._heard_at = 0.0
+        self._silence: Stopwatch
         self._pool: PoolState = "connecting"
         self._why = ""
         self._best: tuple[Merit, str] | None = None
@@ -100,7 +101,7 @@ class Tab(ABC):
         self.close()
         self._client, self._abort = Client(self._drop), abort
         self._engine = TabEngine(self._slots, self._send, self._mining.beside, self._found)
-        self._heard_at = asyncio.get_running_loop().time()
+        self._silence = Stopwatch(STATE_SECONDS)
         self._set_pool("connecting")
         self._over = asyncio.Event()
         miner = asyncio.ensure_future(self._mine(self._over, set(self._miners)))
@@ -137,7 +138,7 @@ class Tab(ABC):
 
     def hear(self, report: Report) -> None:
         """Take a report of the page. Raises `RemoteProtocolError` if it cannot be true."""
-        self._heard_at = asyncio.get_running_loop().time()
+        self._silence = Stopwatch(STATE_SECONDS)
         if report.slots != self._engine.size:
             self._engine.size = report.slots
             if self._node is not None:
@@ -152,10 +153,10 @@ class Tab(ABC):
     def _look(self) -> None:
         """Tell the page the state of its miner, unless the page has been silent for too long."""
         loop = asyncio.get_running_loop()
-        heard_at, most = self._heard_at, IDLE_SILENCE_SECONDS
+        silent, most = self._silence.read(), IDLE_SILENCE_SECONDS
         if self._engine.is_busy:
-            heard_at, most = max(heard_at, self._engine.busy_since), SILENCE_SECONDS
-        if loop.time() > heard_at + most:
+            silent, most = min(silent, loop.time() - self._engine.busy_since), SILENCE_SECONDS
+        if silent > most:
             self._drop()
             return
         self._timer = loop.call_later(STATE_SECONDS, self._look)

@@ -25,6 +25,7 @@ from nonsuch.networks.bitcoin.bitcoind.rpc import RpcNode
 from nonsuch.networks.bitcoin.node import MinedBlock
 from nonsuch.networks.bitcoin.pool.facts import NodeChanged, SpareFailed
 from nonsuch.networks.bitcoin.template import Template
+from nonsuch.system.timers import timeout
 
 PATIENCE_SECONDS = 10.0
 """How long a node may take for a short answer if there is another one."""
@@ -215,7 +216,7 @@ class SparedNode:
 
 async def _in_time(node: RpcNode, answer: Awaitable[T], seconds: float | None) -> T:
     try:
-        async with asyncio.timeout(seconds):
+        async with timeout(seconds):
             return await answer
     except TimeoutError:
         raise NodeUnusable(f"the node at {node.place} has not answered for {seconds:g} s") from None

@@ -29,6 +29,7 @@ from nonsuch.scenarios.plans import Member
 from nonsuch.search.interpreters import command_of
 from nonsuch.system.clock import monotonic
 from nonsuch.system.processes import ending_of
+from nonsuch.system.timers import timeout
 from nonsuch.web.observations import Observation, event_name
 
 if TYPE_CHECKING:
@@ -181,7 +182,9 @@ class Supervised(Processes):
     async def _wait_until_working(self, name: str) -> None:
         """Wait until the pool listens, or a miner has joined. Raises `LocalError` if it cannot."""
         start = self._starts[name]
-        await asyncio.wait([start], timeout=START_SECONDS)
+        with contextlib.suppress(TimeoutError):
+            async with timeout(START_SECONDS):
+                await asyncio.wait([start])
         if not start.done():
             late = "does not listen" if name == POOL else "has not joined the pool"
             self._end_start(name, f"it {late} after {START_SECONDS:g} s, and was killed")

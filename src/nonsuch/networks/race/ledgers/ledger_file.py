@@ -25,7 +25,7 @@ from typing import ClassVar, NamedTuple, TypeVar
 
 from nonsuch.errors import LocalError
 from nonsuch.networks.race.ledgers.entries import Entries, Entry
-from nonsuch.system.clock import monotonic
+from nonsuch.system.clock import Stopwatch, monotonic
 from nonsuch.system.locks import NO_LOCKS, has_locks, holder_finder
 from nonsuch.system.privacy import create_private, is_ours
 from nonsuch.system.storing import Version, discard, version_of
@@ -139,11 +139,11 @@ class LedgerFile(ABC):
 
         Raises `LocalError` if another process holds `lock` for too long, or after `interrupt`.
         """
-        until = monotonic() + LOCK_SECONDS
+        stopwatch = Stopwatch()
         while (gave := attempt()) is None:
-            if monotonic() >= until and not has_locks(lock):
-                raise LocalError(f"cannot use the ledger {self.path}: {NO_LOCKS}")
-            if monotonic() >= until:
+            if stopwatch.read() >= LOCK_SECONDS:
+                if not has_locks(lock):
+                    raise LocalError(f"cannot use the ledger {self.path}: {NO_LOCKS}")
                 beside = "" if lock == self.path else f", which holds {lock.name} beside it"
                 raise LocalError(
                     f"the ledger {self.path} has been locked for {LOCK_SECONDS:g} s by another"
