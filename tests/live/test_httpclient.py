@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from contextlib import suppress
 
 import pytest
 
@@ -59,3 +60,55 @@ async def test_an_endless_answer_is_not_read_to_its_end() -> None:
 )
 def test_the_host_is_named_as_in_the_url(url: str, host: str) -> None:
     assert HttpClient(read_url(url, PORTS, "")).host == host
+
+
+# A secret in a request to another machine, without TLS.
+
+NODE = b"HTTP/1.1 405 Method Not Allowed\r\n\r\nJSONRPC server handles only POST requests"
+"""Bitcoin Core's answer to a GET."""
+
+
+class Secretive:
+    """A client with secrets, and the `requests` at a server with these answers."""
+
+    def __init__(self, *answers: bytes) -> None:
+        self.requests: list[bytes] = []
+        self._answers = list(answers)
+
+    async def _serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        self.requests.append(await reader.readuntil(b"\r\n\r\n"))
+        writer.write(self._answers.pop(0))
+        writer.close()
+
+    async def post_until_done(self) -> list[bool]:
+        """Whether each request had a secret."""
+        async with await asyncio.start_server(self._serve, "127.0.0.1", 0) as server:
+            # The client calls this machine at 0.0.0.0, which is no loopback address.
+            url = f"http://0.0.0.0:{server.sockets[0].getsockname()[1]}/secret"
+            client = HttpClient(read_url(url, PORTS, ""))
+            while self._answers:
+                with suppress(OSError, RemoteProtocolError):
+                    login = {"Authorization": "Basic secret"}
+                    await client.post(await client.connect(), b"", login, bytes_max=100)
+        return [b"secret" in request for request in self.requests]
+
+
+@pytest.mark.parametrize(
+    "answer",
+    [
+        b"",
+        b"\x15\x03\x03\x00\x02\x02\x46",
+        b"HTTP/1.1 400 Bad Request\r\n\r\nThe plain HTTP request was sent to HTTPS port",
+        b"HTTP/1.0 400 Bad Request\r\n\r\nClient sent an HTTP request to an HTTPS server.",
+        b"HTTP/1.1 400 Bad Request\r\n\r\nYou're speaking plain HTTP to an SSL-enabled server port",
+    ],
+    ids=["hangs up", "alert", "nginx", "Go", "Apache"],
+)
+async def test_a_server_with_tls_gets_no_secret_in_clear(answer: bytes) -> None:
+    assert await Secretive(answer, answer).post_until_done() == [False, False]
+
+
+async def test_a_server_without_tls_is_probed_once_and_again_after_a_failure() -> None:
+    accepted = b"HTTP/1.1 200 OK\r\n\r\n"
+    secrets = await Secretive(NODE, accepted, accepted, b"", NODE, accepted).post_until_done()
+    assert secrets == [False, True, True, True, False, True]

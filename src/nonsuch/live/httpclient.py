@@ -2,13 +2,18 @@
 
 Each request has a connection of its own, which ends with the answer. The time is limited by the
 callers, because they tell people what took too long.
+
+Requests have a password or a token, and a person may have typed http:// for https://. So the first
+request to another machine without TLS is a probe without them, and so is the first after a failure.
 """
 
 from __future__ import annotations
 
 import asyncio
+import re
 import ssl
 import string
+from http import HTTPStatus
 from typing import NamedTuple
 from urllib.parse import quote
 
@@ -16,7 +21,7 @@ import h11
 
 from nonsuch.errors import RemoteProtocolError
 from nonsuch.live.sockets.connecting import connected, resolved
-from nonsuch.text.addresses import Place, Url
+from nonsuch.text.addresses import Place, Url, is_loopback
 
 READ_BYTES = 2**18
 
@@ -25,6 +30,9 @@ _IN_TARGET = "".join(sorted(set(string.punctuation) - set('"<>\\^`{|}')))
 
 USUAL_PORTS = {"https": 443, "http": 80}
 """By scheme. `read_url` takes the first one for a URL without a scheme."""
+
+_WANTS_TLS = re.compile(rb"\b(HTTPS|SSL|TLS)\b")
+"""In the plain answers of nginx, Apache and Go's servers on a port with TLS."""
 
 Streams = tuple[asyncio.StreamReader, asyncio.StreamWriter]
 
@@ -45,6 +53,8 @@ class HttpClient:
         self._is_usual = url.place.port == USUAL_PORTS[url.scheme]
         self._target = quote((url.path or "/") + url.query.partition("#")[0], safe=_IN_TARGET)
         self._tls = ssl.create_default_context() if url.scheme == "https" else None
+        self._is_exposed = self._tls is None and not is_loopback(url.place.host)
+        self._needs_probe = self._is_exposed
 
     @property
     def host(self) -> str:
@@ -55,7 +65,11 @@ class HttpClient:
 
     async def connect(self) -> Streams:
         """A connection for one request. Raises `OSError`; for a wrong certificate, `SSLError`."""
-        raw = await connected(*self._place, resolved)
+        try:
+            raw = await connected(*self._place, resolved)
+        except BaseException:
+            self._needs_probe = self._is_exposed  # The server may come back with TLS.
+            raise
         name = None if self._tls is None else self._place.host
         return await asyncio.open_connection(sock=raw, ssl=self._tls, server_hostname=name)
 
@@ -67,22 +81,34 @@ class HttpClient:
         A body of more than `bytes_max` bytes is cut, but it stays longer than that.
         Raises `OSError` if the server hangs up, and `RemoteProtocolError` if it sends no HTTP.
         """
-        reader, writer = streams
-        http = h11.Connection(h11.CLIENT)
-        own = [
-            ("Host", self.host),
-            ("Content-Type", "application/json"),
-            ("Content-Length", str(len(body))),
-            ("Connection", "close"),
-        ]
-        request = h11.Request(method="POST", target=self._target, headers=[*own, *headers.items()])
+        common = [("Host", self.host), ("Connection", "close")]
+        if self._needs_probe:
+            probe = h11.Request(method="GET", target="/", headers=common)
+            reply = await _exchange(streams, probe, b"", READ_BYTES)
+            if reply.status == HTTPStatus.BAD_REQUEST and _WANTS_TLS.search(reply.body):
+                return reply
+            self._needs_probe = False
+            streams = await self.connect()
+        content = [("Content-Type", "application/json"), ("Content-Length", str(len(body)))]
+        fields = [*common, *content, *headers.items()]
+        request = h11.Request(method="POST", target=self._target, headers=fields)
         try:
-            for event in (request, h11.Data(data=body), h11.EndOfMessage()):
-                writer.write(http.send(event) or b"")
-            await writer.drain()
-            return await _reply(http, reader, bytes_max)
-        finally:
-            writer.transport.abort()  # A server that hangs would delay an orderly end.
+            return await _exchange(streams, request, body, bytes_max)
+        except BaseException:
+            self._needs_probe = self._is_exposed
+            raise
+
+
+async def _exchange(streams: Streams, request: h11.Request, body: bytes, bytes_max: int) -> Reply:
+    reader, writer = streams
+    http = h11.Connection(h11.CLIENT)
+    try:
+        for event in (request, h11.Data(data=body), h11.EndOfMessage()):
+            writer.write(http.send(event) or b"")
+        await writer.drain()
+        return await _reply(http, reader, bytes_max)
+    finally:
+        writer.transport.abort()  # A server that hangs would delay an orderly end.
 
 
 async def _reply(http: h11.Connection, reader: asyncio.StreamReader, bytes_max: int) -> Reply:

@@ -423,7 +423,8 @@ class RpcNode:
             # Bitcoin Core 32 answers no machine that it does not know.
             raise NodeUnusable(
                 f"the node at {self.place} has ended the connection ({reason_of(error)}): check"
-                " that it runs, and that its option -rpcallowip names the address of this machine"
+                " that it runs, and that its option -rpcallowip names the address of this machine;"
+                " if it speaks TLS, write https://"
             ) from None
         except RemoteProtocolError as error:
             raise self._strange(_cut(str(error))) from None
@@ -488,6 +489,8 @@ class RpcNode:
                     "allow this machine's address with -rpcallowip; if the node has"
                     f" -rpcwhitelist, this user must be able to call {', '.join(METHODS)}"
                 )
+            case HTTPStatus.BAD_REQUEST:
+                advice = "check that it is a Bitcoin node; if it speaks TLS, write https://"
             case HTTPStatus.SERVICE_UNAVAILABLE:
                 kind = NodeUnusable
                 advice = "it has too many requests: raise -rpcworkqueue and -rpcthreads"
@@ -500,7 +503,7 @@ class RpcNode:
     def _strange(self, why: str) -> NodeWrong:
         return NodeWrong(
             f"the node at {self.place} gave no valid answer ({why}): check that it is a Bitcoin"
-            " node, and that it runs"
+            " node, and that it runs; if it speaks TLS, write https://"
         )
 
 
