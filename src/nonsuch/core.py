@@ -429,6 +429,10 @@ class Server(BaseCore, Generic[S]):
         elif since + allowed < math.inf:
             self.look_at(session, since + allowed)
 
+    def extend_hello(self, session: S) -> None:
+        """Wait twice as long for the hello of a connection that needs a round trip before it."""
+        self.look_at(session, session.since + 2 * self._hello_seconds)
+
     def greeted(self, session: S, role: str) -> None:
         """The other end has said what it is."""
         session.role = role

@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 
 from nonsuch.live import driver, tcp, udp
-from nonsuch.live.sockets import connections, dialling, listening
+from nonsuch.live.sockets import dialling, listening
 from nonsuch.system.loops import new_loop
 from tests.live.datagrams import LINUX
 from tests.live.nodes import LONG_SECONDS, Watched
@@ -34,6 +34,7 @@ ON_BOTH = {
     "test_driver",
     "test_driver_searches",
     "test_half_connections",
+    "test_probing",
     "test_tls",
 }
 """What a pool is made of."""
@@ -47,9 +48,9 @@ def pytest_asyncio_loop_factories(
 
 
 PATIENT = (
-    (connections, "GUARDED_SECONDS"),
     (dialling, "ANSWER_SECONDS"),
     (dialling, "DIAL_SECONDS"),
+    (dialling, "PROBE_SECONDS"),
     (dialling, "SILENT_SECONDS"),
     (driver, "STOP_SECONDS"),
     (listening, "DIAL_SECONDS"),

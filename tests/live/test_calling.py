@@ -312,32 +312,6 @@ async def test_a_server_without_tls_is_told_from_one_that_is_away() -> None:
             await node.run()
 
 
-async def test_a_token_is_not_sent_to_another_machine_before_tls_had_its_say() -> None:
-    heard = bytearray()
-
-    async def serve(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        heard.extend(await reader.readexactly(connections.GUARDED_BYTES))
-        writer.write(TLS_ALERT)
-        heard.extend(await reader.read())
-
-    failed: asyncio.Future[LocalError] = asyncio.get_running_loop().create_future()
-    async with serving(serve) as port:
-        address = Address("pool.example", port, pool_wire, needed=True)
-
-        def deliver(events: Iterable[Event]) -> None:
-            for event in events:
-                if isinstance(event, Connected):
-                    network.send(event.peer, Hello("miner", token=TOKEN))
-                    network.flush()
-
-        resolve = found_at((HOST, port))
-        network = Network(deliver, {"": address}, fail=failed.set_result, resolve=resolve)
-        network.dial("")
-        assert "speaks TLS" in str(await failed)
-        await network.close(1.0)
-    assert len(heard) == connections.GUARDED_BYTES
-
-
 # What the system is asked for.
 
 

@@ -220,7 +220,7 @@ class Access(NamedTuple):
 
     def address(self, wire: Callable[[], Wire]) -> Address:
         """The address for the driver: the place, the protocol and the TLS settings."""
-        return Address(*self.place, wire, self.tls)
+        return Address(*self.place, wire, self.tls, has_token=bool(self.token))
 
 
 def client_tls(*, tls: bool, authority: Path | None) -> ssl.SSLContext | None:

@@ -97,6 +97,12 @@ TLS_ALERT = b"\x15\x03\x01\x00\x02\x02\x46"
 """OpenSSL's answer to a caller without TLS: fatal, "protocol version" (RFC 8446, section 6)."""
 
 
+def service_of(wire: object) -> Service | None:
+    """The service that a wire belongs to, if it has one."""
+    service: Service | None = getattr(wire, "service", None)
+    return service
+
+
 def recognised(beginning: bytes) -> Service | None:
     """The service that sends these first bytes, or None if they are not known."""
     seen = beginning[:BEGINNING_BYTES]
@@ -114,6 +120,14 @@ def wrong_service(place: str, found: Service, wanted: Service) -> str:
 def wrong_tls(place: str) -> str:
     """The message for a person who used TLS with a service that does not support it."""
     return f"{place} does not speak TLS: connect without --tls and --tls-ca"
+
+
+def unanswered_probe(place: str, fault: str) -> str:
+    """The message for a person if a server has not said that it speaks without TLS."""
+    return (
+        f"cannot reach {place}: {fault}, so the token was not sent; if it speaks TLS, connect with"
+        " --tls or --tls-ca"
+    )
 
 
 def wrong_certificate(place: str, why: str, code: int = 0) -> str:

@@ -19,7 +19,7 @@ from dataclasses import dataclass
 from itertools import zip_longest
 
 from nonsuch.node import Wire
-from nonsuch.protocols.services import QUESTION
+from nonsuch.protocols.services import QUESTION, Service, service_of
 from nonsuch.text.addresses import PORT_MAX, Place, is_number, own_host
 
 ATTEMPT_SECONDS = 0.25
@@ -33,7 +33,7 @@ ATTEMPTS_MAX = 32
 (`connections.DIAL_SECONDS`)."""
 
 ANSWER_BYTES = 2**16
-"""How much to read of a server's answer to `services.QUESTION`."""
+"""How much to read of a server's answer to `services.QUESTION`, or to a probe."""
 
 Found = tuple[int, int, int, str, tuple[str | int, ...] | tuple[int, bytes]]
 """One result of `getaddrinfo`: family, type, protocol, name, address."""
@@ -43,23 +43,31 @@ Resolve = Callable[[str, int], Awaitable[Iterable[Found]]]
 
 @dataclass(frozen=True, slots=True)
 class Address:
-    """Where to call, and with which wire. A node ends if a `needed` service is not there."""
+    """Where to call, and with which wire. A node ends if a `needed` service is not there.
+
+    If the node never sends a token there, `has_token=False` saves the round trip of `probing.py`.
+    """
 
     host: str
     port: int
     wire: Callable[[], Wire]
     tls: ssl.SSLContext | None = None
     needed: bool = False
+    has_token: bool = True
 
     def __str__(self) -> str:
         return str(Place(self.host, self.port))
 
+    @property
+    def service(self) -> Service | None:
+        """The service that the wire belongs to, if it has one."""
+        return service_of(self.wire())
 
-async def call(
-    address: Address, protocol: Callable[[], asyncio.BaseProtocol], resolve: Resolve
+
+async def transport_of(
+    raw: socket.socket, address: Address, protocol: Callable[[], asyncio.BaseProtocol]
 ) -> asyncio.Transport:
-    """Connect, with a TLS handshake if the address has `tls`. Raises the system's errors."""
-    raw = await connected(address.host, checked_port(address.port), resolve)
+    """Give a connection to the event loop, with a TLS handshake if the address has `tls`."""
     name = None if address.tls is None else address.host
     loop = asyncio.get_running_loop()
     transport, _ = await loop.create_connection(
@@ -92,7 +100,7 @@ async def resolved(host: str, port: int) -> Iterable[Found]:
 async def connected(host: str, port: int, resolve: Resolve) -> socket.socket:
     """A connection to the first address that answers. Raises the last `OSError` if none does."""
     # Linux takes a call to 0.0.0.0 for one to this machine, and Windows refuses it.
-    found = _interleaved(list(await resolve(own_host(host), port)))
+    found = _interleaved(list(await resolve(own_host(host), checked_port(port))))
     waiting = list(found)
     attempts: list[asyncio.Task[socket.socket]] = []
     error: BaseException = OSError(f"{host} has no address")
@@ -100,7 +108,7 @@ async def connected(host: str, port: int, resolve: Resolve) -> socket.socket:
     try:
         while waiting or attempts:
             if waiting:
-                attempts.append(asyncio.create_task(_attempt(waiting.pop(0))))
+                attempts.append(asyncio.create_task(connect_to(waiting.pop(0))))
             patience = ATTEMPT_SECONDS if waiting else AGAIN_SECONDS
             done, _ = await asyncio.wait(
                 attempts, timeout=patience, return_when=asyncio.FIRST_COMPLETED
@@ -127,7 +135,8 @@ def _interleaved(found: Sequence[Found]) -> list[Found]:
     return [each for pair in zip_longest(first, others) for each in pair if each is not None]
 
 
-async def _attempt(found: Found) -> socket.socket:
+async def connect_to(found: Found) -> socket.socket:
+    """A connection to this one address."""
     family, kind, protocol, _name, address = found
     raw = socket.socket(family, kind, protocol)
     try:
@@ -157,7 +166,10 @@ async def first_words(address: Address, seconds: float, resolve: Resolve) -> byt
     transport: asyncio.Transport | None = None
     try:
         async with asyncio.timeout(seconds):
-            transport = await call(address, lambda: asyncio.StreamReaderProtocol(reader), resolve)
+            raw = await connected(address.host, address.port, resolve)
+            transport = await transport_of(
+                raw, address, lambda: asyncio.StreamReaderProtocol(reader)
+            )
             transport.write(QUESTION)
             return await reader.read(ANSWER_BYTES)
     except (OSError, TimeoutError):

@@ -34,13 +34,6 @@ SERVER_KEEP_ALIVE_SECONDS = 4
 nothing comes any more, and many protocols have no message by which a miner could notice. It would
 search for nothing. A pool's miner waits as long for an answer (`networks.pool.silence`)."""
 
-GUARDED_BYTES = 5
-"""After so few bytes, the head of a record, a TLS server knows that its client does not speak TLS
-(RFC 8446, section 5.1). In our frames they are the length and the kind, and no part of a token."""
-
-GUARDED_SECONDS = 0.25
-"""How long that server has to refuse before the rest of the first message is sent."""
-
 _NO_TLS = ("HTTP_REQUEST", "RECORD_LAYER_FAILURE", "WRONG_VERSION_NUMBER")
 """OpenSSL's names for first bytes that are not TLS."""
 
@@ -93,13 +86,11 @@ class Connection(asyncio.Protocol):
     is_heard: bool = field(default=False, init=False)
     why: str = field(default="", init=False)
     _is_read: bool = field(default=True, init=False)
-    _guarded: bytes | None = field(default=None, init=False)
 
     @property
     def service(self) -> services.Service | None:
         """The service that the wire belongs to, if it has one."""
-        service: services.Service | None = getattr(self.wire, "service", None)
-        return service
+        return services.service_of(self.wire)
 
     @property
     def has_tls(self) -> bool:
@@ -152,27 +143,10 @@ class Connection(asyncio.Protocol):
         # With TLS the two refer to each other, and would keep a buffer of 256 KB.
         self.transport = None
 
-    def guard(self) -> None:
-        """Send the first `GUARDED_BYTES` alone, and the rest after `GUARDED_SECONDS`."""
-        self._guarded = b""
-
     def write(self, data: bytes) -> None:
         """Give these bytes to the system to send."""
-        if self.transport is None or self.transport.is_closing():
-            return
-        if self._guarded == b"":
-            asyncio.get_running_loop().call_later(GUARDED_SECONDS, self._write_guarded)
-            self.transport.write(data[:GUARDED_BYTES])
-            data = data[GUARDED_BYTES:]
-        if self._guarded is None:
+        if self.transport is not None and not self.transport.is_closing():
             self.transport.write(data)
-        else:
-            self._guarded += data
-
-    def _write_guarded(self) -> None:
-        data, self._guarded = self._guarded, None
-        if data:
-            self.write(data)
 
     def hold(self) -> None:
         """Stop reading until `go_on`."""

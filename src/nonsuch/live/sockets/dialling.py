@@ -15,7 +15,7 @@ import ssl
 from collections.abc import Callable, Coroutine, Iterable, Mapping
 
 from nonsuch.errors import LocalError
-from nonsuch.live.sockets.connecting import Address, Resolve, call, first_words
+from nonsuch.live.sockets.connecting import Address, Resolve, connected, first_words, transport_of
 from nonsuch.live.sockets.connections import (
     DIAL_SECONDS,
     Connection,
@@ -23,6 +23,7 @@ from nonsuch.live.sockets.connections import (
     is_plain,
     reason_of,
 )
+from nonsuch.live.sockets.probing import Unconfirmed, needs_probe, probed
 from nonsuch.node import Disconnected, Event
 from nonsuch.protocols import services
 from nonsuch.text.addresses import is_loopback
@@ -33,12 +34,26 @@ SILENT_SECONDS = 3.0
 ANSWER_SECONDS = 3.0
 """How long it may take to answer that."""
 
+PROBE_SECONDS = 2 * DIAL_SECONDS
+"""How long a probe may take, with a second connection if the server is of an earlier release."""
+
 
 class OtherService(LocalError):
     """The service `found` has answered in place of the one that the node needs."""
 
     def __init__(self, why: str, found: services.Service) -> None:
         super().__init__(why)
+        self.found = found
+
+
+class _Failed(Exception):
+    """A call has failed. If that `is_final`, the next call will fail too."""
+
+    def __init__(
+        self, why: str, *, is_final: bool = False, found: services.Service | None = None
+    ) -> None:
+        super().__init__(why)
+        self.is_final = is_final
         self.found = found
 
 
@@ -89,23 +104,35 @@ class Calls:
         task.add_done_callback(self._tasks.discard)
 
     async def _dial(self, name: str, address: Address) -> None:
-        is_answered = False
-
-        def connection() -> Connection:
-            """Called when the other machine has answered, and before the TLS handshake."""
-            nonlocal is_answered
-            is_answered = True
-            return Connection(self._handler, address.wire(), name)
-
         try:
-            async with asyncio.timeout(DIAL_SECONDS):
-                await call(address, connection, self._resolve)
-        except (OSError, OverflowError) as error:
+            await self._connect(name, address)
+        except _Failed as failure:
             self._dialling.discard(name)
-            wrong = _wrong_tls(error, address)
-            if not (wrong and self._ends_with(name, wrong)):
-                why = wrong or _unreached(error, address, is_answered=is_answered)
+            why = str(failure)
+            if not (failure.is_final and self._ends_with(name, why, failure.found)):
                 self._deliver((Disconnected(0, why, name),))
+
+    async def _connect(self, name: str, address: Address) -> None:
+        """Make the connection, or raise `_Failed`."""
+        silence = f"no answer from {address}: {_advice(TimeoutError(), address)}"
+        try:
+            async with asyncio.timeout(DIAL_SECONDS) as limit:
+                raw = await connected(address.host, address.port, self._resolve)
+                silence = f"cannot reach {address}: it does not finish the TLS handshake"
+                if needs_probe(address):
+                    silence = services.unanswered_probe(str(address), "it is silent")
+                    limit.reschedule(asyncio.get_running_loop().time() + PROBE_SECONDS)
+                    raw = await probed(raw, address.wire())
+                await transport_of(
+                    raw, address, lambda: Connection(self._handler, address.wire(), name)
+                )
+        except TimeoutError:
+            raise _Failed(silence) from None
+        except Unconfirmed as error:
+            raise _unconfirmed(error.answer, address) from None
+        except (OSError, OverflowError) as error:
+            wrong = _wrong_tls(error, address)
+            raise _Failed(wrong or _unreached(error, address), is_final=bool(wrong)) from None
 
     # Is it the right service?
 
@@ -114,14 +141,10 @@ class Calls:
         self._dialling.discard(name)
 
     def greet(self, connection: Connection, name: str) -> None:
-        """Protect the first message from a server without TLS, and see that the server answers."""
-        address, service = self._book[name], connection.service
-        if service is None or not service.greets:
-            return  # A server that does not greet waits for the whole first message.
-        if service.has_tls and address.tls is None and not is_loopback(address.host):
-            connection.guard()
-        if name not in self._reached:
-            self._begin(self._ask(connection, address))
+        """See that the server answers, if it is one that greets its callers."""
+        service = connection.service
+        if service is not None and service.greets and name not in self._reached:
+            self._begin(self._ask(connection, self._book[name]))
 
     async def _ask(self, connection: Connection, address: Address) -> None:
         """If the server stays silent, ask what it is: perhaps it waits for another protocol."""
@@ -159,13 +182,19 @@ class Calls:
         return ends
 
 
-def _unreached(error: BaseException, address: Address, *, is_answered: bool) -> str:
+def _unconfirmed(answer: bytes, address: Address) -> _Failed:
+    """The failure of a call whose probe got this answer, which is no message."""
+    found, wanted = services.recognised(answer), address.service
+    if wanted is not None and found not in (None, wanted):
+        why = services.wrong_service(str(address), found, wanted)
+        return _Failed(f"{why}; the token was not sent", is_final=True, found=found)
+    fault = "its answer is invalid" if answer else "it hung up"
+    return _Failed(services.unanswered_probe(str(address), fault))
+
+
+def _unreached(error: BaseException, address: Address) -> str:
     """Why a call failed, and what a person can check."""
-    if isinstance(error, TimeoutError) and is_answered:
-        return f"cannot reach {address}: it does not finish the TLS handshake"
     advice = _advice(error, address)
-    if isinstance(error, TimeoutError):
-        return f"no answer from {address}: {advice}"
     return f"cannot reach {address}: {reason_of(error)}{advice and f'; {advice}'}"
 
 

@@ -46,6 +46,7 @@ from nonsuch.networks.pool.silence import (
 from nonsuch.networks.pool.statistics import JobStatistics, MinerStatistics, PoolStatistics
 from nonsuch.networks.pool.wire import FRAME_BYTES_MAX
 from nonsuch.node import Connected, Searched, Started
+from nonsuch.protocols.probes import Plaintext, Probe
 from nonsuch.protocols.tokens import right_of
 from nonsuch.text.addresses import host_of, is_loopback
 from nonsuch.work.shares import Rehash, hashed_extremes
@@ -148,6 +149,9 @@ class Pool(State):
             self._from_client(session, message)
         elif isinstance(message, messages.Hello):
             self._hello(session, message)
+        elif isinstance(message, Probe):
+            self.send(session.number, Plaintext(), at_once=True)
+            self.extend_hello(session)
         else:
             raise Unexpected(message, "before a hello")
 

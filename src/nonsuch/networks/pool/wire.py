@@ -11,6 +11,7 @@ import msgspec
 
 from nonsuch.networks.pool.messages import MESSAGE_BYTES_MAX, Capacity, Hello, Message, leases_max
 from nonsuch.protocols.frames import FrameWire
+from nonsuch.protocols.probes import Plaintext, Probe
 from nonsuch.protocols.services import POOL
 
 HELLO_BYTES_MAX = 4096
@@ -26,10 +27,11 @@ NUMBER_BYTES = 9
 FRAME_BYTES_MAX = 3 * MESSAGE_BYTES_MAX
 """A prefix and a suffix of the greatest length, and room for the other fields."""
 
-_decoder: msgspec.msgpack.Decoder[Message] = msgspec.msgpack.Decoder(Message)
+_Framed = Message | Probe | Plaintext
+_decoder: msgspec.msgpack.Decoder[_Framed] = msgspec.msgpack.Decoder(_Framed)
 
 
-class PoolWire(FrameWire[Message]):
+class PoolWire(FrameWire[_Framed]):
     """One end of a connection. `accepts_puzzles` is true unless this is the pool's end."""
 
     __slots__ = ()
@@ -41,7 +43,7 @@ class PoolWire(FrameWire[Message]):
         frame_bytes_max = FRAME_BYTES_MAX if accepts_puzzles else HELLO_BYTES_MAX
         super().__init__(_decoder, frame_bytes_max, Hello, Capacity)
 
-    def _earned(self, message: Message) -> int:
+    def _earned(self, message: _Framed) -> int:
         match message:
             case Hello(role="client"):
                 return FRAME_BYTES_MAX

@@ -11,6 +11,7 @@ import msgspec
 from nonsuch.networks.race import messages
 from nonsuch.networks.race.messages import End, Fragment, Hello, Message, Reply
 from nonsuch.protocols.frames import FrameWire
+from nonsuch.protocols.probes import Plaintext, Probe
 from nonsuch.protocols.services import KEEPER
 
 ANSWER_BYTES_MAX = 4096
@@ -19,7 +20,8 @@ ANSWER_BYTES_MAX = 4096
 QUESTION_BYTES_MAX = messages.TRANSACTION_BYTES_MAX + 4096
 """Longest question of a node: it may contain a transaction."""
 
-_decoder: msgspec.msgpack.Decoder[Message] = msgspec.msgpack.Decoder(Message)
+_Framed = Message | Probe | Plaintext
+_decoder: msgspec.msgpack.Decoder[_Framed] = msgspec.msgpack.Decoder(_Framed)
 
 
 class TextWire:
@@ -42,7 +44,7 @@ class TextWire:
         return message.text.encode() if isinstance(message, Reply) else b""
 
 
-class KeeperWire(FrameWire[Message]):
+class KeeperWire(FrameWire[_Framed]):
     """One end of a connection; `dialled` is true at the node's end, which has called the keeper."""
 
     __slots__ = ()
@@ -53,5 +55,5 @@ class KeeperWire(FrameWire[Message]):
     def __init__(self, *, dialled: bool) -> None:
         super().__init__(_decoder, ANSWER_BYTES_MAX, *(() if dialled else (Hello,)))
 
-    def _earned(self, _message: Message) -> int:
+    def _earned(self, _message: _Framed) -> int:
         return QUESTION_BYTES_MAX

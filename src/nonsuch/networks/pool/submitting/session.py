@@ -86,7 +86,9 @@ class Session:
         self._core = Tracker(
             hello, random.Random(), contact_seconds=patience.contact, outage_seconds=patience.outage
         )
-        self._dial = Address(*self.pool, lambda: PoolWire(accepts_puzzles=True), _context(tls))
+        self._dial = Address(
+            *self.pool, lambda: PoolWire(accepts_puzzles=True), _context(tls), has_token=bool(token)
+        )
         self._node = Node(
             self._core, dial=self._dial, observe=self._hear, local=self._take, ready=self._begin
         )

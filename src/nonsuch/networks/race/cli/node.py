@@ -155,7 +155,9 @@ def node(
     if keeper is not None:
         place = parse_address(keeper, "--keeper", KEEPER_PORT)
         where = str(place)
-        dial[KEEPER] = Address(*place, lambda: KeeperWire(dialled=True), secure, needed=True)
+        dial[KEEPER] = Address(
+            *place, lambda: KeeperWire(dialled=True), secure, needed=True, has_token=bool(token)
+        )
     identity = f"{name}\n{where}".encode("utf-8", "surrogateescape")
     digest = hashlib.sha256(identity).hexdigest()[:DIGEST_DIGITS]
     kept = open_journal(journal, records, "race node", "race", name, digest)
