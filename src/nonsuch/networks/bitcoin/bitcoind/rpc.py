@@ -69,6 +69,10 @@ UNOWNED = "bcrt1qqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqdku202"
 BLOCKS_BEHIND_MAX = 3
 """With more headers than blocks, a node is still catching up. One or two are usual for a moment."""
 
+STUCK_SECONDS = 3 * 3600
+"""A node whose last block of mainnet is older is stuck. With a block every ten minutes, an honest
+gap is this long once in a thousand years. Test chains may rest for any time."""
+
 TEXT_CHARACTERS_MAX = 200
 
 RULES = ("segwit", "signet")
@@ -216,7 +220,7 @@ class RpcNode:
         self._client = HttpClient(found)
         self._authorization = ""
         self._can_wait = True
-        self._has_grown = False
+        self._has_grown = self._was_checked = False
         self.chain = ""  # Its name, as nodes write it.
         self.place = str(found.place)
         self.work = 0
@@ -235,9 +239,12 @@ class RpcNode:
 
     async def template(self) -> Template:
         """The next block."""
-        if not self._has_grown:  # Then miners wait, and the node has just been in order.
+        # After a new block, miners wait. But a node that catches up has a new block each time.
+        is_urgent = self._has_grown and self._was_checked
+        self._has_grown = self._was_checked = False
+        if not is_urgent:
             self._check(await self._chain_now())
-        self._has_grown = False
+            self._was_checked = True
         result = await self._ask("getblocktemplate", {"rules": RULES})
         try:
             template = read_template(bytes(result))
@@ -245,10 +252,25 @@ class RpcNode:
             raise NodeUnusable(f"{self.place}: {error}") from None
         except LocalError as error:
             raise NodeWrong(str(error)) from None
+        if self.chain == "main":
+            await self._check_age(template)
         if self.chain not in TIMED_CHAINS:
             return template
+        return timed(template, await self._parent_time(template))
+
+    async def _parent_time(self, template: Template) -> int:
         parent = await self._ask("getblockheader", hash_text(template.parent))
-        return timed(template, self._read(parent, _Time).time)
+        return self._read(parent, _Time).time
+
+    async def _check_age(self, template: Template) -> None:
+        """Raise `NodeUnusable` if the last block is too old, by the node's own clock."""
+        oldest = template.timestamp - STUCK_SECONDS
+        # `timestamp_min` is the median time of the last 11 blocks. It saves nearly all calls.
+        if template.timestamp_min < oldest and await self._parent_time(template) < oldest:
+            raise NodeUnusable(
+                f"the last block of the node at {self.place} is over {STUCK_SECONDS // 3600} hours"
+                " old: check its connection to the Internet, and its clock"
+            )
 
     async def has_grown(self, template: Template, seconds: float) -> bool:
         """Whether the last block of the chain is no longer the parent of this template.
