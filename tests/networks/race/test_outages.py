@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 from nonsuch.networks.race import facts
+from nonsuch.networks.race.keeper import UNUSABLE
 from nonsuch.networks.race.messages import ACCEPTED
 from nonsuch.networks.race.node import ANSWER_SECONDS
 from nonsuch.networks.race.settings import RaceSettings
+from nonsuch.node import LOCAL, Received
 from tests.networks.race.test_keeper import Away
 from tests.networks.race.track import Track, node
 
@@ -45,6 +47,19 @@ def test_a_node_whose_ledger_server_is_gone_stops_accepting_transactions() -> No
         assert one.is_fed(f"after {seconds} s") == reply
     away.connect(one)
     assert one.is_fed("again") == ACCEPTED
+
+
+def test_a_ledger_server_without_its_file_welcomes_no_node_and_says_why() -> None:
+    away = Away()
+    one, keeper = away.node("Node1"), away.keeper
+    keeper.happens(Received(LOCAL, facts.LedgerUnusable("the disk is full")))
+    away.cut(away.connect(one))
+    assert one.told(facts.KeeperRefused) == [facts.KeeperRefused(UNUSABLE, final=False)]
+    now = keeper.core.statistics()
+    assert (now.nodes, now.usable, now.outage) == (0, False, "the disk is full")
+    keeper.happens(Received(LOCAL, facts.LedgerUsable()))
+    away.connect(one)
+    assert (one.is_fed("text"), keeper.core.statistics().usable) == (ACCEPTED, True)
 
 
 def test_a_ledger_server_that_welcomes_and_decides_nothing_does_not_count() -> None:

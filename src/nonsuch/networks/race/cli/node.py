@@ -44,7 +44,7 @@ from nonsuch.cli.watching import Page, Watching, check_dashboard
 from nonsuch.live.person import own_person
 from nonsuch.live.tcp import Address, Listener
 from nonsuch.networks.race import facts, records
-from nonsuch.networks.race.cli.owner import LedgerOwner, LedgerUnusable
+from nonsuch.networks.race.cli.owner import LedgerOwner
 from nonsuch.networks.race.keeper import Keeper
 from nonsuch.networks.race.ledger import time_text
 from nonsuch.networks.race.link import KEEPER
@@ -165,10 +165,11 @@ def node(
     core = RaceNode(settings, new_rng(), origin_seconds())
     page = Page("race", name, "race", f"Race node {name}", host, token, json=json)
     tell = _holding_start(log, lambda: keeper is not None or bool(core.races.history.known))
+    watching = Watching(dashboard, page, tell)
     jobs: list[Job] = [tell_time, serve_metrics(metrics, core.statistics, log)]
     local = None
     if keeper is None:
-        owner = LedgerOwner(ledger, log)
+        owner = LedgerOwner(ledger, watching.log)
         jobs.append(owner.serve)
         local = owner.hear
     if keep_at is not None:
@@ -180,7 +181,7 @@ def node(
             core,
             tell,
             *jobs,
-            watching=Watching(dashboard, page, tell),
+            watching=watching,
             started=lambda running: tell(NodeStarted(name, running.addresses[0][1])),
             listeners=[Listener(host, port, TextWire)],
             dial=dial,
@@ -243,7 +244,7 @@ def _keeper_service(
     watching: Watching | None = None,
 ) -> Service:
     """A keeper with its ledger."""
-    owner = LedgerOwner(ledger, log)
+    owner = LedgerOwner(ledger, log if watching is None else watching.log, tells_core=True)
     jobs = (owner.serve, *jobs)
     return Service(core, log, *jobs, watching=watching, listeners=[listener], local=owner.hear)
 
@@ -287,7 +288,10 @@ _LINES: Mapping[type, str] = {
     facts.Renamed: "{node} is called {name} in the ledger, because another node has its name",
     facts.KeeperLost: "{node} cannot use the ledger server: {why}",
     facts.KeeperRefused: "{node} cannot use the ledger server: {reason}",
-    LedgerUnusable: "{node} waits for the ledger: {reason}",
+    facts.LedgerUnusable: "{node} waits for the ledger: {reason}",
+    facts.LedgerUsable: "{node} can use the ledger again",
+    facts.TransactionsStopped: "{node} refuses new transactions: {why}",
+    facts.TransactionsResumed: "{node} accepts transactions again",
 }
 """What a node prints about a fact, in the words of the exercise. `{text}` is its field `text`."""
 
