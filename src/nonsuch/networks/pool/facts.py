@@ -364,6 +364,20 @@ class PoolRefused(reporting.Fact, frozen=True):
     final: bool
 
 
+class RelayCutOff(reporting.Fact, frozen=True):
+    """The miner's pool is a relay that has no connection to the top pool."""
+
+    sentence = reporting.Sentence(" gets no work: its relay does not reach the top pool.", "bad")
+
+    then: str = "no work comes until the relay reaches its upstream pool; see the relay's log"
+
+
+class RelayReconnected(reporting.Fact, frozen=True):
+    """The miner's relay has a connection to the top pool again."""
+
+    sentence = reporting.Sentence(" can get work again: its relay reaches the top pool.", "good")
+
+
 class JobDeclined(_OfJob, frozen=True):
     """The miner cannot search this job, and goes on with others."""
 

@@ -195,6 +195,8 @@ class Miner(Caller):
         """How the pool calls this miner, if another one has its name."""
         self.relays: tuple[int, ...] = ()
         """The numbers of the relays above this miner; see `messages.Welcome`."""
+        self.is_cut_off = False
+        """Whether its pool is a relay that does not reach the top pool."""
 
     def silent_seconds(self, now: float) -> float:
         """How long the pool has not answered; 0.0 if all is well."""
@@ -224,6 +226,7 @@ class Miner(Caller):
         for kept in (self._tasks, self._waiting, self._searches, self._puzzles, self.declined):
             kept.clear()
         self.relays, self._reconsidered, self._last_reason, self._express = (), 0, "", 0
+        self.is_cut_off = False
         self.cancel(self._beat)
 
     # Messages of the pool.
@@ -239,14 +242,20 @@ class Miner(Caller):
             case messages.Retire(job=job):
                 self._puzzles.pop(job, None)
                 self.declined.pop(job, None)
-            case messages.Beat(relays=relays):
-                self.relays = relays
+            case messages.Beat():
+                self._take_beat(message)
             case messages.Welcome():
                 self._take_welcome(message)
             case messages.Refused(reason=reason, final=final):
                 self._refuse(reason, final=final)
             case _:
                 raise Unexpected(message, "from the pool")
+
+    def _take_beat(self, beat: messages.Beat) -> None:
+        self.relays = beat.relays
+        if beat.is_cut_off != self.is_cut_off:
+            self.is_cut_off = beat.is_cut_off
+            self.emit(facts.RelayCutOff() if beat.is_cut_off else facts.RelayReconnected())
 
     def _take_welcome(self, welcome: messages.Welcome) -> None:
         """The pool says how often to send beats, how often it answers, and the miner's name."""

@@ -91,6 +91,8 @@ class Pool(State):
         self._began = 0.0
         self.relays: tuple[int, ...] = ()
         """The numbers of this relay and of those above it; see `messages.Welcome`."""
+        self.is_cut_off = False
+        """Whether this is a relay that does not reach the top pool."""
 
     def on_started(self, event: Started) -> None:
         """Restore the jobs on disk."""
@@ -265,7 +267,7 @@ class Pool(State):
             self._look_through(miner, beat)
         if miner.answer_seconds and now >= miner.spoken_at + self._answer_pause_seconds:
             miner.spoken_at = now
-            self.send(miner.peer, messages.Beat(relays=self.relays))
+            self.send(miner.peer, messages.Beat(relays=self.relays, is_cut_off=self.is_cut_off))
         if not miner.leases:
             # It holds no lease that it could name, so it has read that the last ones were revoked.
             miner.has_read(self.number)

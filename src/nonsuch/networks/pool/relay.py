@@ -16,10 +16,13 @@ nothing left in the first go on in the second, and need not wait for the pool ab
 lease of the pool above becomes express leases for the miners here.
 
 **What is lost when.** A relay keeps nothing on disk. If it dies or is disconnected, the pool above
-gives its leases to other miners. The relay's own miners wait until the pool above is back. If all
-miners leave or are silent, the relay keeps its leases for `lease_seconds`; then it disconnects,
-which gives them back. It asks for no leases until a miner comes. If none of its miners knows a
-job's puzzle, it declines that job until another miner comes.
+gives its leases to other miners. If all miners leave or are silent, the relay keeps its leases for
+`lease_seconds`; then it disconnects, which gives them back. It asks for no leases until a miner
+comes. If none of its miners knows a job's puzzle, it declines that job until another miner comes.
+
+**Without the pool above.** The relay's miners stay connected and wait: they have no other pool, and
+waste no work. Each answer to their beats says that the relay is cut off, so the miners and the
+relays below report it too.
 
 **Trust.** The pool above does not trust a relay, and a relay answers for the results of its miners.
 It disconnects a miner that cheats, but cannot take back results that it has already sent up. The
@@ -233,7 +236,11 @@ class Relay(BaseCore):
         self.close(self._miner.link.number, "no miner here can work")
 
     def _look_above(self) -> None:
-        """Pass on which relays are above; end if this one is among them."""
+        """Pass on whether the top pool is reached, and which relays are above.
+
+        End if this one is among them.
+        """
+        self._pool.is_cut_off = _is_cut_off(self._miner, self.now)
         above = self._miner.relays
         if self._number in above and self.failure is None:
             self._miner.failure = IN_A_CIRCLE
@@ -248,6 +255,10 @@ class Relay(BaseCore):
         assert not self._inside, "an event between the cores was not handled"
         assert self._miner.link.number or not self._pool.gathers, "a search without a pool above"
         assert self._told.slots == self._capacity.slots, "wrong capacity reported"
+
+
+def _is_cut_off(upstream: Miner, now: float) -> bool:
+    return upstream.is_cut_off or not upstream.hears_the_pool(now)
 
 
 class GatheringPool(Pool):
@@ -283,6 +294,7 @@ class GatheringPool(Pool):
             is_relay=True,
             upstream_reached=above is not None and above.hears_the_pool(now),
             upstream_silent_seconds=0.0 if above is None else above.silent_seconds(now),
+            is_cut_off=above is None or _is_cut_off(above, now),
         )
 
     def check_invariants(self) -> None:

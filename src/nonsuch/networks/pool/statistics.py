@@ -82,7 +82,8 @@ class PoolStatistics(msgspec.Struct, frozen=True, kw_only=True):
 
     `miners` counts all that are connected; `miners_silent` of them were not heard for too long, and
     do not count in `rate` and `slots`. `upstream_reached` says whether a relay hears the pool above
-    it, and `upstream_silent_seconds` for how long it has not answered.
+    it, and `upstream_silent_seconds` for how long it has not answered. A relay `is_cut_off` if it,
+    or a relay above it, does not reach its upstream pool.
 
     `rates` has one sum for each hash function that miners have searched last, and `rate` is the
     highest of them. If there are more jobs than described, `more_after` is above 0: see `Ask`.
@@ -135,3 +136,9 @@ class PoolStatistics(msgspec.Struct, frozen=True, kw_only=True):
     jobs_set_aside: Annotated[int, Gauge("Jobs of the journal that this pool cannot continue")] = 0
     rates: dict[str, float] = {}
     more_after: int = 0
+    is_cut_off: Annotated[bool, Gauge("1 if a relay does not reach the top pool, else 0")] = False
+
+    @property
+    def outage(self) -> str:
+        """Why no work can come; empty if it can."""
+        return "this relay does not reach the top pool" if self.is_cut_off else ""

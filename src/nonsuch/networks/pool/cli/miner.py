@@ -152,6 +152,10 @@ class _Display:
             self._text = f"waiting for work from {fact.address}"
         elif isinstance(fact, facts.ConnectionLost):
             self._text = "waiting for the pool"
+        elif isinstance(fact, facts.RelayCutOff):
+            self._text = "waiting until the relay reaches its upstream pool"
+        elif isinstance(fact, facts.RelayReconnected):
+            self._text = "waiting for work"
 
     def line(self, silent_seconds: float) -> str:
         """The line to show if the pool has not answered for this long; 0.0 if it answers."""

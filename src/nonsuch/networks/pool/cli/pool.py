@@ -270,7 +270,7 @@ def _own_address(place: Place, certificate: Path | None) -> Address:
 
 
 def _line(now: PoolStatistics) -> str:
-    parts = ["waiting for the pool above"] if now.is_relay and not now.upstream_reached else []
+    parts = ["waiting for the pool above"] if now.is_cut_off else []
     parts.append(format_miners(now.miners, now.miners_silent))
     parts.append(plural(now.jobs, "job"))
     if now.leases:

@@ -121,7 +121,7 @@ def _rates(now: PoolStatistics) -> str:
 
 def _upstream(now: PoolStatistics) -> str:
     if now.upstream_reached:
-        return "is reached"
+        return "is reached" + (", but does not reach the top pool" if now.is_cut_off else "")
     silent = now.upstream_silent_seconds
     return "is not reached" + (f", for {format_duration(silent)}" if silent else "")
 

@@ -50,8 +50,10 @@ class PoolTab(Tab):
 
     def _observe(self, fact: object) -> None:
         match fact:
-            case facts.PoolReached():
+            case facts.PoolReached() | facts.RelayReconnected():
                 self._set_pool("reached")
+            case facts.RelayCutOff():
+                self._set_pool("refused", "the relay does not reach its upstream pool")
             case facts.Renamed(name=name):
                 self.name = name
             case facts.ConnectionLost(why=why):
