@@ -43,7 +43,7 @@ from nonsuch.errors import (
 from nonsuch.version import __version__ as __version__
 from nonsuch.work import presets
 from nonsuch.work.goals import First, Goal, Lowest, Shares
-from nonsuch.work.nonce import Alphabet, Decimal, Hex, NonceEncoding, Raw, SquareDifference
+from nonsuch.work.nonce import Alphabet, Decimal, Hex, Mask, NonceEncoding, Raw, SquareDifference
 from nonsuch.work.presets import PRESETS
 from nonsuch.work.puzzle import Proof, Puzzle
 from nonsuch.work.ranges import RangeSet
@@ -79,6 +79,7 @@ __all__ = [
     "LocalError",
     "LocalPool",
     "Lowest",
+    "Mask",
     "NoProof",
     "NonceEncoding",
     "NonsuchError",

@@ -1,8 +1,9 @@
 """Nonces and leading words by Python's own means, to compare generated code with."""
 
+import math
 import random
 
-from nonsuch import Alphabet, Decimal, Hex
+from nonsuch import Alphabet, Decimal, Hex, Mask
 from tests.search.edges import digest_of
 
 LIMIT = 2**29
@@ -15,11 +16,22 @@ def alphabet(size):
     return Alphabet(bytes(random.Random(size).sample(range(256), size)), 1, length + 1)
 
 
+def mask(*sizes):
+    """Classes of these sizes, with characters in a random order."""
+    rng = random.Random(sum(sizes))
+    return Mask(bytes(rng.sample(range(256), size)) for size in sizes)
+
+
 def text_of(encoding, nonce):
     if isinstance(encoding, Decimal):
         return format(nonce, f"0{encoding.width}d").encode()
     if isinstance(encoding, Hex):
         return format(nonce, f"0{encoding.width or 1}{'xX'[encoding.upper]}").encode()
+    if isinstance(encoding, Mask):
+        sizes = [*map(len, encoding.classes)]
+        units = (math.prod(sizes[n + 1 :]) for n in range(len(sizes)))
+        places = zip(encoding.classes, units, strict=True)
+        return bytes(each[nonce // unit % len(each)] for each, unit in places)
     size, length = len(encoding.characters), encoding.length
     while nonce >= size**length:
         nonce, length = nonce - size**length, length + 1

@@ -154,7 +154,7 @@ def copied_plan(machine, prepared):
     moved = machine.put(ctypes.string_at(plan.message, first + size - plan.message)) - plan.message
     for name in ("message", "midstate", "template"):
         setattr(plan, name, getattr(plan, name) + moved)
-    plan.characters = machine.put(prepared.puzzle.nonce.digits.characters)
+    plan.characters = machine.put(prepared.characters)
     return machine.put(bytes(plan))
 
 

@@ -97,6 +97,7 @@ def leading_word(puzzle: Puzzle, nonce: int) -> int:
         (58, b"; and what follows", Decimal(), 7, "sha256", "big"),  # Two blocks have digits.
         (21, bytes(range(200)), Hex(8), 8, "sha256", "big"),  # More blocks than a browser hashes.
         (58, b"", Decimal(), 7, "sha1", "big"),
+        (20, b"", forms.mask(26, 26, 26, 1, 7, 10, 10, 3), 8, "sha256", "big"),
         (47, b"", Decimal(), 9, "md5", "big"),
         (121, bytes(63), Raw(8, "big"), 8, "blake2s", "little"),  # It ends with its block.
     ],

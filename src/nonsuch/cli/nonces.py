@@ -9,9 +9,9 @@ from __future__ import annotations
 import re
 from dataclasses import replace
 
-from nonsuch import Alphabet, Decimal, Hex, LocalError, Proof, Puzzle
+from nonsuch import Alphabet, Decimal, Hex, LocalError, Mask, Proof, Puzzle
 from nonsuch.cli.inputs import parse_nonce
-from nonsuch.work.nonce import WIDTH_MAX
+from nonsuch.work.nonce import WIDTH_MAX, Written
 from nonsuch.work.questions import TEMPLATE, Question
 
 _PADDED = f"0[0-9]{{1,{WIDTH_MAX - 1}}}"
@@ -23,7 +23,7 @@ SHOWN_BYTES_MAX = 30
 def readings(typed: str, question: Question) -> list[Proof]:
     """The one or two proofs that this nonce may mean. If neither is valid, the first is shown."""
     puzzle, preset = question.puzzle, question.subject.preset
-    if isinstance(puzzle.nonce, Alphabet):
+    if isinstance(puzzle.nonce, Alphabet | Mask):
         return [puzzle.prove(_from_alphabet(typed, puzzle.nonce))]
     if isinstance(puzzle.nonce, Hex):
         return [puzzle.prove(_from_hex(typed.strip(), puzzle.nonce))]
@@ -45,13 +45,22 @@ def as_written(digits: str, puzzle: Puzzle) -> Proof:
     return replace(puzzle, nonce=Decimal(len(digits))).prove(nonce)
 
 
+def within_message(typed: str, question: Question) -> Proof | None:
+    """The proof whose whole text is the message, if that has this nonce in it already."""
+    if question.subject.preset.name != "plain" or not re.fullmatch("[0-9]{1,19}", typed):
+        return None
+    before, found, after = question.subject.message.partition(typed.encode())
+    puzzle = replace(question.puzzle, prefix=before, suffix=after)
+    return as_written(typed, puzzle) if found else None
+
+
 def doubt(typed: str, shown: Proof, proofs: list[Proof], *, is_valid: bool) -> str:
     """A warning if the user may expect another text than that of the shown proof; else empty."""
     encoding, digits = shown.puzzle.nonce, typed.strip()
-    if not isinstance(encoding, Decimal | Hex | Alphabet):
+    if not isinstance(encoding, Written):
         return ""
     if encoding.encode(shown.nonce).decode("latin-1") in (typed, digits):
-        if isinstance(encoding, Alphabet) and digits.isdecimal() and not is_valid:
+        if isinstance(encoding, Alphabet | Mask) and digits.isdecimal() and not is_valid:
             return f"--nonce {digits} is read as characters, which `status` shows as `written`"
         if shown is proofs[0]:
             return ""
@@ -64,8 +73,8 @@ def doubt(typed: str, shown: Proof, proofs: list[Proof], *, is_valid: bool) -> s
     return f"--nonce {digits} is read as a number, so the hashed text is {_text(shown)}{other}"
 
 
-def _looks_copied(digits: str, encoding: Decimal | Hex | Alphabet) -> bool:
-    if isinstance(encoding, Alphabet) or re.fullmatch("0[0-9]+", digits):
+def _looks_copied(digits: str, encoding: Written) -> bool:
+    if isinstance(encoding, Alphabet | Mask) or re.fullmatch("0[0-9]+", digits):
         return True
     if not isinstance(encoding, Hex) or not re.fullmatch("[0-9a-fA-F]+", digits):
         return False
@@ -80,9 +89,9 @@ def _text(proof: Proof) -> str:
     return repr(before + text.decode(errors="replace") + after)
 
 
-def _from_alphabet(typed: str, alphabet: Alphabet) -> int:
+def _from_alphabet(typed: str, alphabet: Alphabet | Mask) -> int:
     """Its characters. If the alphabet has bytes that cannot be typed, also its number with 0x."""
-    if typed.startswith("0x") and not re.fullmatch(b"[ -~]+", alphabet.characters):
+    if typed.startswith("0x") and not re.fullmatch(b"[ -~]+", b"".join(alphabet.digits.classes)):
         return parse_nonce(typed, "--nonce", alphabet.count)
     return alphabet.decode(typed)
 

@@ -9,7 +9,7 @@ from __future__ import annotations
 from pathlib import Path
 from typing import NamedTuple
 
-from nonsuch import Alphabet, Hex, LocalError, Proof, Puzzle
+from nonsuch import Alphabet, Hex, LocalError, Mask, Proof, Puzzle
 from nonsuch.cli.inputs import FLAGS, parse_nonce, read_message
 from nonsuch.cli.terminal import printable, printable_json, warn
 from nonsuch.search.wanted import Wanted as Wanted
@@ -127,7 +127,7 @@ class Task(NamedTuple):
     def nonce_line(self, nonce: int) -> str:
         """The line that shows a nonce, as `verify --nonce` takes it."""
         encoding = self.puzzle.nonce
-        if not isinstance(encoding, Alphabet | Hex):
+        if not isinstance(encoding, Alphabet | Mask | Hex):
             return f"nonce    {nonce}"
         characters = format_characters(characters_of(encoding, nonce))
         return f"nonce    {'0x' if isinstance(encoding, Hex) else ''}{characters}"

@@ -4,7 +4,7 @@ An encoding is a small frozen value with two members: `count`, how many nonces i
 are 0 up to, not including, `count`), and `encode(nonce) -> bytes`. Encodings do not know where in
 the preimage they stand; `Puzzle` does.
 
-`Decimal`, `Hex`, `Alphabet` and `Raw` are *positional*: they write a number digit by digit.
+`Decimal`, `Hex`, `Alphabet`, `Mask` and `Raw` are *positional*: they write a number digit by digit.
 `Digits` describes each of them, and is all that generated code knows of an encoding.
 `SquareDifference` and the classes of other programs are searched with `hashlib`. `Versions` is
 searched as four puzzles with a `Raw` nonce each.
@@ -13,10 +13,11 @@ searched as four puzzles with a `Raw` nonce each.
 from __future__ import annotations
 
 import functools
+import math
 from bisect import bisect_right
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
-from itertools import accumulate, product, repeat
+from itertools import accumulate, islice, product, repeat
 from typing import Literal, Protocol, TypeGuard
 
 from nonsuch.errors import LocalError, make_whole, shown, whole_number
@@ -63,18 +64,24 @@ class OwnEncoding(Protocol):
 
 @dataclass(frozen=True, slots=True)
 class Digits:
-    """How a positional encoding writes nonces. The digit d is the byte `characters[d]`.
+    """How a positional encoding writes nonces.
 
+    The digit d is the byte `classes[place][d]`, and place 0 has the lowest digit.
     The nonces before `stops[0]` have `width` digits, those before `stops[1]` one more, and so on.
     If it `restarts`, each width counts from zero again: "aa" follows "z", but "10" follows "9".
     With `is_little`, the lowest digit comes first.
     """
 
-    characters: bytes
+    classes: tuple[bytes, ...]
     width: int
     stops: tuple[int, ...]
     restarts: bool
     is_little: bool
+
+    @property
+    def characters(self) -> bytes:
+        """Those of the lowest place. Only a `Mask` has other ones in other places."""
+        return self.classes[0]
 
     def width_of(self, nonce: int) -> int:
         """How many digits this nonce has."""
@@ -92,9 +99,9 @@ class Digits:
     def written(self, number: int, width: int) -> bytes:
         """The lowest `width` digits of a number."""
         text = bytearray(width)
-        for place in range(width):
-            number, digit = divmod(number, len(self.characters))
-            text[place] = self.characters[digit]
+        for place, characters in enumerate(self.classes[:width]):
+            number, digit = divmod(number, len(characters))
+            text[place] = characters[digit]
         return bytes(text if self.is_little else text[::-1])
 
 
@@ -104,7 +111,18 @@ def _digits(
 ) -> Digits:
     powers = [len(characters) ** each for each in range(width, widest + 1)]
     stops = {min(stop, NONCE_COUNT_MAX) for stop in (accumulate(powers) if restarts else powers)}
-    return Digits(characters, width, tuple(sorted(stops)), restarts, is_little)
+    return Digits((characters,) * widest, width, tuple(sorted(stops)), restarts, is_little)
+
+
+@functools.lru_cache(ENCODINGS_KEPT_MAX)
+def _mask_digits(classes: tuple[bytes, ...]) -> Digits:
+    stop = min(text_count(classes), NONCE_COUNT_MAX)
+    return Digits(classes[::-1], len(classes), (stop,), restarts=False, is_little=False)
+
+
+def text_count(classes: Sequence[bytes]) -> int:
+    """How many texts have one character of each of these classes."""
+    return math.prod(map(len, classes))
 
 
 @added_field("width")
@@ -239,14 +257,7 @@ class Alphabet:
 
     def encode_all(self, nonces: Sequence[int]) -> list[bytes]:
         """Encode many ascending nonces. For a range, this is much faster than `encode`."""
-        nonces = _nonces(nonces, self.count)
-        if isinstance(nonces, range) and nonces.step == 1:
-            return _counted(self, nonces)
-        first, last = min(nonces, default=0), max(nonces, default=0)
-        if not 0 < last - first < ENDINGS_GAP_MAX * len(nonces):
-            return [*map(self.encode, nonces)]
-        texts = _counted(self, range(first, last + 1))
-        return [texts[nonce - first] for nonce in nonces]
+        return _texts(self, nonces)
 
     def decode(self, text: bytes | str) -> int:
         """The nonce of this text. Raises `LocalError` if no nonce is written like it."""
@@ -259,21 +270,99 @@ class Alphabet:
             )
         nonce: int = sum(base**length for length in range(self.length, len(data)))
         nonce += sum(self.characters.index(each) * base**n for n, each in enumerate(data[::-1]))
-        if nonce >= self.count:
+        return _decoded(nonce, data, "an alphabet")
+
+
+@dataclass(frozen=True, slots=True, init=False)
+class Mask:
+    """All texts with one character of each of these `classes` (1 to 64), as in hashcat's masks.
+
+    A class is ASCII text or any bytes, 1 to 256 different ones. Nonce n is entry n of
+    `itertools.product(*classes)`: `Mask(["ab", "01"])` counts a0, a1, b0, b1.
+    """
+
+    classes: tuple[bytes, ...]
+
+    def __init__(self, classes: Iterable[bytes | str]) -> None:
+        if isinstance(classes, str | bytes) or not isinstance(classes, Iterable):
             raise LocalError(
-                f"only the first 2**64 texts of an alphabet are nonces, and {_quoted(data)} comes"
-                " later: make its first characters a part of the text before the nonce"
+                f'a mask needs a list with the characters of each position, such as ["ab", "01"],'
+                f" not {classes!r:.40}"
             )
-        return nonce
+        listed = [*islice(classes, WIDTH_MAX + 1)]
+        if not 1 <= len(listed) <= WIDTH_MAX:
+            raise LocalError(f"a mask has 1 to {WIDTH_MAX} positions")
+        checked = tuple(_distinct(_ascii(each, "a class"), "a class") for each in listed)
+        if text_count(checked) < 2:
+            raise LocalError("a mask needs a character in each class, and two in at least one")
+        object.__setattr__(self, "classes", checked)
+
+    def __repr__(self) -> str:
+        classes = [each.decode() if each.isascii() else each for each in self.classes]
+        return f"{type(self).__qualname__}({classes!r})"
+
+    @property
+    def count(self) -> int:
+        """How many nonces there are: one for each text, but at most 2**64."""
+        return self.digits.stops[-1]
+
+    @property
+    def digits(self) -> Digits:
+        """How it writes nonces."""
+        return _mask_digits(self.classes)
+
+    def encode(self, nonce: int) -> bytes:
+        """The text of a nonce. Raises `LocalError` unless 0 <= nonce < `count`."""
+        return self.digits.written(_nonce(nonce, self.count), len(self.classes))
+
+    def encode_all(self, nonces: Sequence[int]) -> list[bytes]:
+        """Encode many ascending nonces. For a range, this is much faster than `encode`."""
+        return _texts(self, nonces)
+
+    def decode(self, text: bytes | str) -> int:
+        """The nonce of this text. Raises `LocalError` if no nonce is written like it."""
+        data, nonce = _ascii(text, "a nonce"), 0
+        if len(data) != len(self.classes):
+            raise LocalError(
+                f"the nonce must have {len(self.classes)} characters, not {_quoted(data):.80}"
+            )
+        for position, (byte, characters) in enumerate(zip(data, self.classes, strict=True), 1):
+            if byte not in characters:
+                raise LocalError(
+                    f"character {position} of the nonce {_quoted(data)} must be one of"
+                    f" {_quoted(characters)}"
+                )
+            nonce = nonce * len(characters) + characters.index(byte)
+        return _decoded(nonce, data, "a mask")
 
 
-def _counted(encoding: Decimal | Hex | Alphabet, nonces: range) -> list[bytes]:
+def _decoded(nonce: int, text: bytes, what: str) -> int:
+    if nonce >= NONCE_COUNT_MAX:
+        raise LocalError(
+            f"only the first 2**64 texts of {what} are nonces, and {_quoted(text)} comes"
+            " later: make its first characters a part of the text before the nonce"
+        )
+    return nonce
+
+
+def _texts(encoding: Alphabet | Mask, nonces: Sequence[int]) -> list[bytes]:
+    nonces = _nonces(nonces, encoding.count)
+    if isinstance(nonces, range) and nonces.step == 1:
+        return _counted(encoding, nonces)
+    first, last = min(nonces, default=0), max(nonces, default=0)
+    if not 0 < last - first < ENDINGS_GAP_MAX * len(nonces):
+        return [*map(encoding.encode, nonces)]
+    texts = _counted(encoding, range(first, last + 1))
+    return [texts[nonce - first] for nonce in nonces]
+
+
+def _counted(encoding: Written, nonces: range) -> list[bytes]:
     """The texts of nonces that follow each other. Neighbours differ only in the last characters."""
     digits = encoding.digits
     texts: list[bytes] = []
     while (nonce := nonces.start + len(texts)) < nonces.stop:
         text = encoding.encode(nonce)
-        endings = _endings(digits.characters, len(text))
+        endings = _endings(digits.classes[: len(text)])
         head = text[: -len(endings[0])]
         first = (nonce - digits.zero(len(text))) % len(endings)
         texts += [head + each for each in endings[first : first + nonces.stop - nonce]]
@@ -285,19 +374,23 @@ def _is_long_run(nonces: Sequence[int]) -> TypeGuard[range]:
 
 
 @functools.lru_cache(ENCODINGS_KEPT_MAX)
-def _endings(characters: bytes, width: int) -> list[bytes]:
-    """The last characters of the texts of this width, in their order."""
-    places = max(n for n in range(1, width + 1) if len(characters) ** n <= ENDINGS_MAX)
-    return [*map(bytes, product(characters, repeat=places))]
+def _endings(classes: tuple[bytes, ...]) -> list[bytes]:
+    """The last characters of the texts with these places, in their order."""
+    places = max(n for n in range(1, len(classes) + 1) if text_count(classes[:n]) <= ENDINGS_MAX)
+    return [*map(bytes, product(*reversed(classes[:places])))]
 
 
 def _characters(given: object) -> bytes:
     characters = _ascii(given, "an alphabet")
     if len(characters) < 2:
         raise LocalError(f"an alphabet needs at least two characters, not {_quoted(characters)}")
+    return _distinct(characters, "the alphabet")
+
+
+def _distinct(characters: bytes, what: str) -> bytes:
     if repeated := bytes(each for each in sorted({*characters}) if characters.count(each) > 1):
         raise LocalError(
-            f"the alphabet has {_quoted(repeated):.80} more than once: list each character once"
+            f"{what} has {_quoted(repeated):.80} more than once: list each character once"
         )
     return characters
 
@@ -437,8 +530,11 @@ class Versions:
         return [prefixes[n % count] + (n // count).to_bytes(4, "little") for n in nonces]
 
 
-Positional = Decimal | Hex | Alphabet | Raw
-NonceEncoding = Decimal | Hex | Alphabet | Raw | SquareDifference | Versions
+Written = Decimal | Hex | Alphabet | Mask
+"""The encodings that write a nonce as text, and that a template can name."""
+
+Positional = Written | Raw
+NonceEncoding = Decimal | Hex | Alphabet | Mask | Raw | SquareDifference | Versions
 
 _BUILT_IN = frozenset(each.encode for each in NonceEncoding.__args__)
 

@@ -2,6 +2,7 @@ r"""Templates: texts in which `{nonce}` shows where the nonce stands, and how it
 
     {nonce}  {nonce:06d}  {nonce:x}  {nonce:08X}    as in Python's f-strings
     {nonce:[a-zA-Z0-9]{4}}  {nonce:[a-z]{1,6}}      as in a regular expression
+    {nonce:[A-Z][a-z]{2}[0-9]{2}}                   the same, with a class for each position
 
 The characters between the brackets count in the order in which they are written. `\d` stands for
 0-9 and `\xNN` for any byte. A backslash before a sign, as in `\]` and `\-`, stands for that sign.
@@ -14,17 +15,21 @@ import string
 from itertools import groupby
 
 from nonsuch.errors import LocalError
-from nonsuch.work.nonce import Alphabet, Decimal, Hex, NonceEncoding
+from nonsuch.work.nonce import WIDTH_MAX, Alphabet, Decimal, Hex, Mask, NonceEncoding, Written
 
 FORMS_MAX = 1000
 """How often `{nonce:` may occur. One is the nonce; to rule out each other one takes time."""
 
-# Between the brackets there is room for all 256 bytes as `\xNN`.
-_PLACE = re.compile(
-    r"\{nonce(:\[(?:\\.|[^\\\]]){0,1024}\](?:\{[^{}]{0,16}\}|[+*?]?)|:[^{}]{0,16})?\}", re.DOTALL
-)
+# Between the first brackets there is room for all 256 bytes as `\xNN`. Later classes are
+# shorter, so that an invalid template is refused within a second.
+_REPEATS = r"(?:\{[^{}]{0,16}\}|[+*?]?)"
+_CLASS = r"\[(?:\\.|[^\\\]]){0,%d}+\]" + _REPEATS
+_CLASSES = f"{_CLASS % 1024}(?:{_CLASS % 128}){{0,{WIDTH_MAX - 1}}}+"
+_PLACE = re.compile(rf"\{{nonce(:{_CLASSES}|:[^{{}}]{{0,16}})?\}}", re.DOTALL)
 _NUMBER = re.compile(r"(?::(?:0([0-9]+))?([dxX]?))?")
-_ALPHABET = re.compile(r":\[(.*)\]\{([0-9]+)(?:,([0-9]+))?\}", re.DOTALL)
+_LISTED = r"\[((?:\\.|[^\\\]])*)\]"
+_ALPHABET = re.compile(rf":{_LISTED}\{{([0-9]+)(?:,([0-9]+))?\}}", re.DOTALL)
+_POSITIONS = re.compile(rf"{_LISTED}(?:\{{([1-9][0-9]?)\}})?", re.DOTALL)
 _CHARACTER = r"(\\x[0-9a-fA-F]{2}|\\.|.)"
 _RANGE = re.compile(rf"\\d|{_CHARACTER}(?:-{_CHARACTER})?", re.DOTALL)
 
@@ -32,11 +37,12 @@ _PLAIN = Decimal()
 
 _FORMS = (
     "write {nonce} for decimal digits, or {nonce:08x} for 8 lower-case hex digits; other forms are"
-    " {nonce:06d}, {nonce:x}, {nonce:08X}, {nonce:[a-zA-Z0-9]{4}} and {nonce:[a-z]{1,6}}"
+    " {nonce:06d}, {nonce:x}, {nonce:08X}, {nonce:[a-zA-Z0-9]{4}}, {nonce:[a-z]{1,6}} and"
+    " {nonce:[A-Z]{2}[-][0-9]{2}}"
 )
 
 
-def split_template(template: bytes) -> tuple[bytes, Decimal | Hex | Alphabet, bytes]:
+def split_template(template: bytes) -> tuple[bytes, Written, bytes]:
     """The prefix, the encoding and the suffix. Raises `LocalError` for an invalid template."""
     if (count := template.count(b"{nonce:")) > FORMS_MAX:
         raise LocalError(
@@ -56,7 +62,7 @@ def split_template(template: bytes) -> tuple[bytes, Decimal | Hex | Alphabet, by
     return before.encode("latin-1"), _encoding(form or ""), after.encode("latin-1")
 
 
-def _encoding(form: str) -> Decimal | Hex | Alphabet:
+def _encoding(form: str) -> Written:
     if number := _NUMBER.fullmatch(form):
         width, kind = number.groups()
         if kind in ("x", "X"):
@@ -65,7 +71,20 @@ def _encoding(form: str) -> Decimal | Hex | Alphabet:
     if alphabet := _ALPHABET.fullmatch(form):
         listed, length, length_max = alphabet.groups()
         return Alphabet(_characters(listed), int(length), int(length_max or length))
+    if len(_POSITIONS.findall(form)) > 1:
+        return mask_of(form[1:])
     raise _unknown(f"{{nonce{form}}}")
+
+
+def mask_of(listed: str) -> Mask:
+    """The mask that is written like `[a-z]{2}[0-9]`. Raises `LocalError` for other text."""
+    if _POSITIONS.sub("", listed):
+        raise LocalError(
+            f"a nonce with several classes has a fixed length, and {listed[:60]!a} does not: write"
+            " each class as [a-z] or [a-z]{2}, and search each length with a template of its own"
+        )
+    positions = _POSITIONS.findall(listed)
+    return Mask(each for text, count in positions for each in [_characters(text)] * int(count or 1))
 
 
 def _unknown(place: str) -> LocalError:
@@ -116,7 +135,7 @@ def characters_of(encoding: NonceEncoding, nonce: int | None) -> str:
 
     It is empty without a nonce, for plain decimal digits, and for an encoding that writes no text.
     """
-    if nonce is None or not isinstance(encoding, Decimal | Hex | Alphabet) or encoding == _PLAIN:
+    if nonce is None or not isinstance(encoding, Written) or encoding == _PLAIN:
         return ""
     return encoding.encode(nonce).decode("latin-1")
 
@@ -131,12 +150,17 @@ def form_of(encoding: NonceEncoding) -> str:
         case Alphabet(characters=characters, length=length, length_max=length_max):
             longest = f",{length_max}" if length_max > length else ""
             return f":[{_ranges(characters)}]{{{length}{longest}}}"
+        case Mask(classes=classes):
+            runs = ((_ranges(each), len([*run])) for each, run in groupby(classes))
+            return ":" + "".join(f"[{each}]" + f"{{{count}}}" * (count > 1) for each, count in runs)
         case _:
             return ""
 
 
 def _ranges(characters: bytes) -> str:
     """The characters as a regular expression lists them: `a-z` for bytes that follow each other."""
+    if characters == b"-":
+        return "-"
     runs = groupby(enumerate(characters), key=lambda each: each[1] - each[0])
     texts = ([_escaped(byte) for _, byte in run] for _, run in runs)
     return "".join(f"{each[0]}-{each[-1]}" if len(each) > 3 else "".join(each) for each in texts)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import hashlib
 from dataclasses import dataclass, replace
 from itertools import product
+from string import ascii_lowercase
 
 import msgspec
 import pytest
@@ -28,7 +29,7 @@ from nonsuch.networks.pool.records import JobClosed, JobOpened
 from nonsuch.networks.pool.relay import Relay
 from nonsuch.networks.pool.scenarios.hashes import EarlierMiner
 from nonsuch.networks.pool.settings import PoolSettings
-from nonsuch.work.nonce import Alphabet, Decimal, Hex, Raw, SquareDifference
+from nonsuch.work.nonce import Alphabet, Decimal, Hex, Mask, Raw, SquareDifference
 from nonsuch.work.presets import liteminer
 from nonsuch.work.templates import form_of
 from tests.networks.pool.table import (
@@ -48,6 +49,7 @@ COUNT = 1092
 WRITTEN = {
     **{form: [format(n, form) for n in range(COUNT)] for form in ("03d", "x", "X", "08X")},
     "[zb7]{1,6}": ["".join(each) for n in range(1, 7) for each in product("zb7", repeat=n)],
+    "[a-z][-][0-6][u-z]": [*map("".join, product(ascii_lowercase, "-", "0123456", "uvwxyz"))],
     r"[\x00-\xff]{2}": [n.to_bytes(2).decode("latin-1") for n in range(COUNT)],
 }
 LETTERS = Puzzle.from_template("<{nonce:[zb7]{1,6}}>")
@@ -167,7 +169,7 @@ def names_known(version: int) -> set[str]:
 def test_an_earlier_release_refuses_exactly_the_puzzles_above_its_version(version) -> None:
     first = Decimal(), Raw(4, "big"), SquareDifference(5)
     fourth = Decimal(2), Hex(), Hex(upper=True), Hex(8, upper=True), Alphabet("01", 1, 64)
-    needs = {**dict.fromkeys(first, 1), Hex(1): 2, **dict.fromkeys(fourth, 4)}
+    needs = {**dict.fromkeys(first, 1), Hex(1): 2, **dict.fromkeys(fourth, 4), Mask(["ab", "0"]): 5}
     for nonce, name, origin, backwards in product(needs, ("sha256", "md5"), (0, 1), (False, True)):
         puzzle = Puzzle(nonce=nonce, hash=name, origin=origin, backwards=backwards)
         needed = max(needs[nonce], 2 * origin, 3 * (name == "md5"), 4 * backwards)
@@ -178,13 +180,21 @@ def test_an_earlier_release_refuses_exactly_the_puzzles_above_its_version(versio
         assert msgspec.msgpack.decode(sent, type=PuzzleForm).puzzle() == puzzle
 
 
-@pytest.mark.parametrize("change", [{"nonce": Decimal(6)}, {"backwards": True}])
-def test_a_job_that_no_miner_knows_says_why_it_waits(change) -> None:
+def test_a_pool_refuses_a_mask_that_earlier_releases_could_not_decode() -> None:
+    with pytest.raises(LocalError, match="a mask of at most 256 characters, and this one has 320"):
+        PuzzleForm.of(Puzzle(nonce=Mask(["abc", "012"] * 32)))
+
+
+@pytest.mark.parametrize(
+    ("change", "version"),
+    [({"nonce": Decimal(6)}, 3), ({"backwards": True}, 3), ({"nonce": Mask(["ab", "012"] * 4)}, 4)],
+)
+def test_a_job_that_no_miner_knows_says_why_it_waits(change, version) -> None:
     table = Table(THOROUGH)
     client, blind, earlier = table.client(), table.miner(wire="liteminer"), table.connects()
     client.says(submit(COUNT, puzzle=replace(liteminer(b"text"), **change)))
     assert "LiteMiner" in client.of(Status)[-1].why
-    earlier.says(Hello("miner", puzzle_version=3))
+    earlier.says(Hello("miner", puzzle_version=version))
     client.says(Watch("job"))
     assert "earlier releases" in client.of(Status)[-1].why
     table.finish(up_to_date(table, "today"))
@@ -210,12 +220,16 @@ def test_a_relay_of_earlier_miners_declines_the_job_until_a_new_miner_comes() ->
     ("nonce", "listed", "reason"),
     [
         ("alphabet4-4", b"", "at least two characters"),
+        ("mask", b"", "1 to 64 positions"),
+        ("mask", b"[ab]{99}", "1 to 64 positions"),
+        ("mask", b"[ab][", "fixed length"),
+        ("mask", b"[a-][b-]" * 32, "at most 256 characters"),
         ("alphabet4-4", b"aba", "more than once"),
         ("alphabet4-3", b"ab", "smaller length first"),
         ("alphabet1-65", b"ab", "1 to 64 characters"),
         ("alphabet1-2", b"ab", "not a range within [0, 5]"),
         ("alphabet1-" + "9" * 99, b"ab", "unknown nonce encoding"),
-        ("decimal", b"ab", "only an alphabet has characters"),
+        ("decimal", b"ab", "only an alphabet or a mask has characters"),
         ("decimal65", b"", "unknown nonce encoding"),
         ("HEX0", b"", "unknown nonce encoding"),
         ("hex+backwards+backwards", b"", "unknown nonce encoding"),

@@ -1,6 +1,6 @@
 """The encodings of nonces that a pool knows, and their names on the wire.
 
-    decimal  decimal6    hex  hex8  HEX  HEX8    alphabet4-6    big4  little8    square
+    decimal  decimal6    hex  hex8  HEX  HEX8    alphabet4-6  mask    big4  little8    square
 
 Every release refuses a name that it does not know. So a new encoding gets a new name, and never
 only a new field: earlier releases would ignore that field, and search another puzzle.
@@ -18,11 +18,16 @@ from nonsuch.work.nonce import (
     Alphabet,
     Decimal,
     Hex,
+    Mask,
     NonceEncoding,
     Raw,
     SquareDifference,
     is_built_in,
 )
+from nonsuch.work.templates import form_of, mask_of
+
+CHARACTERS_MAX = 256
+"""An alphabet has each byte once at most. Earlier releases cannot decode a longer field."""
 
 
 def name_of(encoding: NonceEncoding) -> str:
@@ -34,6 +39,8 @@ def name_of(encoding: NonceEncoding) -> str:
             return f"{'HEX' if upper else 'hex'}{digits or ''}"
         case Alphabet(length=length, length_max=length_max):
             return f"alphabet{length}-{length_max}"
+        case Mask():
+            return "mask"
         case Raw(size, order):
             return f"{order}{size}"
         case SquareDifference():
@@ -41,9 +48,22 @@ def name_of(encoding: NonceEncoding) -> str:
         case _:
             raise LocalError(
                 f"a pool cannot search nonces that are written by {type(encoding).__name__},"
-                " because it never gets code: use Decimal, Hex, Alphabet or Raw, or search without"
-                " a pool"
+                " because it never gets code: use Decimal, Hex, Alphabet, Mask or Raw, or search"
+                " without a pool"
             )
+
+
+def characters_for(encoding: NonceEncoding) -> bytes:
+    """What is sent beside the name. Raises `LocalError` if that is too long."""
+    if not isinstance(encoding, Mask):
+        return encoding.characters if isinstance(encoding, Alphabet) else b""
+    listed = form_of(encoding).removeprefix(":").encode()
+    if len(listed) > CHARACTERS_MAX:
+        raise LocalError(
+            f"a pool takes a mask of at most {CHARACTERS_MAX} characters, and this one has"
+            f" {len(listed)}: use ranges such as [a-z]{{4}}, or search without a pool"
+        )
+    return listed
 
 
 _ORDERS: tuple[Literal["big", "little"], ...] = ("big", "little")
@@ -61,7 +81,13 @@ def encoding_of(name: str, previous: int, characters: bytes) -> NonceEncoding | 
     """The encoding with this name, if there is one. Raises `LocalError` for invalid values."""
     if lengths := _ALPHABET.fullmatch(name):
         return Alphabet(characters, int(lengths[1]), int(lengths[2]))
+    if name == "mask":
+        mask = mask_of(characters.decode("latin-1"))
+        characters_for(mask)  # A relay must be able to send it on.
+        return mask
     encoding = SquareDifference(previous) if name == "square" else _BY_NAME.get(name)
     if encoding is not None and characters:
-        raise LocalError(f"only an alphabet has characters, not the nonce encoding {name!r}")
+        raise LocalError(
+            f"only an alphabet or a mask has characters, not the nonce encoding {name!r}"
+        )
     return encoding

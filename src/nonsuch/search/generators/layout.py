@@ -21,7 +21,8 @@ adds 0 or 1 to it, a row 0, 2, 4, 6 or 8. Binary nonces do the same with rows of
 
 Other digits cannot share a place: in hex, "a" does not follow "9". Their rows have whole places, so
 4,096 nonces in hex, and 3,844 with an alphabet of 62 characters. A table has the difference between
-a character and the zero digit, modulo 2**32, so the characters may come in any order.
+a character and the zero digit, modulo 2**32, so the characters may come in any order. For the
+same reason, each place may have characters of its own, as in a `Mask`.
 
 A `Field` is one width of nonce in one puzzle: decimal nonces of nine digits, or the four bytes of a
 header. Its `layout` is all that code generation depends on; two fields with equal layouts share
@@ -57,7 +58,7 @@ from nonsuch.search.generators.hashes import DOUBLE, algorithm_of
 from nonsuch.search.generators.hashes.algorithm import Algorithm, State
 from nonsuch.search.generators.midstates import midstate
 from nonsuch.search.generators.trace import Layout
-from nonsuch.work.nonce import Decimal, Digits, Raw, digits_of
+from nonsuch.work.nonce import Decimal, Digits, Raw, digits_of, text_count
 from nonsuch.work.puzzle import DIGEST_BITS, DIGITS_SWAPPED, Puzzle
 
 SUFFIX_BYTES_MAX = 2**22
@@ -76,9 +77,11 @@ CHUNK_NONCES_WANTED = 2**22
 CHUNK_ROWS_MAX = 2**15
 """A chunk should take 10 ms or more, with a table of rows of half a megabyte at most."""
 
+LANE_PLACES_MAX = 9
 TABLE_WORDS = 3
 """With two characters, a lane has 9 digits, which touch three words. Most touch one or two."""
 
+ROW_PLACES_MAX = 13
 ROW_WORDS = 4
 """The same for a row, which has 13 digits then."""
 
@@ -111,7 +114,8 @@ def word_of(puzzle: Puzzle, digest: bytes) -> int:
 class Radix:
     """How one kind of digit is spread over lanes, rows and chunks."""
 
-    characters: bytes
+    classes: tuple[bytes, ...]
+    """The characters of each place that lanes or rows touch, the lowest place first."""
     row: int
     """Nonces a row."""
     chunk: int
@@ -123,19 +127,19 @@ class Radix:
 
     @property
     def base(self) -> int:
-        """How many digits there are."""
-        return len(self.characters)
+        """How many digits the lowest place has."""
+        return len(self.classes[0])
 
     def column(self, place: int, step: int, entries: int) -> bytes:
         """The characters at `place`, 0 being the lowest, of the numbers 0, `step`, 2 `step` …"""
-        unit: int = self.base**place
-        used, repeats = self.characters[:: max(1, step // unit)], max(1, unit // step)
+        unit = text_count(self.classes[:place])
+        used, repeats = self.classes[place][:: max(1, step // unit)], max(1, unit // step)
         period = b"".join(bytes([each]) * repeats for each in used)
         return (period * -(-entries // len(period)))[:entries]
 
 
-DECIMAL = Radix(Decimal().digits.characters, 2_000, 10**7, lane_places=4, row_places=(3, 7))
-BINARY = Radix(Raw(1, "big").digits.characters, 2_048, 2**24, lane_places=2, row_places=(1, 3))
+DECIMAL = Radix(Decimal().digits.classes[:7], 2_000, 10**7, lane_places=4, row_places=(3, 7))
+BINARY = Radix(Raw(3, "big").digits.classes, 2_048, 2**24, lane_places=2, row_places=(1, 3))
 
 LONG_ROW_NONCES = 4_096
 """The table of derived words of a longer row does not fit into a second-level cache."""
@@ -150,15 +154,25 @@ def positional(puzzle: Puzzle) -> Digits:
 
 def radix_of(puzzle: Puzzle) -> Radix:
     """The digits that a puzzle with a positional nonce counts with."""
-    characters = positional(puzzle).characters
+    return _radix(positional(puzzle).classes)
+
+
+@functools.lru_cache(TABLES_KEPT_MAX)
+def _radix(own: tuple[bytes, ...]) -> Radix:
     for radix in (DECIMAL, BINARY):
-        if radix.characters == characters:
+        if {*radix.classes} == {*own}:
             return radix
-    base = len(characters)
-    lanes = places = next(n for n in itertools.count() if base**n >= ROW_NONCES_MIN)
-    while base**places < CHUNK_NONCES_WANTED and base ** (places + 1 - lanes) <= CHUNK_ROWS_MAX:
+    # A narrow nonce may have fewer places than a chunk.
+    classes = own + (max(own, key=len),) * (LANE_PLACES_MAX + ROW_PLACES_MAX + 1)
+    lanes = places = next(n for n in itertools.count() if text_count(classes[:n]) >= ROW_NONCES_MIN)
+    while (
+        text_count(classes[:places]) < CHUNK_NONCES_WANTED
+        and text_count(classes[lanes : places + 1]) <= CHUNK_ROWS_MAX
+        and places - lanes < ROW_PLACES_MAX
+    ):
         places += 1
-    return Radix(characters, base**lanes, base**places, lanes, (lanes, places))
+    row, chunk = text_count(classes[:lanes]), text_count(classes[:places])
+    return Radix(classes[:places], row, chunk, lanes, (lanes, places))
 
 
 class End(NamedTuple):
@@ -254,6 +268,11 @@ class Field:
         radix = self.radix
         if self.width <= (radix.row_places[0] if size > SLOW_SUFFIX_BYTES else radix.lane_places):
             raise KernelUnavailable(f"nonces {self.width} wide are too few to be worth a kernel")
+        if radix.lane_places > LANE_PLACES_MAX:
+            raise KernelUnavailable(
+                f"the last {LANE_PLACES_MAX} characters of the nonce make fewer than"
+                f" {ROW_NONCES_MIN} texts"
+            )
 
     def of(self, version: Puzzle) -> Field:
         """The same nonces in another version of the puzzle."""
@@ -292,7 +311,7 @@ class Field:
     @functools.cached_property
     def chunk(self) -> int:
         """Nonces a chunk: less than the radix's where the field is narrow."""
-        return int(min(self.radix.chunk, self.radix.base**self.width))
+        return text_count(self.radix.classes[: self.width])
 
     @functools.cached_property
     def layout(self) -> Layout:

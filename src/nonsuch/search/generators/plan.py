@@ -7,6 +7,7 @@ and `extremes.py` make functions of that.
 from __future__ import annotations
 
 import ctypes
+import functools
 import struct
 from array import array
 from typing import ClassVar
@@ -24,13 +25,16 @@ from nonsuch.search.generators.vectors import (
     Names,
     Vectors,
 )
-from nonsuch.work.nonce import WIDTH_MAX
+from nonsuch.work.nonce import ENCODINGS_KEPT_MAX, WIDTH_MAX
 from nonsuch.work.puzzle import DIGEST_BITS, DIGEST_SIZE, Puzzle
 
 VECTOR_BITS = 256
 """If the processor's vectors are shorter, LLVM takes two."""
 
 ANY_BASE = 0
+"""Each place has the base that the plan names for it."""
+
+_CLASS_SIZE = 256
 
 _VECTOR_SIZE = VECTOR_BITS // 8
 _ALIGNMENT = 64
@@ -41,7 +45,7 @@ class Plan(ctypes.Structure):
 
     `template` is the message of the latest nonce, and `values` has its digits, the lowest first.
     `message` has vectors of its first `own_blocks`, in which the lanes differ. `little` and
-    `backwards` are all ones or zero.
+    `backwards` are all ones or zero. `characters` is a `class_table`.
     """
 
     _fields_: ClassVar = [
@@ -57,7 +61,6 @@ class Plan(ctypes.Structure):
         ("double", ctypes.c_uint64),
         ("little", ctypes.c_uint64),
         ("backwards", ctypes.c_uint64),
-        ("base", ctypes.c_uint64),
         ("zero", ctypes.c_uint64),
         ("characters", ctypes.c_char_p),
         ("values", ctypes.c_uint8 * WIDTH_MAX),
@@ -83,7 +86,8 @@ class PreparedPuzzle:
     ) -> None:
         self.puzzle = puzzle
         digits = layout.positional(puzzle)
-        self.base, nonces = len(digits.characters), digits.nonces(width)
+        self.base, self.characters = class_table(digits.classes)
+        nonces = digits.nonces(width)
         self.start, self.stop = nonces.start, nonces.stop
         first = len(puzzle.prefix) % algorithm.block_size
         last = first + width - 1
@@ -104,9 +108,8 @@ class PreparedPuzzle:
             double=puzzle.hash in DOUBLE,
             little=-(puzzle.rank_order == "little"),
             backwards=-puzzle.backwards,
-            base=self.base,
             zero=digits.zero(width),
-            characters=digits.characters,
+            characters=self.characters,
             word_first=words.start,
             words=len(words),
             digits=width,
@@ -136,6 +139,14 @@ class PreparedPuzzle:
         return memory
 
 
+@functools.lru_cache(ENCODINGS_KEPT_MAX)
+def class_table(classes: tuple[bytes, ...]) -> tuple[int, bytes]:
+    """The base of all places or `ANY_BASE`, and for each its characters and its highest digit."""
+    base, *others = {*map(len, classes)}
+    table = b"".join(each.ljust(_CLASS_SIZE) + bytes([len(each) - 1]) for each in classes)
+    return ANY_BASE if others else base, table
+
+
 def _quarters(number: int) -> tuple[int, ...]:
     """A number of 256 bits as four of 64 bits, the lowest first."""
     return struct.unpack("<4Q", number.to_bytes(DIGEST_SIZE, "little"))
@@ -162,7 +173,7 @@ class PlanCode(Vectors):
     def __init__(self, algorithm: Algorithm, base: int = ANY_BASE) -> None:
         super().__init__("c", VECTOR_BITS // algorithm.bits, algorithm.bits)
         self.algorithm = algorithm
-        self._base = self.field("base") if base == ANY_BASE else base
+        self._base = base
         self._template = self.field("template", "ptr")
         self._state = self.local(self.vector, len(algorithm.initial))
         self._block = self.local(self.vector, algorithm.block_words)
@@ -179,8 +190,9 @@ class PlanCode(Vectors):
         """Write all digits of a nonce into the template."""
         rest = [self.set(f"sub i64 {nonce}, {self.field('zero')}")]
         with self.repeat(self.field("digits"), "i64", rest) as place:
-            quotient = self.set(f"udiv i64 {rest[0]}, {self._base}")
-            whole = self.set(f"mul i64 {quotient}, {self._base}")
+            base = self._base_at(place)
+            quotient = self.set(f"udiv i64 {rest[0]}, {base}")
+            whole = self.set(f"mul i64 {quotient}, {base}")
             self._set_digit(place, self.set(f"sub i64 {rest[0]}, {whole}"))
             rest[0] = quotient
 
@@ -189,7 +201,7 @@ class PlanCode(Vectors):
         with self.repeat(self.field("digits")) as place:
             before = self.load("i8", self.element("i8", self.address("values"), place), 1)
             value = self.set(f"add i64 {self.set(f'zext i8 {before} to i64')}, 1")
-            fits = self.set(f"icmp ult i64 {value}, {self._base}")
+            fits = self.set(f"icmp ult i64 {value}, {self._base_at(place)}")
             self._set_digit(place, self.set(f"select i1 {fits}, i64 {value}, i64 0"))
             self.break_if(fits, place)
 
@@ -202,10 +214,20 @@ class PlanCode(Vectors):
             at = self.cell(self.word, message, self.lanes, index, lane)
             self.store(self.word, word, at, WORD_SIZE)
 
+    def _base_at(self, place: str) -> Value:
+        if self._base != ANY_BASE:
+            return self._base
+        highest = self.set(f"zext i8 {self._class_byte(place, _CLASS_SIZE)} to i64")
+        return self.set(f"add i64 {highest}, 1")
+
+    def _class_byte(self, place: str, index: Value) -> str:
+        at = self.cell("i8", self.field("characters", "ptr"), _CLASS_SIZE + 1, place, index)
+        return self.load("i8", at, 1)
+
     def _set_digit(self, place: str, value: str) -> None:
         kept = self.element("i8", self.address("values"), place)
         self.store("i8", self.set(f"trunc i64 {value} to i8"), kept, 1)
-        character = self.load("i8", self.element("i8", self.field("characters", "ptr"), value), 1)
+        character = self._class_byte(place, value)
         steps = self.set(f"mul i64 {place}, {self.field('digit_step')}")
         at = self.set(f"add i64 {self.field('digit_at')}, {steps}")
         if self.algorithm.order == "big":
