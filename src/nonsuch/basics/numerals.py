@@ -25,7 +25,7 @@ def numeral(text: str, *, decimal_comma: bool = False) -> int | float | None:
     `1.000` is a thousand. `1,5` is refused, because its writer may mean 1.5 by `1,500` too. With
     `decimal_comma`, both are 1.5: spreadsheets and other programs write numbers like that.
     """
-    text = text.strip().replace("_", "").lower()
+    text = text.replace("_", "").strip().lower()
     if len(text) > NUMERAL_CHARACTERS_MAX:
         return None
     if power := _POWER.fullmatch(text):

@@ -12,6 +12,7 @@ from __future__ import annotations
 
 import inspect
 import os
+import re
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import AbstractContextManager
 from contextvars import ContextVar
@@ -25,8 +26,10 @@ from typer.core import TyperCommand, TyperGroup
 from typer.main import get_command
 
 from nonsuch import LocalError
+from nonsuch.cli import guesses
 from nonsuch.cli.inputs import check_threads
 from nonsuch.cli.options import refuse_stray
+from nonsuch.cli.terminal import warn
 from nonsuch.system.quoting import typed_path
 from nonsuch.text.program import option_of
 from nonsuch.text.quantities import check_bounds, parse_decimal, parse_number
@@ -66,15 +69,7 @@ def completed(arguments: list[str]) -> list[str]:
 def _stands_alone(word: str, after: str) -> bool:
     if word in WITHOUT_FILE:
         return after[:1] in ("", "-")
-    return word in WITHOUT_VALUE and not _is_number(after)
-
-
-def _is_number(word: str) -> bool:
-    try:
-        parse_number(word, "")
-    except LocalError:
-        return False
-    return True
+    return word in WITHOUT_VALUE and not guesses.is_number(after)
 
 
 class _Parameter(Protocol):
@@ -96,7 +91,15 @@ class Reading(TyperCommand):
     def parse_args(self, ctx: typer.Context, args: list[str]) -> list[str]:  # type: ignore[override]
         """Read the arguments into `ctx.params`; words that are left over become `ctx.args`."""
         kinds = get_type_hints(inspect.unwrap(self.callback)) if self.callback else {}
-        given, ctx.args, typed = self.make_parser(ctx).parse_args(args)
+        names = {each.name for each in self.params}
+        try:
+            given, ctx.args, typed = self.make_parser(ctx).parse_args(args)
+        except typer.TyperException as error:
+            unknown = getattr(error, "option_name", "") * hasattr(error, "possibilities")
+            if advice := guesses.advice_on_option(unknown, names):
+                raise LocalError(f"No such option: {unknown[:40]}: {advice}") from None
+            raise
+        _take_words(ctx, given, names)
         parameters = dict.fromkeys([*typed, *self.get_params(ctx)])
         for each in sorted(parameters, key=lambda each: not each.is_eager):
             value, source = each.consume_value(ctx, given)
@@ -194,6 +197,11 @@ class Group(TyperGroup, Reading):
     def parse_args(self, ctx: typer.Context, args: list[str]) -> list[str]:  # type: ignore[override]
         """Parse the arguments."""
         self.prepare(args)
+        args = guesses.with_dashes(args, [*self.commands])
+        if args and args[0] not in [*self.commands]:
+            advice = guesses.advice_on_command(args[0], {each.name for each in self.params})
+            if advice:
+                raise LocalError(f"No such command {args[0][:80]!r}: {advice}")
         return super().parse_args(ctx, args)
 
     def format_options(self, ctx: typer.Context, formatter: _Formatter) -> None:  # type: ignore[override]
@@ -241,12 +249,25 @@ def command_of(
     return made
 
 
+def _take_words(context: typer.Context, given: dict[str, object], names: set[str]) -> None:
+    """Give a word that is left over to the option that it must be meant for.
+
+    If an option has the text, the word in the place of the message is left over too.
+    """
+    has_text = not given.keys().isdisjoint(("template", "file"))
+    message = given.get("message")
+    words = [message, *context.args] if has_text and isinstance(message, str) else context.args
+    if name := guesses.meant_parameter(f"{context.info_name}", words, names - given.keys()):
+        given[name], context.args = words[0], []
+        if has_text:
+            given.pop("message", None)
+
+
 def _check_words(context: typer.Context) -> None:
     """Raise `LocalError` for arguments that the command does not take."""
     if context.args and not context.ignore_unknown_options:
-        advice = f"see {context.command_path} --help"
-        if "message" in context.params:
-            advice = 'put the message in quotes, such as "Your transaction data"'
+        advice = guesses.advice_on_words(context.args, context.params)
+        advice = advice or f"see {context.command_path} --help"
         raise LocalError(f"extra argument {' '.join(context.args)[:80]!r}: {advice}")
 
 
@@ -265,6 +286,10 @@ def _read(value: object, parameter: _Parameter, kind: object) -> object:
         what = option_of(parameter.name) if is_option else f"{parameter.metavar}"
         number = (parse_number if int in kinds else parse_decimal)(value, what)
         check_bounds(number, what, parameter.min, parameter.max)
+        if parameter.name == "zeros" and re.fullmatch("00+", value):
+            warn(
+                f"{what} {value} is the number 0: for {len(value)} zeros, write {what} {len(value)}"
+            )
         return number
     if Path in kinds:
         return Path(_expanded(value))

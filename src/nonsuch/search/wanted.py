@@ -21,6 +21,9 @@ from nonsuch.work.target import ZERO_BITS_MAX, Target, check_unpacked
 ROUND_DIGITS_MAX = 6
 """Digits of a round target before its zeros: those of Bitcoin's compact form."""
 
+USUAL_ZEROS_MAX = 16
+"""Many courses call the number of zeros the difficulty. No machine finds more than these."""
+
 _TARGETS = (
     *("zeros", "zero_bits", "bits", "target", "difficulty"),
     *("begins", "ends", "least", "equals"),
@@ -94,6 +97,7 @@ class Wanted(NamedTuple):
             bits = self.bits
             return Target.from_bits(_parse_bits(bits, wording) if isinstance(bits, str) else bits)
         if self.difficulty is not None:
+            _check_difficulty(self.difficulty, subject, wording)
             return Target.from_difficulty(self.difficulty)
         if isinstance(self.target, str):
             return parse_target(self.target, 2 * subject.puzzle.function.size, wording)
@@ -143,6 +147,17 @@ def _no_goal(wording: Wording, *, has_count: bool) -> str:
     )
 
 
+def _check_difficulty(difficulty: float, subject: Subject, wording: Wording) -> None:
+    is_text = subject.preset.name in ("plain", "template") and subject.message
+    if is_text and difficulty in range(2, USUAL_ZEROS_MAX + 1):
+        number = round(difficulty)
+        wording.warn(
+            f"{wording.example('difficulty', number)} is Bitcoin's measure, and takes about"
+            f" {number << 32:,} hashes: for {number} leading zeros, write"
+            f" {wording.example('zeros', number)}"
+        )
+
+
 def _target_of_number(given: object) -> Target:
     """Only a program passes a number. A small one is more likely a number of zeros."""
     check_unpacked(given)
@@ -169,6 +184,11 @@ def _digits(given: object, what: str) -> str:
 
 def parse_target(text: str, digits: int, wording: Wording) -> Target:
     """Read a target for hashes of this many hex digits."""
+    if re.fullmatch("00+", text):
+        raise LocalError(
+            f"{wording.name('target')} is a number above 0 that the hash must not exceed, not"
+            f" {text[:DIGEST_DIGITS]}: for leading zeros, write {wording.example('zeros', 'N')}"
+        )
     return Target(_parse_hash_number(text, "target", digits, "f", wording))
 
 
@@ -178,6 +198,11 @@ def _parse_bits(text: str, wording: Wording) -> int:
     if re.fullmatch(r"[1-9][0-9]{2}([,_]?[0-9]{3}){2}", text.strip()):
         return parse_number(text, wording.name("bits"))
     digits = hex_digits(text)
+    if re.fullmatch("[0-9]{1,3}", digits):
+        raise LocalError(
+            f"{wording.name('bits')} is Bitcoin's compact form, such as 1d00ffff: for {digits}"
+            f" leading zero bits, write {wording.example('zero_bits', digits)}"
+        )
     if not re.fullmatch(r"[0-9a-f]{1,8}", digits):
         raise LocalError(
             f"{wording.name('bits')} must be up to eight hex digits such as 1d00ffff, or nine"
@@ -200,6 +225,8 @@ def _parse_hash_number(text: str, option: str, digits: int, filler: str, wording
     except LocalError:
         is_compact = found and len(found[2]) == 8
         hint = f"; Bitcoin's compact form needs {wording.name('bits')}" if is_compact else ""
+        if found and not is_compact:
+            hint = f"; the first digits of a hash need {wording.name('begins')}"
         raise LocalError(
             f'{what} must be {digits} hex digits, 0x…, "2**235" or a whole number below 2**256,'
             f" not {text[:40]!r}{hint}"

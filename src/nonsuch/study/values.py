@@ -93,12 +93,26 @@ def check_name(name: str, known: Iterable[str], unknown: str) -> None:
 def values_of(parameter: Parameter, given: Given) -> tuple[Value, ...]:
     """The values that were given for a parameter, each of them once."""
     several = _several(parameter, given.value, given.where)
-    values = list(itertools.islice(several, VALUES_MAX + 1))
+    try:
+        values = list(itertools.islice(several, VALUES_MAX + 1))
+    except LocalError as error:
+        if not (fraction := re.fullmatch(r"0,([1-9]\d{0,9})", _typed(given))):
+            raise
+        raise LocalError(f"{error}; a comma separates two values: write 0.{fraction[1]}") from None
     if not values:
         raise LocalError(f"{given.where}: give at least one value")
     if len(values) > VALUES_MAX:
         raise LocalError(f"{given.where} has too many values: choose fewer than {POINTS_MAX:,}")
     return tuple(dict.fromkeys(values))
+
+
+def _typed(given: Given) -> str:
+    """Its text, if it is one; an option has a list with a text for each time that it was typed."""
+    match given.value:
+        case str(text) | [str(text)]:
+            return text
+        case _:
+            return ""
 
 
 def _several(parameter: Parameter, given: object, where: str) -> Iterable[Value]:

@@ -9,6 +9,7 @@ so is what they refuse.
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Iterator
 from dataclasses import replace
 from typing import NamedTuple
@@ -170,12 +171,25 @@ class Question(NamedTuple):
             f" Target.from_bits(0x{bits}))"
         )
 
+    @property
+    def has_placeholder(self) -> bool:
+        """Whether its text looks like a template, although it is not read as one."""
+        preset = self.subject.preset
+        is_text = preset is not TEMPLATE and preset.document is None
+        return is_text and re.search(rb"\{nonce[:}]", self.puzzle.prefix) is not None
+
     def warnings(self) -> Iterator[str]:
         """What has a true answer, but is probably not meant."""
         if why := self.too_many_zeros or self._compact:
             yield why
         if why := self.subject.missing_preset:
             yield why
+        if self.has_placeholder:
+            yield (
+                "the message has {nonce} in it, but is hashed as it is, with the nonce after it: to"
+                " put the nonce in that place, write --template before the text (in Python,"
+                " template=TEXT)"
+            )
         preset, function = self.subject.preset, self.puzzle.function
         if self.nonces.start < preset.first_nonce:
             yield (

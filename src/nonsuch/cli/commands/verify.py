@@ -11,7 +11,7 @@ import msgspec
 from nonsuch import LocalError, Puzzle, Raw
 from nonsuch.cli import EXIT_NO, options
 from nonsuch.cli.inputs import parse_nonce, read_message
-from nonsuch.cli.nonces import as_written, doubt, readings
+from nonsuch.cli.nonces import as_written, doubt, readings, within_message
 from nonsuch.cli.options import option
 from nonsuch.cli.puzzles import Task, Wanted, read_subject
 from nonsuch.cli.terminal import output, print_result, warn
@@ -24,6 +24,11 @@ from nonsuch.work.questions import Subject
 
 _CLAIM = "(?i)(0x)?[0-9a-f]*|[^:]{32,}"
 """A value of --hash that is meant as a hash. No name has only hex digits, or is that long."""
+
+_HAS_NONCE = (
+    "the nonce is added to the message, but the message alone is valid: write {nonce} in place of"
+    " the nonce, and put --template before the text"
+)
 
 
 def verify(
@@ -54,6 +59,8 @@ def verify(
 ) -> int:
     """The hash of message and nonce is compared with the target, and with --hash HEX.
 
+    A number after the message is the nonce too.
+
     Without a target option, the target of the preset counts, if it has one. The exit code is 0 if
     both checks pass, and 1 if one fails; then the command names the cause, if it finds one. A whole
     header, block, event or stamp contains its nonce, and needs no --nonce. If its JSON has an id,
@@ -65,8 +72,8 @@ def verify(
     chosen = preset_named(preset)
     if nonce is None and chosen.document is None and chosen.nonce_of is None:
         raise LocalError(
-            "add --nonce N: the nonce to check; for a block or a mail that has its own, add"
-            " --preset bitcoin or --preset hashcash"
+            "add --nonce N: the nonce to check, and leave it out of the message; for a block or a"
+            " mail that has its own, add --preset bitcoin or --preset hashcash"
         )
     function, claimed = _function_and_claim(hashes or [])
     wanted = Wanted(zeros, zero_bits, bits, target, difficulty, begins, least, equals, ends)
@@ -156,6 +163,9 @@ def _of_nonce(task: Task, typed: str, claimed: str | None) -> Verdict:
         report.text = proof.puzzle.preimage(proof.nonce).decode(errors="replace")
     if warning := doubt(typed, proof, proofs, is_valid=report.valid):
         warn(warning)
+    whole = None if report.valid else within_message(typed, task.question)
+    if whole is not None and Verdict.of(task, whole, claimed).report.valid:
+        warn(_HAS_NONCE)
     return verdict
 
 

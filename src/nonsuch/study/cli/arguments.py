@@ -63,7 +63,8 @@ def split(words: Sequence[str]) -> tuple[str | None, dict[str, Given]]:
         given[name] = Given(values[name], option)
     if len(names) > 1:
         raise LocalError(
-            f"extra argument {names[1][:80]!r}: put commas without spaces between several values"
+            f"extra argument {names[1][:80]!r}: put commas without spaces between several values,"
+            " and an option before them, such as --delay 1,2"
         )
     return (names[0] if names else None), given
 

@@ -88,7 +88,7 @@ function digitOf(digit) {
  * @param {string} typed
  */
 export function wholeOf(typed) {
-  const text = typed.trim().replaceAll("_", "").toLowerCase().replace(/\p{Nd}/gu, digitOf);
+  const text = typed.replaceAll("_", "").trim().toLowerCase().replace(/\p{Nd}/gu, digitOf);
   if (text.length > NUMERAL_CHARACTERS_MAX) return NaN;
   const power = /^\+?(\d{1,3}) ?(?:\*\*|\^) ?(\d{1,4})$/.exec(text);
   if (power) return Number(BigInt(power[1]) ** BigInt(power[2]));

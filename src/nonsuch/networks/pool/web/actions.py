@@ -31,6 +31,13 @@ def job_for(
     return request_of(question, rng.randbytes(SHORT_JOB_BYTES).hex())
 
 
+def _remark(message: str) -> str:
+    """The form has no field for a template."""
+    if not Subject.of(message.encode(errors="replace")).ask(None).has_placeholder:
+        return ""
+    return " Its {nonce} is hashed as text; for a nonce in that place, use submit --template."
+
+
 class JobActions(Fleet, ABC):
     """A fleet with a pool. It can change the jobs of all clients."""
 
@@ -54,7 +61,7 @@ class JobActions(Fleet, ABC):
         """See `Fleet`."""
         job = job_for(message, upto, self._job_rng)
         await self._submit(job)
-        return f"Job {job.job} was submitted: nonces 0 to {upto:,}."
+        return f"Job {job.job} was submitted: nonces 0 to {upto:,}.{_remark(message)}"
 
     async def submit_target(self, message: str, zeros: int, upto: int | None) -> str:
         """See `Fleet`."""
@@ -63,7 +70,7 @@ class JobActions(Fleet, ABC):
         await self._submit(job)
         wanted = f"a hash that begins with {'0' * zeros}"
         nonces = "" if upto is None else f", in the nonces 0 to {upto:,}"
-        return f"Job {job.job} was submitted: {wanted}{nonces}."
+        return f"Job {job.job} was submitted: {wanted}{nonces}.{_remark(message)}"
 
     async def pause_job(self, job: str) -> str:
         """See `Fleet`."""
