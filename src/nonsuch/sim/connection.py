@@ -31,10 +31,10 @@ class Host:
     life: int = 0
     number: int = 0
     moved: bool = False
-    is_open: bool = True
     dialling: set[str] = field(default_factory=set)
     ends: dict[int, End] = field(default_factory=dict)
     dark: list[Connection] = field(default_factory=list)
+    is_open: bool = True
 
 
 @dataclass(slots=True, eq=False, repr=False)
