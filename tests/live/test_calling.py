@@ -191,20 +191,20 @@ async def test_a_machine_that_refuses_has_no_node_or_one_for_itself() -> None:
 async def test_a_server_that_never_ends_its_handshake_has_no_firewall(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    begin, limits = asyncio.timeout, list[asyncio.Timeout]()
+    limits = list[asyncio.Timeout]()
 
-    def timeout(seconds: float | None) -> asyncio.Timeout:
-        begun = begin(seconds)
-        if seconds == dialling.DIAL_SECONDS:
-            limits.append(begun)
-        return begun
+    @contextlib.asynccontextmanager
+    async def timeout(seconds: float) -> AsyncIterator[None]:
+        async with asyncio.timeout(seconds) as limit:
+            limits.append(limit)
+            yield
 
     async def serve(reader: asyncio.StreamReader, _writer: asyncio.StreamWriter) -> None:
         await reader.readexactly(1)
         limits[0].reschedule(0.0)  # The handshake has begun, and the time for the call is over.
         await reader.read()
 
-    monkeypatch.setattr(asyncio, "timeout", timeout)
+    monkeypatch.setattr(dialling, "timeout", timeout)
     async with serving(serve) as port:
         why = await failed(port, ssl.create_default_context())
     assert why == f"cannot reach {HOST}:{port}: it does not finish the TLS handshake"

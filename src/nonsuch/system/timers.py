@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import math
 from collections.abc import AsyncIterator, Callable
 
 from nonsuch.system.clock import LOOK_SECONDS, Stopwatch
@@ -40,7 +39,7 @@ class Timer:
         self._handle.cancel()
 
     def _look_within(self, seconds: float) -> None:
-        seconds = seconds and max(WAIT_SECONDS_MIN, min(seconds, self._look_seconds))
+        seconds = max(WAIT_SECONDS_MIN, min(seconds, self._look_seconds))
         self._handle = self._loop.call_later(seconds, self._look)
 
     def _look(self) -> None:
@@ -53,8 +52,12 @@ class Timer:
 @contextlib.asynccontextmanager
 async def timeout(seconds: float | None) -> AsyncIterator[asyncio.Timeout]:
     """Like `asyncio.timeout`: raises `TimeoutError` when this process has run for `seconds`."""
+    if seconds is None or seconds <= 0:
+        async with asyncio.timeout(seconds) as limit:
+            yield limit
+        return
     async with asyncio.timeout(None) as limit:
-        timer = Timer(math.inf if seconds is None else seconds, lambda: limit.reschedule(0.0))
+        timer = Timer(seconds, lambda: limit.reschedule(0.0))
         try:
             yield limit
         finally:

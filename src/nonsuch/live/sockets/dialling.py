@@ -26,6 +26,7 @@ from nonsuch.live.sockets.connections import (
 from nonsuch.live.sockets.probing import Unconfirmed, needs_probe, probed
 from nonsuch.node import Disconnected, Event
 from nonsuch.protocols import services
+from nonsuch.system.timers import timeout
 from nonsuch.text.addresses import is_loopback
 
 SILENT_SECONDS = 3.0
@@ -116,7 +117,7 @@ class Calls:
         """Make the connection, or raise `_Failed`."""
         silence = f"no answer from {address}: {_advice(TimeoutError(), address)}"
         try:
-            async with asyncio.timeout(DIAL_SECONDS) as limit:
+            async with timeout(DIAL_SECONDS) as limit:
                 raw = await connected(address.host, address.port, self._resolve)
                 silence = f"cannot reach {address}: it does not finish the TLS handshake"
                 if needs_probe(address):

@@ -6,7 +6,6 @@ password.
 
 from __future__ import annotations
 
-import asyncio
 import contextlib
 import re
 import ssl
@@ -41,6 +40,7 @@ from nonsuch.networks.bitcoin.template import (
     timed,
     unknown_rule,
 )
+from nonsuch.system.timers import timeout
 from nonsuch.text.addresses import read_url
 from nonsuch.text.encodings import decode_text
 from nonsuch.work.puzzle import sha256d
@@ -282,7 +282,7 @@ class RpcNode:
         if self._can_wait:
             milliseconds = max(1, round(1000 * seconds))  # 0 has no limit.
             try:
-                async with asyncio.timeout(seconds + LATE_SECONDS):
+                async with timeout(seconds + LATE_SECONDS):
                     tip = await self._call("waitforblockheight", template.height, milliseconds)
                 self._has_grown = self._read(tip, _Tip).hash != parent
             except TimeoutError:
@@ -314,7 +314,7 @@ class RpcNode:
         """The node's answer to a found block. Without one, the block is soon sent again."""
         for seconds in RESEND_SECONDS:
             with contextlib.suppress(TimeoutError):
-                async with asyncio.timeout(seconds):
+                async with timeout(seconds):
                     return await self._call("submitblock", block)
         return await self._call("submitblock", block)
 
@@ -434,7 +434,7 @@ class RpcNode:
         headers = {"Authorization": self._authorization}
         streams = await self._connected()
         try:
-            async with asyncio.timeout(ANSWER_SECONDS):
+            async with timeout(ANSWER_SECONDS):
                 reply = await self._client.post(streams, body, headers, bytes_max=ANSWER_BYTES_MAX)
         except TimeoutError:
             raise NodeUnusable(
@@ -456,7 +456,7 @@ class RpcNode:
 
     async def _connected(self) -> Streams:
         try:
-            async with asyncio.timeout(CONNECT_SECONDS):
+            async with timeout(CONNECT_SECONDS):
                 return await self._client.connect()
         except ssl.SSLCertVerificationError as error:
             raise NodeWrong(
