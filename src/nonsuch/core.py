@@ -57,6 +57,9 @@ READING_SECONDS_MAX = 1.0
 """How long a core then reads what came meanwhile, before it takes others for silent. If the process
 stood still for a shorter time, this takes as long."""
 
+PAUSE_SECONDS_MIN = 1.0
+"""If a plan is later than this, the node was paused, and that time counts against no other node."""
+
 REPLACED_MAX = 64
 """Replaced plans that may stay in the heap, beside as many as there are plans."""
 
@@ -85,11 +88,13 @@ class LinkLost(Fact, frozen=True):
 class BaseCore(node.Checked):
     """A core without behaviour. `origin_seconds` is the Unix time when the driver's clock showed 0.
 
-    `now` is the time of the present event. `counts` are the core's statistics.
+    `now` is the time of the present event. `counts` are the core's statistics. At `resumed_at` the
+    node's latest pause has ended, such as Ctrl-Z. Time limits for other nodes begin again then.
     """
 
     def __init__(self, origin_seconds: float = 0.0) -> None:
         self.now = 0.0
+        self.resumed_at = -math.inf
         self.counts: Counter[str] = Counter()
         self.origin_seconds = origin_seconds
         self.has_ended = False
@@ -103,6 +108,8 @@ class BaseCore(node.Checked):
         """Take one event; see `nonsuch.node`."""
         if self.has_ended:
             return []
+        if now > self.now + PAUSE_SECONDS_MIN:
+            self._notice_pause(now)
         self.now = now
         if isinstance(event, node.Received) and event.peer != node.LOCAL:
             self.on_received(event)  # First, because most events are messages.
@@ -112,6 +119,11 @@ class BaseCore(node.Checked):
             self.settle()
         effects, self._effects = self._effects, []
         return effects
+
+    def _notice_pause(self, now: float) -> None:
+        deadline = self.deadline()
+        if deadline is not None and now > deadline + PAUSE_SECONDS_MIN:
+            self.resumed_at = now
 
     def _call(self, event: node.Event) -> None:
         match event:
@@ -236,7 +248,9 @@ class BaseCore(node.Checked):
         self.at(when, partial(self._take_for_silent, act, key), key)
 
     def _take_for_silent(self, act: Callable[[], None], key: Hashable) -> None:
-        if self._late_seconds > LATE_SECONDS:
+        if self.now < self.resumed_at + READING_SECONDS_MAX:
+            self.at(self.resumed_at + READING_SECONDS_MAX, act, key)
+        elif self._late_seconds > LATE_SECONDS:
             self.at(self.now + min(self._late_seconds, READING_SECONDS_MAX), act, key)
         else:
             act()

@@ -140,6 +140,7 @@ class Client(Caller):
             return
         self.cancel(self._remind)
         self._ended += event.peer != 0
+        self._give_up_at = max(self._give_up_at, self.resumed_at + self._contact_seconds)
         failure = "" if self._has_left else self._failure_after(event)
         self.link.told |= self._has_left or bool(failure)  # The client reports its end instead.
         self.link.disconnected(event)
@@ -183,7 +184,7 @@ class Client(Caller):
         """Send the hello or the request. The peer must answer in time."""
         self.link.send(message)
         waits = FRUITLESS_MAX if self._has_paid else 1  # The only attempt gets the time of all.
-        self.at(self.now + waits * ASK_AGAIN_SECONDS, self._remind)
+        self.at_silence(self.now + waits * ASK_AGAIN_SECONDS, self._remind)
 
     def _remind(self) -> None:
         """The peer is silent: send the request again, in a dialect on a new connection."""

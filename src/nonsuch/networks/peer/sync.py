@@ -79,7 +79,7 @@ class Sync:
     def _ask(self, download: _Download, request: messages.Message) -> None:
         """Ask the peer for something. It must answer in time."""
         self._peer.send(download.session.number, request)
-        self._peer.at(self._peer.now + self._peer.settings.sync_seconds, self._late)
+        self._peer.at_silence(self._peer.now + self._peer.settings.sync_seconds, self._late)
 
     def _late(self) -> None:
         self._lapse(Lapse("it does not send what it claims to have"))

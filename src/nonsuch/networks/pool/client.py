@@ -156,6 +156,7 @@ class Client(Caller):
         if not self.link.is_of(event):
             return
         self.cancel(self._ask)
+        self._give_up_at = max(self._give_up_at, self.resumed_at + self.contact_seconds)
         gives_up = not self.heard and self.now >= self._give_up_at
         self.link.told |= gives_up  # The failure is the report.
         self.link.disconnected(event)

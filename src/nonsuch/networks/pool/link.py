@@ -73,7 +73,7 @@ class Link(core.Link):
 
     def silent_seconds(self, now: float) -> float:
         """How long the pool has sent nothing; 0.0 if that is not longer than usual."""
-        silent = now - self.heard_at
+        silent = now - max(self.heard_at, self._core.resumed_at)
         return silent if silent > self._expected_seconds + self._delay_seconds else 0.0
 
     # The connection.

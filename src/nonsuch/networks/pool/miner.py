@@ -133,11 +133,11 @@ class SlowestSearch:
             remembered = before * SLOWEST_MEMORY ** (1 / max(1, slots))
             self._seconds[task.puzzle.hash] = max(seconds, remembered)
 
-    def shows_stuck(self, task: Task, now: float) -> bool:
+    def shows_stuck(self, task: Task, now: float, resumed_at: float) -> bool:
         """Whether this search has made no progress for so long that its worker must be stuck."""
         expected = self._seconds.get(task.puzzle.hash, 0.0) * task.lease.count * task.rounds
         bound = max(GIVE_UP_SECONDS_MIN, GIVE_UP_FACTOR * expected)
-        return expected > 0 and now - max(task.since, task.advanced_at) > bound
+        return expected > 0 and now - max(task.since, task.advanced_at, resumed_at) > bound
 
 
 class Miner(Caller):
@@ -452,7 +452,10 @@ class Miner(Caller):
         """Give up stuck searches. Only workers can get stuck; our own threads cannot."""
         # Later searches have no slot yet: they may only be waiting for a slow one.
         begun = islice(self._searches.values(), max(1, self._capacity.slots))
-        for task in [each for each in begun if self._slowest.shows_stuck(each, self.now)]:
+        stuck = [
+            each for each in begun if self._slowest.shows_stuck(each, self.now, self.resumed_at)
+        ]
+        for task in stuck:
             self._drop(task)
             # The search may only be slow, so the next one of its kind gets more time.
             self._slowest.add(task, task.lease.count, self._capacity.slots, self.now)

@@ -286,17 +286,25 @@ class Tracker(Caller):
             return
         self._welcome, self._why_lost = None, event.why
         self.cancel(self._send_heartbeat)
-        self.link.told |= self.now >= self._give_up_at  # The end of the jobs is the report.
+        self.link.told |= self.now >= self._due_at  # The end of the jobs is the report.
         self.link.disconnected(event)
         self._wait_for_pool()
 
     def _wait_for_pool(self) -> None:
         self._give_up_at = min(self._give_up_at, self.now + self._patience_seconds)
-        self.at(self._give_up_at, self._give_up)
+        self.at(self._due_at, self._give_up)
         if self.planned_at(self.link.dial) < math.inf:  # The pool may be back already.
             self.link.dial_before(self.now + max(self._patience_seconds / 2, REDIAL_SECONDS_MIN))
 
+    @property
+    def _due_at(self) -> float:
+        """When the client gives its jobs up. After its own pause, the time begins again."""
+        return max(self._give_up_at, self.resumed_at + self._patience_seconds)
+
     def _give_up(self) -> None:
+        if self.now < self._due_at:
+            self.at(self._due_at, self._give_up)
+            return
         self._give_up_at = math.inf
         self._end_all(self._why_lost, "later")
 

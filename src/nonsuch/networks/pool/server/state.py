@@ -281,7 +281,8 @@ class State(Server[Peer]):
         settings = self.settings
         least = max(settings.shard_seconds, lease.job.shard_seconds_min)
         seconds = OVERDUE_FACTOR * max(lease.expected_seconds, least)
-        return self.now - lease.since > seconds + self.patience_seconds(lease.miner)
+        since = max(lease.since, self.resumed_at)
+        return self.now - since > seconds + self.patience_seconds(lease.miner)
 
     def ignore_late(self, miner: MinerRecord, number: int) -> bool:
         """Ignore the result of a lease that has ended. Returns whether the miner owed one."""
