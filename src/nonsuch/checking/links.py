@@ -9,6 +9,7 @@ from collections import deque
 from collections.abc import Callable, Iterable, Iterator
 from typing import cast
 
+from nonsuch.checking.crowd import crowd
 from nonsuch.checking.results import PROGRAM, CannotTell, Message, Wrong
 from nonsuch.errors import RemoteProtocolError
 from nonsuch.system.clock import monotonic
@@ -183,6 +184,24 @@ class Link(asyncio.Protocol):
         """The connection has ended."""
         self.is_closed = True
         self._log.changed.set()
+
+
+class Entrance(socket.socket):
+    """Takes over a bound socket. If few files are left, it accepts no call, and the step fails."""
+
+    def __init__(self, log: Log, own: socket.socket) -> None:
+        super().__init__(own.family, own.type, own.proto, own.detach())
+        self._log = log
+
+    def accept(self) -> tuple[socket.socket, object]:
+        """asyncio calls this up to 100 times in a row, before any `Link` hears of a connection."""
+        try:
+            crowd().need_files()
+        except OSError as error:
+            self._log.failure = self._log.failure or error
+            self._log.changed.set()
+            raise BlockingIOError from None
+        return super().accept()
 
 
 class Listener:

@@ -22,6 +22,7 @@ _SIGNS = {
         "The program was compiled for a newer system or Java. Compile it here."
     ),
     r"No space left on device": "The disk of this machine is full. Make room, and check again.",
+    r"Too many open files in system": "This machine has too many open files. Use fewer --jobs.",
     r"Read-only file system": "The program cannot write its files. Check it in a writable folder.",
 }
 

@@ -11,6 +11,7 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
+from nonsuch.checking.crowd import crowd
 from nonsuch.checking.machine import fault_of_machine
 from nonsuch.checking.results import Advice, CannotTell, Finding, Report, Result, Verdict, Wrong
 from nonsuch.checking.roles import Role, Step
@@ -18,6 +19,7 @@ from nonsuch.checking.trial import Setup, Trial, placeholders_in
 from nonsuch.errors import LocalError
 from nonsuch.system import quoting
 from nonsuch.system.clock import monotonic
+from nonsuch.system.open_files import files_advice
 from nonsuch.system.timers import Timer, timeout
 from nonsuch.work.target import TARGET_MAX, Target
 
@@ -209,11 +211,7 @@ class _Run:
 
     async def _finding(self, step: Step) -> Finding | None:
         for _ in range(TRIES_MAX):
-            trial = self._trials[step] = Trial(self._setup)
-            try:
-                finding = await self._tried(step, trial)
-            finally:
-                await trial.close()
+            finding, trial = await self._tried_with_files(step), self._trials[step]
             faults = filter(None, map(fault_of_machine, trial.programs))
             # If later steps go on, the program works: it may only lack an optional module.
             has_failed = isinstance(finding, Wrong | CannotTell) and not finding.goes_on
@@ -223,6 +221,21 @@ class _Run:
             if finding is None or isinstance(finding, CannotTell) or not was_held_up:
                 return finding
         return CannotTell("This machine is too busy for this step. Try it again later.")
+
+    async def _tried_with_files(self, step: Step) -> Finding | None:
+        """A finding counts only if the checker had enough open files during the whole step."""
+        for is_alone in (False, True):
+            async with crowd().turn(is_alone=is_alone):
+                shortages = crowd().shortages
+                trial = self._trials[step] = Trial(self._setup)
+                try:
+                    finding = await self._tried(step, trial)
+                    had_files = crowd().shortages == shortages
+                finally:
+                    await trial.close()
+            if finding is None or had_files:
+                return finding
+        return CannotTell(f"The checker needs more files for this step; {files_advice()}.")
 
     async def _tried(self, step: Step, trial: Trial) -> Finding | None:
         try:

@@ -14,7 +14,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import TypeVar
 
-from nonsuch.checking.links import Datagrams, Link, Listener, Log, Reader, unreachable
+from nonsuch.checking.crowd import crowd
+from nonsuch.checking.links import Datagrams, Entrance, Link, Listener, Log, Reader, unreachable
 from nonsuch.checking.program import Program
 from nonsuch.checking.results import PROGRAM, CannotTell, Wrong
 from nonsuch.live.folders import temporary_folder
@@ -103,6 +104,7 @@ class Trial:
 
     def port(self) -> int:
         """A free port for the program; the eight after it are free too."""
+        crowd().need_files()
         if fixed := self._setup.fixed_ports:
             if taken := list(taken_among(fixed)):
                 raise CannotTell(f"Port {taken[0]} is in use{taken_advice(taken[0])}.")
@@ -118,6 +120,7 @@ class Trial:
 
     def file(self, name: str, text: str) -> Path:
         """A temporary file with this text."""
+        crowd().need_files()
         folder = self._opened.enter_context(temporary_folder())
         (path := folder / name).write_bytes(text.encode())
         return path
@@ -129,6 +132,7 @@ class Trial:
         """
         if self.programs:
             await self.program.stop()
+        crowd().need_files()
         values = {"address": f"{HOST}:{port}", "port": port, "target": self.target.value, **values}
         words = [
             filled
@@ -162,6 +166,7 @@ class Trial:
         """Connect to the program as the node `name`, when it listens."""
         if port not in self._hosts:
             await self.listening(port)
+        crowd().need_files()
         link = Link(self.log, name, reader)
         self._opened.callback(link.close)
         self.log.add(name, "", "connects")
@@ -184,12 +189,16 @@ class Trial:
 
         The node listens on ::1 too if it can, since that is "localhost" for some programs.
         """
-        options, keep = REUSE * bool(port), self._opened.enter_context
-        sockets = [keep(bound(socket.AF_INET, socket.SOCK_STREAM, (HOST, port), *options))]
+
+        def entrance(family: socket.AddressFamily, address: tuple[str, int]) -> Entrance:
+            own = bound(family, socket.SOCK_STREAM, address, *REUSE * bool(port))
+            return self._opened.enter_context(Entrance(self.log, own))
+
+        crowd().need_files()
+        sockets = [entrance(socket.AF_INET, (HOST, port))]
         listener = Listener(self.log, name, sockets[0].getsockname()[1], accepted)
         with contextlib.suppress(OSError):
-            address = HOST_IPV6, listener.port
-            sockets.append(keep(bound(socket.AF_INET6, socket.SOCK_STREAM, address, *options)))
+            sockets.append(entrance(socket.AF_INET6, (HOST_IPV6, listener.port)))
         self._opened.callback(listener.close)
         loop = asyncio.get_running_loop()
         for own in sockets:
@@ -220,6 +229,7 @@ class Trial:
 
     async def datagrams(self, name: str) -> Datagrams:
         """Take the program's datagrams as the node `name`."""
+        crowd().need_files()
         own = self._opened.enter_context(bound(socket.AF_INET, socket.SOCK_DGRAM, (HOST, 0)))
         loop = asyncio.get_running_loop()
         transport, made = await loop.create_datagram_endpoint(

@@ -12,6 +12,7 @@ from pathlib import Path
 import msgspec
 
 from nonsuch import LocalError
+from nonsuch.checking.crowd import STEP_FILES
 from nonsuch.checking.marking.copies import safe_name
 from nonsuch.checking.marking.folders import Submission, opened, submissions_in
 from nonsuch.checking.marking.marks import MISSING, Mark, Marking
@@ -25,6 +26,7 @@ from nonsuch.live.folders import temporary_folder
 from nonsuch.live.run import run_until_signal
 from nonsuch.search.machine import default_threads
 from nonsuch.system.files import MOMENT_SECONDS, InUse, is_in_use
+from nonsuch.system.open_files import count_with_files, files_advice
 from nonsuch.system.storing import write_common, write_result
 from nonsuch.text.lists.columns import Chosen
 from nonsuch.text.lists.gradebook import GRADEBOOK, Gradebook
@@ -74,8 +76,9 @@ def check_class(
 
 def _run(marking: Marking, files: _Files | None, jobs: int | None, *, json: bool) -> int:
     order = marking.order
-    jobs = 1 if order.fixed_ports else jobs or default_threads()
-    pace = f"{min(jobs, len(marking.ready))} at a time"
+    wanted = min(1 if order.fixed_ports else jobs or default_threads(), len(marking.ready))
+    jobs = count_with_files(wanted, STEP_FILES * order.role.together)
+    pace = f"{jobs} at a time" + (f" and not {wanted}; {files_advice()}" if jobs < wanted else "")
     if order.fixed_ports:
         pace = f"one after the other, because each program uses port {order.fixed_ports[0]}"
     for line in (*marking.remarks, f"checking {plural(len(marking.ready), 'submission')}, {pace}"):

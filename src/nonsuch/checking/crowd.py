@@ -1,0 +1,65 @@
+"""The open files of the checker, which all checks in its process share.
+
+One program can make the checker hold thousands of connections. So the checker opens no socket if
+few files are left, and counts that as a *shortage*. A step that fails during a shortage proves
+nothing, and is repeated alone.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import errno
+import functools
+import os
+from collections.abc import AsyncIterator
+
+from nonsuch.system.open_files import OPEN_FILES_MODEST, files_left, open_files_max
+
+STEP_FILES = 32
+"""The open files of an average step. The eight steps of a correct peer have 200 together."""
+
+
+class Crowd:
+    """The steps of all checks. `shortages` counts how often one of them has lacked files."""
+
+    def __init__(self) -> None:
+        open_files_max(OPEN_FILES_MODEST)
+        self.shortages = 0
+        self._door = asyncio.Lock()
+        self._running = 0
+        self._is_empty = asyncio.Event()
+
+    @contextlib.asynccontextmanager
+    async def turn(self, *, is_alone: bool) -> AsyncIterator[None]:
+        """Run a step in this block: beside the others, or after their end and before the next."""
+        async with contextlib.AsyncExitStack() as door:
+            await door.enter_async_context(self._door)
+            if not is_alone:
+                await door.aclose()
+            elif self._running:
+                await self._is_empty.wait()
+            self._running += 1
+            self._is_empty.clear()
+            try:
+                yield
+            finally:
+                self._running -= 1
+                if not self._running:
+                    self._is_empty.set()
+
+    def need_files(self) -> None:
+        """Call this for each new socket or process. Raises `OSError` if few files are left."""
+        if files_left() <= 0:
+            self.shortages += 1
+            raise OSError(errno.EMFILE, os.strerror(errno.EMFILE))
+
+
+@functools.lru_cache(maxsize=1)
+def _crowd_of(_loop: asyncio.AbstractEventLoop) -> Crowd:
+    return Crowd()
+
+
+def crowd() -> Crowd:
+    """That of the running loop."""
+    return _crowd_of(asyncio.get_running_loop())
