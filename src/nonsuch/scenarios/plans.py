@@ -61,7 +61,7 @@ class Plan:
     """The network of this name, such as "a race" (its `title`).
 
     People call its members `noun`. Their role is `role`, and `names` has `{}` for the number of
-    each. `nonsuch up` starts `nodes` of them, by default one per processor, from this `port` on.
+    each. `nonsuch up` starts `nodes` of them, by default for all processors, from this `port` on.
 
     All members connect to the node `hub`, which itself may connect to the node `source`; in a
     `mesh` they connect to neighbours. If they send `datagrams` with this wire, all members must

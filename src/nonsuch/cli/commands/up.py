@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import math
 import random
 import secrets
 from collections.abc import Callable, Iterator, Sequence
@@ -53,6 +54,11 @@ if TYPE_CHECKING:
 
 SIMULATED_NODES = 50
 DEMO_NODES = 2
+
+USUAL_NODES_MAX = 16
+"""With more processors, each node gets several threads. That leaves room for added nodes, and
+needs little memory and fewer than 256 open files."""
+
 SEED_BITS = 32
 NODES_SHOWN = 20
 
@@ -81,7 +87,10 @@ def up(
     nodes: Annotated[
         int | None,
         option(
-            "N", "Number of miners, peers or agents", usual="3, 4 or one per processor", least=1
+            "N",
+            "Number of miners, peers or agents",
+            usual="3, 4 or one per processor, up to 16",
+            least=1,
         ),
     ] = None,
     threads: options.NodeThreads = 1,
@@ -125,6 +134,8 @@ def up(
     ] = False,
 ) -> int:
     """By default this is a pool with one miner per processor.
+
+    With more than 16 processors, up to 16 miners divide them, unless you give --threads.
 
     Open the address of the dashboard, which the command prints, in a browser. Ctrl-C stops all
     processes, and removes their files unless --data names a folder for them. With --demo there is
@@ -171,11 +182,14 @@ def up(
 
     def processes(folder: Path) -> Controlled:
         assert issubclass(kind, ProcessFleet)
-        count = _checked_nodes(nodes or kind.plan.nodes or default_threads(), device)
+        count, each = nodes or kind.plan.nodes, threads
+        if not count:
+            count, each = _usual_size(threads if options.is_typed(context, "threads") else None)
+        _check_nodes(count, device)
         local = LocalHost(
             folder,
             kind.plan.port,
-            threads=threads,
+            threads=each,
             device=device,
             control=control,
             rng=random.Random(secrets.randbits(64)),
@@ -269,15 +283,23 @@ def _demonstrate(make: Callable[[Path], Controlled]) -> int:
     return EXIT_SIGNAL + signal if signal else 0
 
 
-def _checked_nodes(nodes: int, device: str | None) -> int:
-    """The number of processes. Raises `LocalError` if this machine cannot run them."""
+def _usual_size(threads: int | None) -> tuple[int, int]:
+    """How many nodes use the processors of this machine, and the threads of each."""
+    processors = default_threads()
+    if threads is not None:
+        return min(processors, USUAL_NODES_MAX), threads
+    threads = math.ceil(processors / USUAL_NODES_MAX)
+    return math.ceil(processors / threads), threads
+
+
+def _check_nodes(nodes: int, device: str | None) -> None:
+    """Raise `LocalError` if this machine cannot run these processes."""
     if nodes > NODES_MAX:
         raise LocalError(
             f"{nodes} processes are too many for one machine: use at most {NODES_MAX}, or --sim"
         )
     if device is not None:
         chosen_adapters(device)  # A wrong name would end every miner.
-    return nodes
 
 
 @contextlib.contextmanager
