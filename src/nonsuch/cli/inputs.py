@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import sys
 from pathlib import Path
 from typing import BinaryIO
@@ -12,6 +11,7 @@ from nonsuch.cli.terminal import warn
 from nonsuch.errors import os_errors_told, shown
 from nonsuch.search.messages import MESSAGE_BYTES_MAX, hex_message, text_message
 from nonsuch.search.wanted import Wording, parse_target
+from nonsuch.system.limits import installed_processors
 from nonsuch.text.encodings import decode_text
 from nonsuch.text.program import option_of
 from nonsuch.text.quantities import check_bounds, parse_number
@@ -42,14 +42,14 @@ def parse_nonce(text: str, what: str, count: int) -> int:
 def check_threads(threads: object) -> None:
     """Raise `LocalError` for a number of threads that a search does not accept."""
     if isinstance(threads, int):
-        from nonsuch.search.choice import THREADS_MAX
+        from nonsuch.search.machine import THREADS_MAX
 
         check_bounds(threads, "--threads", 1, THREADS_MAX)
 
 
 def check_processes(processes: int | None) -> None:
     """Raise `LocalError` for a number of processes that would only need memory."""
-    most = PROCESSES_PER_PROCESSOR_MAX * (os.cpu_count() or 1)
+    most = PROCESSES_PER_PROCESSOR_MAX * installed_processors()
     check_bounds(processes or 1, "--processes", 1, most)
 
 

@@ -25,7 +25,7 @@ from nonsuch.cli.terminal import is_shown_live, live_line
 from nonsuch.errors import LocalError
 from nonsuch.live.driver import Node
 from nonsuch.live.journal import Journal, JournalUsed, JournalWithoutLocks
-from nonsuch.live.run import open_files_max, run
+from nonsuch.live.run import run
 from nonsuch.live.searching import Searching as Searching
 from nonsuch.live.searching import tell_capacity as tell_capacity
 from nonsuch.live.tcp import Address, Listener, reason_of
@@ -35,6 +35,7 @@ from nonsuch.reporting import Measured
 from nonsuch.search.engines.engine import Engine
 from nonsuch.search.engines.opening import open_engine
 from nonsuch.system.clock import monotonic
+from nonsuch.system.open_files import files_advice, open_files_max
 from nonsuch.system.storing import state_folder
 from nonsuch.tally import COUNT_VARIABLE
 from nonsuch.text.addresses import Place
@@ -282,8 +283,7 @@ def connections_possible(wanted: int, log: Logger) -> int:
         return wanted
     connections = max(1, files - OTHER_FILES)
     if is_news(connections, wanted):
-        why = f"the system allows this process {files} open files: raise that limit (ulimit -n)"
-        log(ConnectionsLimited(connections, wanted, why))
+        log(ConnectionsLimited(connections, wanted, files_advice()))
     return connections
 
 

@@ -19,7 +19,8 @@ from nonsuch.errors import KernelUnavailable, LocalError, os_errors_told
 from nonsuch.fleets.message_counts import Passed
 from nonsuch.live.sockets.relays import Relays
 from nonsuch.search.machine import default_threads
-from nonsuch.system.sockets import OPEN_FILES_MODEST, held_port, open_files_max, reserved
+from nonsuch.system.open_files import OPEN_FILES_MODEST, open_files_max
+from nonsuch.system.sockets import held_port, reserved
 from nonsuch.system.storing import write_common, write_private
 from nonsuch.text.addresses import PORT_MAX
 from nonsuch.web.fleet import Unsupported

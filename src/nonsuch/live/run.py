@@ -24,8 +24,8 @@ from nonsuch.live.driver import Node
 from nonsuch.search.engines.loop import run_beside
 from nonsuch.search.machine import may_start
 from nonsuch.system.loops import crowd_loop, new_loop, run_in_loop
+from nonsuch.system.open_files import open_files_max
 from nonsuch.system.signals import ENDING
-from nonsuch.system.sockets import open_files_max
 from nonsuch.system.timers import timeout
 
 __all__ = ["open_files_max", "run", "run_until_signal"]

@@ -27,6 +27,8 @@ from nonsuch.search.gpus import Gpu, Gpus, GpuScanner, gpus_of, gpus_serve
 from nonsuch.search.halt import Halt
 from nonsuch.search.hashers import HASHER_BYTES, WORTH_NONCES, HasherScanner, hashers, hashers_serve
 from nonsuch.search.machine import (
+    THREADS_MAX,
+    WORKER_FILES,
     default_threads,
     hash_memory,
     hashes_at_once,
@@ -51,12 +53,10 @@ from nonsuch.search.scrypt import (
     tables_for,
 )
 from nonsuch.search.segments import Segment, Segments, notify_once
+from nonsuch.system.open_files import count_with_files
 from nonsuch.work.nonce import NONCE_COUNT_MAX
 from nonsuch.work.puzzle import Puzzle
 from nonsuch.work.target import Target
-
-THREADS_MAX = 1024
-"""More than any machine has processors; a typing error should not exhaust it."""
 
 THREADS_A_PROCESSOR_MAX = 32
 """With more, a thread waits seconds for its turn, and so do Ctrl-C and the saving of a search. A
@@ -217,7 +217,8 @@ class Choice:
     def _ask_for_hashers(self, threads: int, position: int) -> None:
         """Start them if the search is long, and use them once they are faster than the threads."""
         if (self._likely_stop(position) - self._start) * self._weight >= WORTH_NONCES:
-            hashers.want(min(threads, hash_memory() // HASHER_BYTES))
+            wanted = min(threads, hash_memory() // HASHER_BYTES)
+            hashers.want(count_with_files(wanted, WORKER_FILES))
         self._uses_hashers = len(hashers) >= (threads if self._is_costly else 1)
 
     def _asked_threads(self, threads: int | None) -> int:

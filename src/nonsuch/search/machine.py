@@ -15,12 +15,19 @@ from nonsuch.search.halt import Halt
 from nonsuch.search.notices import log_once
 from nonsuch.search.stock import Stock
 from nonsuch.system.limits import memory_limit, processor_count, processor_quota, thread_limits
+from nonsuch.system.open_files import count_with_files, files_advice
 from nonsuch.system.pages import Pages
 from nonsuch.system.workers import after_fork
 from nonsuch.work.hashes import HashFunction
 
 MEMORY_SHARE = 0.5
 """The part of its memory that a program gives to hashes. The rest is for it, and for others."""
+
+THREADS_MAX = 1024
+"""Few machines have more processors; a typing error should not exhaust a machine."""
+
+WORKER_FILES = 6
+"""The pipes of a worker process while it starts. Two of them stay."""
 
 THREAD_MEBIBYTES = 256
 """What a thread may take to compute several hashes at once, unless its node has another limit."""
@@ -92,7 +99,15 @@ def tell_of_fewer(reason: ThreadsRefused) -> None:
 
 def default_threads() -> int:
     """The processors that this process may use: by number, and by time."""
-    return math.ceil(min(processor_count(), processor_quota()))
+    return math.ceil(min(processor_count(), processor_quota(), THREADS_MAX))
+
+
+def workers_possible(count: int, files_each: int = WORKER_FILES) -> int:
+    """`count` worker processes, or as many as this process has files for; the log says so, once."""
+    possible = count_with_files(count, files_each)
+    if possible < count:
+        tell_of_fewer(ThreadsRefused(f"{count} processes need more files; {files_advice()}"))
+    return possible
 
 
 # Memory.

@@ -17,7 +17,13 @@ from concurrent.futures import Executor, Future, InvalidStateError
 from functools import partial
 from typing import ParamSpec, TypeVar, cast
 
-from nonsuch.search.machine import ThreadsRefused, refusals_told, start_if_allowed, tell_of_fewer
+from nonsuch.search.machine import (
+    ThreadsRefused,
+    refusals_told,
+    start_if_allowed,
+    tell_of_fewer,
+    workers_possible,
+)
 from nonsuch.search.workers import Call, Reply, Worker, WorkerLost
 from nonsuch.system.waiting import result_of
 
@@ -38,8 +44,8 @@ _log = logging.getLogger(__name__)
 class WorkerPool(Executor):
     """`count` workers, each of which calls `prepare` first. `close` ends them.
 
-    If the system refuses threads or processes, there are fewer. If it refuses all threads, this
-    raises `ThreadsRefused`.
+    If the system refuses threads, processes or files, there are fewer. If it refuses all threads,
+    this raises `ThreadsRefused`.
     """
 
     def __init__(self, count: int, prepare: Call = int, repeats_max: int = REPEATS_MAX) -> None:
@@ -49,6 +55,7 @@ class WorkerPool(Executor):
         self._closed = threading.Event()
         self._workers: dict[int, Worker] = {}
         self._starts: dict[threading.Thread, Future[None]] = {}
+        count = workers_possible(count)
         try:
             with self._lock:  # A thread that gives up waits until `_size` is known.
                 self._size = 0

@@ -11,12 +11,16 @@ import ctypes
 import functools
 import math
 import os
+import re
 import sys
 from collections.abc import Iterator
 from ctypes.wintypes import BOOL, HANDLE, LPVOID
 from pathlib import Path
 
 from nonsuch.system.win32 import Function
+
+SLURM_VARIABLE = "SLURM_CPUS_PER_TASK"
+"""The processors that Slurm has given to a task. Some clusters do not confine the task to them."""
 
 _THIS_PROCESS = -1
 _affinity = Function("GetProcessAffinityMask", BOOL, HANDLE, LPVOID, LPVOID)
@@ -42,11 +46,18 @@ def thread_limits() -> dict[str, int]:
 
 
 def processor_count() -> int:
-    """How many processors this process may run on."""
+    """How many processors this process may use at the same time."""
     if sys.platform == "linux":
-        return len(os.sched_getaffinity(0))
+        count = len(os.sched_getaffinity(0))
     else:
-        return _windows_affinity() or os.cpu_count() or 1
+        count = _windows_affinity() or installed_processors()
+    given = re.fullmatch(r"[1-9][0-9]{0,5}", os.environ.get(SLURM_VARIABLE, ""))
+    return min(count, int(given[0])) if given else count
+
+
+def installed_processors() -> int:
+    """Those of the whole machine. Only a check for typing errors may use this number."""
+    return os.cpu_count() or 1
 
 
 def _windows_affinity() -> int:

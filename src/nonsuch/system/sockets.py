@@ -1,4 +1,4 @@
-"""Sockets: how they take a port, their options, their errors, and how many there may be.
+"""Sockets: how they take a port, their options, and their errors.
 
 **A port has one listener.** Windows needs more than an option for that. There SO_REUSEADDR lets a
 socket take a port that is in use. Without options, one program may listen on 0.0.0.0 and another on
@@ -31,9 +31,6 @@ Option = tuple[int, int, int]
 """The level, name and value of a socket's option."""
 
 Address = tuple[str | int, ...] | tuple[int, bytes] | str
-
-OPEN_FILES_MODEST = 10_240
-"""macOS may refuse more than this, whatever limit it reports."""
 
 KEEP_ALIVE_TRIES = 3
 
@@ -323,26 +320,3 @@ def reason(error: OSError) -> str:
 
 def _error(number: int) -> OSError:
     return OSError(number, error_text(number))
-
-
-def open_files_max(wanted: int) -> int | None:
-    """Let this process open `wanted` files, or as many as the system allows.
-
-    Returns the new limit, or None if the system has none or does not tell it. Many systems begin
-    with 1,024, for programs that are older than `poll`, and allow more when asked.
-    """
-    if sys.platform == "win32":
-        return None
-    else:
-        import resource
-
-        now, most = resource.getrlimit(resource.RLIMIT_NOFILE)
-        for count in (wanted, OPEN_FILES_MODEST):
-            asked = count if most == resource.RLIM_INFINITY else min(count, most)
-            if now == resource.RLIM_INFINITY or now >= asked:
-                break
-            with contextlib.suppress(OSError, ValueError):
-                resource.setrlimit(resource.RLIMIT_NOFILE, (asked, most))
-                break
-        now, _most = resource.getrlimit(resource.RLIMIT_NOFILE)
-        return None if now == resource.RLIM_INFINITY else now

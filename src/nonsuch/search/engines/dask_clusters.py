@@ -31,7 +31,7 @@ from tornado.iostream import SSLIOStream
 from nonsuch.errors import LocalError, extra_advice
 from nonsuch.search.engines.engine import Piece, perform, prepare_spawning, spawning
 from nonsuch.search.engines.loop import Loop
-from nonsuch.search.machine import default_threads
+from nonsuch.search.machine import default_threads, workers_possible
 from nonsuch.system.timers import timeout
 from nonsuch.system.workers import can_serve_forks, ignore_keys, start_fork_server
 from nonsuch.text.addresses import is_loopback, read_url
@@ -46,6 +46,9 @@ _SCHEMES = {"dask": "tcp", "tls": "tls"}
 
 WORKERS_MAX = 1024
 """Worker processes on one machine; a typing error should not exhaust it."""
+
+WORKER_FILES = 24
+"""The pipes and sockets that this process has for each worker, its nanny and its scheduler."""
 
 CONNECT_SECONDS = 5.0
 """How long a scheduler may take to answer. Dask's own limit of 30 s is long for a wrong address."""
@@ -222,6 +225,7 @@ def of_this_machine(loop: Loop, workers: int | None, resources: contextlib.ExitS
     workers = default_threads() if workers is None else workers
     if not 1 <= workers <= WORKERS_MAX:
         raise LocalError(f"{workers} workers are not possible: choose 1 to {WORKERS_MAX}")
+    workers = workers_possible(workers, WORKER_FILES)
     folder = resources.enter_context(
         tempfile.TemporaryDirectory(prefix="nonsuch-dask-", ignore_cleanup_errors=True)
     )
