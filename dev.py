@@ -161,6 +161,7 @@ GENERIC_WRITE, OPEN_ALWAYS, ERROR_SHARING_VIOLATION = 0x4000_0000, 4, 32
 EXTENDED_LIMITS, KILL_ON_JOB_CLOSE, SILENT_BREAKAWAY_OK = 9, 0x2000, 0x1000
 
 CANNOT_SET_UP = 2
+UNAVAILABLE = 69  # EX_UNAVAILABLE of Unix: the machine lacks something, and no test has run
 INTERRUPTED = 130  # 128 + SIGINT, as in shells
 
 MISLEADING = ("PIP_PREFIX", "PIP_PYTHON", "PIP_TARGET", "PIP_USER", "PYTHONHOME", "VIRTUAL_ENV")
@@ -839,7 +840,7 @@ def windows(arguments: list[str]) -> int:
     """Set up Wine and a Windows Python, and run tests with them."""
     if sys.platform != "linux":
         say("windows needs Linux with Wine; on Windows itself, run `py dev.py test tests/windows`")
-        return CANNOT_SET_UP
+        return UNAVAILABLE
     ensure(DEVELOPER)
     ensure(RELEASE)  # Its uv can choose the packages of another system.
     os.chdir(ROOT)
@@ -885,6 +886,8 @@ def processes(arguments: list[str]) -> list[str]:
     if "no:xdist" in arguments or any(each.startswith(own_choice) for each in arguments):
         return []
     usable = len(os.sched_getaffinity(0)) if hasattr(os, "sched_getaffinity") else os.cpu_count()
+    given = os.environ.get("SLURM_CPUS_PER_TASK", "")  # As in nonsuch/system/limits.py.
+    usable = min(usable or 1, int(given)) if given.isdecimal() else usable
     # One more than there are processors, since many tests wait.
     count = min((usable or 1) + 1, TEST_PROCESSES_MAX)
     # Tests of one file share fixtures, so they run in one process. Keep the order of files from

@@ -21,7 +21,12 @@ from tests.needs import lacks
 if TYPE_CHECKING:
     from playwright.sync_api import Browser, Page
 
-PROGRAMS = (Path("/usr/bin/chromium-headless-shell"), Path("/usr/bin/chromium"))
+PROGRAMS = (
+    Path("/usr/bin/chromium-headless-shell"),
+    Path("/Applications/Chromium.app/Contents/MacOS/Chromium"),
+    Path("/Applications/Google Chrome.app/Contents/MacOS/Google Chrome"),
+    Path("/usr/bin/chromium"),
+)
 """The first one has no windows, and takes a third less processor time."""
 CHROMIUM = Path(
     os.environ.get("NONSUCH_TESTS_CHROMIUM") or next(filter(Path.exists, PROGRAMS), PROGRAMS[-1])

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import random
 import signal
+import sys
 import time
 from collections import Counter
 from collections.abc import Callable, Sequence
@@ -138,7 +139,8 @@ def _kill(running: dict[str, Process], rng: random.Random, report: Report) -> st
     running[name].kill()
     report.count["kills"] += 1
     for option, place in pairwise(running[name].arguments):
-        if option in STORES and rng.random() < 0.5:
+        # Only on Linux do the nodes run through `power.py`, which notes what they have synced.
+        if option in STORES and rng.random() < 0.5 and sys.platform == "linux":
             power.lose_power(Path(place))
             report.count["power cuts"] += 1
     return name

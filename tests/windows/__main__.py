@@ -28,9 +28,6 @@ from tests.windows import wine
 
 MIXED = "tests/windows/test_mixed.py"
 
-UNAVAILABLE = 69
-"""`EX_UNAVAILABLE` of Unix; pytest's own statuses end at 5."""
-
 
 def under_wine(python: wine.Python, arguments: list[str]) -> int:
     """Run pytest. With Wine 8, Python does not start if its output is a file: it gets a pipe."""
@@ -84,7 +81,7 @@ def main() -> int:
     chosen, arguments = parser.parse_known_args()
     if lacking := wine.lacking():
         dev.say(f"no test has run: {lacking}")
-        return UNAVAILABLE
+        return dev.UNAVAILABLE
     for number in (signal.SIGTERM, signal.SIGHUP):  # As after Ctrl-C, no process goes on.
         signal.signal(number, signal.default_int_handler)
     python = wine.Python(chosen.python)
