@@ -5,8 +5,9 @@ is a new number. So the cores must accept every hash (`Target.from_work(1)`). Ea
 fixed delay. This plays hundreds of nodes and a thousand blocks in some seconds; `world.py` has
 real hashing, disks, clocks and connections instead.
 
-Faults are optional: messages may be lost, nodes cut off from the others, and nodes down. A node
-that was down has everything that its core had written before.
+Faults are optional: messages may be lost, nodes cut off from the others, and nodes down. They work
+as for the datagrams of `world.py`. A node that is down does nothing until the last of its faults
+ends. Then it has everything that its core had written before.
 """
 
 from __future__ import annotations
@@ -59,7 +60,8 @@ class Fault(NamedTuple):
 class _Node:
     """A node. `ways` has its neighbours by peer number: node, its number for us, and the delay.
 
-    `task` is its search, and 0 if it has none. `tick_at` is when its timer fires.
+    `task` is its search, and 0 if it has none. `tick_at` is when its timer fires. `outages` is the
+    number of faults that keep it down now.
     """
 
     core: Core
@@ -67,6 +69,7 @@ class _Node:
     records: list[object]
     task: int = 0
     tick_at: float = math.inf
+    outages: int = 0
 
 
 class SealedWorld:
@@ -102,7 +105,6 @@ class SealedWorld:
         self._order = count(1)
         self._copies: Recent[Hashable, list[float]] = Recent(COPIED_MAX)
         self._cuts: list[Fault] = []
-        self._down: set[int] = set()
         numbers = [{node: peer for peer, (node, _) in enumerate(each, 1)} for each in links]
         self._nodes = [
             _Node(
@@ -114,8 +116,7 @@ class SealedWorld:
         ]
         for number in range(len(self._nodes)):
             self._start(number)
-        for fault in faults:
-            self._plan(fault)
+        self._plan(tuple(faults))
 
     def core(self, node: int) -> Core:
         """A node's core."""
@@ -126,7 +127,7 @@ class SealedWorld:
         if not 0 <= node < len(self._nodes):
             raise LocalError(f"node {node} finds a block, but is not in this network")
         self.run(at)
-        if node in self._down:
+        if self._nodes[node].outages:
             return False
         task = self._nodes[node].task
         if not task:
@@ -141,7 +142,7 @@ class SealedWorld:
         while heap and heap[0][0] <= until:
             self.now, _, number, peer, message = heappop(heap)
             if peer > 0:
-                if number not in self._down and not self._is_late(message, number):
+                if self._can_hear(number, peer) and not self._is_late(message, number):
                     self._handle(number, Received(peer, message))
             elif isinstance(message, Fault):
                 self._change(message)
@@ -211,38 +212,50 @@ class SealedWorld:
         return times is not None and times[node] < self.now
 
     def _is_lost(self, one: int, other: int) -> bool:
-        if any((one in cut.nodes) != (other in cut.nodes) for cut in self._cuts):
-            return True
-        return self._loss > 0 and self._rng.random() < self._loss
+        return self._is_cut(one, other) or (self._loss > 0 and self._rng.random() < self._loss)
+
+    def _can_hear(self, number: int, peer: int) -> bool:
+        """A fault may have begun while a message was on its way."""
+        node = self._nodes[number]
+        return not (node.outages or (self._cuts and self._is_cut(number, node.ways[peer - 1][0])))
+
+    def _is_cut(self, one: int, other: int) -> bool:
+        return any((one in cut.nodes) != (other in cut.nodes) for cut in self._cuts)
 
     # Nodes that start, and faults.
 
     def _start(self, number: int) -> None:
         """Give a new core its records and its neighbours."""
         node = self._nodes[number]
-        node.task, node.tick_at = 0, math.inf
         self._handle(number, Started(tuple(node.records)))
         for peer, (other, _, _) in enumerate(node.ways, 1):
             self._handle(number, Connected(peer, f"n{other}"))
 
-    def _plan(self, fault: Fault) -> None:
+    def _plan(self, faults: Sequence[Fault]) -> None:
+        """Beginnings come first: a node stays down if one fault begins just as another ends."""
+        for fault in faults:
+            self._check(fault)
+            heappush(self._heap, (fault.since, next(self._order), 0, -1, fault))
+        for fault in faults:
+            heappush(self._heap, (fault.until, next(self._order), 0, -1, fault))
+
+    def _check(self, fault: Fault) -> None:
         if self._same is not None:
             raise LocalError("copies tell nodes what they have missed: do not use `same` here")
         has_nodes = all(0 <= node < len(self._nodes) for node in fault.nodes)
         if not (has_nodes and 0 <= fault.since < fault.until):
             raise LocalError(f"{fault} does not fit this world")
-        for at in (fault.since, fault.until):
-            heappush(self._heap, (at, next(self._order), 0, -1, fault))
 
     def _change(self, fault: Fault) -> None:
         """A fault begins or ends now."""
         begins = self.now < fault.until
         if not fault.down:
             (self._cuts.append if begins else self._cuts.remove)(fault)
-        elif begins:
-            self._down |= fault.nodes
-        else:
-            for number in sorted(fault.nodes):
-                self._down.discard(number)
-                self._nodes[number].core = self._make(number)
+            return
+        for number in sorted(fault.nodes):
+            node = self._nodes[number]
+            node.outages += 1 if begins else -1
+            node.task, node.tick_at = 0, math.inf
+            if not node.outages:
+                node.core = self._make(number)
                 self._start(number)
