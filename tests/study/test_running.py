@@ -9,14 +9,12 @@ import subprocess
 import sys
 import threading
 from pathlib import Path
-from types import ModuleType
 
 import pytest
 
 import nonsuch.study
 from nonsuch import LocalError, __version__
 from nonsuch.study import Experiment, Measure, Parameter, Point, Ratio, Run
-from nonsuch.study.changes import members_of
 from nonsuch.study.code import code_hash
 from nonsuch.study.finding import find
 from nonsuch.study.jobs import Here, Job, Task, TimedRun
@@ -161,47 +159,6 @@ def test_a_value_that_a_worker_would_not_import_is_played_here(monkeypatch, capl
     monkeypatch.setattr(Coin, "precision", 1.0)
     nonsuch.study.run(Coin, chance=0.5, processes=2)
     assert "runs in one: Coin.precision is not as in its file" in caplog.text
-
-
-def test_a_worker_notices_a_replaced_method_of_a_shipped_attack(monkeypatch):
-    monkeypatch.setattr(nonsuch.study.Selfish, "found", lambda _self, _block: None)
-    members = members_of(find("selfish"))
-    monkeypatch.undo()
-    assert [each.name for each in members if each.differs] == ["found"]
-
-
-SETTINGS = """
-from random import random
-from sys import stderr
-class Settings:
-    pass
-TABLE, OBJECT, LIMIT = {"chances": [0.2]}, Settings(), 3
-def chance():
-    return TABLE, OBJECT, random, stderr, (LIMIT for _ in TABLE)
-"""
-
-
-@pytest.mark.parametrize(
-    ("change", "names"),
-    [
-        ("random()", []),
-        ("TABLE['chances'][0] = 0.5", ["TABLE"]),
-        ("OBJECT.chance = 0.5", ["OBJECT"]),
-        ("LIMIT = None", ["LIMIT"]),
-        (SETTINGS[SETTINGS.index("def ") :], []),  # %autoreload compiles a function alone.
-    ],
-)
-def test_a_worker_notices_changed_data_but_not_moved_lines(tmp_path, monkeypatch, change, names):
-    (tmp_path / "settings.py").write_text(SETTINGS, encoding="utf-8")
-    module = ModuleType("settings")
-    module.__file__ = str(tmp_path / "settings.py")
-    monkeypatch.setitem(sys.modules, "settings", module)
-    exec(SETTINGS, vars(module))
-    exec(change, vars(module))
-    members = members_of(lambda: module.chance())
-    exec(SETTINGS, vars(module))
-    assert "chance" in [each.name for each in members]
-    assert [each.name for each in members if each.differs] == names
 
 
 def test_an_experiment_with_a_lock_runs_in_this_process(caplog):

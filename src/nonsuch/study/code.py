@@ -24,6 +24,7 @@ from nonsuch.study.strategies import Strategy
 from nonsuch.version import __version__
 
 PACKAGE = Path(__file__).parents[1]
+_LIBRARIES = sysconfig.get_path("stdlib"), site.getusersitepackages(), *site.getsitepackages()
 
 DIGITS = 12
 """Hex digits, as Git shows them in large projects."""
@@ -92,9 +93,8 @@ def _plays(part: object) -> bool:
 
 @cache
 def _is_library(file: str) -> bool:
-    folders = sysconfig.get_path("stdlib"), site.getusersitepackages(), *site.getsitepackages()
-    known = filter(None, folders)  # A browser's tab has no folder of the user.
-    return any(map(Path(file).is_relative_to, known))
+    known = filter(None, _LIBRARIES)  # A browser's tab has no folder of the user.
+    return "site-packages" in Path(file).parts or any(map(Path(file).is_relative_to, known))
 
 
 def is_ours(module: str) -> bool:

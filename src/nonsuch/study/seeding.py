@@ -45,7 +45,8 @@ def seeded(seed: int, use: str = "run") -> Iterator[None]:
     rng = stream(seed, f"global {use}")
     with contextlib.ExitStack() as undo:
 
-        def seed_numpy(module: ModuleType) -> None:
+        def seed_numpy(_name: str = NUMPY) -> None:
+            module = importlib.import_module(NUMPY)  # It waits for another thread's import.
             undo.callback(module.set_state, module.get_state(legacy=False))
             module.seed([rng.getrandbits(32) for _ in range(4)])
 
@@ -56,35 +57,45 @@ def seeded(seed: int, use: str = "run") -> Iterator[None]:
         undo.callback(random.setstate, random.getstate())
         random.seed(rng.getrandbits(128))
         if sys.modules.get(NUMPY):
-            seed_numpy(importlib.import_module(NUMPY))  # It waits for another thread's import.
+            seed_numpy()
         else:
-            sys.meta_path.insert(0, finder := _AfterImport(seed_numpy))
+            sys.meta_path.insert(0, finder := AfterImport(seed_numpy, NUMPY))
             undo.callback(sys.meta_path.remove, finder)
         yield
 
 
-class _AfterImport:
-    """A finder for `sys.meta_path` that calls a function when `numpy.random` has been loaded."""
+class AfterImport:
+    """A finder for `sys.meta_path` that calls `then` when the module `only` has been loaded.
 
-    def __init__(self, then: Callable[[ModuleType], None]) -> None:
-        self._then = then
-        self._is_asking = False
+    Without `only`, it does so after each outermost import, also if there is no such module.
+    """
+
+    def __init__(self, then: Callable[[str], None], only: str | None = None) -> None:
+        self._then, self._only = then, only
+        self._is_busy = False
 
     def find_spec(self, name: str, *_where: object) -> ModuleSpec | None:
-        if name != NUMPY or self._is_asking:
+        """The answer of the other finders."""
+        if self._is_busy or self._only not in (None, name):
             return None
-        self._is_asking = True
+        self._is_busy = True
         try:
             spec = importlib.util.find_spec(name)  # It asks all finders, also this one.
         finally:
-            self._is_asking = False
-        if spec is not None and (loader := spec.loader) is not None:
+            self._is_busy = False
+        if spec is None and self._only is None:
+            self._then(name)
+        if spec and (loader := spec.loader) and not isinstance(loader, type):  # Not built in.
             load = loader.exec_module
 
             def exec_module(module: ModuleType) -> None:
                 vars(loader).pop("exec_module", None)
-                load(module)
-                self._then(module)
+                self._is_busy = True
+                try:
+                    load(module)
+                finally:
+                    self._is_busy = False
+                self._then(name)
 
             vars(loader)["exec_module"] = exec_module
         return spec

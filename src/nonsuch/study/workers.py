@@ -23,21 +23,20 @@ from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import Future
 from pathlib import Path
 from types import CodeType
-from typing import Literal, NamedTuple, cast
+from typing import Literal, NamedTuple, TypeAlias, cast
 
 import cloudpickle
 
-from nonsuch.basics.parts import CACHED, is_importable, parts_of
+from nonsuch.basics.parts import CACHED, globals_in, is_importable, parts_of
 from nonsuch.errors import LocalError
 from nonsuch.search.machine import default_threads
 from nonsuch.search.stock import Stock
 from nonsuch.search.workerpool import WorkerPool, result_of_seed
 from nonsuch.search.workers import tell
-from nonsuch.study.changes import members_of
-from nonsuch.study.experiment import Experiment
+from nonsuch.study.changes import Member, State, changes_to, state_of, watch
 from nonsuch.study.jobs import Done, Here, Job, NextTask, Sent, Task, checked, play_task
-from nonsuch.study.seeding import global_generator, global_generators
-from nonsuch.system.waiting import LOOK_SECONDS
+from nonsuch.study.seeding import AfterImport, global_generator, global_generators
+from nonsuch.system.waiting import LOOK_SECONDS, result_of
 from nonsuch.text.scripts import MODULE, load_file, loaded_file
 
 PRINTED_CHARACTERS_MAX = 2**16
@@ -47,6 +46,9 @@ _UNGUARDED = 'put the call of the study under `if __name__ == "__main__":`'
 
 _stage: Literal["no worker", "importing", "playing"] = "no worker"
 """What this process does."""
+
+_Played: TypeAlias = tuple[Sent, State, set[Member]]
+"""A run, the modules that it has imported, and the changed members that it has used."""
 
 _log = logging.getLogger(__name__)
 
@@ -74,9 +76,10 @@ class Workers(WorkerPool):
     """Plays runs in processes of their own."""
 
     def __init__(self, jobs: Sequence[Job], processes: int) -> None:
-        self._arrived: queue.SimpleQueue[Future[Sent] | _Printed] = queue.SimpleQueue()
+        self._arrived: queue.SimpleQueue[Future[_Played] | _Printed] = queue.SimpleQueue()
         self._room = Stock(processes)
         """For texts that are not printed yet. A run waits if it prints faster than the parent."""
+        self._jobs, self._changed = jobs, dict[Member, None]()
         super().__init__(processes, functools.partial(_load, _order_of(jobs)))
 
     @property
@@ -84,19 +87,41 @@ class Workers(WorkerPool):
         """The number of runs that are played at the same time."""
         return self.slots()
 
+    def wait_until_ready(self) -> None:
+        """Wait for the workers, and compare their modules with ours. Raises `LocalError`."""
+        super().wait_until_ready()
+        names, slices = list(sys.modules), 4 * self.places  # All processes hash at the same time.
+        for state in [self.submit(state_of, names[start::slices]) for start in range(slices)]:
+            self._changed |= dict.fromkeys(changes_to(result_of(state)))
+
     def play(self, next_task: NextTask) -> Iterator[Done]:
         """Play tasks, `places` at the same time, until none is left. Results come in any order."""
-        given: dict[Future[Sent], Task] = {}
-        while task := next_task():
-            future = self.submit(_play, task)
-            given[future] = task
+        given: dict[Future[_Played], tuple[Task, int]] = {}
+        again: list[Task] = []
+
+        def take() -> Task | None:
+            return again.pop() if again else next_task()
+
+        while task := take():
+            future = self.submit(_play, task, list(self._changed))
+            given[future] = task, len(self._changed)
             future.add_done_callback(self._arrived.put)
             if len(given) >= self.places:
-                future = self._next_done()
-                task = given.pop(future)
-                yield task, checked(result_of_seed(future, task.seed))
+                task, watched = given.pop(future := self._next_done())
+                sent, imported, used = result_of_seed(future, task.seed)
+                try:
+                    self._changed |= dict.fromkeys(changes_to(imported, used))
+                except LocalError as reason:  # The earlier runs have used nothing that differs.
+                    self.close()
+                    again += [task, *(task for task, _ in given.values())]
+                    yield from _here(self._jobs, reason).play(take)
+                    return
+                if watched < len(self._changed):  # A run has imported more that must be watched.
+                    again.append(task)
+                else:
+                    yield task, checked(sent)
 
-    def _next_done(self) -> Future[Sent]:
+    def _next_done(self) -> Future[_Played]:
         """Wait for the end of a run. This thread prints for the runs, so Ctrl-C can end that."""
         while True:
             with contextlib.suppress(queue.Empty):  # On Windows, Ctrl-C ends no long wait.
@@ -122,34 +147,31 @@ def open_players(jobs: Sequence[Job], processes: int) -> Iterator[Here | Workers
     """Start processes, or play here if one is enough or if the experiment cannot be sent."""
     if _stage == "importing":  # A module runs a study. Each new worker would import it again.
         raise SystemExit(_UNGUARDED)
+    reason = None
     if processes > 1:
         with contextlib.ExitStack() as stack:
             try:
                 workers = stack.enter_context(contextlib.closing(Workers(jobs, processes)))
                 workers.wait_until_ready()
-            except LocalError as reason:
-                _log.warning(
-                    "the experiment cannot be sent to other processes, and runs in one: %s", reason
-                )
+            except LocalError as error:
+                reason = error
             else:
                 yield workers
                 return
-    _clear_caches(jobs)
-    yield Here(jobs)
+    yield _here(jobs, reason)
 
 
-def _clear_caches(jobs: Sequence[Job]) -> None:
+def _here(jobs: Sequence[Job], why: LocalError | None) -> Here:
     """Begin as a new worker does. A cache may have results of a cell's earlier code."""
     from nonsuch.study.experiments.played import last_history  # Not every worker needs the module.
 
+    if why:
+        _log.warning("the experiment cannot be sent to other processes, and runs in one: %s", why)
     last_history.cache_clear()
-    for part in parts_of(_experiments(jobs)):
+    for part in parts_of([job.experiment for job in jobs]):
         if isinstance(part, CACHED) and not is_importable(part):
             part.cache_clear()
-
-
-def _experiments(jobs: Sequence[Job]) -> list[Experiment]:
-    return [job.experiment for job in jobs]
+    return Here(jobs)
 
 
 def _order_of(jobs: Sequence[Job]) -> _Order:
@@ -157,7 +179,9 @@ def _order_of(jobs: Sequence[Job]) -> _Order:
         cloudpickle.register_pickle_by_value(sys.modules["__main__"])
     written = io.BytesIO()
     try:
-        _Pickler(written).dump((list(jobs), members_of(_experiments(jobs))))
+        _Pickler(written).dump(list(jobs))
+    except LocalError:
+        raise
     except Exception as error:  # noqa: BLE001 (it calls the reader's code)
         raise LocalError(f"{error}; make such an object in the method that uses it") from None
     pickled = written.getvalue()
@@ -168,6 +192,8 @@ def _order_of(jobs: Sequence[Job]) -> _Order:
 class _Pickler(cloudpickle.Pickler):  # type: ignore[misc]
     def reducer_override(self, thing: object) -> object:
         if isinstance(thing, CodeType):  # cloudpickle drops its file name, which errors need.
+            if found := {"globals", "eval", "exec"}.intersection(globals_in(thing)):
+                raise LocalError(f"{thing.co_qualname} calls {min(found)}(): move it to a module")
             return marshal.loads, (marshal.dumps(thing),)
         if isinstance(thing, CACHED) and not is_importable(thing):  # It would send only the name.
             kept = thing.cache_parameters()
@@ -207,13 +233,16 @@ class _Output(io.TextIOBase):
         tell(_Printed(self._stream, text))
 
 
-_jobs: list[Job] = []
+_pickled, _jobs = b"", list[Job]()
+_compared, _watched, _used = set[str](), list[Member](), set[Member]()
+_imported: State = {}
+"""The modules that the parent has not compared yet, as they were just after their import."""
 _outputs = _Output("stdout"), _Output("stderr")
 
 
 def _load(order: _Order) -> None:
     """Import what the jobs need. Raises `LocalError`."""
-    global _stage
+    global _stage, _pickled
     os.dup2(2, 1)  # Code in C may print, and standard output is for the parent's table.
     if isinstance(sys.stdout, io.TextIOWrapper):  # The parent has shown what the imports print.
         sys.stdout.reconfigure(line_buffering=False)
@@ -221,26 +250,38 @@ def _load(order: _Order) -> None:
     try:
         if order.file is not None:
             load_file(order.file)
-        _jobs[:], members = pickle.loads(order.pickled)
-        changed = next((each for each in members if each.differs), None)
+        _jobs[:] = pickle.loads(order.pickled)
     except SystemExit:
         raise LocalError(_UNGUARDED) from None
     except Exception as error:  # noqa: BLE001 (it imports the reader's code)
         raise LocalError(f"{type(error).__name__}: {error}") from None
     finally:
         sys.stdout, sys.stderr = _outputs
-    if changed:
-        raise LocalError(
-            f"{changed} is not as in its file: reload the file if you have edited it, or pass"
-            " processes=1"
-        )
+    _compared.update(sys.modules)
+    sys.meta_path.insert(0, AfterImport(_note_imports))
     decimal.setcontext(order.decimals)
     sys.setrecursionlimit(order.recursion_limit)
-    _stage = "playing"
+    _stage, _pickled = "playing", order.pickled
 
 
-def _play(task: Task) -> Sent:
-    played = play_task(_jobs, task)
+def _note_imports(*names: str) -> None:
+    new = {*names, *sys.modules} - _compared
+    _compared.update(new)
+    _imported.update({name: {} for name in names if name in new} | state_of(new))
+
+
+def _play(task: Task, changed: Sequence[Member]) -> _Played:
+    if new := changed[len(_watched) :]:
+        _watched.extend(new)
+        for member in reversed(new):  # A class comes before its members.
+            try:
+                watch(member, _used.add)
+            except Exception:  # noqa: BLE001 (it imports a module that only the parent may find)
+                _used.add(member)
+        _jobs[:] = cloudpickle.loads(_pickled)  # It looks up their functions, and its own tables.
+        _used.difference_update([it for it in _used if it.module.startswith("cloudpickle")])
+    sent = play_task(_jobs, task)
     for each in _outputs:
         each.flush()
-    return played
+    _note_imports()
+    return sent, {name: _imported.pop(name) for name in list(_imported)}, _used
