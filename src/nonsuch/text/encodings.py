@@ -11,6 +11,7 @@ from __future__ import annotations
 import codecs
 import json
 import logging
+import os
 import re
 from collections.abc import Callable
 from functools import partial
@@ -91,8 +92,12 @@ def read_text(path: Path, bytes_max: int, guess: Guess | None = None) -> str:
 def read_bytes(path: Path, bytes_max: int) -> bytes:
     """The content of a file. Raises `LocalError` if it is unreadable or has too many bytes."""
     with os_errors_told(f"cannot read {path}", path), path.open("rb") as file:
-        content = file.read(bytes_max + 1)
-    if len(content) > bytes_max:
+        # Python first reserves all that is asked for. A pipe or a device has the size 0.
+        size = os.fstat(file.fileno()).st_size
+        content = file.read(size + 1) if size <= bytes_max else b""
+        if len(content) > size:
+            content += file.read(bytes_max - size)
+    if max(size, len(content)) > bytes_max:
         raise LocalError(f"{path} has more than {bytes_max} bytes: check that it is the right file")
     return content
 

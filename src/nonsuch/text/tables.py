@@ -38,11 +38,21 @@ HEADER_ROWS_MAX = 30
 CELLS_MAX = 2**22
 """A table with more of them, empty ones included, is no list that people keep."""
 
+COMPARED_CHARACTERS_MAX = 10_000
+"""This beginning of a cell shows what the cell is. The rest of a long text is only copied."""
+
+GUESSED_WORDS_MAX = 100_000
+"""Words with accents that decide on the encoding of a file that does not state it."""
+
 SEPARATORS = (",", ";", "\t", "|")
 NOT_SEPARATED = "\x1f"
 """Separates the columns of a list that has only one: such names may have commas in them."""
 
 _FILLED_LINE = re.compile(r'[^\s,;|"].*')
+
+_LINE = re.compile(r".*\n|.+")
+
+_ACCENTED_WORD = re.compile(r"(?<![^\W_])[a-zA-Z0-9]*+[^\W_]+")
 
 _QUOTED_CELL = re.compile(r'"(?<![^\n,;\t|]")[^"]*+"(?![^\n,;\t|])')
 """A whole cell in quotation marks, in a text whose doubled quotation marks were removed."""
@@ -116,7 +126,8 @@ def is_workbook(path: Path) -> bool:
 
 def folded(name: str) -> str:
     """The name of a column without capitals, accents, blanks and signs."""
-    return "".join(filter(str.isalnum, unicodedata.normalize("NFKD", name.casefold())))
+    apart = unicodedata.normalize("NFKD", name[:COMPARED_CHARACTERS_MAX].casefold())
+    return "".join(filter(str.isalnum, apart))
 
 
 def read_table(path: Path, known: Collection[str], bytes_max: int = FILE_BYTES_MAX) -> Table:
@@ -156,7 +167,15 @@ def readings_of(
     separators = [NOT_SEPARATED, *(sure or (each for each in SEPARATORS if each in outline))]
     if declared := _DECLARATION.match(text):
         separators, text = [declared[1]], text[declared.end() :]
-    return [_read(text, each, lines_max) for each in separators] if lines else []
+    # All readings are in memory at one time. Decimal commas double the cells of a table.
+    if sum(map(outline.count, separators)) > 2 * CELLS_MAX:
+        raise too_large(path.name, CELLS_MAX, "cells")
+    return [_read(text, each, lines_max, bytes_max // 4) for each in separators] if lines else []
+
+
+def lines_in(text: str) -> Iterator[str]:
+    """The lines with their endings. `StringIO` would need four bytes for each character."""
+    return (line[0] for line in _LINE.finditer(text))
 
 
 def _outline(text: str) -> str:
@@ -194,7 +213,7 @@ def _from_windows(file: str, content: bytes) -> str | None:
     People are told, with a word that shows a wrong guess: the file does not say its encoding.
     """
     text = content.decode("cp1252", "replace")
-    words = [each for each in re.findall(r"[^\W_]+", text) if not each.isascii()]
+    words = [word[0] for word in islice(_ACCENTED_WORD.finditer(text), GUESSED_WORDS_MAX)]
     if "\ufffd" in text or not all(map(_is_likely, words)):
         return None
     example = f', with words such as "{words[0]}"' if words else ""
@@ -211,16 +230,19 @@ def _is_likely(word: str) -> bool:
     return is_cased and has_others and "".join(accented).isalpha() and not accented & _ELSEWHERE
 
 
-def _read(text: str, separator: str, rows_max: int) -> Reading:
+def _read(text: str, separator: str, rows_max: int, characters_max: int) -> Reading:
     records: list[list[str]] = []
     broken = ""
-    usual_limit = csv.field_size_limit(len(text) + 1)  # Python's limit is less than a long essay.
+    usual_limit = csv.field_size_limit(characters_max)  # Python's limit is less than a long essay.
     try:
-        reader = csv.reader(io.StringIO(text), delimiter=separator, strict=True)
+        reader = csv.reader(lines_in(text), delimiter=separator, strict=True)
         for cells in islice(reader, ROW_NUMBER_MAX + 1):
             records.append(cells)  # noqa: PERF402 (the rows before an error are needed)
-    except csv.Error:
-        broken = f'row {len(records) + 1}: a quotation mark (") is missing, or one too many'
+    except csv.Error as error:
+        why = 'a quotation mark (") is missing, or one too many'
+        if "limit" in str(error):
+            why = f"a cell has more than {characters_max} characters; check the quotation marks"
+        broken = f"row {len(records) + 1}: {why}"
     finally:
         csv.field_size_limit(usual_limit)
     rows = list(islice(filled_rows(records), rows_max + 1))

@@ -13,6 +13,7 @@ from typing import IO, Literal
 from xml.parsers import expat
 from zipfile import ZipFile, ZipInfo
 
+from nonsuch.errors import LocalError
 from nonsuch.text.tables import CELLS_MAX, ROW_NUMBER_MAX, too_large
 
 PARTS_MAX = 2**16
@@ -56,11 +57,15 @@ class Parts(ZipFile):
         self._kept = 0
         if sum(each.file_size for each in self.infolist()) > UNPACKED_BYTES_MAX:
             raise too_large(file, UNPACKED_BYTES_MAX, "bytes after unpacking")
-        if sum(map(self._count_tags, self.infolist())) > TAGS_MAX:
+        self._tags = {each: self._count_tags(each) for each in self.infolist()}
+        if sum(self._tags.values()) > TAGS_MAX:
             raise too_large(file, TAGS_MAX, "XML tags")
 
     def read(self, name: str | ZipInfo, pwd: bytes | None = None) -> bytes:
         """A part that openpyxl keeps whole, such as the styles."""
+        part = self.getinfo(name) if isinstance(name, str) else name
+        if self._tags[part] > 2 * KEPT_TAGS_MAX:  # With end tags; this is known without parsing.
+            raise _too_many_kept(self._file)
         self._check(name, is_whole=True)
         return super().read(name, pwd)
 
@@ -91,11 +96,16 @@ class Parts(ZipFile):
         parser.StartElementHandler, parser.EndElementHandler = counter.start, counter.end
         parser.StartDoctypeDeclHandler = _refuse_entities
         for piece in self._pieces(name):
-            if len(piece) == TAG_BYTES_MAX and b"<" not in piece:
-                raise too_large(self._file, TAG_BYTES_MAX, "bytes in one XML tag")
+            before = counter.elements
             parser.Parse(piece)
+            if len(piece) == TAG_BYTES_MAX and counter.elements == before:
+                raise too_large(self._file, TAG_BYTES_MAX, "bytes in one XML tag")
         self._kept = counter.kept
         self._checked.add((name, is_whole))
+
+
+def _too_many_kept(file: str) -> LocalError:
+    return too_large(file, KEPT_TAGS_MAX, "XML tags in its styles, its settings or one row")
 
 
 def _refuse_entities(*_declaration: object) -> None:
@@ -107,6 +117,7 @@ class _Counter:
 
     def __init__(self, file: str, kept: int, items: Mapping[str, int]) -> None:
         self.kept = kept
+        self.elements = 0
         self._file = file
         self._items_left = {_NAMESPACE + name: count for name, count in items.items()}
         self._depth_in_item = 0
@@ -114,6 +125,7 @@ class _Counter:
 
     def start(self, name: str, attributes: Mapping[str, str]) -> None:
         """Count an element."""
+        self.elements += 1
         tags = 1 + max(0, len(attributes) - _ATTRIBUTES_FREE)
         if "sqref" in attributes:  # A list of ranges, of which each becomes an object.
             tags += attributes["sqref"].count(" ")
@@ -129,7 +141,7 @@ class _Counter:
             if len(attributes.get("formatCode", "")) > FORMAT_CHARACTERS_MAX:
                 raise too_large(self._file, FORMAT_CHARACTERS_MAX, "characters in a number format")
         if self.kept + self._in_item > KEPT_TAGS_MAX:
-            raise too_large(self._file, KEPT_TAGS_MAX, "XML tags outside of cells, or in one row")
+            raise _too_many_kept(self._file)
 
     def end(self, _name: str) -> None:
         """Leave an element."""

@@ -7,7 +7,7 @@ import unicodedata
 from collections.abc import Callable, Iterable
 
 from nonsuch.text.lists.headers import phrases, words_of
-from nonsuch.text.tables import folded
+from nonsuch.text.tables import COMPARED_CHARACTERS_MAX, folded
 
 WORD_CHARACTERS_MAX = 24
 
@@ -53,7 +53,7 @@ _NUMBER = re.compile(r"[a-z]{0,4}-?(\d[\d-]*)[a-z]{0,2}", re.IGNORECASE)
 
 def cleaned(cell: str) -> str:
     """A text without invisible characters, in the form in which equal texts have equal bytes."""
-    text = " ".join(unicodedata.normalize("NFKC", cell).split())
+    text = " ".join(unicodedata.normalize("NFKC", cell[:COMPARED_CHARACTERS_MAX]).split())
     if text.isprintable():
         return text
     return " ".join("".join(c for c in text if c.isprintable() or c in _JOINERS).split())

@@ -7,7 +7,7 @@ from enum import Enum, auto
 from functools import lru_cache
 from typing import NamedTuple
 
-from nonsuch.text.tables import folded
+from nonsuch.text.tables import COMPARED_CHARACTERS_MAX, folded
 
 CODE = "code"
 SHOWN_AS = "shown as"
@@ -57,7 +57,7 @@ class Header(NamedTuple):
 
 def words_of(text: str) -> list[str]:
     """The `folded` words of a text, also of `studentName` and `STUDENT_NAME`."""
-    words = re.split(r"[\s_/().,:'-]+|(?<=[a-z])(?=[A-Z])", text)
+    words = re.split(r"[\s_/().,:'-]+|(?<=[a-z])(?=[A-Z])", text[:COMPARED_CHARACTERS_MAX])
     return [word for word in map(folded, words) if word]
 
 

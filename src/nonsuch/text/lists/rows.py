@@ -22,7 +22,7 @@ from nonsuch.text.lists.headers import KNOWN_BY, SHOWN_AS, Kind, header_of
 from nonsuch.text.lists.identity import NAME_CHARACTERS_MAX, Identity
 from nonsuch.text.lists.layout import LeftOut
 from nonsuch.text.lists.matching import Matcher, surest
-from nonsuch.text.tables import Table, folded
+from nonsuch.text.tables import COMPARED_CHARACTERS_MAX, Table, folded
 
 STUDENTS_MAX = 2000
 CODE_CHARACTERS_MAX = 32
@@ -137,8 +137,9 @@ def _check(where: str, entry: Entry) -> None:
     if not entry.identity.name:
         raise LocalError(f"{where} has no name: write one, or delete the row")
     if (longest := max(len(entry.identity.name), len(entry.shown))) > NAME_CHARACTERS_MAX:
+        count = longest if longest < COMPARED_CHARACTERS_MAX // 2 else "thousands of"
         raise LocalError(
-            f"{where}: the name has {longest} characters; the limit is {NAME_CHARACTERS_MAX}:"
+            f"{where}: the name has {count} characters; the limit is {NAME_CHARACTERS_MAX}:"
             " shorten it"
         )
 
