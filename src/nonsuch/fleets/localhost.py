@@ -21,7 +21,7 @@ from nonsuch.live.sockets.relays import Relays
 from nonsuch.search.machine import default_threads
 from nonsuch.system.open_files import OPEN_FILES_MODEST, open_files_max
 from nonsuch.system.sockets import held_port, reserved
-from nonsuch.system.storing import write_common, write_private
+from nonsuch.system.storing import first_bytes, write_common, write_private
 from nonsuch.text.addresses import PORT_MAX
 from nonsuch.web.fleet import Unsupported
 from nonsuch.work.target import Target
@@ -53,6 +53,7 @@ def hash_rate(*, double: bool) -> float:
     return measured.rates[measured.best]
 
 
+KEPT_BYTES_MAX = 2**16
 KEPT = "network.json"
 """File with the target of a folder's chains. The next network in the folder must use the same."""
 
@@ -145,7 +146,7 @@ class LocalHost:
                 kept = _Kept(network, str(Target.from_work(max(1, work)).value))
                 kept = msgspec.structs.replace(kept, checksum=kept.wanted_checksum())
                 write_private(path, msgspec.json.encode(kept))
-            kept = msgspec.json.decode(path.read_bytes(), type=_Kept)
+            kept = msgspec.json.decode(first_bytes(path, KEPT_BYTES_MAX), type=_Kept)
             target = Target(int(kept.target))
         except OSError as error:
             raise LocalError(f"cannot use {path}: {error.strerror}") from None

@@ -12,11 +12,12 @@ import socket
 from contextlib import suppress
 
 from nonsuch.system.privacy import private_folder
-from nonsuch.system.storing import state_folder, write_private, write_private_once
+from nonsuch.system.storing import first_bytes, state_folder, write_private, write_private_once
 
 PERSON_BYTES = 16
 PERSON_CHARACTERS_MAX = 2 * PERSON_BYTES
 ACCOUNT_CHARACTERS_MAX = 128
+FILE_BYTES_MAX = 1024
 FILE_NAME = "person"
 
 
@@ -42,7 +43,8 @@ def own_person() -> str:
         private_folder(file.parent)
         if not file.exists():
             write_private_once(file, new.encode())
-        kept = file.read_text("ascii", "replace").strip()[:PERSON_CHARACTERS_MAX]
+        kept = first_bytes(file, FILE_BYTES_MAX).decode("ascii", "replace").strip()
+        kept = kept[:PERSON_CHARACTERS_MAX]
         if kept.isalnum():
             return kept
         write_private(file, new.encode())  # The file is damaged.

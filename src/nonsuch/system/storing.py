@@ -58,6 +58,17 @@ def version_at(path: Path) -> Version | None:
         return None
 
 
+def first_bytes(path: Path, count: int) -> bytes:
+    """The beginning of a file, which may be huge or endless."""
+    with path.open("rb") as file:
+        return file.read(count)
+
+
+def has_content(path: Path, data: bytes) -> bool:
+    """Whether this is a regular file with exactly these bytes."""
+    return path.is_file() and first_bytes(path, len(data) + 1) == data
+
+
 def state_folder() -> Path:
     """The user's folder for what commands keep, if no option names another place."""
     try:

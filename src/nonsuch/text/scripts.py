@@ -20,6 +20,9 @@ MODULE = "__study__"
 MAIN = ("__main__", "__mp_main__")
 """The module of a script or of a notebook, and its name in a worker of `multiprocessing`."""
 
+SCRIPT_BYTES_MAX = 2**22
+"""A Python file of a user: about 100,000 lines. Compiling needs many times that memory."""
+
 
 def load_script(path: Path) -> ModuleType:
     """Run a file as a module. It may import other files of its folder, but not end the program."""
@@ -39,6 +42,8 @@ def load_file(path: Path) -> ModuleType:
     spec = importlib.util.spec_from_file_location(MODULE, path, loader=loader)
     if not path.is_file() or spec is None:
         raise LocalError(f"there is no file {path}")
+    if path.stat().st_size > SCRIPT_BYTES_MAX:
+        raise LocalError(f"{path} has more than {SCRIPT_BYTES_MAX} bytes: move its data to a file")
     if str(path.parent) not in sys.path:
         sys.path.append(str(path.parent))
     module = sys.modules[MODULE] = importlib.util.module_from_spec(spec)

@@ -14,7 +14,7 @@ from nonsuch.cli.options import argument, flag, option
 from nonsuch.cli.terminal import output, printable
 from nonsuch.errors import os_errors_told
 from nonsuch.system import programs, quoting
-from nonsuch.system.storing import write_common
+from nonsuch.system.storing import has_content, write_common
 from nonsuch.text.program import program
 from nonsuch.text.rows import aligned
 
@@ -105,7 +105,7 @@ def _write(path: Path, data: bytes, force: bool) -> None:
         if not path.parent.is_dir():
             raise LocalError(f"--to needs a folder that exists, not '{path.parent}'")
         # People edit these files.
-        if not force and path.exists() and not (path.is_file() and path.read_bytes() == data):
+        if not force and path.exists() and not has_content(path, data):
             raise LocalError(
                 f"{path} exists and differs; --force replaces it, and --to names another folder"
             )

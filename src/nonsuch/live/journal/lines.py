@@ -41,6 +41,9 @@ BEGINNING = b"nonsuch journal "
 LINE_BYTES_MAX = 2**28
 """The longest line. The largest records, blocks, have some megabytes."""
 
+FIRST_LINE_BYTES_MAX = 2**16
+"""The first line names only the kind of node. So another kind of file is refused at once."""
+
 _FIRST = re.compile(rb'nonsuch journal (\d+) ("(?:[^"\\]|\\.)*") ([0-9a-f]{8})\n')
 _ENDING = re.compile(rb"[0-9a-f]{8}\.\t.*\n", re.DOTALL)
 """The last line of a commit."""
@@ -79,7 +82,7 @@ def first_line(owner: str) -> tuple[bytes, int]:
 
 def is_begun(file: BinaryIO) -> bool:
     """Whether a file has more than a part of the first line, which a crash may have left."""
-    first = _text_of(file).readline(LINE_BYTES_MAX).encode()
+    first = _text_of(file).readline(FIRST_LINE_BYTES_MAX).encode()
     return first.endswith(b"\n") or not BEGINNING.startswith(first[: len(BEGINNING)])
 
 
@@ -142,7 +145,7 @@ class Reader:
         self._text = _text_of(file)
         self._lines = map(str.encode, iter(partial(self._text.readline, LINE_BYTES_MAX), ""))
         self._has_empty_lines = False
-        first = next(self._lines, b"")
+        first = self._text.readline(FIRST_LINE_BYTES_MAX).encode()
         found = _FIRST.fullmatch(first)
         if found is None or int(found[3], 16) != crc32(first[: found.start(3)]):
             is_ours = first.startswith(BEGINNING)

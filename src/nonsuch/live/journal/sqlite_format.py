@@ -169,6 +169,9 @@ def _read(database: sqlite3.Connection) -> Found:
     tables = {name for (name,) in database.execute("SELECT name FROM sqlite_master")}
     if tables and _number(database, "PRAGMA application_id") != APPLICATION_ID:
         raise Unreadable("this database was not made by nonsuch")
+    views = "SELECT count(*) FROM sqlite_master WHERE type = 'view' AND lower(name) IN"
+    if _number(database, f"{views} ('journal', 'records')"):  # A view can have endless rows.
+        raise Unreadable("this database was not made by nonsuch")
     version = _number(database, "PRAGMA user_version")
     if (version == FORMAT_MAX) != ("journal" in tables):
         raise Damaged("its first page has changed")

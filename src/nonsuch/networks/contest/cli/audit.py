@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import contextlib
 import csv
-import io
 import re
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
@@ -26,12 +25,15 @@ from nonsuch.networks.contest.cli.marks import (
 )
 from nonsuch.networks.contest.marks import START, TASKS, Marks
 from nonsuch.networks.contest.records import Answer, Roster, Stage
-from nonsuch.text.encodings import read_text
+from nonsuch.text.encodings import decode_text, read_bytes, read_text
 from nonsuch.text.lists.cells import cleaned
-from nonsuch.text.tables import SEPARATORS, folded, read_table
+from nonsuch.text.tables import SEPARATORS, folded, lines_in, read_table, too_large
 
 CHAIN_BYTES_MAX = 2**28
 """More than all answers that a contest keeps."""
+
+LINE_CHARACTERS_MAX = 2**20
+"""A line of `chain.txt` has one answer, of at most 1,000 bytes."""
 
 TASK_BYTES_MAX = 1000
 _TASK = re.compile(r"round (\d{1,3}), task ([1-4])(, finished)?")
@@ -59,10 +61,11 @@ def chain_text(path: Path) -> bytes:
     """The file as the contest writes it, also after an editor or git has; empty without one."""
     if not path.exists():
         return b""
+    content = read_bytes(path, CHAIN_BYTES_MAX)
     try:
-        return with_header(read_text(path, CHAIN_BYTES_MAX).encode())
+        return with_header(decode_text(content, str(path)).encode())
     except LocalError:  # A kill may have cut it in the middle of a character.
-        return path.read_bytes()
+        return content
 
 
 def read_answers(path: Path) -> list[tuple[int, Answer]]:
@@ -73,7 +76,9 @@ def read_answers(path: Path) -> list[tuple[int, Answer]]:
 def _chain_rows(path: Path) -> Iterator[dict[str, str]]:
     """The rows, also if a spreadsheet has saved them with other separators."""
     text = read_text(path, CHAIN_BYTES_MAX)
-    rows = csv.reader(io.StringIO(text), delimiter=separator_of(text))
+    if max(map(len, lines_in(text)), default=0) > LINE_CHARACTERS_MAX:
+        raise too_large(str(path), LINE_CHARACTERS_MAX, "characters in one line")
+    rows = csv.reader(lines_in(text), delimiter=separator_of(text))
     try:
         names = [each.strip().lower() for each in next(rows, [])]
         if not set(COLUMNS) <= set(names):

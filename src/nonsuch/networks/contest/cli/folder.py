@@ -47,7 +47,15 @@ from nonsuch.system.files import (
     wait_until_free,
 )
 from nonsuch.system.quoting import quote
-from nonsuch.system.storing import Version, spare_names, spares_of, version_at, write_common
+from nonsuch.system.storing import (
+    Version,
+    first_bytes,
+    spare_names,
+    spares_of,
+    version_at,
+    write_common,
+)
+from nonsuch.text.encodings import read_bytes
 from nonsuch.text.tables import SEPARATORS
 from nonsuch.text.words import plural
 
@@ -88,7 +96,7 @@ def keep_earlier(folder: Path, answers: Sequence[Answer], roster: Roster | None)
     copies.mkdir(exist_ok=True)
     for path in [*(folder / name for name in MARKS), *spares_in(folder)]:
         if path.is_file():
-            write_common(copies / path.name, path.read_bytes())
+            write_common(copies / path.name, read_bytes(path, audit.CHAIN_BYTES_MAX))
     replace(copies, place)
     _log.warning(
         f"the files with the marks do not match the journal ({why}): they are kept in"
@@ -235,7 +243,7 @@ class MarksFiles:
         path = self._folder / name
         wait_until_free(path, MOMENT_SECONDS)
         is_foreign = name in self._left and path.is_file() and not self._is_as_left(name)
-        if is_foreign and not data.startswith(path.read_bytes()):
+        if is_foreign and not data.startswith(first_bytes(path, len(data) + 1)):
             aside = put_aside(path, "")
             _log.warning(f"another program has changed {path}: that file is now {aside}")
         write_common(path, data)

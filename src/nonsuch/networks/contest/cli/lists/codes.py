@@ -20,7 +20,7 @@ import msgspec
 
 from nonsuch import LocalError
 from nonsuch.networks.contest.matching import check_steady
-from nonsuch.system.storing import write_private
+from nonsuch.system.storing import has_content, write_private
 from nonsuch.text.lists.cells import first_name_first
 from nonsuch.text.lists.columns import GUESSED, Column, Roles, columns_of, roles_of
 from nonsuch.text.lists.headers import (
@@ -243,7 +243,7 @@ def write_kept(path: Path, separator: str, today: Kept, left: Kept) -> None:
     cells = ([row.get(key, "") for key in titles] for row in rows)
     content = table_bytes(separator, [list(titles.values()), *cells])
     try:
-        if not path.exists() or path.read_bytes() != content:
+        if not has_content(path, content):
             write_private(path, content)
     except OSError as error:
         raise LocalError(
