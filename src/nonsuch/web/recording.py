@@ -54,6 +54,9 @@ BYTES_MAX = 512 * 2**20
 
 LINE_BYTES_MAX = 4 * FACT_CHARACTERS_MAX
 
+SKIPPED_LINES_MAX = 100_000
+"""Empty or invalid lines, besides two for each observation. Reading ends after them."""
+
 ZIP = b"PK\x03\x04"
 GZIP = b"\x1f\x8b"
 
@@ -250,9 +253,13 @@ def _read(path: Path, source: _Lines) -> Recording:
     lines = iter(source)
     recording = Recording(_header(path, next(lines, b"")))
     unreadable = 0
-    for line in filter(bytes.strip, lines):
+    for number, line in enumerate(lines):
+        if number > 3 * len(recording) + SKIPPED_LINES_MAX:
+            source.damage = f"has more than {SKIPPED_LINES_MAX} empty or invalid lines"
+            break
         try:
-            recording.add(line)
+            if not line.isspace():
+                recording.add(line)
         except (ValueError, RecursionError):
             unreadable += 1
     damage = [source.damage] if source.damage else []

@@ -14,6 +14,7 @@ import struct
 from collections.abc import Mapping
 from contextlib import suppress
 from datetime import UTC, datetime
+from itertools import islice
 from typing import NamedTuple
 
 from nonsuch.basics.hex_digits import joined_digits
@@ -31,6 +32,9 @@ NONCE_SIZE = 4
 
 TEXT_BYTES_MAX = 64 * 2**20
 """Sixteen times the largest block: JSON with all transactions is several times as long as they."""
+
+KEYS_MAX = 1000
+"""The names of a block's JSON among which other spellings are found. A block has about twenty."""
 
 
 class Field(NamedTuple):
@@ -242,7 +246,7 @@ def _key(block: Mapping[str, object], keys: tuple[str, ...]) -> str | None:
     if exact := next((key for key in keys if key in block), None):
         return exact
     wanted = set(map(_folded, keys))
-    return next((key for key in block if _folded(str(key)) in wanted), None)
+    return next((key for key in islice(block, KEYS_MAX) if _folded(str(key)) in wanted), None)
 
 
 def _folded(key: str) -> str:

@@ -12,6 +12,8 @@ VALUES_MAX = 2**21
 CONTAINERS_MAX = 2**19
 """Lists and objects, counted by their brackets. Each needs up to 200 bytes of memory."""
 
+_PIECE_BYTES = 2**16
+
 
 def loaded(text: str | bytes, what: str, advice: str) -> object:
     """The value of this JSON. For other text, the `LocalError` says where it is invalid."""
@@ -26,7 +28,22 @@ def loaded(text: str | bytes, what: str, advice: str) -> object:
 
 
 def _check_size(text: bytes, what: str, advice: str) -> None:
-    if text.count(b",") > VALUES_MAX:
+    if has_more(text, b",", VALUES_MAX):
         raise LocalError(f"{what} has more than {VALUES_MAX} values: {advice}")
-    if text.count(b"[") + text.count(b"{") > CONTAINERS_MAX:
+    if has_more(text, b"[{", CONTAINERS_MAX):
         raise LocalError(f"{what} has more than {CONTAINERS_MAX} lists and objects: {advice}")
+
+
+def has_more(text: bytes, signs: bytes, limit: int) -> bool:
+    """Whether this JSON has more than `limit` of these signs outside of its strings."""
+    if sum(map(text.count, signs)) <= limit:
+        return False
+    text = text.replace(b"\\\\", b"").replace(b'\\"', b"")
+    count = quotes = 0
+    for start in range(0, len(text), _PIECE_BYTES):
+        parts = text[start : start + _PIECE_BYTES].split(b'"')
+        count += sum(map(b"".join(parts[quotes % 2 :: 2]).count, signs))
+        quotes += len(parts) - 1
+        if count > limit:
+            return True
+    return False

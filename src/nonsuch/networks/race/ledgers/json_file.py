@@ -30,8 +30,13 @@ from nonsuch.system.locks import try_to_hold
 from nonsuch.system.privacy import copy_rights, create
 from nonsuch.system.storing import Version, discard, version_of
 from nonsuch.text.encodings import declared_encoding, decode_text
+from nonsuch.work.json_text import CONTAINERS_MAX, has_more
 
 INDENT = 4
+
+CONTAINER_BYTES_MIN = 7
+"""A large ledger has at least this many bytes for each list or object. A real entry has over 100,
+and we write even an empty one with 8."""
 
 
 class JsonLedger(LedgerFile):
@@ -115,6 +120,8 @@ class JsonLedger(LedgerFile):
     def _understood(self, data: bytes) -> list[Entry]:
         if not data:
             return []
+        if has_more(data, b"[{", most := max(CONTAINERS_MAX, len(data) // CONTAINER_BYTES_MIN)):
+            raise self._damaged(f"it has more than {most} lists and objects")
         try:
             return self._continued(data) or parse_entries(self._text(data))
         except json.JSONDecodeError as error:

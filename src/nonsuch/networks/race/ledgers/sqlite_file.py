@@ -303,7 +303,9 @@ def _is_ledger(database: sqlite3.Connection) -> bool:
     # In this order, because another process may be making the ledger.
     tables = _number(database, "SELECT count(*) FROM sqlite_master")
     application = _number(database, "PRAGMA application_id")
-    if application != APPLICATION_ID and (tables or application):
+    # A view can have endless rows.
+    view = "SELECT count(*) FROM sqlite_master WHERE type = 'view' AND lower(name) = 'entries'"
+    if (application != APPLICATION_ID and (tables or application)) or _number(database, view):
         raise sqlite3.DatabaseError("it is not a ledger of nonsuch")
     if _number(database, "PRAGMA user_version") > FORMAT:
         raise sqlite3.DatabaseError("a newer nonsuch made it: update this one")
