@@ -14,6 +14,7 @@ from nonsuch.work.questions import Subject
 
 DATA = json.loads((Path(__file__).parents[1] / "data" / "block_outputs.json").read_text())
 ESPLORA, RAW = DATA["explorers"]["esplora"], DATA["raw"]
+INFO = DATA["explorers"]["blockchain.info"]
 HEADER, ID = RAW["bitcoin 951658"]["hex"], RAW["bitcoin 951658"]["id"]
 VERIFY = "verify", "--preset", "bitcoin"
 NAMES = "version", "previous hash", "Merkle root", "time", "bits", "nonce"
@@ -63,6 +64,45 @@ def test_the_id_in_the_json_is_compared(run, text):
     assert max(map(len, answer.output.splitlines())) < 80
 
 
+@pytest.mark.parametrize(
+    "text",
+    [
+        json.dumps({"blocks": [INFO]}),
+        json.dumps({"data": ESPLORA, "err_no": 0}),
+        json.dumps({"status": "success", "data": {"blocks": [ESPLORA]}}),
+        *map(json.dumps, DATA["others"].values()),
+        *(
+            changed(timestamp=each)
+            for each in (
+                "2023-03-02T01:35:18Z",
+                "2023-03-02T01:35:18.000Z",
+                "2023-03-02T03:35:18+02:00",
+                "2023-03-01 20:35:18 -0500",
+                "2023-03-02 01:35:18 UTC",
+                "2023-03-02 01:35:18",
+            )
+        ),
+        changed("merkle_root", "nonce", MerkleRoot=ESPLORA["merkle_root"], nNonce=ESPLORA["nonce"]),
+    ],
+    ids=itertools.count(),
+)
+def test_other_wrappings_names_and_times_give_the_same_block(run, text):
+    answer = run(*VERIFY, text)
+    assert (answer.code, answer.facts["claimed"], answer.errors) == (0, "the same", "")
+
+
+def test_of_several_blocks_the_main_chain_s_is_checked_unless_another_is_named(run):
+    stale = ESPLORA | {"main_chain": False}
+    text = json.dumps({"blocks": [stale, INFO | {"main_chain": True}]})
+    answer = run(*VERIFY, text)
+    assert (answer.code, answer.facts["hash"]) == (0, INFO["hash"])
+    assert "has 2 blocks, and only the one of the main chain is checked" in answer.errors
+    assert presets.bitcoin(text) == presets.bitcoin(INFO)
+    for listed in (text, json.dumps([INFO, ESPLORA])):
+        answer = run(*VERIFY, listed, "--hash", ESPLORA["id"].upper())
+        assert (answer.code, answer.facts["hash"], answer.errors) == (0, ESPLORA["id"], "")
+
+
 def test_a_wrong_id_makes_valid_work_invalid(run):
     answer = run(*VERIFY, changed(id=ID))
     assert (answer.code, answer.facts["meets"], "cause" in answer.facts) == (1, "it yes", False)
@@ -101,6 +141,13 @@ def test_json_has_the_fields_as_a_node_shows_and_hashes_them(run):
         (changed("nonce"), "no nonce yet"),
         (changed(merkle_root="ab"), "must be 64 hex digits"),
         (changed(timestamp=1677720918000), "seconds since 1970"),
+        (changed(timestamp="2023-03-02 02:35:18"), "has no time zone"),
+        (changed("id", timestamp="2023-03-02T01:35:18"), "has no time zone"),
+        (changed(timestamp="2023-03-02T01:35:18.5Z"), "a time like"),
+        (changed(timestamp="2023-02-30T01:35:18Z"), "a time like"),
+        (changed(timestamp="1969-03-02T01:35:18Z"), "a time like"),
+        ('{"blocks": []}', "0 entries"),
+        (json.dumps({"blocks": [ESPLORA, INFO]}), "choose one with `verify --hash ID`"),
         (changed(version=True), "must be a whole number"),
         (changed(version="20000000"), 'write "0x20000000"'),
         (changed(bits=17034219), "in quotes"),
