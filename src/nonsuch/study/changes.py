@@ -34,6 +34,7 @@ LIBRARY_PARTS_MAX = 10**5
 _UNCOMPARED = (
     *("sys.", "importlib.", "logging.", "tempfile.", "threading.", "warnings.", "nonsuch.search."),
     *("copy.", "copyreg.", "pickle."),  # Libraries add to their tables when they are imported.
+    *("nt.", "posix."),  # They hold the environment. `os` has their functions too.
     *("inspect.", "linecache.", "tokenize.", "traceback.", "typing.", "nonsuch.study.workers."),
 )
 """Modules that hold the state of a process, or that only inspect code or hand out the runs."""

@@ -9,9 +9,7 @@ from __future__ import annotations
 
 import hashlib
 import pickle
-import site
 import sys
-import sysconfig
 from collections.abc import Iterable, Iterator
 from functools import cache
 from pathlib import Path
@@ -24,7 +22,6 @@ from nonsuch.study.strategies import Strategy
 from nonsuch.version import __version__
 
 PACKAGE = Path(__file__).parents[1]
-_LIBRARIES = sysconfig.get_path("stdlib"), site.getusersitepackages(), *site.getsitepackages()
 
 DIGITS = 12
 """Hex digits, as Git shows them in large projects."""
@@ -93,8 +90,9 @@ def _plays(part: object) -> bool:
 
 @cache
 def _is_library(file: str) -> bool:
-    known = filter(None, _LIBRARIES)  # A browser's tab has no folder of the user.
-    return "site-packages" in Path(file).parts or any(map(Path(file).is_relative_to, known))
+    """Whether a file is installed, or in the standard library. Windows has a part in DLLs."""
+    is_installed = {"site-packages", "dist-packages", "lib-dynload", "DLLs"} & {*Path(file).parts}
+    return bool(is_installed) or Path(file).is_relative_to(Path(pickle.__file__).parent)
 
 
 def is_ours(module: str) -> bool:
