@@ -38,7 +38,8 @@ def has_more(text: bytes, signs: bytes, limit: int) -> bool:
     """Whether this JSON has more than `limit` of these signs outside of its strings."""
     if sum(map(text.count, signs)) <= limit:
         return False
-    text = text.replace(b"\\\\", b"").replace(b'\\"', b"")
+    if b"\\" in text:
+        text = text.replace(b"\\\\", b"").replace(b'\\"', b"")
     count = quotes = 0
     for start in range(0, len(text), _PIECE_BYTES):
         parts = text[start : start + _PIECE_BYTES].split(b'"')
