@@ -201,7 +201,7 @@ async def test_a_server_that_never_ends_its_handshake_has_no_firewall(
 
     async def serve(reader: asyncio.StreamReader, _writer: asyncio.StreamWriter) -> None:
         await reader.readexactly(1)
-        limits[0].reschedule(0.0)  # The handshake has begun, and the time for the call is over.
+        limits[-1].reschedule(0.0)  # The handshake has begun, and its time is over.
         await reader.read()
 
     monkeypatch.setattr(dialling, "timeout", timeout)

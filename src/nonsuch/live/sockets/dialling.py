@@ -117,13 +117,14 @@ class Calls:
         """Make the connection, or raise `_Failed`."""
         silence = f"no answer from {address}: {_advice(TimeoutError(), address)}"
         try:
-            async with timeout(DIAL_SECONDS) as limit:
+            async with timeout(DIAL_SECONDS):
                 raw = await connected(address.host, address.port, self._resolve)
-                silence = f"cannot reach {address}: it does not finish the TLS handshake"
-                if needs_probe(address):
-                    silence = services.unanswered_probe(str(address), "it is silent")
-                    limit.reschedule(asyncio.get_running_loop().time() + PROBE_SECONDS)
+            if needs_probe(address):
+                silence = services.unanswered_probe(str(address), "it is silent")
+                async with timeout(PROBE_SECONDS):
                     raw = await probed(raw, address.wire())
+            silence = f"cannot reach {address}: it does not finish the TLS handshake"
+            async with timeout(DIAL_SECONDS):
                 await transport_of(
                     raw, address, lambda: Connection(self._handler, address.wire(), name)
                 )
