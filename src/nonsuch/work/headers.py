@@ -76,7 +76,7 @@ _ZONE = r"Z|UTC|GMT|[+-][0-9]{2}(?::?[0-9]{2})?"
 
 _FORMS = "give hex digits, or the JSON of `getblockheader`, `getblock` or an Esplora explorer"
 
-_NOT_TEXT = rb"[\x00-\x08\xf8-\xff]"
+_NOT_TEXT = bytes([*range(0x09), *range(0xF8, 0x100)])
 
 _COINBASE = rb"(?s).{4,11}\x01\x00{32}\xff{4}"
 """What follows the header in a block: the number of transactions (not if it is merge-mined), and
@@ -202,7 +202,8 @@ def _blocks(block: Block) -> list[object]:
         raise LocalError(f"the block has more than {TEXT_BYTES_MAX} bytes: give only its header")
     # A node's answer for an unknown block may have 80 characters too.
     is_raw = len(data) in (SIZE, SIZE - NONCE_SIZE) and not isinstance(block, str)
-    if re.search(_NOT_TEXT, data) or (is_raw and not re.fullmatch(rb'\{"[ -~]*\}\s*', data)):
+    is_binary = any(byte in data for byte in _NOT_TEXT)
+    if is_binary or (is_raw and not re.fullmatch(rb'\{"[ -~]*\}\s*', data)):
         return [data]
     if _is_json(data):
         return _unwrapped(loaded(data, "the block", "give the whole output for one block"))
