@@ -1,0 +1,68 @@
+"""Each default that follows the number of processors fits its limit. Slurm may lower them."""
+
+import re
+
+import pytest
+
+from nonsuch.cli.commands import up
+from nonsuch.fleets.processes import NODES_MAX
+from nonsuch.search import machine
+from nonsuch.search.choice import threads_or_default
+from nonsuch.system.limits import SLURM_VARIABLE, processor_count
+from tests.machines.models import NO_QUOTA, Machine, python
+from tests.test_docs import ROOT
+
+COUNTED = "from nonsuch.search.machine import default_threads; print(default_threads())"
+
+
+@pytest.fixture
+def with_processors(monkeypatch: pytest.MonkeyPatch):
+    def become(count: int) -> None:
+        monkeypatch.setattr(machine, "processor_count", lambda: count)
+        monkeypatch.setattr(machine, "processor_quota", lambda: count)
+
+    return become
+
+
+def test_up_uses_each_processor_and_leaves_room_for_more_miners(with_processors) -> None:
+    for count in range(1, machine.THREADS_MAX + 1):
+        with_processors(count)
+        miners, threads = up._usual_size(None)
+        assert miners <= NODES_MAX / 2
+        assert count <= miners * threads < count + threads
+        assert threads == 1 or count > up.USUAL_NODES_MAX
+    assert up._usual_size(3) == (up.USUAL_NODES_MAX, 3)
+
+
+@pytest.mark.parametrize("count", [1, 65, 257, 1920])
+def test_a_node_may_pass_the_default_on_as_its_own_choice(with_processors, count: int) -> None:
+    with_processors(count)
+    threads = threads_or_default(None)
+    assert threads_or_default(threads) == threads
+
+
+@NO_QUOTA
+@pytest.mark.posix
+def test_the_model_holds_in_a_grandchild_and_slurm_limits_it(monkeypatch) -> None:
+    Machine(128).install(monkeypatch)
+    parent = "import subprocess, sys; subprocess.run([sys.executable, '-c', sys.argv[1]])"
+    assert python(parent, COUNTED).stdout == "128\n"
+    monkeypatch.setenv(SLURM_VARIABLE, "6")
+    assert python(parent, COUNTED).stdout == "6\n"
+
+
+@pytest.mark.parametrize("text", ["", "0", "-1", "four", "4(x2)", "²", "99999", "9" * 30])
+def test_slurm_cannot_add_processors_or_take_all(monkeypatch: pytest.MonkeyPatch, text) -> None:
+    monkeypatch.delenv(SLURM_VARIABLE, raising=False)
+    count = processor_count()
+    monkeypatch.setenv(SLURM_VARIABLE, text)
+    assert processor_count() == count
+
+
+def test_one_file_counts_processors_and_one_function_makes_defaults_of_them() -> None:
+    def files_with(pattern: str) -> set[str]:
+        files = (ROOT / "src" / "nonsuch").rglob("*.py")
+        return {each.name for each in files if re.search(pattern, each.read_text(encoding="utf-8"))}
+
+    assert files_with(r"cpu_count|sched_getaffinity|SLURM_CPUS") == {"limits.py"}
+    assert files_with(r"\bprocessor_count\(") == {"limits.py", "machine.py"}
