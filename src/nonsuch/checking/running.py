@@ -238,6 +238,7 @@ class _Run:
         return CannotTell(f"The checker needs more files for this step; {files_advice()}.")
 
     async def _tried(self, step: Step, trial: Trial) -> Finding | None:
+        limit = None
         try:
             async with timeout(self.timer.seconds_left) as limit:
                 async with _beginning(asyncio.get_running_loop()):
@@ -246,7 +247,7 @@ class _Run:
         except Finding as finding:
             return finding
         except Exception as error:  # noqa: BLE001  # One program must not end the check of a class.
-            if limit.expired():
+            if limit is not None and limit.expired():
                 return CannotTell(f"The time limit of {self._order.seconds_max:g} s has expired.")
             return CannotTell(f"The checker has failed: {type(error).__name__}: {error}")
         return None
