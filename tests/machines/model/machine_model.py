@@ -18,7 +18,8 @@ def change():
         os.sched_getaffinity = lambda _process: set(range(count))
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     hard = _lowered(hard, "MODEL_HARD_FILES")
-    resource.setrlimit(resource.RLIMIT_NOFILE, (min(_lowered(soft, "MODEL_SOFT_FILES"), hard), hard))
+    soft = _lowered(min(soft, hard), "MODEL_SOFT_FILES")
+    resource.setrlimit(resource.RLIMIT_NOFILE, (soft, hard))
 
 
 def _lowered(limit, variable):
