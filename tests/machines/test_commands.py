@@ -86,7 +86,7 @@ STORIES = {
         Line("race ledger kept.json"),
     ],
     "peer": [
-        runs("peer A {0} nobody.txt", "listening"),
+        runs("peer A {0} neighbours.txt", "listening"),
         Line('ask {0} tx abcd1234 "a first transaction"', "Accepted"),
     ],
     "gossip": [runs("gossip 127.0.0.1:{0} 127.0.0.1:{1} genesis", "block")],
@@ -121,7 +121,7 @@ def typed(request: pytest.FixtureRequest, tmp_path: Path, monkeypatch: pytest.Mo
     request.param.install(monkeypatch)
     monkeypatch.setenv("PATH", str(Path(sys.executable).parent), prepend=os.pathsep)
     (tmp_path / "src").symlink_to(ROOT / "src")
-    (tmp_path / "nobody.txt").write_text("0\n")
+    (tmp_path / "neighbours.txt").write_text("0\n")
     (tmp_path / "names.csv").write_text("Name\nAda Lovelace\nAlan Turing\n")
     ports, started = free_ports(6), []
 
