@@ -91,11 +91,11 @@ class Reading(TyperCommand):
     def parse_args(self, ctx: typer.Context, args: list[str]) -> list[str]:  # type: ignore[override]
         """Read the arguments into `ctx.params`; words that are left over become `ctx.args`."""
         kinds = get_type_hints(inspect.unwrap(self.callback)) if self.callback else {}
-        names = {each.name for each in self.params}
+        names = {parameter.name for parameter in self.params}
         try:
             given, ctx.args, typed = self.make_parser(ctx).parse_args(args)
         except typer.TyperException as error:
-            unknown = getattr(error, "option_name", "") * hasattr(error, "possibilities")
+            unknown = getattr(error, "option_name", "") if hasattr(error, "possibilities") else ""
             if advice := guesses.advice_on_option(unknown, names):
                 raise LocalError(f"No such option: {unknown[:40]}: {advice}") from None
             raise
@@ -199,8 +199,8 @@ class Group(TyperGroup, Reading):
         self.prepare(args)
         args = guesses.with_dashes(args, [*self.commands])
         if args and args[0] not in [*self.commands]:
-            advice = guesses.advice_on_command(args[0], {each.name for each in self.params})
-            if advice:
+            names = {parameter.name for parameter in self.params}
+            if advice := guesses.advice_on_command(args[0], names):
                 raise LocalError(f"No such command {args[0][:80]!r}: {advice}")
         return super().parse_args(ctx, args)
 

@@ -279,7 +279,7 @@ def _play(task: Task, changed: Sequence[Member]) -> _Played:
             except Exception:  # noqa: BLE001 (it imports a module that only the parent may find)
                 _used.add(member)
         _jobs[:] = cloudpickle.loads(_pickled)  # It looks up their functions, and its own tables.
-        _used.difference_update([it for it in _used if it.module.startswith("cloudpickle")])
+        _used.difference_update([used for used in _used if used.module.startswith("cloudpickle")])
     sent = play_task(_jobs, task)
     for each in _outputs:
         each.flush()

@@ -170,7 +170,9 @@ def readings_of(
     # All readings are in memory at one time. Decimal commas double the cells of a table.
     if sum(map(outline.count, separators)) > 2 * CELLS_MAX:
         raise too_large(path.name, CELLS_MAX, "cells")
-    return [_read(text, each, lines_max, bytes_max // 4) for each in separators] if lines else []
+    if not lines:
+        return []
+    return [_read(text, separator, lines_max, bytes_max // 4) for separator in separators]
 
 
 def lines_in(text: str) -> Iterator[str]:

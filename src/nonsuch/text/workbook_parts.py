@@ -55,9 +55,9 @@ class Parts(ZipFile):
         self._file = file
         self._checked: set[tuple[str | ZipInfo, bool]] = set()
         self._kept = 0
-        if sum(each.file_size for each in self.infolist()) > UNPACKED_BYTES_MAX:
+        if sum(part.file_size for part in self.infolist()) > UNPACKED_BYTES_MAX:
             raise too_large(file, UNPACKED_BYTES_MAX, "bytes after unpacking")
-        self._tags = {each: self._count_tags(each) for each in self.infolist()}
+        self._tags = {part: self._count_tags(part) for part in self.infolist()}
         if sum(self._tags.values()) > TAGS_MAX:
             raise too_large(file, TAGS_MAX, "XML tags")
 

@@ -121,9 +121,9 @@ def _cells(file: str, sheet: ReadOnlyWorksheet) -> Iterator[_Cells]:
             raise too_large(file, CELLS_MAX, "cells")
         if number > ROW_NUMBER_MAX:
             raise too_large(file, ROW_NUMBER_MAX, "rows")
-        present = [each for each in cells if isinstance(each, ReadOnlyCell)]
+        present = [cell for cell in cells if isinstance(cell, ReadOnlyCell)]
         # The file has a text only once, however many cells show it.
-        characters += sum(len(each.value) for each in present if isinstance(each.value, str))
+        characters += sum(len(cell.value) for cell in present if isinstance(cell.value, str))
         if characters > UNPACKED_BYTES_MAX:
             raise too_large(file, UNPACKED_BYTES_MAX, "characters")
         yield present

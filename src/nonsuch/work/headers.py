@@ -117,7 +117,7 @@ def chosen(message: bytes, claimed: str | None) -> tuple[bytes, str]:
     if len(blocks) == 1:
         return message, ""
     wanted = claimed and joined_digits(claimed).lower()
-    named = (each for each in blocks if wanted and _id_in(each) == wanted)
+    named = (block for block in blocks if wanted and _id_in(block) == wanted)
     if block := next(named, None):
         return json.dumps(block).encode(), ""
     _opened(message)  # It fails if no single block is in the main chain.
@@ -179,7 +179,8 @@ def _opened(block: Block) -> Mapping[str, object] | bytes:
     """The fields of JSON, or the bytes of all other forms."""
     blocks = _blocks(block)
     # For a height, blockchain.info also lists the stale blocks.
-    main = [each for each in blocks if isinstance(each, Mapping) and each.get("main_chain") is True]
+    objects = (listed for listed in blocks if isinstance(listed, Mapping))
+    main = [listed for listed in objects if listed.get("main_chain") is True]
     if len(main or blocks) != 1:
         raise LocalError(
             f"the JSON is a list of {len(blocks)} entries: give one block"
@@ -269,7 +270,8 @@ def _id_in(block: object) -> str | None:
 
 def _from_fields(block: Mapping[str, object]) -> bytes:
     has_nonce = block.get(_key(block, NONCE.keys) or "nonce") is not None
-    header = b"".join(_field_bytes(each, block) for each in (FIELDS if has_nonce else FIELDS[:-1]))
+    fields = FIELDS if has_nonce else FIELDS[:-1]
+    header = b"".join(_field_bytes(field, block) for field in fields)
     # Some explorers mean UTC, and others local time. Only the id can prove that it is UTC.
     time = str(block[_key(block, TIME.keys) or "time"]).strip()
     if re.fullmatch(_DATE, time, re.IGNORECASE) and _id_in(block) != id_of(header):

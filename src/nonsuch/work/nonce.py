@@ -292,13 +292,13 @@ class Mask:
         listed = [*islice(classes, WIDTH_MAX + 1)]
         if not 1 <= len(listed) <= WIDTH_MAX:
             raise LocalError(f"a mask has 1 to {WIDTH_MAX} positions")
-        checked = tuple(_distinct(_ascii(each, "a class"), "a class") for each in listed)
+        checked = tuple(_distinct(_ascii(text, "a class"), "a class") for text in listed)
         if text_count(checked) < 2:
             raise LocalError("a mask needs a character in each class, and two in at least one")
         object.__setattr__(self, "classes", checked)
 
     def __repr__(self) -> str:
-        classes = [each.decode() if each.isascii() else each for each in self.classes]
+        classes = [text.decode() if text.isascii() else text for text in self.classes]
         return f"{type(self).__qualname__}({classes!r})"
 
     @property

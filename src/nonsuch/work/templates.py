@@ -12,7 +12,7 @@ from __future__ import annotations
 
 import re
 import string
-from itertools import groupby
+from itertools import chain, groupby, repeat
 
 from nonsuch.errors import LocalError
 from nonsuch.work.nonce import WIDTH_MAX, Alphabet, Decimal, Hex, Mask, NonceEncoding, Written
@@ -84,7 +84,8 @@ def mask_of(listed: str) -> Mask:
             " each class as [a-z] or [a-z]{2}, and search each length with a template of its own"
         )
     positions = _POSITIONS.findall(listed)
-    return Mask(each for text, count in positions for each in [_characters(text)] * int(count or 1))
+    runs = (repeat(_characters(text), int(count or 1)) for text, count in positions)
+    return Mask(chain.from_iterable(runs))
 
 
 def _unknown(place: str) -> LocalError:
@@ -151,8 +152,10 @@ def form_of(encoding: NonceEncoding) -> str:
             longest = f",{length_max}" if length_max > length else ""
             return f":[{_ranges(characters)}]{{{length}{longest}}}"
         case Mask(classes=classes):
-            runs = ((_ranges(each), len([*run])) for each, run in groupby(classes))
-            return ":" + "".join(f"[{each}]" + f"{{{count}}}" * (count > 1) for each, count in runs)
+            runs = ((_ranges(listed), len([*run])) for listed, run in groupby(classes))
+            return ":" + "".join(
+                f"[{ranges}]" + f"{{{count}}}" * (count > 1) for ranges, count in runs
+            )
         case _:
             return ""
 

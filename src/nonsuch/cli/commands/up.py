@@ -182,14 +182,15 @@ def up(
 
     def processes(folder: Path) -> Controlled:
         assert issubclass(kind, ProcessFleet)
-        count, each = nodes or kind.plan.nodes, threads
+        count, node_threads = nodes or kind.plan.nodes, threads
         if not count:
-            count, each = _usual_size(threads if options.is_typed(context, "threads") else None)
+            typed_threads = threads if options.is_typed(context, "threads") else None
+            count, node_threads = _usual_size(typed_threads)
         _check_nodes(count, device)
         local = LocalHost(
             folder,
             kind.plan.port,
-            threads=each,
+            threads=node_threads,
             device=device,
             control=control,
             rng=random.Random(secrets.randbits(64)),

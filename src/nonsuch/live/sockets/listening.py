@@ -207,7 +207,7 @@ class Listeners:
             where = Place(listener.host, listener.port)
             why = reason_of(error) + _hint(error, listener.port)
             raise LocalError(f"cannot listen on {where}: {why}") from None
-        names = [each.getsockname()[:2] for each in server.sockets]
+        names = [raw.getsockname()[:2] for raw in server.sockets]
         self._addresses |= dict.fromkeys(names)
         self._servers[server] = replace(listener, port=names[0][1])  # Port 0 gets the same again.
 

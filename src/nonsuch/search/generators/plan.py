@@ -143,7 +143,7 @@ class PreparedPuzzle:
 def class_table(classes: tuple[bytes, ...]) -> tuple[int, bytes]:
     """The base of all places or `ANY_BASE`, and for each its characters and its highest digit."""
     base, *others = {*map(len, classes)}
-    table = b"".join(each.ljust(_CLASS_SIZE) + bytes([len(each) - 1]) for each in classes)
+    table = b"".join(listed.ljust(_CLASS_SIZE) + bytes([len(listed) - 1]) for listed in classes)
     return ANY_BASE if others else base, table
 
 
