@@ -15,9 +15,11 @@ import contextlib
 import ctypes
 import os
 import sys
+from functools import partial
 from pathlib import Path
 
 from nonsuch.system import files, win32
+from nonsuch.system.clock import Stopwatch
 
 if sys.platform == "win32":
     import _winapi
@@ -89,6 +91,7 @@ class Windows:
         self._deleted = set()
         self._is_inside = False
         monkeypatch.setattr(files, "time", self)
+        monkeypatch.setattr(files, "Stopwatch", partial(Stopwatch, clock=self.monotonic))
         for owner, name, rule in (
             (win32.Function, "__call__", self._call),
             (os, "unlink", self._unlink),
