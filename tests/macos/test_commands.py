@@ -15,6 +15,7 @@ from urllib.request import urlopen
 import pytest
 
 import dev
+from nonsuch.system.sockets import reserved
 from tests import controls
 from tests.macos.conftest import MODEL
 from tests.needs import IPV6
@@ -67,6 +68,15 @@ def test_the_first_command_runs_a_pool(typed) -> None:
     terminal = typed("up --demo")
     assert terminal.end() == 0, terminal.lines
     assert stable(terminal.lines) == stable(COMMANDS[0].shown)
+
+
+def test_a_network_of_the_model_sees_the_ports_that_other_tests_have_reserved() -> None:
+    """Both begin their search for a port at 7270, and listen only later."""
+    port = free_port()
+    code = f"from nonsuch.system.sockets import reserved; reserved('127.0.0.1', {port})"
+    with reserved("127.0.0.1", port):
+        done = subprocess.run([sys.executable, "-c", code], capture_output=True, check=False)
+    assert b"already in use" in done.stderr
 
 
 def test_a_pool_with_its_buttons(typed) -> None:

@@ -30,6 +30,7 @@ def change(socket):
     names_of_options(socket)
     shared_ports(socket.socket)
     silent_ports(socket.socket)
+    common_reservations(socket.socket)
     no_empty_backlog(socket.socket)
     fewer_addresses(socket.socket)
     short_datagrams(socket.socket)
@@ -137,6 +138,31 @@ def silent_ports(kind):
                 place, size = NO_REFUSALS.buffer_info()
                 self.setsockopt(SOL_SOCKET, SO_ATTACH_FILTER, struct.pack("HP", size // 8, place))
         return real(self, address)
+
+
+def common_reservations(kind):
+    """A network reserves a port at ::1 on a Mac, and by a name on Linux (`system/sockets.py`).
+
+    Tests of both systems share this machine's ports, so the first reservation takes the name too.
+    """
+    releases = weakref.WeakKeyDictionary()
+
+    @around(kind, "bind")
+    def hold_name(real, self, address):
+        is_shared = any(self.getsockopt(SOL_SOCKET, name) for name in (SO_REUSEADDR, SO_REUSEPORT))
+        if is_shared or self.type != _socket.SOCK_DGRAM or address[0] != "::1" or not address[1]:
+            return real(self, address)
+        with contextlib.closing(_socket.socket(AF_UNIX, _socket.SOCK_DGRAM)) as holder:
+            holder.bind(f"\0nonsuch port {address[1]}")
+            real(self, address)
+            releases[self] = weakref.finalize(self, os.close, holder.detach())
+        return None
+
+    @around(kind, "close")
+    def release_name(real, self):
+        if self in releases:
+            releases.pop(self)()
+        return real(self)
 
 
 def no_empty_backlog(kind):
