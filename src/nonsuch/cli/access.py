@@ -20,6 +20,7 @@ from nonsuch.protocols.tokens import TOKEN_VARIABLE as TOKEN_VARIABLE
 from nonsuch.protocols.tokens import bare
 from nonsuch.system import quoting
 from nonsuch.system.privacy import hiding_commands
+from nonsuch.system.storing import first_bytes
 from nonsuch.text.addresses import MINING_PAGE, THIS_MACHINE, Place, is_loopback, read_place
 from nonsuch.text.encodings import decode_text, saved_here
 
@@ -146,8 +147,7 @@ def without_key(address: str) -> tuple[str, str]:
 def _secret(file: Path, name: str) -> bytes:
     """The first `SECRET_BYTES_MAX` bytes of a file that only its owner should read."""
     with os_errors_told(f"cannot read the {name} from {file}", file):
-        with file.open("rb") as stream:
-            content = stream.read(SECRET_BYTES_MAX)
+        content = first_bytes(file, SECRET_BYTES_MAX)
         _warn_of_readers(file)
     return content
 

@@ -453,7 +453,7 @@ class Miner(Caller):
         # Later searches have no slot yet: they may only be waiting for a slow one.
         begun = islice(self._searches.values(), max(1, self._capacity.slots))
         stuck = [
-            each for each in begun if self._slowest.shows_stuck(each, self.now, self.resumed_at)
+            task for task in begun if self._slowest.shows_stuck(task, self.now, self.resumed_at)
         ]
         for task in stuck:
             self._drop(task)

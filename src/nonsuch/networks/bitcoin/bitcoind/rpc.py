@@ -40,6 +40,7 @@ from nonsuch.networks.bitcoin.template import (
     timed,
     unknown_rule,
 )
+from nonsuch.system.storing import first_bytes
 from nonsuch.system.timers import timeout
 from nonsuch.text.addresses import read_url
 from nonsuch.text.encodings import decode_text
@@ -187,8 +188,7 @@ class _Login(NamedTuple):
     def _read(self) -> bytes:
         assert self.cookie is not None, "the caller has looked"
         try:
-            with self.cookie.open("rb") as file:
-                content = file.read(COOKIE_BYTES_MAX)
+            content = first_bytes(self.cookie, COOKIE_BYTES_MAX)
         except OSError as error:
             # A node writes the file when it starts, and removes it when it stops.
             kind = NodeUnusable if isinstance(error, FileNotFoundError) else NodeWrong
