@@ -5,7 +5,6 @@ import contextlib
 import sys
 import threading
 from concurrent.futures import Future
-from types import SimpleNamespace
 
 import pytest
 
@@ -69,8 +68,16 @@ def test_a_job_gets_its_answer_after_ctrl_c():
         assert job.result(timeout=0) == "answer"
 
 
+class System(threading.local):
+    """Each thread has its own platform: the GPU watchers of earlier tests still use `waiting`."""
+
+    platform = sys.platform
+
+
 def test_a_future_gets_its_result_after_ctrl_c_on_windows(monkeypatch):
-    monkeypatch.setattr(waiting, "sys", SimpleNamespace(platform="win32"))
+    windows = System()
+    windows.platform = "win32"
+    monkeypatch.setattr(waiting, "sys", windows)
     for step in STEPS:
         future = Future()
         with ctrl_c(step):
