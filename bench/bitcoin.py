@@ -12,9 +12,10 @@ No share is a block: the templates have a target of the real chain. On regtest e
 and ckpool would send each to the node. Most of the time for a new block is the system's `send`,
 since this machine is both ends of all connections.
 
-ckpool must be a version that allows difficulties below 1, such as ckpool-lhr; build it with `-O2`
-and the SHA instructions. Its log of shares is on. The two pools take turns in front of one node,
-and the processor time of all their threads counts.
+`shares` sends batches of 1, 10 and 500 shares, and prints the table of `docs/measurements.md`.
+ckpool must be a version that allows difficulties below 1, such as ckpool-lhr, optimised for this
+processor. Its log of shares is on, which it does not sync. The two pools take turns in front of one
+node, and the processor time of all their threads counts.
 
 To compare both without SHA instructions, build ckpool with its AVX2 assembly, and set
 `NONSUCH_CPU_FEATURES=avx2` for our code and `OPENSSL_ia32cap=':~0x20000000'` for `hashlib`.
@@ -33,13 +34,15 @@ import statistics
 import subprocess
 import tempfile
 import time
-from collections.abc import AsyncIterator, Callable, Coroutine, Iterable
+from collections.abc import AsyncIterator, Callable, Coroutine, Iterable, Sequence
 from concurrent.futures import ProcessPoolExecutor
 from functools import partial
+from itertools import islice
 from multiprocessing import get_context
 from pathlib import Path
 
 import msgspec
+import pages
 from pool import PoolProcess, report
 
 from nonsuch import Target, search
@@ -77,6 +80,15 @@ SHARE_MINERS = 4_000
 SHARE_MINERS_AT_ONCE = 500
 SHARES_EACH = 3
 """Shares of each miner in a round."""
+
+SHARES_SPARE = 3
+"""A device searches this many more: one to warm up, and two because their number is random."""
+
+BATCHES = (1, 10, SHARE_MINERS_AT_ONCE)
+"""Shares that arrive together."""
+
+BATCHES_IN_ROUND_MAX = 200
+"""Each batch waits for the disk, so a round of small batches has fewer shares."""
 
 SHARE_ROUNDS = 5
 DIFFICULTY = 1e-6
@@ -340,7 +352,13 @@ async def _begin(running: PoolProcess) -> None:
     await asyncio.to_thread(arrivals.wait, CLEAN)
 
 
-async def shares(ckpool: Path | None = None, at_once: int = SHARE_MINERS_AT_ONCE) -> None:
+async def shares(
+    ckpool: Path | None = None,
+    batches: Sequence[int] = BATCHES,
+    rounds: int = SHARE_ROUNDS,
+    *,
+    write: bool = False,
+) -> None:
     """Shares that the pool accepts per second of its processor time, with a journal."""
     async with served(HardNode()) as port, contextlib.AsyncExitStack() as stack:
         starts: list[Callable[[Path], PoolProcess]] = [
@@ -349,39 +367,56 @@ async def shares(ckpool: Path | None = None, at_once: int = SHARE_MINERS_AT_ONCE
         if ckpool is not None:
             starts.append(partial(CkpoolProcess, program=ckpool, node_port=port))
         pools = [await stack.enter_async_context(started(start)) for start in starts]
-        rates, *others = await asyncio.to_thread(_share_rates, pools, at_once)
-    _report_rates("shares per second of processor time", rates, "≥ 15,000; ")
-    for theirs in others:
-        _report_rates("the same of ckpool", theirs)
-        ratios = [our / their for our, their in zip(rates, theirs, strict=True)]
-        each = ", ".join(f"{ratio:.2f}" for ratio in ratios)
-        report("ours compared with ckpool", f"{statistics.median(ratios):.2f}", f"≥ 1; of {each}")
+        rates = await asyncio.to_thread(_share_rates, pools, batches, rounds)
+    columns = ["Nonsuch"] if ckpool is None else ["Nonsuch", "ckpool", "Ratio"]
+    rows = ([str(at_once), *_cells(*of_pools)] for at_once, of_pools in rates.items())
+    lines = pages.printed(pages.table(["Shares that arrive together", *columns], rows))
+    if write:
+        pages.write("bitcoin", lines, f"shares --ckpool PROGRAM --rounds {rounds}")
 
 
-def _report_rates(what: str, rates: list[float], wanted: str = "") -> None:
-    each = ", ".join(f"{rate:,.0f}" for rate in rates)
-    report(what, f"{statistics.median(rates):,.0f}", f"{wanted}of {each}")
+def _cells(own: list[float], other: list[float] | None = None) -> list[str]:
+    """The rates of the round with the median ratio, that ratio, and the range of all ratios."""
+    if other is None:
+        return [f"{statistics.median(own):,.0f}"]
+    middle = pages.middle_round(own, other)
+    ratios = [our / their for our, their in zip(own, other, strict=True)]
+    our, their = round(own[middle]), round(other[middle])
+    return [f"{our:,}", f"{their:,}", f"{our / their:.2f} ({min(ratios):.2f}–{max(ratios):.2f})"]
 
 
-def _share_rates(pools: list[PoolProcess], at_once: int) -> list[list[float]]:
-    """The rate of each pool in each round. They take turns, because the machine's speed changes."""
+def _share_rates(
+    pools: list[PoolProcess], batches: Sequence[int], rounds: int
+) -> dict[int, list[list[float]]]:
+    """For each size of a batch, the rate of each pool in each round.
+
+    The pools take turns, because the machine's speed changes.
+    """
     crowds = [connect(each.port, names(SHARE_MINERS), f"fd={DIFFICULTY}") for each in pools]
+    needed = rounds * sum(_shares_in_round(at_once, SHARE_MINERS) for at_once in batches)
     for devices in crowds:
         for device in devices:
-            device.search(SHARES_EACH * SHARE_ROUNDS)
-    rates: list[list[float]] = [[] for _ in pools]
-    for _ in range(SHARE_ROUNDS):
-        for running, devices, found in zip(pools, crowds, rates, strict=True):
-            found.append(share_rate(running, devices, at_once))
+            device.search(needed // SHARE_MINERS + SHARES_SPARE)
+        # Both pools do more for the first share of a worker.
+        _send_shares(devices, len(devices), SHARE_MINERS_AT_ONCE)
+    rates: dict[int, list[list[float]]] = {at_once: [[] for _ in pools] for at_once in batches}
+    for _ in range(rounds):
+        for at_once, of_pools in rates.items():
+            for running, devices, found in zip(pools, crowds, of_pools, strict=True):
+                found.append(share_rate(running, devices, at_once))
     return rates
+
+
+def _shares_in_round(at_once: int, miners: int) -> int:
+    return min(SHARES_EACH * miners, BATCHES_IN_ROUND_MAX * at_once)
 
 
 def share_rate(
     running: PoolProcess, devices: list[Device], at_once: int = SHARE_MINERS_AT_ONCE
 ) -> float:
-    """Send some shares of each device. Returns those per second of the pool's processor time."""
+    """Send a round of shares. Returns those per second of the pool's processor time."""
     spent = exact_seconds(running)
-    count = sum(_send_shares(devices, at_once) for _ in range(SHARES_EACH))
+    count = _send_shares(devices, _shares_in_round(at_once, len(devices)), at_once)
     return count / (exact_seconds(running) - spent)
 
 
@@ -392,16 +427,23 @@ def exact_seconds(running: PoolProcess) -> float:
     return time.clock_gettime(clock.value)
 
 
-def _send_shares(devices: list[Device], at_once: int = SHARE_MINERS_AT_ONCE) -> int:
-    """Send a share of each device, some at once, and wait until they are accepted."""
-    senders = [each for each in devices if each.shares]
-    for at in range(0, len(senders), at_once):
-        some = senders[at : at + at_once]
+def _send_shares(devices: list[Device], count: int, at_once: int) -> int:
+    """Send `count` shares in batches, each after the answers to the last. Returns how many it sent.
+
+    Devices that have sent a share go to the end of the list, so all have their turn.
+    """
+    sent = 0
+    while some := list(
+        islice((device for device in devices if device.shares), min(at_once, count - sent))
+    ):
         arrivals = Arrivals(some)
         for device in some:
             device.socket.send(device.shares.pop(0))
         arrivals.wait(some[0].ANSWER)
-    return len(senders)
+        sent += len(some)
+        after = devices.index(some[-1]) + 1
+        devices[:] = devices[after:] + devices[:after]
+    return sent
 
 
 async def crowd() -> None:
@@ -412,7 +454,7 @@ async def crowd() -> None:
         devices = await asyncio.to_thread(connect, running.port, addresses(CROWD))
         for device in devices:
             device.search(1)
-        await asyncio.to_thread(_send_shares, devices)
+        await asyncio.to_thread(_send_shares, devices, CROWD, SHARE_MINERS_AT_ONCE)
         each = (running.resident_bytes - before) / CROWD / 1024
         report("miners connected at once", f"{CROWD:,}", "≥ 10,000")
         report("memory of the pool for each", f"{each:.1f} KiB", "≤ 12 KiB")
@@ -526,11 +568,16 @@ def main() -> None:
     parser.add_argument("parts", nargs="*", choices=[[], *PARTS], help="default: all")
     parser.add_argument("--ckpool", type=Path, metavar="PROGRAM", help="compare shares with it")
     parser.add_argument(
-        "--at-once", type=int, default=SHARE_MINERS_AT_ONCE, help="shares that arrive together"
+        "--at-once", type=int, nargs="+", default=BATCHES, help="shares that arrive together"
     )
+    parser.add_argument("--rounds", type=int, default=SHARE_ROUNDS, help="rounds of shares")
+    parser.add_argument("--write", action="store_true", help="put the shares into the docs")
     arguments = parser.parse_args()
+    if arguments.write and (arguments.ckpool is None or tuple(arguments.at_once) != BATCHES):
+        parser.error("--write needs --ckpool, and no --at-once")
     open_files_max(CROWD + 100)
-    parts = PARTS | {"shares": partial(shares, arguments.ckpool, arguments.at_once)}
+    chosen = arguments.ckpool, arguments.at_once, arguments.rounds
+    parts = PARTS | {"shares": partial(shares, *chosen, write=arguments.write)}
     for name in arguments.parts or PARTS:
         print(f"{name}: {PARTS[name].__doc__}")
         asyncio.run(parts[name]())

@@ -1,26 +1,24 @@
-"""How fast a browser searches in one thread: a table for `bench/kernel.py`.
+"""How fast a browser searches in one thread: for `bench/variants.py`.
 
 Chromium runs the worker of the page, with portions and code as the dashboard's server gives them.
 """
 
 from __future__ import annotations
 
-import statistics
+import contextlib
 import time
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator
+from functools import partial
 from pathlib import Path, PurePosixPath
 from urllib.parse import urlsplit
 
 import msgspec
-from playwright.sync_api import Error, Page, Route, sync_playwright
+from playwright.sync_api import Browser, Route, sync_playwright
+from programs import Rate
 
-from nonsuch.search.measure import CASES, Case
+from nonsuch.search.measure import Case
 from nonsuch.search.webassembly import module, plan, script
 from nonsuch.web.static import PAGE
-
-__all__ = ["browser_table"]
-
-CHROMIUM = "/usr/bin/chromium"
 
 ADDRESS = "http://nonsuch.test/mine.html"
 """This program answers all requests of the page; there is no server."""
@@ -38,32 +36,17 @@ RUN = """order => new Promise((resolve, reject) => {
     worker.onmessage = ({ data }) => {
         if (data.error) reject(new Error(data.error));
         tried += data.tried;
-        if (data.done) resolve(tried / (performance.now() - began) / 1000);
+        if (data.done) resolve(1000 * tried / (performance.now() - began));
     };
     worker.postMessage(order);
 })"""
 
 
-def browser_table(names: Sequence[str], rounds: int) -> Iterator[str]:
-    """A line for each of these presets, or one that says why there is no browser."""
+@contextlib.contextmanager
+def launched(chromium: str) -> Iterator[Browser]:
+    """The browser of this program."""
     with sync_playwright() as playwright:
-        try:
-            browser = playwright.chromium.launch(executable_path=CHROMIUM, args=["--no-sandbox"])
-        except Error as error:
-            yield f"No browser here: {error.message.splitlines()[0]}"
-            return
-        pages = {kind: browser.new_page() for kind in NONCES}
-        for kind, page in pages.items():
-            page.route("**/*", answering(kind))
-            page.goto(ADDRESS)
-        yield f"Medians in MH/s of Chromium {browser.version}."
-        yield ""
-        yield f"| preset | {' | '.join(NONCES)} |"
-        yield f"|---|{'--:|' * len(NONCES)}"
-        for name in names:
-            rates = (rate(pages[kind], CASES[name], NONCES[kind], rounds) for kind in NONCES)
-            yield f"| {name} | {' | '.join(f'{each:.1f}' for each in rates)} |"
-        browser.close()
+        yield playwright.chromium.launch(executable_path=chromium, args=["--no-sandbox"])
 
 
 def answering(kind: str) -> Callable[[Route], None]:
@@ -86,12 +69,15 @@ def answer(route: Route, kind: str) -> None:
         route.fulfill(status=404)
 
 
-def rate(page: Page, case: Case, nonces: int, rounds: int) -> float:
-    """The median rate in MH/s, after the browser has optimised the code."""
-    planned = plan(case.puzzle, case.start, case.start + nonces)
+def searching(browser: Browser, kind: str, case: Case) -> Rate:
+    """A search in a new page, whose code the browser has optimised. Its rate goes by wall time."""
+    page = browser.new_page()
+    page.route("**/*", answering(kind))
+    page.goto(ADDRESS)
+    planned = plan(case.puzzle, case.start, case.start + NONCES[kind])
     assert planned is not None
     order = {"task": 0, "limit": 0, "portions": msgspec.to_builtins(planned.portions)}
     warm_at = time.perf_counter() + WARM_SECONDS
     while time.perf_counter() < warm_at:
         page.evaluate(RUN, order)
-    return statistics.median(page.evaluate(RUN, order) for _ in range(rounds))
+    return partial(page.evaluate, RUN, order)

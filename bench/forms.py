@@ -19,11 +19,12 @@ import subprocess
 import sys
 import tempfile
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from dataclasses import replace
 from functools import partial
 
-from hashes import in_turn
+import pages
+from hashes import in_turn, ratio
 
 import nonsuch
 from nonsuch import Alphabet, Decimal, Hex, Puzzle, Shares, Target
@@ -84,19 +85,47 @@ def main() -> None:
     parser.add_argument("--functions", nargs="+", choices=FUNCTIONS, default=FUNCTIONS)
     parser.add_argument("--sizes", nargs="*", type=int, default=SIZES, help="of the alphabets")
     parser.add_argument("--pwntools", default=sys.executable, help="a Python that has it")
+    parser.add_argument("--write", action="store_true", help="new figures in docs/measurements.md")
     options = parser.parse_args()
     forms = FORMS | {f"alphabet of {size}": alphabet_case(size) for size in options.sizes}
+    if options.write:
+        lines = [summary(forms_table(forms, "kernels", options)), ""]
+        pages.write("forms", lines + contest_table(options.pwntools), f"--rounds {options.rounds}")
+        return
     for table in options.only:
         if table == "contest":
             contest_table(options.pwntools)
         elif table == "proofs":
             proofs_table(options.rounds)
         else:
-            print(f"\n| {table}: MH/s (ratio) | {' | '.join(options.functions)} |")
-            print("|---|" + "--:|" * len(options.functions))
-            for name, case in forms.items():
-                cells = (cell(case, each, table, options.rounds) for each in options.functions)
-                print(f"| {name} | {' | '.join(cells)} |", flush=True)
+            forms_table(forms, table, options)
+
+
+def forms_table(
+    forms: Mapping[str, Case], table: str, options: argparse.Namespace
+) -> dict[Case, float]:
+    """Print the ratios to a decimal nonce. Returns the lowest one of each form."""
+    print(f"\n| {table}: MH/s (ratio) | {' | '.join(options.functions)} |")
+    print("|---|" + "--:|" * len(options.functions))
+    lowest = {}
+    for name, case in forms.items():
+        found = [
+            beside_decimal(case, function, table, options.rounds) for function in options.functions
+        ]
+        cells = (f"{own / 1e6:.0f} ({part:.2f})" for own, part in found)
+        print(f"| {name} | {' | '.join(cells)} |", flush=True)
+        lowest[case] = min(part for _, part in found)
+    return lowest
+
+
+def summary(lowest: Mapping[Case, float]) -> str:
+    """The sentences for the documentation."""
+    alphabets = {case for case in lowest if isinstance(case.puzzle.nonce, Alphabet)}
+    usual, other = (min(map(lowest.get, cases)) for cases in (lowest.keys() - alphabets, alphabets))
+    return (
+        f"Padded nonces, hex nonces and `--ends` reach at least {100 * usual:.0f} % of the hash"
+        f" rate of a decimal nonce. Other alphabets reach at least {100 * other:.0f} %."
+    )
 
 
 def alphabet_case(size: int) -> Case:
@@ -106,7 +135,7 @@ def alphabet_case(size: int) -> Case:
     return Case(Puzzle(bytes(30 - length), Alphabet(characters, length)), 0)
 
 
-def cell(case: Case, function: str, table: str, rounds: int) -> str:
+def beside_decimal(case: Case, function: str, table: str, rounds: int) -> tuple[float, float]:
     """The median rate, and the median of its ratios to the neighbouring runs of a decimal nonce."""
     puzzle = replace(case.puzzle, hash=function)
     end = len(puzzle.preimage(case.start)) - len(puzzle.suffix)
@@ -117,8 +146,7 @@ def cell(case: Case, function: str, table: str, rounds: int) -> str:
         "decimal": partial(rate, decimal, 10**7, table),
     }
     own, other = in_turn(runs, rounds).values()
-    ratio = statistics.median(a / b for a, b in zip(own, other, strict=True))
-    return f"{statistics.median(own) / 1e6:.0f} ({ratio:.2f})"
+    return statistics.median(own), ratio(own, other)
 
 
 def rate(puzzle: Puzzle, start: int, table: str) -> float:
@@ -138,7 +166,7 @@ def seconds_of(call: Callable[[], object]) -> float:
     return time.process_time() - began
 
 
-def contest_table(pwntools: str) -> None:
+def contest_table(pwntools: str) -> list[str]:
     """Four letters or digits such that SHA-256 of them and a text is a given hash."""
     programs = {"`first`, nothing compiled yet": (sys.executable, OURS)}
     programs["`first`, code on disk"] = sys.executable, OURS
@@ -150,10 +178,13 @@ def contest_table(pwntools: str) -> None:
     for _ in range(CONTEST_ROUNDS):
         with tempfile.TemporaryDirectory() as cache:
             rounds.append([program_seconds(*each, cache) for each in programs.values()])
-    print("\n| contest: seconds | call | whole program | its processor time |\n|---|--:|--:|--:|")
-    for name, runs in zip(programs, zip(*rounds, strict=True), strict=True):
-        medians = (f"{statistics.median(each):.2f}" for each in zip(*runs, strict=True))
-        print(f"| {name} | {' | '.join(medians)} |")
+    rows = (
+        [name, *(f"{statistics.median(times):.2f} s" for times in zip(*runs, strict=True))]
+        for name, runs in zip(programs, zip(*rounds, strict=True), strict=True)
+    )
+    print()
+    columns = "Four letters with a given hash", "The call", "The whole script", "Its CPU time"
+    return pages.printed(pages.table(columns, rows))
 
 
 def program_seconds(python: str, program: str, cache: str) -> tuple[float, float, float]:

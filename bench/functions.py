@@ -23,7 +23,7 @@ from nonsuch.search.machine import default_threads
 from nonsuch.search.measure import CASES, hashlib_loop, hashlib_rate, midstate_loop
 from nonsuch.work.hashes import hash_names
 
-NAMES = ("ripemd160", "sm3", "argon2id:m=4096,t=1")
+NAMES = ("sm3", "argon2id:m=4096,t=1")
 PLAIN = CASES["plain"]
 
 

@@ -1,38 +1,46 @@
 """Each hash function beside a loop and other programs: `python3 dev.py bench hashes`.
 
-Everything runs on one processor, in turn, and is measured in processor time. A ratio is the median
-of the rounds, and above 1 if Nonsuch is faster. Our rates are those of `search`. The loop is the
-faster of the two that `nonsuch bench` has.
+    python3 dev.py bench hashes --only sha512 --features avx2   we and the others use only AVX2
+    python3 dev.py bench hashes --beside ../old/src             also another checkout, in turn
+    python3 dev.py bench hashes --write                         the tables of the documentation
 
-If a cpuminer has the function, we search an 80-byte header as it does, and otherwise a text of 30
-bytes. hashcat always hashes 7 bytes, and looks for one given hash, so it may skip the last steps.
-Its first run compiles each function, which takes minutes. NONSUCH_CPU_FEATURES=sse2 measures our
-code for other vectors.
+Everything runs on one processor, in turn, and is measured in processor time. A row shows one round:
+that with the median ratio to the fastest other program. A ratio is above 1 if Nonsuch is faster.
+Our rates are those of `search`. The loop is the faster of the two that `nonsuch bench` has, in its
+fastest round: a busy machine slows Python the most, which would flatter us.
+
+We search the message of the other programs: 52 bytes for SHA-256, an 80-byte header if a cpuminer
+has the function, and otherwise a text of 30 bytes. hashcat always hashes 7 bytes, and looks for one
+given hash, so it may skip the last steps. Its first run compiles each function, which takes
+minutes. cpuminer-opt and XKCP get their features when they are built, so AVX2 needs a second build.
 """
 
 from __future__ import annotations
 
 import argparse
 import contextlib
+import math
 import os
 import shutil
 import sys
 import time
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from functools import partial
 from statistics import median
 
+import pages
 import programs
-from programs import ProgramEnded, Rate
+from programs import Features, ProgramFailed, Rate
+from searches import Searches, case_of
 
+from nonsuch.search.backends import FEATURES_VARIABLE, feature_groups
 from nonsuch.search.measure import (
-    CASES,
     Case,
     code_name,
     hashlib_loop,
     loop_rate,
     midstate_loop,
-    search_rate,
+    serial_part,
 )
 from nonsuch.text.words import format_rate
 from nonsuch.work.hashes import MissingHash
@@ -44,7 +52,15 @@ PEERS = {
     "cpuminer-opt": programs.cpuminer_opt,
     "cpuminer": programs.cpuminer,
     "hashcash": programs.hashcash,
+    "XKCP": programs.xkcp,
+    "shallenge-x86": programs.shallenge,
 }
+
+COMMANDS = {"cpuminer": "minerd", "shallenge-x86": "shallenge"}
+"""The commands that are not named as their programs."""
+
+BUILT_FOR_FEATURES = "cpuminer-opt", "XKCP"
+XKCP = {"XKCP": ""}
 
 
 def mode(number: int, size: int, tag: str = "") -> dict[str, str]:
@@ -53,7 +69,7 @@ def mode(number: int, size: int, tag: str = "") -> dict[str, str]:
 
 
 FUNCTIONS: Mapping[str, Mapping[str, str]] = {
-    "sha256": mode(1400, 32),
+    "sha256": mode(1400, 32) | {"shallenge-x86": "nonsuch bench"},
     "sha256d": mode(21400, 32) | {"cpuminer-opt": "sha256d", "cpuminer": "sha256d"},
     "sha224": mode(1300, 28),
     "sha1": mode(100, 20) | {"hashcash": "-sq"},
@@ -67,11 +83,11 @@ FUNCTIONS: Mapping[str, Mapping[str, str]] = {
     "sha512d": mode(21000, 64),
     "blake2b": mode(600, 64, "$BLAKE2$"),
     "blake2b:size=32": {"cpuminer-opt": "blake2b"},
-    "sha3_224": mode(17300, 28),
-    "sha3_256": mode(17400, 32),
-    "sha3_384": mode(17500, 48),
-    "sha3_512": mode(17600, 64),
-    "keccak256": mode(17800, 32) | {"cpuminer-opt": "keccak"},
+    "sha3_224": mode(17300, 28) | XKCP,
+    "sha3_256": mode(17400, 32) | XKCP,
+    "sha3_384": mode(17500, 48) | XKCP,
+    "sha3_512": mode(17600, 64) | XKCP,
+    "keccak256": mode(17800, 32) | XKCP | {"cpuminer-opt": "keccak"},
     "scrypt": {"cpuminer-opt": "scrypt", "cpuminer": "scrypt"},
     "scrypt:n=16384,r=8": {"hashcat": f"8900 SCRYPT:16384:8:1:WlpaWlpa:{10 * 'Wlpa'}Wlo="},
     "ripemd160": mode(6000, 20),
@@ -82,61 +98,108 @@ FUNCTIONS: Mapping[str, Mapping[str, str]] = {
 SLOW_FACTOR = 6
 """Runs of a slow function are this much longer: each search first gets its memory."""
 
-HEADING = """\
-| Function | Message | Code | Nonsuch | Loop | Ratio | Fastest peer | Ratio | Ratios to others |
-|---|---|---|--:|--:|--:|---|--:|---|"""
+COLUMNS = "Function", "Bytes", "Nonsuch", "Loop", "Speed-up", "Fastest other program", "Ratio"
 
 
 def main() -> None:
     """Measure, and print the table."""
+    options = parse()
+    if sys.platform == "linux":  # The processors of a virtual machine differ by up to a half.
+        os.sched_setaffinity(0, [max(os.sched_getaffinity(0))])
+    columns = ("With AVX2 alone",) if options.write else ("Code", "Ratios to others")
+    failures: dict[str, str] = {}
+    lines = pages.printed(pages.table((*COLUMNS, *columns, "Serial part"), rows(options, failures)))
+    print("", *(f"- {name}: {reason}" for name, reason in failures.items()), sep="\n")
+    if options.write:
+        lacking = ["", f"Not measured: {', '.join(failures)}."] if failures else []
+        pages.write("hashes", [*lines, *lacking], f"--rounds {options.rounds}")
+
+
+def parse() -> argparse.Namespace:
     parser = argparse.ArgumentParser(description=(__doc__ or "").split("\n")[0])
     add = parser.add_argument
     add("--only", nargs="+", choices=FUNCTIONS, metavar="NAME", help="functions to measure (all)")
     add("--rounds", type=int, default=5, help="runs a median is taken of (5)")
     add("--seconds", type=float, default=0.4, help="length of one search (0.4)")
+    add("--features", default="", help="processor features, such as avx2 (all)")
+    add("--beside", metavar="FOLDER", help="`src` of another checkout")
+    add("--write", action="store_true", help="new tables in docs/measurements.md and the README")
     for peer in PEERS:
-        command = "minerd" if peer == "cpuminer" else peer
-        usual = f"default: {command} on PATH"
-        add(f"--{peer}", dest=peer, metavar="PROGRAM", default=shutil.which(command), help=usual)
+        option, command = f"--{peer.lower()}", COMMANDS.get(peer, peer)
+        usual = "shared library" if peer == "XKCP" else f"default: {command} on PATH"
+        add(option, dest=peer, metavar="FILE", default=shutil.which(command), help=usual)
+        if peer in BUILT_FOR_FEATURES:
+            add(f"{option}-avx2", dest=f"{peer} avx2", metavar="FILE", help="its build for AVX2")
     options = parser.parse_args()
-    if sys.platform == "linux":  # The processors of a virtual machine differ by up to a half.
-        os.sched_setaffinity(0, [max(os.sched_getaffinity(0))])
-    print(HEADING, flush=True)
-    notes: list[str] = []
-    for name in options.only or FUNCTIONS:
-        try:
-            print(row(name, options, notes), flush=True)
-        except (MissingHash, ProgramEnded) as error:
-            notes.append(f"- `{name}` was not measured: {error}")
-    print("", *notes, sep="\n")
+    if options.features:
+        os.environ[FEATURES_VARIABLE] = options.features
+    if options.write and (options.only or options.features):
+        parser.error("--write replaces the whole table; leave out --only and --features")
+    absent = [peer for peer in PEERS if not getattr(options, peer)]
+    absent += [
+        f"{peer}-avx2" for peer in BUILT_FOR_FEATURES if not getattr(options, f"{peer} avx2")
+    ]
+    if options.write and absent:  # The table would call a slower program the fastest.
+        parser.error(f"--write needs all other programs; add --{', --'.join(absent).lower()}")
+    return options
 
 
-def row(name: str, options: argparse.Namespace, notes: list[str]) -> str:
-    """Measure one function. `notes` gets a line for each peer that does not start."""
-    is_header = "cpuminer-opt" in FUNCTIONS[name]
-    case = CASES["bitcoin" if is_header else "plain"].with_hash(name)
-    peers = {}
+def rows(options: argparse.Namespace, failures: dict[str, str]) -> Iterator[list[str]]:
+    """The cells of each function. `failures` gets the reason for each rate that is missing."""
+    with Searches() as own, Searches("avx2") as avx2, Searches(source=options.beside) as other:
+        for name in options.only or FUNCTIONS:
+            try:
+                case = case_of(message_of(name), name)
+                seconds = options.seconds * (SLOW_FACTOR if case.puzzle.function.is_slow else 1)
+                search = message_of(name), name, seconds
+                runs = {"loop": loop_run(case, seconds / 4), "search": partial(own.rate, *search)}
+                if options.beside:
+                    runs[options.beside] = partial(other.rate, *search)
+                rates = measure(name, runs, feature_groups(), options, failures)
+                if options.write:
+                    runs = {"search": partial(avx2.rate, *search)}
+                    more = [avx2_cell(name, runs, options, failures)]
+                else:
+                    more = [code_name(case), other_ratios(rates)]
+                size = len(case.puzzle.preimage(case.start))
+                yield [f"`{name}`", str(size), *numbers(rates), *more, serial_cell(case, seconds)]
+            except (MissingHash, ProgramFailed) as error:
+                failures[f"`{name}`"] = str(error)
+
+
+def message_of(name: str) -> str:
+    """The case of `searches.py` whose message is like that of the other programs."""
+    if "shallenge-x86" in FUNCTIONS[name]:
+        return "shallenge"
+    return "bitcoin" if "cpuminer-opt" in FUNCTIONS[name] else "plain"
+
+
+def loop_run(case: Case, seconds: float) -> Rate:
+    """The faster loop."""
+    loops = [loop for loop in (hashlib_loop(case.puzzle), midstate_loop(case.puzzle)) if loop]
+    rate = partial(loop_rate, case=case, seconds=seconds, clock=time.process_time)
+    return lambda: max(map(rate, loops))
+
+
+def measure(
+    name: str,
+    runs: Mapping[str, Rate],
+    features: Features,
+    options: argparse.Namespace,
+    failures: dict[str, str],
+) -> Rates:
+    """These runs in turn with all other programs that have the function."""
+    peers, is_avx2 = {}, set(features) == {"avx2"}
     with contextlib.ExitStack() as stack:
         for peer, arguments in FUNCTIONS[name].items():
+            program = (is_avx2 and getattr(options, f"{peer} avx2", None)) or getattr(options, peer)
             try:
-                if program := getattr(options, peer):
-                    peers[peer] = stack.enter_context(PEERS[peer](program, arguments))
-            except (OSError, ProgramEnded) as error:
-                notes.append(f"- {peer} has failed for `{name}`: {error}")
-        rates = in_turn(own_runs(case, options.seconds) | peers, options.rounds)
-    cells = f"`{name}`", "header" if is_header else "text", code_name(case), *numbers(rates)
-    return f"| {' | '.join(cells)} |"
-
-
-def own_runs(case: Case, seconds: float) -> dict[str, Rate]:
-    """The faster loop, and the search."""
-    seconds *= SLOW_FACTOR if case.puzzle.function.is_slow else 1
-    loops = [loop for loop in (hashlib_loop(case.puzzle), midstate_loop(case.puzzle)) if loop]
-    rate = partial(loop_rate, case=case, seconds=seconds / 4, clock=time.process_time)
-    return {
-        "loop": lambda: max(map(rate, loops)),
-        "search": partial(search_rate, case, seconds, clock=time.process_time),
-    }
+                if program:
+                    peers[peer] = stack.enter_context(PEERS[peer](program, arguments, features))
+            except (OSError, ProgramFailed) as error:
+                if set(features) == set(feature_groups()) or peer != "shallenge-x86":
+                    failures[f"{peer} for `{name}`"] = str(error)
+        return in_turn({**runs, **peers}, options.rounds)
 
 
 def in_turn(runs: Mapping[str, Rate], rounds: int) -> Rates:
@@ -150,15 +213,43 @@ def ratio(own: Sequence[float], other: Sequence[float]) -> float:
     return median(a / b for a, b in zip(own, other, strict=True))
 
 
+def fastest_peer(rates: Rates) -> str | None:
+    """The other program that we lead the least."""
+    peers = (peer for peer in PEERS if peer in rates)
+    return min(peers, key=lambda peer: ratio(rates["search"], rates[peer]), default=None)
+
+
 def numbers(rates: Rates) -> list[str]:
-    """The cells from the column "Nonsuch" on."""
-    shown = {who: format_rate(median(each)) for who, each in rates.items()}
-    ratios = {who: ratio(rates["search"], each) for who, each in rates.items()}
-    cells = [shown["search"], shown["loop"], f"{ratios['loop']:.1f}"]
-    if not (peers := sorted(PEERS.keys() & rates.keys(), key=lambda peer: ratios[peer])):
-        return [*cells, "", "", ""]
-    best, others = peers[0], ", ".join(f"{peer} {ratios[peer]:.2f}" for peer in peers[1:])
-    return [*cells, f"{best}, {shown[best]}", f"{ratios[best]:.2f}", others]
+    """The cells from "Nonsuch" to "Ratio". Each ratio is the quotient of two rates as shown."""
+    peer = fastest_peer(rates)
+    middle = pages.middle_round(rates["search"], rates[peer or "loop"])
+    shown = {name: float(f"{rates[name][middle]:.3g}") for name in rates}
+    own, loop = shown["search"], float(f"{max(rates['loop']):.3g}")
+    cells = [format_rate(own), format_rate(loop), f"{own / loop:.1f}"]
+    if peer is None:
+        return [*cells, "none measured", ""]
+    return [*cells, f"{peer}, {format_rate(shown[peer])}", f"{own / shown[peer]:.2f}"]
+
+
+def other_ratios(rates: Rates) -> str:
+    """To the slower programs, and to the other checkout."""
+    others = (name for name in rates if name not in {"search", "loop", fastest_peer(rates)})
+    return ", ".join(f"{name} {ratio(rates['search'], rates[name]):.2f}" for name in others)
+
+
+def avx2_cell(
+    name: str, runs: Mapping[str, Rate], options: argparse.Namespace, failures: dict[str, str]
+) -> str:
+    """The ratio to the fastest other program if all use only AVX2, and that program."""
+    rates = measure(name, runs, ["avx2"], options, failures) if FUNCTIONS[name] else {}
+    peer = fastest_peer(rates)
+    return f"{ratio(rates['search'], rates[peer]):.2f}, {peer}" if peer else ""
+
+
+def serial_cell(case: Case, seconds: float) -> str:
+    """Empty if a library searches."""
+    part = serial_part(case, seconds)
+    return "" if math.isnan(part) else f"{100 * part:.2f} %"
 
 
 if __name__ == "__main__":

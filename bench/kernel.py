@@ -1,8 +1,8 @@
-"""How fast the search is, from one run: `python3 dev.py bench`.
+"""Each kind of generated code beside its bound, and the costs of a search: `python3 dev.py bench`.
 
-Everything is measured through the functions that `nonsuch solve` calls. Rates are medians of runs
-that alternate with the loops they are compared with; every feature level runs in fresh processes,
-several times, so that luck with the placement of memory would show as a spread.
+Everything is measured through the functions that `nonsuch solve` calls. Every feature level runs in
+fresh processes, several times, so that luck with the placement of memory would show as a spread.
+`hashes.py` compares the search with a loop and with other programs.
 
 The bound that rates are compared with is arithmetic, not measurement: the operations of the traced
 program over those that the processor can start in a cycle, at the clock measured beside it.
@@ -13,11 +13,7 @@ from __future__ import annotations
 import argparse
 import ctypes
 import datetime
-import hashlib
 import os
-import re
-import shutil
-import signal
 import ssl
 import statistics
 import subprocess
@@ -26,10 +22,9 @@ import tempfile
 import time
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
-from pathlib import Path
 
 import msgspec
-from loops import ROLLED, first_table, loop_table
+from loops import first_table, loop_table
 from machine import hardware, python_build
 
 import nonsuch
@@ -49,15 +44,13 @@ from nonsuch.search.generators.frame import FUNCTION_NAME, Job, job_address
 from nonsuch.search.generators.layout import Field
 from nonsuch.search.generators.shaext import shaext_module
 from nonsuch.search.generators.trace import Layout
-from nonsuch.search.measure import CASES, Case, compare, hashlib_loop, search_rate
+from nonsuch.search.measure import CASES, Case, hashlib_loop, midstate_loop, search_rate
 from nonsuch.search.searcher import Searcher
 from nonsuch.system import processors
 from nonsuch.work import presets
 from nonsuch.work.puzzle import Puzzle
 
 LEVEL_CASES = ("plain", "bitcoin")
-MINERS = ("minerd", "cpuminer")
-MINER_SECONDS = 12
 
 SHIFTING_PORTS = {"avx512": 1, "avx2": 2, "sse2": 2}
 """Vector ports that can shift or rotate; on Intel and AMD alike."""
@@ -86,8 +79,6 @@ class LevelResult(msgspec.Struct):
 
     backend: dict[str, str]
     rate: dict[str, float]
-    hashlib: dict[str, float]
-    ratio: dict[str, float]
     clock: float
     bound_cycles: dict[str, float]
 
@@ -99,7 +90,6 @@ class Options:
     rounds: int
     seconds: float
     processes: int
-    miner: str | None
 
 
 def main() -> None:
@@ -108,14 +98,13 @@ def main() -> None:
     parser.add_argument("--rounds", type=int, default=5, help="runs a median is taken of (5)")
     parser.add_argument("--seconds", type=float, default=0.8, help="length of one run (0.8)")
     parser.add_argument("--processes", type=int, default=3, help="fresh processes a level (3)")
-    parser.add_argument("--miner", help="an external miner to compare with; default: on PATH")
     parser.add_argument("--ranges", action="store_true", help="only the table of ranges from 0")
     parser.add_argument("--formats", action="store_true", help="only the table of other formats")
     parser.add_argument("--loops", action="store_true", help="only the table of generated loops")
     parser.add_argument("--first", action="store_true", help="only the table of first proofs")
     parser.add_argument("--level", help=argparse.SUPPRESS)
     arguments = parser.parse_args()
-    options = Options(arguments.rounds, arguments.seconds, arguments.processes, arguments.miner)
+    options = Options(arguments.rounds, arguments.seconds, arguments.processes)
     if arguments.level:
         sys.stdout.write(msgspec.json.encode(measure_level(options)).decode())
         return
@@ -134,15 +123,11 @@ def report(options: Options) -> Iterator[str]:
     except KernelUnavailable as reason:
         yield f"No kernel here: {reason}."
         return
-    yield from preset_table(options)
     for table in PARTS.values():
         yield from table(options)
     yield from level_table(groups, options)
-    yield from browser_section(options)
     yield from compile_table()
-    yield from scaling(options)
     yield from whole_commands()
-    yield from external_miner(options)
 
 
 def machine() -> Iterator[str]:
@@ -155,25 +140,6 @@ def machine() -> Iterator[str]:
     except KernelUnavailable:
         yield "- no llvmlite"
     yield f"- command: `{' '.join(['python3 dev.py bench', *sys.argv[1:]])}`"
-    yield ""
-
-
-def preset_table(options: Options) -> Iterator[str]:
-    """Each preset against the loops, one thread."""
-    yield "## Presets, one thread"
-    yield ""
-    yield "Medians in MH/s; ratios are medians of ratios of neighbouring runs. The *hashlib* loop"
-    yield "builds each message and hashes it, the *midstate* loop copies the state of the prefix;"
-    yield "both keep the lowest digest."
-    yield ""
-    yield "| preset | search | hashlib | ratio | midstate | ratio |"
-    yield "|---|--:|--:|--:|--:|--:|"
-    for name, case in CASES.items():
-        found = compare(case, seconds=options.seconds, rounds=options.rounds)
-        yield (
-            f"| {name} | {mega(found.search)} | {mega(found.hashlib, 2)} | {found.ratio:.1f} |"
-            f" {mega(found.midstate, 2)} | {found.ratio_to_midstate:.1f} |"
-        )
     yield ""
 
 
@@ -195,31 +161,26 @@ def format_table(options: Options) -> Iterator[str]:
     """Origins, hex nonces and text after the nonce."""
     yield "## Other formats, one thread"
     yield ""
-    yield "Medians in MH/s of runs in turn. The *general* code serves all puzzles; the *hashlib*"
-    yield "loop builds each message and hashes it."
+    yield "Medians in MH/s of runs in turn. The *general* code serves all puzzles."
     yield ""
-    yield "| puzzle | search | general | hashlib | search / hashlib |"
-    yield "|---|--:|--:|--:|--:|"
+    yield "| puzzle | search | general |"
+    yield "|---|--:|--:|"
     runs = [
         [format_rates(case, options.seconds) for case in FORMATS.values()]
         for _ in range(options.rounds)
     ]
     for name, rates in zip(FORMATS, zip(*runs, strict=True), strict=True):
-        found, general, loop = map(statistics.median, zip(*rates, strict=True))
-        yield f"| {name} | {mega(found)} | {mega(general)} | {mega(loop, 2)} | {found / loop:.1f} |"
+        found, general = map(statistics.median, zip(*rates, strict=True))
+        yield f"| {name} | {mega(found)} | {mega(general)} |"
     yield ""
 
 
-def format_rates(case: Case, seconds: float) -> tuple[float, float, float]:
-    """Hashes a second of the search, of the general code alone, and of a loop."""
+def format_rates(case: Case, seconds: float) -> tuple[float, float]:
+    """Hashes a second of the search, and of the general code alone."""
     puzzle, found = case.puzzle, search_rate(case, seconds)
     nonces = range(case.start, case.start + int(found * seconds / 4))
     general = Searcher(puzzle, nonces, nonsuch.Lowest(), threads=1, kernel_worth_nonces=2**64).run()
-    prefix, suffix, sha256 = puzzle.prefix, puzzle.suffix, hashlib.sha256
-    began, looped = time.perf_counter(), nonces[:100_000]
-    digests = [sha256(prefix + each + suffix).digest() for each in puzzle.nonce.encode_all(looped)]
-    min([sha256(each).digest() for each in digests] if puzzle.hash == "sha256d" else digests)
-    return found, general.hashes / general.seconds, len(looped) / (time.perf_counter() - began)
+    return found, general.hashes / general.seconds
 
 
 RANGES = {1: 0, 10: 0, 100: 0, 300: 0, 1_000: 1, 10**4: 1, 10**5: 5, 10**6: 25, 10**7: 0, 10**8: 40}
@@ -239,7 +200,7 @@ def range_table(options: Options) -> Iterator[str]:
     """What a person has from `solve`, from the smallest range on."""
     yield "## Ranges from 0, with two threads"
     yield ""
-    yield "Milliseconds for the lowest hash of N nonces, all code loaded: medians of the plain"
+    yield "Milliseconds for the lowest hash of N nonces, all code loaded: medians of the faster"
     yield "`hashlib` loop and of `nonsuch.solve`, in turn. Up to 100,000 nonces, which one thread"
     yield f"searches, in processor time; above, in wall time. Past {LOOPED_NONCES_MAX:,}, the"
     yield "loop's time is calculated from its rate. The last ratio is of the processor time of all"
@@ -269,7 +230,7 @@ def range_times(puzzle: Puzzle, count: int, options: Options) -> tuple[float, fl
     """Milliseconds of the loop and of the search, medians of runs in turn; their processor time's
     ratio."""
     looped = min(count, LOOPED_NONCES_MAX)
-    loop = hashlib_loop(puzzle)
+    loop = midstate_loop(puzzle) or hashlib_loop(puzzle)
     runs = max(options.rounds, min(200, LOOPED_NONCES_MAX // count))
     walls, works = [], []
     for _ in range(runs):
@@ -305,9 +266,9 @@ PARTS: dict[str, Callable[[Options], Iterator[str]]] = {
 """The tables that an option of the same name prints alone."""
 
 
-def mega(rate: float, digits: int = 1) -> str:
+def mega(rate: float) -> str:
     """A rate in millions a second."""
-    return f"{rate / 1e6:.{digits}f}"
+    return f"{rate / 1e6:.1f}"
 
 
 def level_table(groups: Sequence[str], options: Options) -> Iterator[str]:
@@ -319,19 +280,18 @@ def level_table(groups: Sequence[str], options: Options) -> Iterator[str]:
     yield "bound counts instructions of the traced program over the ports that can start them; for"
     yield f"SHA instructions, cycles for each `sha256rnds2`: {rnds2_cycles()} on this processor."
     yield ""
-    yield "| level | preset | back end | MH/s | slowest–fastest | × hashlib | cycles/hash | bound |"
-    yield "|---|---|---|--:|--:|--:|--:|--:|"
+    yield "| level | preset | back end | MH/s | slowest–fastest | cycles/hash | bound |"
+    yield "|---|---|---|--:|--:|--:|--:|"
     mixed = [",".join(sorted(each.groups)) for each in available_backends() if each.streams]
     for group in [*mixed, *groups]:
         results = [run_level(group, options) for _ in range(options.processes)]
         for name in LEVEL_CASES:
             rates = sorted(result.rate[name] for result in results)
             middle = min(results, key=lambda r: abs(r.rate[name] - statistics.median(rates)))
-            ratio = statistics.median(result.ratio[name] for result in results)
             cycles = statistics.median(r.clock / r.rate[name] for r in results)
             yield (
                 f"| {group} | {name} | {middle.backend[name]} | {mega(statistics.median(rates))} |"
-                f" {mega(rates[0])}–{mega(rates[-1])} | {ratio:.1f} | {cycles:.1f} |"
+                f" {mega(rates[0])}–{mega(rates[-1])} | {cycles:.1f} |"
                 f" {middle.bound_cycles[name]:.1f} ({cycles / middle.bound_cycles[name]:.2f}×) |"
             )
     yield ""
@@ -348,15 +308,13 @@ def run_level(group: str, options: Options) -> LevelResult:
 
 def measure_level(options: Options) -> LevelResult:
     """In the fresh process: the rates of the level that the environment names."""
-    result = LevelResult({}, {}, {}, {}, 0.0, {})
+    result = LevelResult({}, {}, 0.0, {})
     clocks = [clock_rate()]
     for name in LEVEL_CASES:
-        found = compare(CASES[name], seconds=options.seconds, rounds=options.rounds)
+        rates = [search_rate(CASES[name], options.seconds) for _ in range(options.rounds)]
         backend, layout = used(name)
         result.backend[name] = backend.name
-        result.rate[name] = found.search
-        result.hashlib[name] = found.hashlib
-        result.ratio[name] = found.ratio
+        result.rate[name] = statistics.median(rates)
         result.bound_cycles[name] = bound_cycles(backend, layout)
         clocks.append(clock_rate())
     result.clock = statistics.median(clocks)
@@ -440,16 +398,6 @@ def clock_rate() -> float:
     return CLOCK_ROUNDS * CLOCK_STEPS * CLOCK_CYCLES / (statistics.median(times) / 1e9)
 
 
-def browser_section(options: Options) -> Iterator[str]:
-    """The search that other people's devices do for a pool."""
-    from browser import browser_table  # The processes that measure a level need no playwright.
-
-    yield "## In a browser, one thread"
-    yield ""
-    yield from browser_table(LEVEL_CASES, options.rounds)
-    yield ""
-
-
 COMPILED = {
     "9 digits, one block": Field(presets.plain(b"x" * 20), 9).layout,
     "9 digits across two blocks": Field(presets.plain(b"x" * 52), 9).layout,
@@ -511,26 +459,6 @@ def cpu_seconds(work: Callable[[], object]) -> float:
     return statistics.median(times)
 
 
-def scaling(options: Options) -> Iterator[str]:
-    """One thread and two, in turn."""
-    yield "## Two threads against one"
-    yield ""
-    if (os.cpu_count() or 1) < 2:
-        yield "Only one processor here."
-        return
-    yield "| preset | one, MH/s | two, MH/s | median ratio |"
-    yield "|---|--:|--:|--:|"
-    for name in LEVEL_CASES:
-        runs = [
-            tuple(search_rate(CASES[name], 3 * options.seconds, threads) for threads in (1, 2))
-            for _ in range(options.rounds)
-        ]
-        one, two = (statistics.median(column) for column in zip(*runs, strict=True))
-        ratio = statistics.median(run[1] / run[0] for run in runs)
-        yield f"| {name} | {mega(one)} | {mega(two)} | {ratio:.2f} |"
-    yield ""
-
-
 def whole_commands() -> Iterator[str]:
     """What a person waits for."""
     yield "## Whole commands"
@@ -573,48 +501,6 @@ def cancel_latency() -> float:
     nonces = range(case.start, case.puzzle.nonce.count)
     nonsuch.search(case.puzzle, nonces, nonsuch.Lowest(), threads=2, progress=stop, halt=halt)
     return time.perf_counter() - moment[0]
-
-
-def external_miner(options: Options) -> Iterator[str]:
-    """A miner of somebody else's, where there is one, on sha256d with one thread."""
-    yield "## Against an external miner"
-    yield ""
-    path = options.miner or next(filter(None, map(shutil.which, MINERS)), None)
-    if path is None:
-        yield f"None of {', '.join(MINERS)} is on PATH, and none was named with `--miner`."
-        return
-    cases = {"Nonsuch": CASES["bitcoin"], "Nonsuch with version rolling": ROLLED}
-    runs = [
-        (miner_rate(path), *(search_rate(case, MINER_SECONDS / 4) for case in cases.values()))
-        for _ in range(options.rounds)
-    ]
-    theirs, *ours = zip(*runs, strict=True)
-    yield "Medians of runs in turn; ratios are medians of ratios of neighbouring runs."
-    yield ""
-    yield "| sha256d, one thread | MH/s | ratio |"
-    yield "|---|--:|--:|"
-    yield f"| `{Path(path).name}` | {mega(statistics.median(theirs))} | |"
-    for name, rates in zip(cases, ours, strict=True):
-        ratio = statistics.median(our / their for our, their in zip(rates, theirs, strict=True))
-        yield f"| {name} | {mega(statistics.median(rates))} | {ratio:.2f} |"
-
-
-def miner_rate(path: str) -> float:
-    """What `MINER --benchmark -a sha256d -t 1` says of itself, the median of its lines."""
-    command = [path, "--benchmark", "-a", "sha256d", "-t", "1"]
-    process = subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
-    try:
-        output, _ = process.communicate(timeout=MINER_SECONDS)
-    except subprocess.TimeoutExpired:
-        process.send_signal(signal.SIGINT)
-        output, _ = process.communicate()
-    rates = [
-        float(number) * {"": 1, "k": 1e3, "M": 1e6, "G": 1e9}[unit]
-        for number, unit in re.findall(r"([\d.]+) ?([kMG]?)(?:hash|H)/s", output)
-    ]
-    if not rates:
-        raise SystemExit(f"{path} printed no rate:\n{output[-500:]}")
-    return statistics.median(rates)
 
 
 if __name__ == "__main__":

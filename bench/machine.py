@@ -23,6 +23,12 @@ def hardware() -> str:
     return f"{name}, model {_model()}, processors: {os.cpu_count()}, cores: {_cores()}"
 
 
+def described() -> str:
+    """The processor, Python and LLVM in a few words, for the documentation."""
+    processor = hardware().partition(", processors")[0]
+    return f"{processor} (Python {platform.python_version()}, {native.compiler_version()})"
+
+
 def _model() -> str:
     """LLVM's name for the processor: virtual machines give many generations the same name."""
     try:

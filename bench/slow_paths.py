@@ -15,10 +15,12 @@ import subprocess
 import sys
 import tempfile
 from collections import deque
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
 from functools import partial
+from itertools import chain
 
+import pages
 from forms import seconds_of
 from hashes import in_turn, ratio
 
@@ -39,11 +41,10 @@ RUN_SECONDS = 0.04
 SEARCH_NONCES_MIN = 512
 """A shorter search gets no kernel, however long its text is."""
 
-GAPS = 2**16, 4096, 1024, 512, 256, 64, 16, 4, 2, 1
+GAPS = 1024, 64, 16, 4, 2, 1
 """Nonces for each share."""
 
-SUFFIXES = 0, 100, 250, 480, 500, 2000, 16000, 65537, 2**20
-USUAL_SUFFIX = 480
+SUFFIXES = 100, 500, 2000, 2**20
 NOTE_CHARACTERS = 5000
 FIRST_NONCES = 30_000_000
 
@@ -62,16 +63,24 @@ def main() -> None:
     parser.add_argument("--hash", default="sha256", help="hash function (sha256)")
     parser.add_argument("--gaps", nargs="+", type=int, default=GAPS, help="nonces for each share")
     parser.add_argument("--suffixes", nargs="*", type=int, default=SUFFIXES, help="their bytes")
+    parser.add_argument("--write", action="store_true", help="new tables in docs/measurements.md")
     options = parser.parse_args()
+    if options.write and (options.hash != "sha256" or options.only != tables):
+        parser.error("--write needs all tables for SHA-256; leave out --only and --hash")
     puzzle = Puzzle(MESSAGE, hash=options.hash)
-    if "shares" in options.only:
-        shares_table(puzzle, options.gaps, options.rounds)
-    if "suffixes" in options.only:
-        suffixes_table(puzzle, options.suffixes, options.rounds)
-    if "first" in options.only:
-        first_table(options.hash, options.rounds)
+    parts = {
+        "shares": partial(shares_table, puzzle, options.gaps, options.rounds),
+        "suffixes": partial(suffixes_table, puzzle, options.suffixes, options.rounds),
+        "first": partial(first_table, options.hash, options.rounds),
+    }
+    lines = pages.printed(
+        line for name, part in parts.items() if name in options.only for line in chain([""], part())
+    )
     if "compiling" in options.only:
-        compiling_table()
+        seconds = compiling_table()
+        lines += ["", f"One compilation takes {min(seconds):.2f} to {max(seconds):.1f} s."]
+    if options.write:
+        pages.write("slow_paths", lines[1:], f"--rounds {options.rounds}")
 
 
 def searching(puzzle: Puzzle, limit: Target) -> Run:
@@ -109,20 +118,24 @@ def timed(run: Run, count: int = 1) -> Callable[[], float]:
     return lambda: 2 * count / seconds_of(partial(run, NONCES[: 2 * count]))
 
 
-def shares_table(puzzle: Puzzle, gaps: Sequence[int], rounds: int) -> None:
+def shares_table(puzzle: Puzzle, gaps: Sequence[int], rounds: int) -> Iterator[str]:
     """`search` returns the nonces, as the loop does. `proofs` also makes a `Proof` of each."""
-    print(f"\n| shares, {puzzle.hash} | H/s | times the loop | `proofs`: times the loop |")
-    print("|---|--:|--:|--:|")
-    for gap in gaps:
+    long = timed(searching(puzzle, Target(1)))
+
+    def cells(gap: int) -> list[str]:
         limit = Target.from_work(gap)
         runs = {
+            "long": long,
             "search": timed(searching(puzzle, limit)),
             "loop": timed(partial(loop, puzzle, limit)),
             "proofs": timed(partial(all_proofs, puzzle, limit)),
         }
-        own, plain, proofs = in_turn(runs, rounds).values()
-        ratios = f"{ratio(own, plain):.2f} | {ratio(proofs, plain):.2f}"
-        print(f"| 1 in {gap:,} | {statistics.median(own):,.0f} | {ratios} |", flush=True)
+        usual, own, plain, proofs = in_turn(runs, rounds).values()
+        pairs = (own, usual), (own, plain), (proofs, plain)
+        return [f"{gap:,}", *(f"{ratio(*pair):.2f}" for pair in pairs)]
+
+    columns = "`search` ÷ long search", "`search` ÷ loop", "`proofs` ÷ loop"
+    return pages.table(("Nonces per share", *columns), map(cells, gaps))
 
 
 def blocks_of(puzzle: Puzzle) -> int:
@@ -138,38 +151,40 @@ def blocks_of(puzzle: Puzzle) -> int:
     return -(-(length + padding) // size) - before + (family in TWICE)
 
 
-def suffixes_table(puzzle: Puzzle, lengths: Sequence[int], rounds: int) -> None:
+def suffixes_table(puzzle: Puzzle, lengths: Sequence[int], rounds: int) -> Iterator[str]:
     """The time of a block should not depend on the length of the text."""
     cases = {f"{each:,} bytes": replace(puzzle, suffix=bytes(each)) for each in lengths}
     event = {"pubkey": "ab" * 32, "created_at": 1_700_000_000, "kind": 1}
     note = presets.nostr(event | {"content": "x" * NOTE_CHARACTERS}, 20)
-    cases[f"nostr, {NOTE_CHARACTERS:,} characters"] = replace(note, hash=puzzle.hash)
-    usual, never = replace(puzzle, suffix=bytes(USUAL_SUFFIX)), Target(1)
-    runs = {"usual": timed(searching(usual, never))}
-    heading = f"H/s | ns a block | times that at {USUAL_SUFFIX} bytes | rate: times the loop"
-    print(f"\n| after the nonce, {puzzle.hash} | {heading} |\n|---|--:|--:|--:|--:|")
-    for name, case in cases.items():
-        runs |= {
+    cases[f"a Nostr note of {NOTE_CHARACTERS:,} characters"] = replace(note, hash=puzzle.hash)
+    never = Target(1)
+    long = timed(searching(puzzle, never))
+
+    def cells(name: str, case: Puzzle) -> list[str]:
+        runs = {
+            "long": long,
             "search": timed(searching(case, never), SEARCH_NONCES_MIN),
             "loop": timed(partial(loop, case, never)),
         }
-        other, own, plain = in_turn(runs, rounds).values()
-        rate, blocks = statistics.median(own), blocks_of(case)
-        ratios = f"{ratio(other, own) * blocks_of(usual) / blocks:.2f} | {ratio(own, plain):.2f}"
-        print(f"| {name} | {rate:,.0f} | {1e9 / rate / blocks:.1f} | {ratios} |", flush=True)
+        usual, own, plain = in_turn(runs, rounds).values()
+        block = blocks_of(puzzle) / ratio(own, usual) / blocks_of(case)
+        return [name, f"{block:.2f}", f"{ratio(own, plain):.2f}"]
+
+    columns = "After the nonce", "Time per block ÷ long search", "`search` ÷ loop"
+    return pages.table(columns, map(cells, cases, cases.values()))
 
 
-def first_table(function: str, rounds: int) -> None:
+def first_table(function: str, rounds: int) -> Iterator[str]:
     """A first run may leave some compiling to the second, so a third one follows."""
     names, rows = ("first run, empty cache", "second run", "third run"), []
     for _ in range(rounds):
         with tempfile.TemporaryDirectory() as cache:
             rows.append([solve_seconds(function, cache) for _ in names])
-    print(f"\n| `solve`, {FIRST_NONCES:,} nonces, {function} | processor seconds | seconds |")
-    print("|---|--:|--:|")
+    yield f"| `nonsuch solve` of {FIRST_NONCES:,} nonces | CPU time | Wall time |"
+    yield "|---|--:|--:|"
     for name, runs in zip(names, zip(*rows, strict=True), strict=True):
         used, elapsed = map(statistics.median, zip(*runs, strict=True))
-        print(f"| {name} | {used:.2f} | {elapsed:.2f} |")
+        yield f"| {name} | {used:.2f} s | {elapsed:.2f} s |"
 
 
 def solve_seconds(function: str, cache: str) -> tuple[float, float]:
@@ -183,20 +198,24 @@ def solve_seconds(function: str, cache: str) -> tuple[float, float]:
     return user + system, elapsed
 
 
-def compiling_table() -> None:
+def compiling_table() -> list[float]:
     """The longest kernel has the nonce's digits in two blocks, and one more block after them."""
     os.environ[CACHE_VARIABLE] = "off"
     compiled.cache_clear()
     print("\n| processor seconds to compile | general code | first kernel | longest kernel |")
     print("|---|--:|--:|--:|")
+    seconds: list[float] = []
     for name, algorithm in (ALGORITHMS | DOUBLE).items():
         if algorithm.longer is None and name in hash_names():
             size = algorithm.block_size
             texts = (MESSAGE, b""), (bytes(size - 7), bytes(size))
             layouts = [Field(Puzzle(a, suffix=b, hash=name), 9).layout for a, b in texts]
             runs = [partial(GeneralCode, algorithm), *(partial(first_kernel, n) for n in layouts)]
-            print(f"| {name} | {' | '.join(f'{seconds_of(run):.2f}' for run in runs)} |")
-    print(f"| scrypt | {seconds_of(ScryptCode):.2f} | | |")
+            seconds += map(seconds_of, runs)
+            print(f"| {name} | {' | '.join(f'{time:.2f}' for time in seconds[-len(runs) :])} |")
+    seconds.append(seconds_of(ScryptCode))
+    print(f"| scrypt | {seconds[-1]:.2f} | | |")
+    return seconds
 
 
 if __name__ == "__main__":

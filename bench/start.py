@@ -1,13 +1,14 @@
 """Measure how long commands take to start on this machine, beside a Python that does nothing.
 
-    python3 dev.py bench start                      about a quarter of a minute
+    python3 dev.py bench start                      about half a minute
+    python3 dev.py bench start --solve              only a tiny search, as a command and a script
     python3 dev.py bench start --beside ../old/src  also the source of another checkout, in turn
     python3 dev.py bench start --pipe               with the output in a pipe, not in a terminal
 
 A time runs from the start of the process to the line that says that it is ready. For `up` it ends
 when the address in that line has answered with the page. A first round, which is not counted, fills
 the caches of Python and of the search code. The other source runs with the packages of this
-checkout's environment.
+checkout's environment. For a tiny search, the time is the processor time of the whole process.
 """
 
 from __future__ import annotations
@@ -15,8 +16,10 @@ from __future__ import annotations
 import argparse
 import contextlib
 import http.client
+import itertools
 import os
 import re
+import resource
 import select
 import statistics
 import subprocess
@@ -36,6 +39,13 @@ SILENT_SECONDS_MAX = 60.0
 READ_BYTES = 2**16
 
 BARE = "python -c pass"
+TINY = {
+    BARE: ("-c", "pass"),
+    "nonsuch solve hello --zeros 2": ("-m", "nonsuch", "solve", "hello", "--zeros", "2"),
+    'nonsuch.solve("hello", zeros=2)': ("-c", 'import nonsuch; nonsuch.solve("hello", zeros=2)'),
+}
+"""The arguments of Python for each row."""
+
 LINE = "  {:38}{:>9}{:>9}{:>22}"
 
 _COLOUR = re.compile(r"\x1b\[[\d;?]*[A-Za-z]")
@@ -118,7 +128,7 @@ def nodes(source: Path, *, pipe: bool) -> Iterator[tuple[str, float]]:
 
 def measure(sources: list[Path], rounds: int, *, pipe: bool) -> None:
     """Run the commands of each source in turn, and print a table for each."""
-    times: dict[Path, dict[str, list[float]]] = {each: defaultdict(list) for each in sources}
+    times: dict[Path, dict[str, list[float]]] = {source: defaultdict(list) for source in sources}
     for _ in range(1 + rounds):
         for source in sources:
             measured = [(BARE, bare()), *up(source, pipe=pipe), *nodes(source, pipe=pipe)]
@@ -127,6 +137,30 @@ def measure(sources: list[Path], rounds: int, *, pipe: bool) -> None:
     for source in sources:
         print(source)
         tell({what: seconds[1:] for what, seconds in times[source].items()})
+
+
+def processor_seconds(source: Path, arguments: tuple[str, ...], cache: str) -> float:
+    """Python keeps its bytecode in `cache`, also if the environment forbids it to write any."""
+    own = {"PYTHONPATH": str(source), "PYTHONPYCACHEPREFIX": cache, "PYTHONDONTWRITEBYTECODE": ""}
+    command = [sys.executable, "-P", *arguments]
+    before = sum(resource.getrusage(resource.RUSAGE_CHILDREN)[:2])
+    subprocess.run(command, stdout=subprocess.DEVNULL, env=os.environ | own, check=True)
+    return sum(resource.getrusage(resource.RUSAGE_CHILDREN)[:2]) - before
+
+
+def measure_tiny(sources: list[Path], rounds: int) -> None:
+    """Run each tiny search with each source in turn, and print a table for each source."""
+    times: dict[Path, dict[str, list[float]]] = {source: defaultdict(list) for source in sources}
+    with tempfile.TemporaryDirectory() as cache:
+        for _, what, source in itertools.product(range(1 + rounds), TINY, sources):
+            times[source][what].append(processor_seconds(source, TINY[what], cache))
+    for source in sources:
+        print(f"{source}, processor time")
+        tell({what: seconds[1:] for what, seconds in times[source].items()})
+    for other, what in itertools.product(sources[1:], [*TINY][1:]):
+        pairs = zip(times[SOURCE][what][1:], times[other][what][1:], strict=True)
+        ratio = statistics.median(own / theirs for own, theirs in pairs)
+        print(f"{what} takes {ratio:.2f} of its time with {other}")
 
 
 def tell(times: dict[str, list[float]]) -> None:
@@ -141,6 +175,7 @@ def tell(times: dict[str, list[float]]) -> None:
 def main() -> None:
     parser = argparse.ArgumentParser(description="Measure how long commands take to start.")
     parser.add_argument("--beside", type=Path, help="folder `src` of another checkout")
+    parser.add_argument("--solve", action="store_true", help="only a tiny search")
     parser.add_argument("--pipe", action="store_true", help="a pipe instead of a terminal")
     parser.add_argument("--rounds", type=int, default=9, help="rounds that are counted")
     options = parser.parse_args()
@@ -149,7 +184,9 @@ def main() -> None:
     if options.rounds < 1:
         parser.error(f"--rounds must be at least 1, not {options.rounds}")
     beside = [] if options.beside is None else [options.beside.resolve()]
-    measure([SOURCE, *beside], options.rounds, pipe=options.pipe)
+    measure_tiny([SOURCE, *beside], options.rounds)
+    if not options.solve:
+        measure([SOURCE, *beside], options.rounds, pipe=options.pipe)
 
 
 if __name__ == "__main__":

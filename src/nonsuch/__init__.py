@@ -41,13 +41,6 @@ from nonsuch.errors import (
     WrongAnswer,
 )
 from nonsuch.version import __version__ as __version__
-from nonsuch.work import presets
-from nonsuch.work.goals import First, Goal, Lowest, Shares
-from nonsuch.work.nonce import Alphabet, Decimal, Hex, Mask, NonceEncoding, Raw, SquareDifference
-from nonsuch.work.presets import PRESETS
-from nonsuch.work.puzzle import Proof, Puzzle
-from nonsuch.work.ranges import RangeSet
-from nonsuch.work.target import Target
 
 if TYPE_CHECKING:
     from nonsuch.fleets.stepped import Simulation
@@ -62,6 +55,21 @@ if TYPE_CHECKING:
     from nonsuch.search.searcher import search
     from nonsuch.search.solve import first, proofs, stamp
     from nonsuch.solving import solve, solve_async
+    from nonsuch.work import presets
+    from nonsuch.work.goals import First, Goal, Lowest, Shares
+    from nonsuch.work.nonce import (
+        Alphabet,
+        Decimal,
+        Hex,
+        Mask,
+        NonceEncoding,
+        Raw,
+        SquareDifference,
+    )
+    from nonsuch.work.presets import PRESETS
+    from nonsuch.work.puzzle import Proof, Puzzle
+    from nonsuch.work.ranges import RangeSet
+    from nonsuch.work.target import Target
 
 __all__ = [
     "PRESETS",
@@ -116,17 +124,34 @@ __all__ = [
 ]
 
 _LATER = {
+    "Alphabet": "nonsuch.work.nonce",
     "Client": "nonsuch.networks.pool.submitting.client",
+    "Decimal": "nonsuch.work.nonce",
+    "First": "nonsuch.work.goals",
+    "Goal": "nonsuch.work.goals",
     "Halt": "nonsuch.search.halt",
+    "Hex": "nonsuch.work.nonce",
     "Job": "nonsuch.networks.pool.submitting.job",
     "LocalPool": "nonsuch.networks.pool.fleets.local",
+    "Lowest": "nonsuch.work.goals",
+    "Mask": "nonsuch.work.nonce",
+    "NonceEncoding": "nonsuch.work.nonce",
     "Outcome": "nonsuch.search.findings",
+    "PRESETS": "nonsuch.work.presets",
     "Progress": "nonsuch.search.progress",
+    "Proof": "nonsuch.work.puzzle",
+    "Puzzle": "nonsuch.work.puzzle",
+    "RangeSet": "nonsuch.work.ranges",
+    "Raw": "nonsuch.work.nonce",
     "SearchStopped": "nonsuch.search.halt",
     "SearchTimeout": "nonsuch.search.halt",
+    "Shares": "nonsuch.work.goals",
     "Simulation": "nonsuch.fleets.stepped",
+    "SquareDifference": "nonsuch.work.nonce",
+    "Target": "nonsuch.work.target",
     "first": "nonsuch.search.solve",
     "first_async": "nonsuch.live.solving",
+    "presets": "nonsuch.work.presets",
     "proofs": "nonsuch.search.solve",
     "search": "nonsuch.search.searcher",
     "search_async": "nonsuch.live.solving",
@@ -151,7 +176,8 @@ if not TYPE_CHECKING:  # A type checker would accept every name.
         """Import a name of `_LATER`."""
         if name not in _LATER:
             raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
-        found: object = getattr(import_module(_LATER[name]), name)
+        module = import_module(_LATER[name])
+        found: object = module if name == "presets" else getattr(module, name)
         globals()[name] = found
         return found
 

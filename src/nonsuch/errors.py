@@ -122,10 +122,10 @@ def as_arguments(message: str) -> str:
     return message.replace("--insecure", "insecure=True")
 
 
-def check_text(text: str, what: str) -> None:
-    """Raise `LocalError` if a text from the system cannot be encoded as UTF-8."""
+def check_text(text: str, what: str) -> bytes:
+    """The UTF-8 of a text. Raises `LocalError` for a text from the system that has none."""
     try:
-        text.encode()
+        return text.encode()
     except UnicodeEncodeError:
         raise LocalError(f"{what} must be UTF-8 text, but {text[:80]!r} is not") from None
 

@@ -18,7 +18,7 @@ from nonsuch.search.asking import OptionsBesideUpto, QuestionOptions, question_f
 from nonsuch.search.halt import Halt, SearchStopped, SearchTimeout
 from nonsuch.search.progress import Progress, search_observer
 from nonsuch.search.series import Series
-from nonsuch.search.solver import Solver, Workers, deadline_after, opened_workers
+from nonsuch.search.solver import Solver, Workers, deadline_after, easy_answer, opened_workers
 from nonsuch.work.hashes import OwnFunction
 from nonsuch.work.puzzle import Proof, Puzzle, as_bytes
 from nonsuch.work.questions import Question
@@ -152,6 +152,11 @@ def solve(
         hash=hash,
     )
     question = question_from(subject, options, has_count=count is not None)
+    is_alone = engine is None and device is None and pool is None and not (insecure or token or tls)
+    is_watched = timeout is not None or halt is not None or progress is not None
+    only_waits = is_alone and not is_watched and count is None and checkpoint is None
+    if only_waits and (easy := easy_answer(question, threads)) is not None:
+        return _first_of(easy, question)
     series, own_halt = Series(question, wanted), _own_halt(halt)
     if pool is not None:
         useless = {"threads": threads, "engine": engine, "device": device, "checkpoint": checkpoint}
@@ -237,14 +242,16 @@ def _at_pool(
 def _answer(
     series: Series, found: list[Proof], halt: Halt | None, *, is_list: bool
 ) -> Proof | list[Proof]:
-    nonces = series.question.nonces
     if series.stopped:
         kind, why = (SearchStopped, "was halted") if halt else (SearchTimeout, "has timed out")
         words = f"the search {why}; the first nonce that it has not searched is {series.next_nonce}"
         raise kind(words, found, series.best, series.next_nonce)
-    if is_list:
-        return found
+    return found if is_list else _first_of(found, series.question)
+
+
+def _first_of(found: list[Proof], question: Question) -> Proof:
     if not found:
+        nonces = question.nonces
         raise NoProof(
             f"no nonce from {nonces.start} to {nonces.stop - 1} meets the target: choose a longer"
             " range or an easier target"

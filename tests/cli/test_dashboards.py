@@ -14,7 +14,8 @@ from typer.main import get_command
 from nonsuch.cli import joining
 from nonsuch.cli.commands import app
 from nonsuch.cli.dashboards import Dashboards
-from nonsuch.cli.parameters import completed, running
+from nonsuch.cli.parameters import running
+from nonsuch.cli.values import completed
 from nonsuch.live.tcp import Address
 from nonsuch.networks.pool.web.mining import PoolMining
 from nonsuch.networks.pool.wire import PoolWire

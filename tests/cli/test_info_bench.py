@@ -10,6 +10,7 @@ import pytest
 
 import nonsuch
 from nonsuch.search import measure
+from nonsuch.search.backends import BACKENDS
 
 if TYPE_CHECKING:
     from tests.cli.conftest import Run
@@ -46,6 +47,8 @@ def read_info(output: str) -> Info:
 def _short_measurements(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("nonsuch.cli.commands.info.SEARCH_SECONDS", 0.01)
     monkeypatch.setattr(measure, "_NONCES_MIN", 20_000)
+    monkeypatch.setattr(measure, "_WARM_SECONDS", 0)
+    monkeypatch.setattr(measure, "_SERIAL_SECONDS_MIN", 0)
 
 
 @pytest.mark.without_llvmlite
@@ -54,9 +57,12 @@ def test_info_names_the_fastest_back_end_or_says_why_there_is_none(run: Run) -> 
     assert (info.nonsuch, info.python) == (nonsuch.__version__, platform.python_version())
     assert info.threads >= 1
     assert info.fallback or set(info.kernels) == {"sha256", "sha256d"}
+    # A close result goes to the assembly loop, or to the shorter code.
+    backends = (backend for row in BACKENDS.values() for backend in row if backend.bits == 32)
+    factors = {backend.name: backend.preference for backend in backends}
     for kind, name in info.kernels.items():
-        bonus = 1.1 if "+" in name else 1  # The assembly loop wins a close result.
-        assert info.rates[kind][name] * bonus >= max(info.rates[kind].values()) > 0
+        scores = {other: rate * factors[other] for other, rate in info.rates[kind].items()}
+        assert scores[name] == max(scores.values()) > 0
 
 
 @pytest.mark.without_llvmlite
@@ -80,7 +86,7 @@ def test_bench_measures_one_preset(run: Run) -> None:
     answer = run("bench", "--preset", "race", "--seconds", "0.01", "--rounds", "1", "--json")
     measured = msgspec.json.decode(answer.output, type=dict[str, dict[str, object]])
     assert list(measured) == ["race"]
-    assert {"search", "hashlib", "midstate"} <= set(measured["race"])
+    assert {"search", "hashlib", "midstate", "serial"} <= set(measured["race"])
     assert (answer.code, answer.errors) == (0, "")
 
 
@@ -90,6 +96,8 @@ def test_bench_measures_every_preset_and_prints_a_table(run: Run) -> None:
     assert heading.split()[:3] == ["preset", "search", "hashlib"]
     assert [row.split()[0] for row in rows] == PRESETS_MEASURED
     assert all("H/s" in row for row in rows)
+    assert heading.split()[-2] == "serial"
+    assert all(" % " in row or row.endswith("hashlib") for row in rows)
 
 
 @pytest.mark.without_llvmlite
@@ -110,7 +118,7 @@ def test_info_names_the_library_of_a_function_without_generated_code(run: Run) -
 def test_bench_measures_a_function_that_has_no_midstate(run: Run) -> None:
     command = "bench", "--hash", "argon2id:m=4096", "--seconds", "0.01", "--rounds", "1"
     heading, row = map(str.split, run(*command).output.splitlines())
-    assert (heading[2], row[0], row[-3:]) == ("argon2-cffi", "plain", ["-", "-", "argon2-cffi"])
+    assert (heading[2], row[0], row[-4:]) == ("argon2-cffi", "plain", [*"---", "argon2-cffi"])
     measured = msgspec.json.decode(run(*command, "--preset", "bitcoin", "--json").output)["bitcoin"]
     assert (measured["hash"], measured["midstate"]) == ("argon2id:m=4096,t=2,p=1,size=32", None)
 

@@ -174,7 +174,7 @@ def test_a_full_memory_is_not_an_invalid_proof(run, monkeypatch):
     def refuse(_text):
         raise MemoryError
 
-    monkeypatch.setattr(json_text.json, "loads", refuse)
+    monkeypatch.setattr("json.loads", refuse)
     answer = run("verify", "--preset", "bitcoin", "{}")
     assert (answer.code, "out of memory" in answer.errors) == (2, True)
 

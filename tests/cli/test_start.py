@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import gc
+import os
 import subprocess
 import sys
 
@@ -31,16 +32,23 @@ FOR_DRAWING = {"starlette", "pydantic", "rich"}
 """What only a terminal or a dashboard needs."""
 
 
-def imported(*arguments: str) -> set[str]:
-    """The modules of `SLOW` that Python has imported at the end of this command."""
+NOT_FOR_A_TINY_SEARCH = SLOW | {
+    *("datetime", "decimal", "json", "pickle", "shutil", "subprocess", "typer"),
+    *(() if sys.platform == "win32" else ("ctypes",)),
+    *("nonsuch.registry", "nonsuch.search.generators", "nonsuch.search.gpus"),
+}
+
+
+def imported(*arguments: str, among: set[str] = SLOW) -> set[str]:
+    """The modules `among` these that Python has imported at the end of this command."""
     command = [sys.executable, "-X", "importtime", *arguments]
     done = subprocess.run(command, capture_output=True, encoding="utf-8", timeout=100, check=True)
-    return slow(done.stderr.splitlines())
+    return slow(done.stderr.splitlines(), among)
 
 
-def slow(lines: list[str]) -> set[str]:
-    """The modules of `SLOW` in what `-X importtime` has written."""
-    return SLOW & {line.rpartition("|")[2].strip() for line in lines}
+def slow(lines: list[str], among: set[str] = SLOW) -> set[str]:
+    """The modules `among` these in what `-X importtime` has written."""
+    return among & {line.rpartition("|")[2].strip() for line in lines}
 
 
 def test_the_package_is_imported_without_the_search():
@@ -55,6 +63,29 @@ def test_the_version_is_printed_without_any_command():
 def test_a_small_search_needs_no_network_and_no_progress_bar():
     needed = {"llvmlite", "msgspec", "nonsuch.search.searcher", "platformdirs"}
     assert imported("-m", "nonsuch", "solve", "x", "--upto", "1000") <= needed
+    assert imported("-m", "nonsuch", "solve", "x", "--upto", "40_000") <= needed
+
+
+@pytest.mark.parametrize(
+    "arguments",
+    [
+        ("-m", "nonsuch", "solve", "hello", "--zeros", "2"),
+        ("-m", "nonsuch", "solve", "hello", "--upto", "1000", "--hash", "md5"),
+        ("-c", "import nonsuch; nonsuch.solve('hello', zeros=2)"),
+    ],
+)
+def test_a_tiny_search_imports_no_generator_and_no_other_package(arguments):
+    unwanted = NOT_FOR_A_TINY_SEARCH - imported("-c", "pass", among=NOT_FOR_A_TINY_SEARCH)
+    assert imported(*arguments, among=unwanted) == set()
+
+
+def test_an_error_of_a_tiny_search_names_other_commands_as_they_are_typed():
+    story = "from nonsuch.cli.commands import _complain; _complain('try nonsuch miner')"
+    environment = os.environ | {"NONSUCH_PROGRAM": "uv run nonsuch"}
+    done = subprocess.run(
+        [sys.executable, "-c", story], capture_output=True, text=True, env=environment, check=True
+    )
+    assert done.stderr == "nonsuch: try uv run nonsuch miner\n"
 
 
 NODE_COMMANDS = (
@@ -119,6 +150,8 @@ def test_garbage_is_collected_again_after_an_import():
 def test_every_public_name_is_there():
     assert set(nonsuch.__all__) <= set(dir(nonsuch))
     assert all(hasattr(nonsuch, name) for name in nonsuch.__all__)
+    story = "from nonsuch import *; assert presets.plain('x') == Puzzle('x')"
+    subprocess.run([sys.executable, "-c", story], timeout=100, check=True)
     with pytest.raises(AttributeError, match="has no attribute 'lowest'"):
         _ = nonsuch.lowest
 

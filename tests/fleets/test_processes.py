@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import json
 import random
+import sys
 from pathlib import Path
 
 import pytest
@@ -12,6 +13,7 @@ import pytest
 from nonsuch.errors import LocalError
 from nonsuch.fleets import processes
 from nonsuch.fleets.localhost import LocalHost
+from nonsuch.live.children import Child, Children
 from nonsuch.networks.race.messages import ACCEPTED
 from tests.parts import processes_of
 from tests.ports import free_port
@@ -119,3 +121,31 @@ async def test_the_nodes_of_a_race_get_their_ports_before_the_keeper(tmp_path: P
     await fleet.close()
     assert sorted(names, key=host.port) == ["Node1", "Node2", "Node3", "keeper"]
     assert "the claim that reaches the ledger server first wins" in remark
+
+
+COUNTS_AT_ITS_END = """
+import json, signal, time
+def say(event): print(json.dumps({"event": event, "timestamp": "2026-01-01"}))
+signal.signal(signal.SIGTERM, lambda *_: (say("hashes counted"), say("stopped"), exit()))
+say("hashes counted")
+time.sleep(100)
+"""
+
+
+@pytest.mark.posix
+async def test_the_last_hash_rate_of_a_replaced_process_is_not_shown(tmp_path, monkeypatch):
+    start, facts = Children.start, asyncio.Queue()
+    program = sys.executable, "-c", COUNTS_AT_ITS_END
+    monkeypatch.setattr(
+        Children, "start", lambda to, child: start(to, Child(child.name, (), program))
+    )
+    host = LocalHost(tmp_path, free_port(), threads=1, control=True, rng=random.Random(1))
+    fleet = processes_of("gossip")(1, host, recordings=tmp_path, traffic=False)
+    monkeypatch.setattr(fleet, "observe", lambda seen: seen.node and facts.put_nowait(seen.fact))
+    try:
+        await fleet.start()
+        assert await facts.get() == "hashes counted"
+        await fleet.restart("node-1")
+        assert [await facts.get(), await facts.get()] == ["stopped", "hashes counted"]
+    finally:
+        await fleet.close()

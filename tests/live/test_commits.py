@@ -135,6 +135,52 @@ async def test_records_that_come_during_a_commit_share_the_next(journal: Watched
     assert left_in(journal) == ["0", *words]
 
 
+async def make_busy(node: driver.Node) -> None:
+    """Have a record come during a commit."""
+    node.deliver([Received(LOCAL, "first")])
+    node.deliver([Received(LOCAL, "second")])
+    await node.persisted()
+
+
+async def test_a_busy_node_commits_what_comes_in_a_row_together(
+    journal: Watched, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(driver, "GATHER_SECONDS_MAX", LONG_SECONDS)
+    async with running(node_of(Scripted(keep), journal=journal)) as node:
+        await make_busy(node)
+        assert journal.commits == 2
+        for bursts in (1, 2):
+            for number in range(10):
+                node.deliver([Received(LOCAL, number)])
+                await asyncio.sleep(0)
+            await node.persisted()
+            assert journal.commits == 2 + bursts
+            assert len(journal.on_disk) == 2 + 10 * bursts
+
+
+async def test_a_commit_starts_although_messages_keep_coming(journal: Watched) -> None:
+    async with running(node_of(Scripted(keep), journal=journal)) as node:
+        await make_busy(node)
+        node.deliver([Received(LOCAL, "third")])
+        while journal.commits < 3:
+            node.deliver([Received(LOCAL, "more?")])
+            await asyncio.sleep(0)
+    assert left_in(journal) == ["first", "second", "third"]
+
+
+async def test_a_record_of_an_effect_that_waited_for_the_disk_is_kept_too(journal: Watched) -> None:
+    def hear(word: object) -> None:
+        if word == "kept free?":
+            node.deliver([Received(LOCAL, "third")])
+        elif str(word).startswith("kept"):
+            assert str(word).removeprefix("kept ") in journal.on_disk
+
+    async with running(node_of(Scripted(keep), journal=journal, local=hear)) as node:
+        for word in ("first", "free?", "second"):
+            node.deliver([Received(LOCAL, word)])
+    assert left_in(journal) == ["first", "second", "third"]
+
+
 async def test_records_of_one_event_share_a_commit(journal: Watched) -> None:
     def answer(event: Event, _now: float) -> list[Effect]:
         if not isinstance(event, Started):

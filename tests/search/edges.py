@@ -4,8 +4,17 @@ import hashlib
 
 from nonsuch import Alphabet, Decimal, Hex, Puzzle, Raw
 from nonsuch.search.generators.hashes import ALGORITHMS, algorithm_of
+from nonsuch.work.hashes import hash_names
 
-NAMES = [*ALGORITHMS, "sha512d", "blake2s:size=21", "blake2b:size=10"]
+LACKING = {"ripemd160"}.difference(hash_names())
+"""Some builds of OpenSSL lack it, and then no puzzle can have it."""
+
+
+def present(names):
+    return [name for name in names if name not in LACKING]
+
+
+NAMES = [*present(ALGORITHMS), "sha512d", "blake2s:size=21", "blake2b:size=10"]
 """The last four bytes of the last two digests lie in two words."""
 
 

@@ -15,12 +15,12 @@ from nonsuch.search.scanners import GeneralScanner, KernelScanner
 from nonsuch.search.searcher import Searcher
 from nonsuch.work.shares import hashed_extremes
 from tests.search.conftest import LEVELS
-from tests.search.edges import NAMES, algorithm_named, digest_of, edges
+from tests.search.edges import NAMES, algorithm_named, digest_of, edges, present
 from tests.search.test_streams import scanner_of
 
 pytestmark = pytest.mark.skipif(len(LEVELS) == 1, reason="no code is generated here")
 
-OTHERS = ["sha1", "md5", "blake2s", "sha512", "blake2b", "sha3_256"]
+OTHERS = present(["sha1", "md5", "ripemd160", "blake2s", "sha512", "blake2b", "sha3_256"])
 """One function of each family but SHA-256, which the other files test."""
 
 LIMIT = 2**28
@@ -58,8 +58,8 @@ def test_the_general_code_has_every_length_of_a_message(name):
 
 
 def one_per_group(backends):
-    """Back ends of the same features differ only in how many vectors take turns."""
-    return {each.groups: each for each in reversed(backends)}.values()
+    """Back ends of one generator and the same features differ only in their number of vectors."""
+    return {(backend.groups, backend.is_sliced): backend for backend in reversed(backends)}.values()
 
 
 @pytest.mark.slow

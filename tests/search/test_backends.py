@@ -132,6 +132,12 @@ def test_a_clock_that_moves_in_steps_does_not_mislead_the_calibration(
         assert measured.rates == pytest.approx({"sha-2": 25e6, "avx2-8": 100e6})
 
 
+def test_several_vectors_must_win_clearly() -> None:
+    assert Calibration({"avx512-16": 100, "avx512-32": 104}).best == "avx512-16"
+    assert Calibration({"avx512-16": 100, "avx512-32": 107}).best == "avx512-32"
+    assert Calibration({"avx512-8": 100, "avx512-16": 104}, bits=64).best == "avx512-8"
+
+
 def test_a_hopeless_back_end_is_only_probed(monkeypatch: pytest.MonkeyPatch) -> None:
     rates, rows = {"sha+avx2": 3e5, "sha-3": 5e7, "avx2-8": 2e7}, Counter()
 

@@ -49,7 +49,8 @@ def test_llvm_accepts_the_code_for_other_processors(architecture):
             layout = replace(
                 HEADER, algorithm=ALGORITHMS[name], blocks=blocks, double=name == "sha256"
             )
-            if layout.algorithm.bits == backend.bits:
+            is_possible = backend.fits(layout) or not backend.is_sliced
+            if layout.algorithm.bits == backend.bits and is_possible:
                 native.parse(backend.module(layout, architecture))
     for has_sha in (True, False):
         native.parse(share_module(architecture, has_sha=has_sha))

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-import ctypes
+import functools
 import struct
 from array import array
 from dataclasses import dataclass
@@ -13,12 +13,12 @@ import pytest
 from nonsuch import Alphabet, Hex, Puzzle, Raw, presets
 from nonsuch.search.backends import BACKENDS, Backend
 from nonsuch.search.generators.frame import FUNCTION_NAME, Job
-from nonsuch.search.generators.general import general_module
+from nonsuch.search.generators.general import general_module, wide_module
 from nonsuch.search.generators.layout import Field, offset_of, word_of
-from nonsuch.search.generators.plan import Plan, PreparedPuzzle
-from nonsuch.search.generators.scrypt import blocks_size, scrypt_module, tables_size
+from nonsuch.search.generators.plan import Plans, packed
+from nonsuch.search.generators.scrypt import Run, blocks_size, scrypt_module, style_for, tables_size
 from nonsuch.search.ready import after_prefix
-from tests.search.edges import NAMES, algorithm_named, edges
+from tests.search.edges import NAMES, algorithm_named, edges, present
 from tests.search.emulators import MACHINES, MEMORY, Arm64, Avx512, Machine
 from tests.search.test_algorithms import word_at
 from tests.search.test_scrypt import EDGES, messages_of
@@ -42,7 +42,10 @@ CASES = [
     (Puzzle(bytes(21), Hex(8), bytes(range(250))), 8, 0x9F_F800),
     (Puzzle(bytes(20), origin=3**161), 9, 10**8),
     (Puzzle(bytes(76), Raw(4, "little"), b"", "sha256d", "little", origin=3**161), 4, 2**20),
-    *((Puzzle(bytes(57), hash=name), 9, 10**8) for name in ("sha1", "md5", "blake2s")),
+    *(
+        (Puzzle(bytes(57), hash=name), 9, 10**8)
+        for name in present(["sha1", "md5", "blake2s", "ripemd160"])
+    ),
     (Puzzle(bytes(3), Alphabet("ba", 20, 24)).ends("abc")[0], 21, 2**20 + 77),
     (Puzzle(bytes(20), order="little").ends("beef")[0], 9, 10**8),
     (Puzzle(bytes(21), Alphabet("nosuch!", 8), hash="sha1").ends("1")[0], 8, 7**7),
@@ -108,8 +111,7 @@ def check_kernels(machine: Machine, cases: list[Case], count: int = NONCES) -> N
         Trial(Field(puzzle, width), backend, start, count)
         for puzzle, width, start in cases
         for backend in BACKENDS[machine.architecture]
-        if backend.groups.issubset(machine.groups)
-        and backend.serves(Field(puzzle, width).algorithm)
+        if backend.groups.issubset(machine.groups) and backend.fits(Field(puzzle, width).layout)
     ]
     for trial in trials:
         scan = machine.link(trial.backend.module(trial.field.layout, machine.architecture))[
@@ -137,8 +139,9 @@ def test_arm64_kernels_find_what_hashlib_finds(tmp_path: Path, case: Case) -> No
 
 
 @Avx512.needed
-def test_avx512_kernels_find_what_hashlib_finds(tmp_path: Path) -> None:
-    check_kernels(Avx512(tmp_path), CASES)
+@pytest.mark.parametrize("case", CASES)
+def test_avx512_kernels_find_what_hashlib_finds(tmp_path: Path, case: Case) -> None:
+    check_kernels(Avx512(tmp_path), [case])
 
 
 @pytest.mark.parametrize("kind", MACHINES)
@@ -147,33 +150,35 @@ def test_a_kernel_is_exact_at_every_edge(tmp_path, kind, name):
     check_kernels(kind(tmp_path), [*edges(name).values()], 480)
 
 
-def copied_plan(machine, prepared):
-    """The address of a plan in the machine, with all that it points to."""
-    plan = Plan.from_buffer_copy(ctypes.string_at(prepared.address, ctypes.sizeof(Plan)))
-    first, size = prepared._memory.buffer_info()
-    moved = machine.put(ctypes.string_at(plan.message, first + size - plan.message)) - plan.message
-    for name in ("message", "midstate", "template"):
-        setattr(plan, name, getattr(plan, name) + moved)
-    plan.characters = machine.put(prepared.characters)
-    return machine.put(bytes(plan))
-
-
 @pytest.mark.parametrize("kind", MACHINES)
 def test_the_general_code_is_exact_at_every_edge(tmp_path, kind):
-    machine, expected = kind(tmp_path), []
+    check_general_code(kind(tmp_path), is_wide=False)
+
+
+@Avx512.needed
+def test_the_general_code_with_long_vectors_is_exact_at_every_edge(tmp_path):
+    check_general_code(Avx512(tmp_path), is_wide=True)
+
+
+def check_general_code(machine, *, is_wide):
+    expected, put_once = [], functools.cache(machine.put)  # The emulator reads its disk slowly.
     for name in NAMES:
         algorithm = algorithm_named(name)
         names, form = machine.link(general_module(algorithm)), algorithm.word_form
-        for puzzle, width, start in edges(name).values():
+        module = machine.link(wide_module(algorithm)) if is_wide else names
+        for puzzle, _, start in edges(name).values():
             prefix, nonces = puzzle.prefix, range(start - 30, start + 31)
             before = after_prefix(algorithm, prefix)
             state = machine.put(array(form, algorithm.initial).tobytes())
             machine.call(
                 names["midstate"], state, machine.put(prefix), len(prefix) // algorithm.block_size
             )
-            plan = copied_plan(machine, PreparedPuzzle(algorithm, puzzle, width, before))
-            found = machine.put(bytes(8 * len(nonces)))
-            count = machine.call(names["candidates"], plan, nonces.start, len(nonces), 2**30, found)
+            plans = Plans(algorithm, puzzle, packed(algorithm, before))
+            plan = machine.put(plans.at(start)[0]), put_once(plans.table)
+            found, size = machine.put(bytes(8 * len(nonces))), len(nonces)
+            count = machine.call(
+                module["candidates"], *plan, nonces.start, size, 2**30, found, size
+            )
             low = [nonce for nonce in nonces if word_at(puzzle, nonce) <= 2**30]
             wanted = {
                 state: array(form, before),
@@ -189,7 +194,7 @@ def test_the_general_code_is_exact_at_every_edge(tmp_path, kind):
 @pytest.mark.parametrize("kind", MACHINES)
 def test_scrypt_is_that_of_hashlib_at_every_edge(tmp_path, kind):
     machine, expected = kind(tmp_path), []
-    names = machine.link(scrypt_module(machine.groups))
+    names = machine.link(scrypt_module(style_for(machine.groups, machine.processor.model)))
     memory = machine.put(bytes(max(tables_size(each[0], each[-1]) for each in EDGES)))
     for function, size, count, tables in EDGES:
         messages, salt = messages_of(size, count), function.salt
@@ -205,3 +210,23 @@ def test_scrypt_is_that_of_hashlib_at_every_edge(tmp_path, kind):
             machine.show(keys + 32 * digests * place, function.size)
         expected += map(function.digest, messages)
     assert machine.run() == expected
+
+
+@pytest.mark.parametrize("kind", MACHINES)
+def test_a_scan_with_scrypt_stops_at_the_batch_of_the_lowest_hash(tmp_path, kind):
+    machine, nonces, tables = kind(tmp_path), range(1_790, 1_950), 16
+    puzzle = Puzzle(b"a", suffix=b"z", hash="scrypt:n=4").ends("1")[0]
+    words = [word_of(puzzle, digest) for digest in puzzle.digests(nonces)]
+    run = Run(puzzle, puzzle.nonce.digits, 4, tables)
+    run.begin(nonces.start, len(nonces) // tables, min(words))
+    for name, buffer in run.buffers.items():
+        setattr(run.batches, name, machine.put(buffer))
+    job = run.batches
+    job.salts, job.halt = job.messages, MEMORY
+    job.memory = machine.put(bytes(tables_size(puzzle.function, tables)))
+    names = machine.link(scrypt_module(style_for(machine.groups, machine.processor.model)))
+    machine.call(names["scan"], at := machine.put(bytes(job)))
+    machine.show(at + type(job).done.offset, 8)
+    done = words.index(min(words)) // tables
+    assert done > 0
+    assert machine.run() == [struct.pack("<Q", done)]

@@ -56,9 +56,9 @@ def test_the_general_code_is_exact_where_nonces_get_longer(name):
             scanner = GeneralScanner(puzzle, Halt(), code)
             found = scanner.candidates(nonces.start, nonces.stop, lambda: LIMIT)
             assert [*found] == candidates(puzzle, nonces), puzzle
-            plan = code.prepared(puzzle, stop - 1)
-            shares = sorted({rng.randrange(plan.start, plan.stop) for _ in range(11)})
             if is_for_pools:
+                plan = code.prepared(puzzle, stop - 1)
+                shares = sorted({rng.randrange(plan.start, plan.stop) for _ in range(11)})
                 assert code.extremes(plan, shares) == hashed_extremes(puzzle, shares), puzzle
 
 

@@ -11,6 +11,9 @@ from nonsuch.search.generators.midstates import midstate
 from nonsuch.work import presets
 from nonsuch.work.nonce import Decimal, Hex, Raw
 from nonsuch.work.puzzle import Puzzle
+from tests.search.edges import present
+
+NAMES = present(ALGORITHMS)
 
 raw = st.builds(Raw, st.integers(3, 8), st.sampled_from(["big", "little"]))
 encodings = st.one_of(st.just(Decimal()), raw, st.builds(Hex, st.integers(4, 64)))
@@ -24,7 +27,7 @@ def fields(draw: st.DrawFn) -> Field:
     suffix = draw(st.binary(max_size=100) | st.integers(100, 500).map(bytes))
     width = draw(st.integers(5, 20)) if isinstance(nonce, Decimal) else len(nonce.encode(0))
     try:
-        return Field(Puzzle(prefix, nonce, suffix, draw(st.sampled_from([*ALGORITHMS]))), width)
+        return Field(Puzzle(prefix, nonce, suffix, draw(st.sampled_from(NAMES))), width)
     except KernelUnavailable:
         assume(False)
         raise

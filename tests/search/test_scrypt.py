@@ -1,5 +1,6 @@
 """scrypt on generated code: its digests, its searches, and its memory."""
 
+import functools
 import hashlib
 import json
 import random
@@ -12,13 +13,21 @@ from pathlib import Path
 
 import pytest
 
-from nonsuch import Alphabet, First, Halt, Lowest, Puzzle, Raw, Shares, Target, search
+from nonsuch import Alphabet, First, Halt, Hex, Lowest, Mask, Puzzle, Raw, Shares, Target, search
 from nonsuch.errors import KernelUnavailable
 from nonsuch.search import choice, machine, notices, searcher
-from nonsuch.search.generators import romix
+from nonsuch.search.generators import batches, romix, scrypt
+from nonsuch.search.generators.layout import word_of
+from nonsuch.search.generators.native import calls_observed
 from nonsuch.search.generators.scrypt import ScryptCode, tables_size
 from nonsuch.search.ready import CodeLoader
-from nonsuch.search.scrypt import NONCE_BYTES_MAX, memory_for, scrypt_code, tables_for
+from nonsuch.search.scrypt import (
+    NONCE_BYTES_MAX,
+    ScryptScanner,
+    memory_for,
+    scrypt_code,
+    tables_for,
+)
 from nonsuch.system.pages import Pages
 from nonsuch.work.hashes import hash_function
 from tests.threads import finish_loading
@@ -67,9 +76,9 @@ def code():
 @pytest.fixture
 def checked(code, monkeypatch):
     """The messages that `hashlib` gets, with the code in memory."""
-    scrypt, messages = hashlib.scrypt, []
+    real, messages = hashlib.scrypt, []
     monkeypatch.setattr(
-        hashlib, "scrypt", lambda text, **named: messages.append(text) or scrypt(text, **named)
+        hashlib, "scrypt", lambda text, **named: messages.append(text) or real(text, **named)
     )
     return messages
 
@@ -92,6 +101,17 @@ def test_the_digests_are_those_of_hashlib_at_every_edge():
         assert generated(function, messages, tables) == expected, (function.name, size, count)
 
 
+@pytest.mark.usefixtures("code")
+@pytest.mark.parametrize("model", ["skylake-avx512", "znver4"])
+def test_avx512_has_pairs_unless_the_processor_is_a_zen(monkeypatch, model):
+    style = scrypt.style_for({"avx512"}, model)
+    assert style.has_pairs == (model != "znver4")
+    # LLVM divides the vectors if this processor's are narrower.
+    monkeypatch.setattr(scrypt, "style_for", lambda *_: style)
+    monkeypatch.setattr(scrypt_code, "load", functools.cache(lambda _: ScryptCode()))
+    test_the_digests_are_those_of_hashlib_at_every_edge()
+
+
 @pytest.mark.usefixtures("kernel_level")
 def test_the_published_vectors():
     for password, salt, parameters, begins in (  # RFC 7914, section 12.
@@ -109,6 +129,13 @@ def test_the_published_vectors():
 @pytest.mark.usefixtures("code")
 def test_wrong_code_is_not_used(monkeypatch):
     monkeypatch.setattr(romix, "_ROTATIONS", (7, 9, 13, 17))
+    with pytest.raises(KernelUnavailable, match="does not hash as hashlib"):
+        ScryptCode()
+
+
+@pytest.mark.usefixtures("code")
+def test_code_that_misses_candidates_is_not_used(monkeypatch):
+    monkeypatch.setattr(batches, "_BYTE_VALUES", 255)
     with pytest.raises(KernelUnavailable, match="does not hash as hashlib"):
         ScryptCode()
 
@@ -145,6 +172,49 @@ def test_every_goal_is_exact_and_hashlib_checks_few_nonces(puzzle, checked):
     outcome = search(puzzle, nonces, Lowest(), threads=1)
     assert (outcome.proof.nonce, outcome.hashes) == (min(ranks, key=ranks.get), len(nonces))
     assert len(checked) < 70
+
+
+@pytest.mark.parametrize(
+    ("puzzle", "start"),
+    [
+        (Puzzle(b"a", hash="scrypt:n=4"), 9_500),
+        (Puzzle(b"a", Hex(), b"z", "scrypt:n=4,salt=").ends("1")[0], 0xE00),
+        (Puzzle(b"a", Raw(8, "little"), b"z", "scrypt:n=4,size=37", "little"), 2**64 - 1_003),
+        (Puzzle(b"a", Raw(3, "big"), hash="scrypt:n=4,r=2,p=2,salt=5a", origin=3**161), 65_000),
+        (Puzzle(b"a", Alphabet("za", 1, 12), hash="scrypt:n=4,size=4"), 0),
+        (
+            Puzzle(
+                b"a",
+                Mask(["xyz", "-", "9876543210", "ab", "?", "qZ+0123456789abcdef"]),
+                hash="scrypt:n=4",
+            ),
+            7,
+        ),
+    ],
+)
+def test_the_code_writes_the_nonces_and_stops_only_at_candidates(code, puzzle, start):
+    nonces, calls = range(start, start + 1_003), []
+    words = {nonce: word_of(puzzle, puzzle.digest(nonce)) for nonce in nonces}
+    limit = sorted(words.values())[5]
+    scanner = ScryptScanner(puzzle, Halt(), code, 16)
+    with calls_observed(lambda: calls.append(None)):
+        found = [*scanner.candidates(nonces.start, nonces.stop, lambda: limit)]
+    assert found == [nonce for nonce in nonces if words[nonce] <= limit]
+    assert len(calls) // 2 < (50 if isinstance(puzzle.nonce, Alphabet) else 20)
+
+
+def test_a_halt_ends_a_scan_and_its_whole_batches_count(code):
+    halt, puzzle = Halt(), Puzzle(hash="scrypt:n=4")
+    scanner = ScryptScanner(puzzle, halt, code, 8)
+    steps = scanner.steps(10**15, 10**16, lambda: 0)
+    next(steps)
+    thread = threading.Thread(target=next, args=(steps,))
+    thread.start()
+    while thread.is_alive() and (reached := scanner.reached()) < 10**15 + 100:
+        thread.join(0.001)
+    halt.set()
+    thread.join()
+    assert reached <= scanner.position < 10**16
 
 
 def test_litecoins_first_block_is_found_with_one_hash_by_hashlib(checked):

@@ -151,7 +151,7 @@ def test_bytes_behind_the_first_32_do_not_decide_a_tie() -> None:
 def test_a_wrong_candidate_of_generated_code_is_no_share(monkeypatch: pytest.MonkeyPatch) -> None:
     searcher = Searcher(EASY["plain"], range(1_000), Shares(Target.from_zero_digits(1)))
     searcher.load_code()
-    monkeypatch.setattr(GeneralCode, "candidates", lambda _code, _plan, nonces, _limit: [*nonces])
+    monkeypatch.setattr(GeneralCode, "candidates", lambda _code, _plans, a, b, *_: [*range(a, b)])
     hashes = {n: hashlib.sha256(b"easy%d" % n).hexdigest() for n in range(1_000)}
     assert searcher.run().shares == tuple(n for n in hashes if hashes[n].startswith("0"))
 

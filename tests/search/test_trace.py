@@ -13,7 +13,7 @@ from nonsuch.search.generators.hashes import ALGORITHMS, PORTABLE
 from nonsuch.search.generators.hashes.sha256 import INITIAL_STATE, ROUND_CONSTANTS
 from nonsuch.search.generators.midstates import last_state, midstate
 from nonsuch.search.generators.trace import Layout
-from tests.search.edges import digest_of
+from tests.search.edges import digest_of, present
 
 words = st.integers(0, WORD_MASK)
 BIG_SIGMA1, SMALL_SIGMA0 = "rotate 0 6 11 25", "rotate 3 7 18"
@@ -74,8 +74,22 @@ def test_constants_are_those_of_the_standard() -> None:
     assert INITIAL_STATE[-1] == 0x5BE0CD19
 
 
+@pytest.mark.parametrize(
+    ("message", "digest"),
+    [
+        (b"abc", "8eb208f7e05d987a9b044a8e98c6b087f15a0bfc"),
+        (8 * b"1234567890", "9b752e45573d4b39f4dbd3323cab82bf63326bfb"),
+    ],
+)
+def test_ripemd160_has_the_digests_of_its_authors_without_openssl(message, digest):
+    """Dobbertin, Bosselaers and Preneel, "RIPEMD-160: A Strengthened Version of RIPEMD"."""
+    algorithm = ALGORITHMS["ripemd160"]
+    state = midstate(algorithm, message + algorithm.pad(len(message)))
+    assert struct.pack("<5I", *state).hex() == digest
+
+
 @pytest.mark.slow
-@pytest.mark.parametrize("name", ALGORITHMS)
+@pytest.mark.parametrize("name", present(ALGORITHMS))
 def test_compressing_block_by_block_is_hashlib(name: str) -> None:
     algorithm, size = ALGORITHMS[name], ALGORITHMS[name].block_size
     for length in range(1, 2 * size + 9):

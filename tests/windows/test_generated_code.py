@@ -70,7 +70,7 @@ def test_a_scan_finds_the_right_nonce_and_keeps_the_registers_of_its_caller(name
     def watched(job) -> int:
         before = os.urandom(SIZE)
         registers = ctypes.create_string_buffer(before, SIZE)
-        result = call(ctypes.cast(scan, ctypes.c_void_p), job, registers)
+        result = call(ctypes.cast(scan.__wrapped__, ctypes.c_void_p), job, registers)
         assert registers.raw == before
         return result
 

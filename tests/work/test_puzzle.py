@@ -293,3 +293,13 @@ def test_leading_zeros_are_a_beginning_like_any_other() -> None:
 def test_an_impossible_origin_is_refused(make, advice: str) -> None:
     with pytest.raises(LocalError, match=advice):
         make()
+
+
+def test_a_subclass_that_replaces_digests_replaces_each_hash():
+    class Constant(Puzzle):
+        def digests(self, nonces):
+            return [bytes(32)] * len(nonces)
+
+    proof = Constant(b"text").prove(7)
+    assert proof.digest == bytes(32)
+    assert proof.verify()

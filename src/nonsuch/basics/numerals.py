@@ -9,13 +9,14 @@ import re
 NUMERAL_CHARACTERS_MAX = 200
 """A difficulty has up to 68 digits before its point, which separators make 90 characters."""
 
-_POWER = re.compile(r"\+?(\d{1,3}) ?(?:\*\*|\^) ?(\d{1,4})")
-_HEX = re.compile(r"\+?0x([\da-f]+)")
-_DECIMAL_COMMA = re.compile(r"^([+-]?0),(?=\d+(?![\d,.]))")
+# The patterns stay texts until they are needed: each start would compile them all.
+_POWER = r"\+?(\d{1,3}) ?(?:\*\*|\^) ?(\d{1,4})"
+_HEX = r"\+?0x([\da-f]+)"
+_DECIMAL_COMMA = r"^([+-]?0),(?=\d+(?![\d,.]))"
 """No group of thousands is a single 0, so the comma of `0,001` can only be a decimal comma."""
 
-_GROUPS = re.compile(r"^[+-]?(?!0+\D\d+(?![\d,]))\d{1,3}([,'’\s])\d{3}(?:\1\d{3})*(?!\d)")
-_DIGITS = re.compile(r"([+-]?)(?=\.?\d)(\d*)(\.\d*)?(?:e([+-]?\d{1,3}))?")
+_GROUPS = r"^[+-]?(?!0+\D\d+(?![\d,]))\d{1,3}([,'’\s])\d{3}(?:\1\d{3})*(?!\d)"
+_DIGITS = r"([+-]?)(?=\.?\d)(\d*)(\.\d*)?(?:e([+-]?\d{1,3}))?"
 
 
 def numeral(text: str, *, decimal_comma: bool = False) -> int | float | None:
@@ -28,14 +29,16 @@ def numeral(text: str, *, decimal_comma: bool = False) -> int | float | None:
     text = text.replace("_", "").strip().lower()
     if len(text) > NUMERAL_CHARACTERS_MAX:
         return None
-    if power := _POWER.fullmatch(text):
+    if text.isdecimal():
+        return int(text)
+    if power := re.fullmatch(_POWER, text):
         return int(pow(int(power[1]), int(power[2])))
-    if digits := _HEX.fullmatch(text):
+    if digits := re.fullmatch(_HEX, text):
         return int(digits[1], 16)
     if decimal_comma and text.rfind(",") > text.rfind("."):
         text = text.replace(".", " ").replace(",", ".")
-    text = _DECIMAL_COMMA.sub(r"\1.", text)
-    return _plain(_GROUPS.sub(lambda groups: groups[0].replace(groups[1], ""), text))
+    text = re.sub(_DECIMAL_COMMA, r"\1.", text)
+    return _plain(re.sub(_GROUPS, lambda groups: groups[0].replace(groups[1], ""), text))
 
 
 def whole_numeral(text: str) -> int | None:
@@ -55,7 +58,7 @@ def real_numeral(text: str, *, decimal_comma: bool = False) -> float | None:
 
 def _plain(text: str) -> int | float | None:
     """Read digits without separators."""
-    if (found := _DIGITS.fullmatch(text)) is None:
+    if (found := re.fullmatch(_DIGITS, text)) is None:
         return None
     sign, whole, point, exponent = found.groups(default="")
     if exponent or not point:

@@ -11,8 +11,6 @@ from contextlib import suppress
 from dataclasses import dataclass
 from typing import NamedTuple
 
-import msgspec
-
 from nonsuch import Proof
 from nonsuch.cli import EXIT_NO
 from nonsuch.cli.puzzles import Task
@@ -43,7 +41,7 @@ class Source(NamedTuple):
     warning: str = ""
 
 
-class _Found(msgspec.Struct, omit_defaults=True, kw_only=True):
+class _Found(NamedTuple):
     """One nonce. `nonce_text` is for programs that would round the number: see `add_nonce_text`.
 
     `characters` are the nonce as it stands in the text, and `text` is the template, event or block
@@ -58,8 +56,8 @@ class _Found(msgspec.Struct, omit_defaults=True, kw_only=True):
     id: str | None = None
 
 
-class _Report(_Found, kw_only=True):
-    """The output of `--json`, about the first proof. Ranges are [first, last], both included."""
+class _Report(NamedTuple):
+    """The output of `--json` after the first proof. Ranges are [first, last], both included."""
 
     found: bool
     stopped: bool
@@ -85,7 +83,20 @@ class _Report(_Found, kw_only=True):
     proofs: list[_Found] | None = None
 
 
-@dataclass
+def _json(*records: _Found | _Report) -> str:
+    """One object with the fields of all records, except those that have their default."""
+    from msgspec.json import encode
+
+    fields = {
+        name: value
+        for record in records
+        for name, value in record._asdict().items()
+        if (name, value) not in record._field_defaults.items()
+    }
+    return encode(fields).decode()
+
+
+@dataclass(eq=False, repr=False)
 class Answer:
     """The proofs of a series for a task. If they are still being searched, `source` is a function.
 
@@ -108,7 +119,7 @@ class Answer:
             if not json:
                 self._print_proof(self._found(proof))
             elif self.task.proofs is not None:
-                text = printable_json(msgspec.json.encode(self._found(proof)).decode())
+                text = printable_json(_json(self._found(proof)))
                 output.print(("," if self._count > 1 else '{"proofs":[') + text, end="")
         return 0 if self._print_report(json=json).found else EXIT_NO
 
@@ -124,13 +135,13 @@ class Answer:
 
     def _print_report(self, *, json: bool) -> _Report:
         source = self.source() if callable(self.source) else self.source
-        report = self._report(source)
+        first, report = self._found(self._first or self.series.best), self._report(source)
         if not json:
-            self._print_lines(report, source)
+            self._print_lines(first, report, source)
         elif self._count and self.task.proofs is not None:
-            print_json("]," + msgspec.json.encode(report).decode().removeprefix("{"))
+            print_json("]," + _json(first, report).removeprefix("{"))
         else:
-            print_json(msgspec.json.encode(report).decode())
+            print_json(_json(first, report))
         if report.warning:
             warn(report.warning)
         return report
@@ -145,7 +156,6 @@ class Answer:
         covered = [range(nonces.start, series.next_nonce)] if series.stopped else series.covered
         hashes = series.next_nonce - nonces.start if series.stopped else series.hashes
         return _Report(
-            **msgspec.structs.asdict(self._found(first)),
             found=not series.missing,
             stopped=series.stopped,
             verified=first is not None and bool(source.checked) and not warning,
@@ -191,10 +201,10 @@ class Answer:
         if found.text:
             print_json(found.text)
 
-    def _print_lines(self, report: _Report, source: Source) -> None:
+    def _print_lines(self, first: _Found, report: _Report, source: Source) -> None:
         if not report.found:
             errors.print(f"nonsuch: {self._why_not()}")
-        lines = [] if self._count else [*self._nonce_lines(report)]
+        lines = [] if self._count else [*self._nonce_lines(first)]
         lines += self._search_lines(report, source)
         document = self.task.question.subject.preset.document
         if document is not None and document.advice and self._count:

@@ -11,7 +11,6 @@ from nonsuch.cli.terminal import warn
 from nonsuch.errors import os_errors_told, shown
 from nonsuch.search.messages import MESSAGE_BYTES_MAX, hex_message, text_message
 from nonsuch.search.wanted import Wording, parse_target
-from nonsuch.system.limits import installed_processors
 from nonsuch.text.encodings import decode_text
 from nonsuch.text.program import option_of
 from nonsuch.text.quantities import check_bounds, parse_number
@@ -49,6 +48,8 @@ def check_threads(threads: object) -> None:
 
 def check_processes(processes: int | None) -> None:
     """Raise `LocalError` for a number of processes that would only need memory."""
+    from nonsuch.system.limits import installed_processors
+
     most = PROCESSES_PER_PROCESSOR_MAX * installed_processors()
     check_bounds(processes or 1, "--processes", 1, most)
 

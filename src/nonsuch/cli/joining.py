@@ -18,8 +18,9 @@ import typer
 
 from nonsuch.cli.access import TOKEN_VARIABLE, parse_address, read_token
 from nonsuch.cli.options import is_typed
-from nonsuch.cli.parameters import WITHOUT_VALUE, running
+from nonsuch.cli.parameters import running
 from nonsuch.cli.terminal import errors, printable
+from nonsuch.cli.values import WITHOUT_VALUE
 from nonsuch.live.children import has_parent
 from nonsuch.live.sockets.interfaces import Own, in_container, own_addresses, own_name_advice
 from nonsuch.protocols.tokens import key_of

@@ -2,16 +2,16 @@
 
 Typer takes the flag from the name of the parameter. An option here names its flag only if it has a
 short form, or if Typer would add a second flag such as `--no-json`.
+
+This file does not import Typer, so that `solve` can start without it (`direct.py`).
 """
 
 from __future__ import annotations
 
 import textwrap
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated, TypeVar, cast
-
-import typer
+from typing import TYPE_CHECKING, Annotated, NamedTuple, Protocol, TypeVar, cast
 
 from nonsuch import LocalError
 from nonsuch.text.addresses import PORT_MAX, checked_host
@@ -19,6 +19,10 @@ from nonsuch.text.program import option_of, program
 from nonsuch.work.presets import PRESETS
 
 if TYPE_CHECKING:
+    from enum import Enum
+
+    import typer
+
     from nonsuch.settings import Setting, Settings
 
 S = TypeVar("S", bound="Settings")
@@ -27,7 +31,27 @@ COUNT_MAX = 1_000_000
 """Proofs of `--count`. A saved search has some bytes for each, which `--resume` reads at once."""
 
 
-def is_typed(context: typer.Context, name: str) -> bool:
+class Declared(NamedTuple):
+    """An option or an argument, in the annotation of a parameter. `check` may refuse its value."""
+
+    metavar: str | None
+    help: str = ""
+    flags: tuple[str, ...] = ()
+    usual: str | bool = True
+    least: float | None = None
+    most: float | None = None
+    is_argument: bool = False
+    check: Callable[[str], str] | None = None
+
+
+class Context(Protocol):
+    """The part of `typer.Context` that a command also gets without Typer."""
+
+    def get_parameter_source(self, name: str) -> Enum | None:
+        """Where the value of a parameter comes from."""
+
+
+def is_typed(context: Context, name: str) -> bool:
     """Whether the parameter of this name was given on the command line."""
     source = context.get_parameter_source(name)
     return source is not None and source.name == "COMMANDLINE"
@@ -43,7 +67,7 @@ def refuse_stray(context: typer.Context) -> None:
         raise LocalError(f"put the options after the command: nonsuch {command} …")
 
 
-def refuse_useless(context: typer.Context, useless: Mapping[str, str]) -> None:
+def refuse_useless(context: Context, useless: Mapping[str, str]) -> None:
     """Raise `LocalError` if an option was given that has no effect: `useless` has the reasons."""
     for name, why in useless.items():
         if is_typed(context, name):
@@ -80,6 +104,8 @@ def _declaration(settings: type[Settings], field: str) -> Setting:
 
 
 def _option(setting: Setting, default: object = ...) -> object:
+    import typer
+
     return typer.Option(
         default,
         metavar=None if isinstance(default, bool) else setting.metavar,
@@ -103,27 +129,27 @@ def option(
     `usual` describes the default if it is not a value that people type. Without `flags`, the option
     has the name of the parameter.
     """
-    return typer.Option(*flags, metavar=metavar, help=text, min=least, max=most, show_default=usual)
+    return Declared(metavar, text, flags, usual, least, most)
 
 
 def flag(text: str, *flags: str) -> object:
     """An option without a value."""
-    return typer.Option(*flags, help=text)
+    return Declared(None, text, flags)
 
 
 def argument(metavar: str, text: str, usual: str | bool = True) -> object:
     """An argument. `usual` describes its default, as for an option."""
-    return typer.Argument(metavar=metavar, help=text, show_default=usual)
+    return Declared(metavar, text, usual=usual, is_argument=True)
 
 
 def port_argument(text: str) -> object:
     """The argument for a port to listen on."""
-    return typer.Argument(metavar="PORT", help=text, min=0, max=PORT_MAX)
+    return Declared("PORT", text, least=0, most=PORT_MAX, is_argument=True)
 
 
 def host(text: str) -> object:
     """The option for an address to listen on."""
-    return typer.Option("--host", metavar="HOST", help=text, callback=checked_host)
+    return Declared("HOST", text, ("--host",), check=checked_host)
 
 
 def port(text: str, usual: str | bool = True) -> object:

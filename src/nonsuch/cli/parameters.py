@@ -1,8 +1,8 @@
-"""How all commands read numbers, file names and misplaced words, and write their help.
+"""Commands as Typer parses them: with their values, their misplaced words, and their help.
 
-The type of a function's parameter says how its value is read. Typer's own readers would refuse
-`--port 7,270` in other words than `--upto 7,270`, and import pydantic, which takes longer than a
-short search. Typer imports it even for a text, or for a parameter with a `parser` of our own.
+The type of a function's parameter says how its value is read (`values.py`). Typer's own readers
+would refuse `--port 7,270` in other words than `--upto 7,270`, and import pydantic, which takes
+longer than a short search. Typer imports it even for a text, or for a `parser` of our own.
 
 So this file, and no other, uses the classes of commands and parameters that Typer does not
 document. pyproject.toml has an upper bound for its version.
@@ -10,66 +10,28 @@ document. pyproject.toml has an upper bound for its version.
 
 from __future__ import annotations
 
+import functools
 import inspect
-import os
-import re
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import AbstractContextManager
 from contextvars import ContextVar
-from itertools import pairwise
-from pathlib import Path
 from types import FunctionType
-from typing import Protocol, cast, get_args, get_type_hints
+from typing import Annotated, Protocol, cast, get_args, get_origin, get_type_hints
 
 import typer
 from typer.core import TyperCommand, TyperGroup
 from typer.main import get_command
 
 from nonsuch import LocalError
-from nonsuch.cli import guesses
+from nonsuch.cli import guesses, values
 from nonsuch.cli.inputs import check_threads
-from nonsuch.cli.options import refuse_stray
-from nonsuch.cli.terminal import warn
-from nonsuch.system.quoting import typed_path
-from nonsuch.text.program import option_of
-from nonsuch.text.quantities import check_bounds, parse_decimal, parse_number
+from nonsuch.cli.options import Context, Declared, refuse_stray
 
 running: ContextVar[typer.Context] = ContextVar("running")
 """The command that runs, with its parameters."""
 
 Ending = Callable[[Sequence[str]], str]
 """Makes the end of a command's help from its arguments."""
-
-FILE_METAVARS = ("PATH", "FILE", "WHAT")
-"""Metavars of texts that name a file, or that are a word such as 'off'."""
-
-LEDGER_PREFIX = "sqlite:"
-
-WITHOUT_VALUE = frozenset({"--dashboard"})
-"""Options that may stand alone, or have a number as their value."""
-
-WITHOUT_FILE = frozenset({"--resume"})
-"""Options that may stand alone, or have a file as their value."""
-
-
-def completed(arguments: list[str]) -> list[str]:
-    """Add an empty value to each option that has none but may have one: `--dashboard=`.
-
-    The next word is its value if it is a number, or for a file if it is not an option. Typer only
-    knows options that always have a value, and options that never have one.
-    """
-    end = arguments.index("--") if "--" in arguments else len(arguments)
-    whole = [
-        f"{word}=" if _stands_alone(word, after) else word
-        for word, after in pairwise([*arguments[:end], ""])
-    ]
-    return whole + arguments[end:]
-
-
-def _stands_alone(word: str, after: str) -> bool:
-    if word in WITHOUT_FILE:
-        return after[:1] in ("", "-")
-    return word in WITHOUT_VALUE and not guesses.is_number(after)
 
 
 class _Parameter(Protocol):
@@ -230,7 +192,7 @@ def typer_of(name: str, text: str, kind: type[Group] = Group) -> typer.Typer:
 def group_of(name: str, text: str, function: FunctionType, below: Listed) -> Reading:
     """The command of a function, with other commands `below` it."""
     commands = typer_of(name, text)
-    commands.callback()(function)
+    commands.callback()(_for_typer(function))
     made = get_command(commands)
     assert isinstance(made, Group)
     made.commands = below
@@ -242,7 +204,7 @@ def command_of(
 ) -> Reading:
     """The command of a function. If it `takes_unknown` options, they are in `Context.args`."""
     commands = typer_of(name, text)
-    commands.command(name, cls=_Single, help=text)(function)
+    commands.command(name, cls=_Single, help=text)(_for_typer(function))
     made = get_command(commands)
     assert isinstance(made, _Single)
     made.ignore_unknown_options, made.ending = takes_unknown, ending
@@ -272,46 +234,48 @@ def _check_words(context: typer.Context) -> None:
 
 
 def _read(value: object, parameter: _Parameter, kind: object) -> object:
-    """Read a value that was typed, as a parameter of this type has it. Other values are defaults.
-
-    Raises `LocalError` for an invalid number or name.
-    """
-    if isinstance(value, list | tuple):
-        return [_read(each, parameter, str) for each in value]
-    if not isinstance(value, str):
-        return value
-    kinds = get_args(kind) or (kind,)
-    if int in kinds or float in kinds:
-        is_option = parameter.param_type_name == "option"
-        what = option_of(parameter.name) if is_option else f"{parameter.metavar}"
-        number = (parse_number if int in kinds else parse_decimal)(value, what)
-        check_bounds(number, what, parameter.min, parameter.max)
-        if parameter.name == "zeros" and re.fullmatch("00+", value):
-            warn(
-                f"{what} {value} is the number 0: for {len(value)} zeros, write {what} {len(value)}"
-            )
-        return number
-    if Path in kinds:
-        return Path(_expanded(value))
-    return _expanded(value) if parameter.metavar in FILE_METAVARS else _text(value)
+    """A plug-in may have declared the parameter with Typer itself."""
+    declared = Declared(
+        metavar=parameter.metavar,
+        least=parameter.min,
+        most=parameter.max,
+        is_argument=parameter.param_type_name != "option",
+    )
+    return values.read(value, parameter.name, declared, kind)
 
 
-def _text(value: str) -> str:
-    """The bytes that were typed, read as UTF-8 in any locale; invalid bytes become surrogates."""
-    return os.fsencode(value).decode("utf-8", "surrogateescape")
+def _for_typer(function: FunctionType) -> FunctionType:
+    """The same function, with Typer's classes in its annotations."""
+
+    @functools.wraps(function)
+    def command(**arguments: object) -> object:
+        return function(**arguments)
+
+    hints, signature = get_type_hints(function, include_extras=True), inspect.signature(function)
+    command.__annotations__ = {name: _annotation(hint) for name, hint in hints.items()}
+    # Some versions of Typer read the signature, which would be that of the wrapped function.
+    parameters = [
+        parameter.replace(annotation=command.__annotations__.get(name, parameter.empty))
+        for name, parameter in signature.parameters.items()
+    ]
+    command.__signature__ = signature.replace(parameters=parameters)  # type: ignore[attr-defined]
+    return cast(FunctionType, command)
 
 
-def _expanded(name: str) -> str:
-    """The name of a file or ledger, with the user's folder in place of `~`.
+def _annotation(hint: object) -> object:
+    if get_origin(hint) is not Annotated:
+        return typer.Context if hint is Context else hint
+    kind, *marks = get_args(hint)
+    return Annotated[kind, *(_info(mark) if isinstance(mark, Declared) else mark for mark in marks)]
 
-    No shell expands it in `--journal=~/x`.
-    """
-    prefix = LEDGER_PREFIX if name.startswith(LEDGER_PREFIX) else ""
-    path = name.removeprefix(prefix)
-    try:
-        path = typed_path(path)
-        return prefix + (str(Path(path).expanduser()) if path.startswith("~") else path)
-    except ValueError as error:
-        raise LocalError(f"invalid path {path}: {error}") from None
-    except RuntimeError as error:
-        raise LocalError(f"cannot expand the ~ in {path!r}: {error}") from None
+
+def _info(declared: Declared) -> object:
+    return (typer.Argument if declared.is_argument else typer.Option)(
+        *declared.flags,
+        metavar=declared.metavar,
+        help=declared.help,
+        min=declared.least,
+        max=declared.most,
+        show_default=declared.usual,
+        callback=declared.check,
+    )

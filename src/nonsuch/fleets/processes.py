@@ -32,9 +32,9 @@ from nonsuch.scenarios.plans import Member, Members, Plan
 from nonsuch.search.interpreters import command_of
 from nonsuch.system.processes import ending_of
 from nonsuch.system.timers import timeout
-from nonsuch.tally import COUNT_VARIABLE
+from nonsuch.tally import COUNT_VARIABLE, HashesCounted
 from nonsuch.text.program import program
-from nonsuch.web.observations import LINE, Observation, observed_line
+from nonsuch.web.observations import LINE, Observation, event_name, observed_line
 from nonsuch.web.rows import About
 
 __all__ = ["Arguments", "Demonstrated", "Order", "Ports", "ProcessFleet", "at"]
@@ -180,6 +180,7 @@ class ProcessFleet(Controlled):
         self._listening: dict[str, asyncio.Event] = {}
         self._begun: set[str] = set()
         self._failed_starts: dict[str, str] = {}
+        self._replaced: set[str] = set()
         self._failed = asyncio.Event()
 
     # What a network adds, and what it may use for that.
@@ -346,6 +347,8 @@ class ProcessFleet(Controlled):
 
     def _hear_line(self, name: str, line: str) -> None:
         observation = observed_line(line, name, time.time())
+        if name in self._replaced and observation.fact == event_name(HashesCounted):
+            return  # The picture already shows the next process, which would keep this rate.
         if observation.fact == LINE:
             self._last_lines[name] = line
         else:
@@ -413,7 +416,9 @@ class ProcessFleet(Controlled):
         process = self._processes[name]
         self.host.relays.shut(name)
         if name in self._children.running:
+            self._replaced.add(name)
             await self._children.stop(name)
+        self._replaced.discard(name)
         self._listening[name].clear()
         self._last_lines.pop(name, None)
         self._failed_starts.pop(name, None)

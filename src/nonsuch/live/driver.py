@@ -2,10 +2,10 @@
 
 Everything happens in one event loop, and the core handles one event at a time. Its effects go into
 a queue and are carried out in order. A `Persist` at the head of the queue stops it until the record
-is on disk: a thread commits all records that are in the queue by then, and then the effects after
-them are carried out. Meanwhile the core goes on handling events; their effects wait in the queue
-and share the next commit. If too many effects wait for a slow disk, the node stops reading from its
-peers until the commit is done.
+is on disk. A busy node first reads the messages that have already come. Then a thread commits all
+records in the queue, and then the effects after them are carried out. Meanwhile the core goes on
+handling events; their effects wait in the queue and share the next commit. If too many effects wait
+for a slow disk, the node stops reading from its peers until the commit is done.
 
 Time is the system's monotonic clock; uvloop rounds it to milliseconds. There is one timer, for the
 core's deadline. It is only set again when the deadline comes nearer. If it fires too early, it is
@@ -18,14 +18,14 @@ import asyncio
 import functools
 import math
 from collections.abc import Callable, Coroutine, Iterable, Mapping
-from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 from itertools import filterfalse
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING
 
 from nonsuch import node
 from nonsuch.effects import EffectQueue
 from nonsuch.errors import LocalError
+from nonsuch.live.disk import DiskThread
 from nonsuch.live.tcp import Address, Listener, Network
 from nonsuch.system.clock import monotonic
 
@@ -39,14 +39,16 @@ if TYPE_CHECKING:
 
 __all__ = ["Node"]
 
-T = TypeVar("T")
-
 ROUNDED_SECONDS = 0.0005
 """uvloop may call this much too early, because it counts in milliseconds."""
 
 EFFECTS_WAITING_MAX = 2**18
 """When more effects wait for the disk, the node reads from no peer: about ten seconds of a pool at
 full speed, and a hundred megabytes. The effects of what was already read come on top of that."""
+
+GATHER_SECONDS_MAX = 0.005
+"""How long a commit waits for further records while messages keep arriving: about as long as a
+commit takes. A commit costs as much processor time as several messages."""
 
 STOP_SECONDS = 2.0
 """How long the last messages may take to be sent when the node stops."""
@@ -87,8 +89,10 @@ class Node:
         self._check = check
         self._counted = counted
         self._effects = EffectQueue(self._carry_out, keeps=journal is not None)
-        self._commit: asyncio.Future[None] | None = None
-        self._disk = ThreadPoolExecutor(1, thread_name_prefix="nonsuch-journal")
+        self._is_committing = False
+        self._is_busy = False
+        self._gathers_until = math.inf
+        self._commit_ended = asyncio.Event()
         self._timer: asyncio.TimerHandle | None = None
         self._fires_at = math.inf
         self._over = asyncio.Event()
@@ -97,6 +101,7 @@ class Node:
         self._may_search = True
         self._error: BaseException | None = None
         self._loop: asyncio.AbstractEventLoop  # from `run` on
+        self._disk: DiskThread  # likewise
         book = {"": replace(dial, needed=True)} if isinstance(dial, Address) else dial
         self._datagram_peers = 0 if datagrams is None else len(datagrams.peers)
         self._datagrams = None if datagrams is None else self._datagram_network(datagrams)
@@ -135,8 +140,8 @@ class Node:
     async def persisted(self) -> None:
         """Wait until the records of all events until now are on disk, or that has failed."""
         for _ in range(2):  # The present commit, and the one for the records that wait for it.
-            if self._commit is not None:
-                await asyncio.wait([self._commit])
+            if self._is_committing:
+                await self._commit_ended.wait()
 
     async def run(self) -> None:
         """Drive the core until it finishes or `stop` is called.
@@ -145,6 +150,7 @@ class Node:
         cannot continue from its records raises before any port is open.
         """
         self._loop = asyncio.get_running_loop()
+        self._disk = DiskThread(self._loop)
         try:
             # The node keeps no reference to the records, to free their memory.
             self.deliver((node.Started(await self._records()),))
@@ -178,7 +184,7 @@ class Node:
         try:
             while True:
                 await asyncio.sleep(CHECK_SECONDS)
-                await self._on_disk(journal.check)
+                await self._disk.run(journal.check)
         except LocalError as error:
             self._fail(error)
 
@@ -194,12 +200,12 @@ class Node:
             await asyncio.wait((task, over))
 
     async def _records(self) -> tuple[object, ...]:
-        return () if self._journal is None else await self._on_disk(self._journal.read)
+        return () if self._journal is None else await self._disk.run(self._journal.read)
 
     async def _settled(self) -> None:
         """Wait until no effect waits for the disk."""
-        while self._commit is not None:
-            await asyncio.wait([self._commit])
+        while self._is_committing:
+            await self._commit_ended.wait()
 
     async def _close(self) -> None:
         if self._timer is not None:
@@ -214,12 +220,9 @@ class Node:
         self._closed = True
         try:
             if self._journal is not None:
-                await self._on_disk(self._journal.close)
+                await self._disk.run(self._journal.close)
         finally:
-            self._disk.shutdown()
-
-    async def _on_disk(self, call: Callable[[], T]) -> T:
-        return await self._loop.run_in_executor(self._disk, call)
+            self._disk.close()
 
     # Events in.
 
@@ -238,7 +241,7 @@ class Node:
                 if self._check:
                     node.check_invariants(self.core)
                 self._effects.add(effects)
-            self._hand_over()
+            self._hand_over(now)
             if len(self._effects.waiting) > EFFECTS_WAITING_MAX and not self._held:
                 self._hold()
             self._arm()
@@ -276,7 +279,7 @@ class Node:
     def _arm(self) -> None:
         """Set the timer, unless it fires before the core's deadline anyway."""
         deadline = self.core.deadline()
-        if deadline is None or self._over.is_set() or self._held or deadline >= self._fires_at:
+        if deadline is None or deadline >= self._fires_at or self._held or self._over.is_set():
             return
         if self._timer is not None:
             self._timer.cancel()
@@ -294,33 +297,65 @@ class Node:
 
     # Effects out.
 
-    def _hand_over(self) -> None:
-        """Start a commit if effects wait for one, and send the messages."""
-        if self._effects.waiting and self._commit is None and self._journal is not None:
-            self._start_commit(self._journal)
+    def _hand_over(self, now: float) -> None:
+        """Plan a commit if effects wait for one, and send the messages."""
+        if self._is_committing:
+            self._is_busy = True
+            if now > self._gathers_until:
+                self._start_commit()
+        elif self._effects.waiting:
+            self._plan_commit(now)
         self._network.flush()
 
-    def _start_commit(self, journal: Journal) -> None:
-        commit = functools.partial(journal.commit, self._effects.begin_commit())
-        self._commit = self._loop.run_in_executor(self._disk, commit)
-        self._commit.add_done_callback(self._committed)
+    def _plan_commit(self, now: float) -> None:
+        """Start a commit at once, unless events came during the last one: more may come now too."""
+        if self._is_busy:
+            self._is_committing, self._is_busy = True, False
+            self._gathers_until = now + GATHER_SECONDS_MAX
+            self._loop.call_soon(self._gather, 0)
+        else:
+            self._start_commit()
 
-    def _committed(self, future: asyncio.Future[None]) -> None:
-        """Carry out the effects that waited for this commit."""
-        self._commit = None
+    def _gather(self, before: int) -> None:
+        """Start the commit once a whole round of the event loop has added no effect to `before`."""
+        if self._gathers_until == math.inf:
+            return  # It has started, because its time was over.
+        count = len(self._effects.waiting)
+        if count == before:
+            self._start_commit()
+        else:
+            self._loop.call_soon(self._gather, count)
+
+    def _start_commit(self) -> None:
+        assert self._journal is not None  # Without a journal, no effect waits.
+        self._is_committing, self._gathers_until = True, math.inf
+        commit = functools.partial(self._journal.commit, self._effects.begin_commit())
+        self._disk.begin(commit, self._committed)
+
+    def _committed(self, failure: BaseException | None) -> None:
+        """Carry out the effects that waited for this commit, and start the next one."""
         try:
-            future.result()
+            if failure is not None:
+                raise failure
             self._effects.committed()
-            self._hand_over()
+            if self._effects.waiting:
+                self._start_commit()
+            else:
+                self._is_committing = False
+            self._network.flush()
             if self._held and len(self._effects.waiting) <= EFFECTS_WAITING_MAX:
                 self._go_on()
         except BaseException as error:  # noqa: BLE001  # raised again by `run`
+            self._is_committing = False
             self._fail(error)
+        self._commit_ended.set()  # This wakes only those that wait now.
+        self._commit_ended.clear()
 
     def _carry_out(self, effect: node.Effect) -> None:
+        if isinstance(effect, node.Send):  # First, because most effects are messages.
+            self._send(effect.peer, effect.message)
+            return
         match effect:
-            case node.Send():
-                self._send(effect.peer, effect.message)
             case node.Emit(fact=fact):
                 if self._observe is not None:
                     self._observe(fact)

@@ -17,13 +17,13 @@ import msgspec
 
 from nonsuch.errors import LocalError
 from nonsuch.node import LOCAL, Advanced, Capacity, Event, Received, Search, Searched
+from nonsuch.search.costs import is_costly, weight_of
 from nonsuch.search.engines.engine import Engine, PieceEngine
 from nonsuch.search.engines.local import ThreadEngine, ThreadSearch, ThreadSearches
 from nonsuch.search.engines.pieces import Spread
 from nonsuch.search.engines.spread import REVIEW_SECONDS, Spreader
 from nonsuch.search.findings import Outcome
 from nonsuch.search.judge import judge_of
-from nonsuch.search.scanners import is_costly, weight_of
 from nonsuch.search.searcher import run_search
 from nonsuch.system.clock import monotonic
 from nonsuch.tally import Tally

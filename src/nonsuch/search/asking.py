@@ -7,8 +7,7 @@ command would refuse have a true result, on which programs rely: they get a warn
 
 from __future__ import annotations
 
-import base64
-import logging
+import binascii
 import os
 import time
 from typing import TypedDict
@@ -25,12 +24,12 @@ from nonsuch.work.target import Target, check_target
 RANDOM_SIZE = 12
 """Bytes of a stamp's random field, as the program `hashcash` has them."""
 
-_log = logging.getLogger(__name__)
-
 
 def _warn(text: str) -> None:
     """Once, because a program may make the same call in a loop."""
-    log_once(_log.warning, text)
+    import logging
+
+    log_once(logging.getLogger(__name__).warning, text)
 
 
 ARGUMENTS = Wording(str, "=", _warn)
@@ -108,7 +107,7 @@ def begun(subject: Subject) -> Subject:
     """The subject of a new search: a stamp gets the date and the random field that it lacks."""
     if not subject.is_stamp:
         return subject
-    random = base64.b64encode(os.urandom(RANDOM_SIZE)).decode()
+    random = binascii.b2a_base64(os.urandom(RANDOM_SIZE), newline=False).decode()
     stamp = hashcash.unfinished(subject.message, time.strftime("%y%m%d", time.gmtime()), random)
     return subject._replace(message=str(stamp).encode())
 
@@ -120,8 +119,10 @@ def subject_of(
     if isinstance(given, Puzzle) and preset != "plain":
         _warn(f"preset={preset!r:.40} has no effect on a Puzzle: remove it, or pass the message")
     subject = Subject.of(given, preset, function)
-    stamp = hashcash.unfinished(subject.message, "", "") if subject.is_stamp else None
-    if stamp is not None and stamp.date and not stamp.random:
+    if not subject.is_stamp:
+        return subject
+    stamp = hashcash.unfinished(subject.message, "", "")
+    if stamp.date and not stamp.random:
         _warn("the stamp has a date, so its random field stays empty; nonsuch.stamp fills it in")
         return subject
     return begun(subject)

@@ -24,18 +24,20 @@ import threading
 import time
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
+from itertools import chain
 from typing import NamedTuple
 
 import msgspec
 
 from nonsuch.errors import KernelUnavailable, LocalError
 from nonsuch.search.cache import read_cache, write_cache
-from nonsuch.search.generators import native
+from nonsuch.search.generators import native, sliced
 from nonsuch.search.generators.assembly import LANES
 from nonsuch.search.generators.columns import DERIVED_COLUMNS_MAX, Words, aligned_words
 from nonsuch.search.generators.frame import BLOCKS_MAX, Job
 from nonsuch.search.generators.graph import WORD_BITS
 from nonsuch.search.generators.hashes.algorithm import Algorithm
+from nonsuch.search.generators.hashes.keccak import KECCAK_FORMS
 from nonsuch.search.generators.hashes.sha256 import SHA256
 from nonsuch.search.generators.lanes import lanes_module
 from nonsuch.search.generators.layout import BATCH_MAX
@@ -51,6 +53,7 @@ NO_FEATURES = "none"
 CALIBRATION_ROUNDS = 25
 CALIBRATION_SECONDS = 0.001
 _CALIBRATION_LANES = 2_000
+_CALIBRATION_BYTES = 28
 
 _HOPELESS = 5
 """A candidate that is this many times slower than another in the probe is not measured further.
@@ -62,6 +65,10 @@ _CALIBRATION_ROWS_MAX = 500
 _STREAMS_BONUS = 1.1
 """The assembly loop wins a close result. If another program shares the core during the calibration,
 the loop is only as fast as the others; alone, or with versions, it is up to 1.4 times as fast."""
+
+_WAYS_HANDICAP = 0.95
+"""Several vectors in turn lose a close result. Their code is longer, so it is about a tenth slower
+than that of one vector once a second thread runs on the core."""
 
 _NEEDED: dict[str, dict[str, frozenset[str]]] = {
     "x86_64": {
@@ -86,6 +93,7 @@ class Backend:
     """One way to generate a scan: `ways` vectors of `lanes` nonces each, or SHA streams.
 
     With `streams`, the vectors have only the message words, and SHA instructions do the rounds.
+    If it `is_sliced`, its vectors have Keccak's words with interleaved bits.
     """
 
     name: str
@@ -95,6 +103,7 @@ class Backend:
     streams: int = 0
     for_short_rounds: bool = False
     bits: int = WORD_BITS
+    is_sliced: bool = False
 
     @property
     def batch(self) -> int:
@@ -116,17 +125,26 @@ class Backend:
         """Whether its vectors have logic with three inputs."""
         return self.group == "avx512"
 
+    @property
+    def preference(self) -> float:
+        """The factor for its measured rate, when the calibration compares it with others."""
+        if self.streams:
+            return _STREAMS_BONUS
+        return _WAYS_HANDICAP if self.lanes > 1 and self.ways > 1 else 1
+
     def serves(self, algorithm: Algorithm) -> bool:
         """Whether it is worth measuring for this function.
 
         A round of SHA-256 keeps the processor busy with fewer ways than a shorter one.
         """
-        if algorithm.bits != self.bits:
+        if algorithm.bits != self.bits or (self.is_sliced and algorithm not in KECCAK_FORMS):
             return False
         return not self.for_short_rounds if algorithm.whole is SHA256 else "sha" not in self.groups
 
     def fits(self, layout: Layout) -> bool:
-        """Whether it has code for this layout. The assembly loop lacks some that are rare."""
+        """Whether it has code for this layout. The assembly loop and slices lack rare ones."""
+        if self.is_sliced and layout.blocks > 1:
+            return False
         is_usual = layout.blocks <= BLOCKS_MAX and not (
             layout.last_word and layout.algorithm.longer
         )
@@ -140,6 +158,8 @@ class Backend:
         """LLVM IR for this layout."""
         if self.streams:
             return streams_module(layout, self.streams, is_avx512=self.group == "avx512")
+        if self.is_sliced:
+            return sliced.sliced_module(layout)
         if self.group == "sha":
             assert layout.versions == 1, "these instructions share no message words"
             return shaext_module(layout, self.ways, architecture)
@@ -178,6 +198,7 @@ BACKENDS: dict[str, tuple[Backend, ...]] = {
         _lanes("sse2", 4),
         _wide("avx512", 8),
         _wide("avx512", 8, 2),
+        Backend("avx2-sliced", "avx2", sliced.BATCH, 1, bits=2 * WORD_BITS, is_sliced=True),
         _wide("avx2", 4),
         _wide("sse2", 2),
     ),
@@ -189,7 +210,7 @@ BACKENDS: dict[str, tuple[Backend, ...]] = {
         _wide("neon", 2, 2),
     ),
 }
-"""All back ends of an architecture; the number after a hyphen is the batch."""
+"""All back ends of an architecture; a number after a hyphen is the batch."""
 
 _USUAL = "avx512-32", "sha-3", "avx2-16", "neon-8"
 """Without a calibration, the first of these that can run is taken, or else the first of all."""
@@ -281,15 +302,17 @@ def compiled(layout: Layout, backend: Backend, processor: native.Processor) -> n
 
 
 class Calibration(msgspec.Struct, frozen=True):
-    """Hashes per second of one thread, by back end, on one kind of hash."""
+    """Hashes per second of one thread, by back end, on one kind of hash with words of `bits`."""
 
     rates: dict[str, float]
+    bits: int = WORD_BITS
 
     @property
     def best(self) -> str:
-        """The name of the back end to use: the fastest, or an assembly loop that is close to it."""
-        bonus = {each.name: _STREAMS_BONUS for each in BACKENDS["x86_64"] if each.streams}
-        return max(self.rates, key=lambda name: self.rates[name] * bonus.get(name, 1))
+        """The name of the back end to use: the fastest, or a preferred one that is close to it."""
+        backends = (backend for backend in chain(*BACKENDS.values()) if backend.bits == self.bits)
+        factors = {backend.name: backend.preference for backend in backends}
+        return max(self.rates, key=lambda name: self.rates[name] * factors.get(name, 1))
 
 
 class Kernel(NamedTuple):
@@ -315,7 +338,8 @@ def first_kernel(layout: Layout) -> Kernel:
 def _kernel(layout: Layout, *, measures: bool) -> Kernel:
     # Asked for once: code for features that are forbidden meanwhile would make LLVM abort.
     processor, candidates = host_processor(), _candidates(layout.algorithm)
-    trial = _Trial(_calibration_layout(layout.double, layout.algorithm), processor, candidates)
+    sample = _calibration_layout(layout.double, layout.algorithm, zeros=layout.zero_words > 0)
+    trial = _Trial(sample, processor, candidates)
     known = trial.measured() if measures and len(candidates) > 1 else trial.known()
     backend = _chosen([each for each in candidates if each.fits(layout)], known, processor)
     if backend in _SHA and layout.tail_blocks:  # A tail needs no registers for message words.
@@ -334,7 +358,8 @@ def _chosen(
 ) -> Backend:
     named = {each.name: each for each in backends}
     if known:
-        return named[Calibration({name: known.rates.get(name, 0) for name in named}).best]
+        rates = {name: known.rates.get(name, 0) for name in named}
+        return named[Calibration(rates, known.bits).best]
     # Only AMD's processors are known to be fastest with the assembly loop.
     usual = ("sha+avx512", *_USUAL) if processor.model.startswith("znver") else _USUAL
     return next((named[name] for name in usual if name in named), backends[0])
@@ -398,10 +423,14 @@ def _candidates(algorithm: Algorithm) -> tuple[Backend, ...]:
     return tuple(b for b in backends if b.group not in _LAST_RESORT) or backends
 
 
-def _calibration_layout(double: bool, algorithm: Algorithm) -> Layout:
-    """A block header, or a message of some twenty bytes and a decimal nonce."""
+def _calibration_layout(double: bool, algorithm: Algorithm, *, zeros: bool = True) -> Layout:
+    """A block header, or a message of some twenty bytes and a decimal nonce.
+
+    Only some back ends skip `zero_words`, so layouts without them have their own calibration.
+    """
     vary, algorithm = (3,) if double else (6,), algorithm.whole
-    return Layout(1, vary, double, double, algorithm=algorithm, has_parts=algorithm.is_linear)
+    layout = Layout(1, vary, double, double, algorithm=algorithm, has_parts=algorithm.is_linear)
+    return replace(layout, zero_words=algorithm.zero_words(_CALIBRATION_BYTES)) if zeros else layout
 
 
 def _measure(
@@ -419,7 +448,8 @@ def _measure(
     for _ in range(CALIBRATION_ROUNDS):
         for name, count in rows.items():
             rates[name].append(_CALIBRATION_LANES * count / _time(scans[name], count))
-    return Calibration({name: sorted(each)[len(each) // 2] for name, each in rates.items()})
+    medians = {name: sorted(runs)[len(runs) // 2] for name, runs in rates.items()}
+    return Calibration(medians, layout.algorithm.bits)
 
 
 @functools.cache

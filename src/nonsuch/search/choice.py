@@ -20,6 +20,7 @@ from collections.abc import Iterator
 
 from nonsuch.errors import KernelUnavailable, LocalError, shown
 from nonsuch.search.backends import Kernel, feature_groups
+from nonsuch.search.costs import at_first, is_costly, is_worth_midstate, weight_of
 from nonsuch.search.generators.general import GeneralCode
 from nonsuch.search.generators.scrypt import ScryptCode
 from nonsuch.search.generators.trace import Layout
@@ -39,11 +40,8 @@ from nonsuch.search.scanners import (
     HashlibScanner,
     KernelScanner,
     Scanner,
-    at_first,
     in_turn,
-    is_costly,
     is_dense,
-    weight_of,
 )
 from nonsuch.search.scrypt import (
     ScryptScanner,
@@ -107,6 +105,9 @@ class Choice:
         self._start, self._stop = nonces.start, nonces.stop
         self._until = until
         self._algorithm = GeneralCode.serving(puzzle.versions[0])
+        likely = self._likely_stop(self._start) - self._start
+        if kernel_worth_nonces is None and threads != 0 and not is_worth_midstate(puzzle, likely):
+            self._algorithm, kernel_worth_nonces = None, NONCE_COUNT_MAX + 1
         self._weight = weight_of(puzzle)
         self._is_costly = is_costly(puzzle)
         if kernel_worth_nonces is None:
@@ -123,7 +124,7 @@ class Choice:
         asked = self._asked_threads(threads)
         if self._gpus is not None and not gpus_serve(puzzle):
             self._gpus = None
-        is_worth = is_worth_tables(puzzle, self._likely_stop(self._start) - self._start, asked)
+        is_worth = is_worth_tables(puzzle, likely, asked)
         self._tables = tables_for(puzzle, asked) if is_worth else 0
         has_code = self._can_have_code()
         self.wants_hashers = not has_code and hashers_serve(puzzle)

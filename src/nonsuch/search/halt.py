@@ -7,9 +7,9 @@ from it, so one call stops every thread of a search, and a thread can be stopped
 
 from __future__ import annotations
 
-import ctypes
 import threading
 import weakref
+from array import array
 from collections.abc import Iterable
 
 from nonsuch.errors import NonsuchError
@@ -20,7 +20,7 @@ class Halt:
     """A flag that stops a search. Any thread or signal handler may set it; it then stays true."""
 
     def __init__(self, parent: Halt | None = None) -> None:
-        self._word = ctypes.c_uint32(0)
+        self._word = array("I", [0])
         self._children: weakref.WeakSet[Halt] = weakref.WeakSet()
         self._lock = threading.RLock()
         if parent is not None:
@@ -29,18 +29,18 @@ class Halt:
     @property
     def address(self) -> int:
         """Where the 32-bit word is; 0 means run. Valid as long as this object lives."""
-        return ctypes.addressof(self._word)
+        return self._word.buffer_info()[0]
 
     def set(self) -> None:
         """Stop, as soon as it is noticed: within a row of the kernel, some 0.1 ms."""
-        self._word.value = 1
+        self._word[0] = 1
         with self._lock:
             children = list(self._children)
         for child in children:
             child.set()
 
     def __bool__(self) -> bool:
-        return self._word.value != 0
+        return self._word[0] != 0
 
     def _adopt(self, child: Halt) -> None:
         with self._lock:

@@ -57,13 +57,18 @@ def refusal() -> ThreadsRefused:
     )
 
 
+def is_refusal(error: RuntimeError) -> bool:
+    """Whether Python has raised it because the system refused a thread."""
+    return str(error) == _REFUSED
+
+
 @contextlib.contextmanager
 def refusals_told() -> Iterator[None]:
     """Raise `ThreadsRefused` if a thread cannot be started in here."""
     try:
         yield
     except RuntimeError as error:
-        if str(error) != _REFUSED:
+        if not is_refusal(error):
             raise
         raise refusal() from None
 

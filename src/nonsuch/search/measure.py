@@ -10,17 +10,21 @@ from __future__ import annotations
 import hashlib
 import math
 import statistics
+import threading
 import time
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, replace
 from functools import partial
+from operator import sub
 
 from nonsuch.errors import LocalError
 from nonsuch.search.backends import Kernel, feature_groups
 from nonsuch.search.choice import Choice
+from nonsuch.search.costs import at_first
+from nonsuch.search.generators.native import calls_observed
 from nonsuch.search.generators.scrypt import ScryptCode
 from nonsuch.search.gpus import Gpus
-from nonsuch.search.scanners import at_first
+from nonsuch.search.halt import Halt
 from nonsuch.search.scrypt import tables_for
 from nonsuch.search.searcher import Searcher
 from nonsuch.work import presets
@@ -36,6 +40,12 @@ _NONCES_MIN = 300_000
 
 HASH_SECONDS_MAX = 3.0
 """A comparison of three rounds needs at least seven hashes, and should take less than a minute."""
+
+_WARM_SECONDS = 0.2
+"""The beginning of a search has shorter steps, and does not count for the serial part."""
+
+_SERIAL_SECONDS_MIN, _SERIAL_SECONDS_MAX = 0.8, 10.0
+"""What counts after that: at least some stripes, and no more calls than fit into a small list."""
 
 Clock = Callable[[], float]
 
@@ -110,6 +120,38 @@ def search_rate(
         nonces = math.ceil(rate * seconds)
 
 
+def serial_part(case: Case, seconds: float, *, clock: Clock = time.perf_counter) -> float:
+    """The part of its time in which a thread of a long search holds the interpreter lock.
+
+    With 0.01, many threads are at most 100 times as fast as one (Amdahl's law). All time between
+    the calls of generated code counts, for about `seconds`, but at least for some stripes.
+    NaN if a library searches, for which a search has worker processes if the lock is in the way.
+    """
+    if code_name(case) == case.puzzle.function.library:
+        return math.nan
+    halt, nonces = Halt(), range(case.start, case.puzzle.nonce.count)
+    searcher = Searcher(case.puzzle, nonces, Shares(Target(1)), threads=1, halt=halt)
+    searcher.load_code()
+    seconds = min(max(seconds, _SERIAL_SECONDS_MIN), _SERIAL_SECONDS_MAX)
+    threads: dict[int, list[float]] = {}
+    began = clock()
+
+    def note() -> None:
+        """A thread's list has the start and the end of each call."""
+        moments = threads.setdefault(threading.get_ident(), [])
+        moments.append(clock())
+        if len(moments) == 2 and moments[-1] < began + _WARM_SECONDS:
+            moments.clear()
+        elif len(moments) % 2 == 0 and moments[-1] > moments[1] + seconds:
+            halt.set()
+
+    with calls_observed(note):
+        searcher.run()
+    moments = max(threads.values(), key=len, default=[])[1:]
+    between = math.fsum(map(sub, moments[1::2], moments[::2]))
+    return between / (moments[-1] - moments[0]) if between else math.nan
+
+
 # The loops are written out: one more call for each nonce would slow them by a tenth, and
 # flatter us. For the same reason none reverses a digest where the puzzle would.
 
@@ -132,9 +174,11 @@ def _constructor(function: HashFunction) -> Constructor | None:
 
 
 def _decimal_loop(new: Constructor, prefix: bytes, *, double: bool) -> Loop:
+    template = prefix.replace(b"%", b"%%") + b"%d"
+
     def loop(nonces: range, best: bytes) -> bytes:
         for nonce in nonces:
-            digest = new(prefix + str(nonce).encode()).digest()
+            digest = new(template % nonce).digest()
             if double:
                 digest = new(digest).digest()
             if digest < best:
@@ -173,12 +217,13 @@ def midstate_loop(puzzle: Puzzle) -> Loop | None:
     """The loop that hashes the prefix once and copies its state, if the library can do that."""
     if (new := _constructor(puzzle.function)) is None:
         return None
-    encode, midstate, double = puzzle.nonce.encode, new(puzzle.prefix), puzzle.hash in TWICE
+    copy, double = new(puzzle.prefix).copy, puzzle.hash in TWICE
+    size, order = (raw.size, raw.order) if isinstance(raw := puzzle.nonce, Raw) else (0, "big")
 
     def loop(nonces: range, best: bytes) -> bytes:
         for nonce in nonces:
-            state = midstate.copy()
-            state.update(encode(nonce))
+            state = copy()
+            state.update(nonce.to_bytes(size, order) if size else b"%d" % nonce)
             digest = state.digest()
             if double:
                 digest = new(digest).digest()
@@ -215,7 +260,8 @@ class Comparison:
     """Median rates in hashes a second, and medians of the ratios of neighbouring runs.
 
     `hashlib` is the rate of the plain loop around `library`. If the library cannot copy a state,
-    both numbers of the midstate are NaN, which is null in JSON. `code` is from `code_name`.
+    both numbers of the midstate are NaN, which is null in JSON. `code` is from `code_name`, and
+    `serial` from `serial_part`.
     """
 
     search: float
@@ -226,15 +272,16 @@ class Comparison:
     hash: str
     code: str
     library: str
+    serial: float = math.nan
 
 
 def compare(case: Case, *, seconds: float, rounds: int, threads: int = 1) -> Comparison:
-    """`rounds` times in turn: the search and both loops, `seconds` each."""
+    """`rounds` times in turn: the search and both loops, `seconds` each. Then the serial part."""
     search_rate(case, seconds / 10)  # Calibrates and compiles, if that was not done yet.
     own: Callable[[Case, float], float] = partial(search_rate, threads=threads)
     rates = own, hashlib_rate, midstate_rate
     runs = [[rate(case, seconds) for rate in rates] for _ in range(rounds)]
-    found, plain, midstate = (statistics.median(column) for column in zip(*runs, strict=True))
+    found, plain, midstate = map(statistics.median, zip(*runs, strict=True))
     return Comparison(
         search=found,
         hashlib=plain,
@@ -244,4 +291,5 @@ def compare(case: Case, *, seconds: float, rounds: int, threads: int = 1) -> Com
         hash=case.puzzle.function.name,
         code=code_name(case),
         library=case.puzzle.function.library,
+        serial=serial_part(case, rounds * seconds),
     )

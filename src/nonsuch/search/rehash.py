@@ -15,20 +15,19 @@ from collections.abc import Sequence
 
 from nonsuch.basics.recent import Recent
 from nonsuch.errors import KernelUnavailable
-from nonsuch.search.generators.extremes import ExtremesCode
+from nonsuch.search.generators.extremes import ExtremesCode, PreparedPuzzle
 from nonsuch.search.generators.hashes.sha256 import SHA256
-from nonsuch.search.generators.plan import PreparedPuzzle
 from nonsuch.work.puzzle import Puzzle
 from nonsuch.work.shares import Extremes, Rehash, hashed_extremes
 
 PREPARED_AFTER = 8
-"""Results of one puzzle and width from which on it is prepared, for up to some milliseconds."""
+"""Results of one puzzle and width from which on it is prepared: that takes as long as a result."""
 
 SUFFIX_BYTES_MAX = 400
 """`hashlib` hashes longer suffixes: their plans are large, and would save little time."""
 
 PLANS_KEPT_MAX = 1024
-"""Puzzles, with one width of nonces each, that are counted or prepared, 4 KB each: as many as a
+"""Puzzles, with one width of nonces each, that are counted or prepared, 1 KB each: as many as a
 pool has jobs, unless it has uncommonly many. Of those it then has in turn, `hashlib` hashes all."""
 
 

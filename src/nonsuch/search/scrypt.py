@@ -7,22 +7,24 @@ if it would have to check most nonces anyway.
 
 from __future__ import annotations
 
+import contextlib
 import sys
 from array import array
 from collections import deque
 from collections.abc import Iterator, Sequence
 
+from nonsuch.search.costs import at_first
 from nonsuch.search.generators.graph import WORD_SIZE
 from nonsuch.search.generators.layout import offset_of
 from nonsuch.search.generators.romix import GROUPS_MAX, LANES_MAX
-from nonsuch.search.generators.scrypt import ScryptCode, blocks_size, tables_size
+from nonsuch.search.generators.scrypt import Run, ScryptCode, blocks_size, tables_size
 from nonsuch.search.halt import Halt
 from nonsuch.search.machine import spare_pages, thread_memory
 from nonsuch.search.ready import CodeLoader
-from nonsuch.search.scanners import NO_LIMIT, HashlibScanner, Limit, at_first
+from nonsuch.search.scanners import NO_LIMIT, HashlibScanner, Limit
 from nonsuch.search.segments import notify_once
 from nonsuch.system.pages import Pages
-from nonsuch.work.nonce import encoded
+from nonsuch.work.nonce import digits_of, encoded
 from nonsuch.work.puzzle import DIGITS_SWAPPED, Puzzle
 
 WORTH_NONCES = 400_000
@@ -91,7 +93,12 @@ class ScryptScanner(HashlibScanner):
 
     A step ends at its first candidate. To check one takes long, and it may end the search or lower
     the limit. Later nonces wait in `_found` with their leading words, up to `_found_stop`.
+
+    The code writes positional nonces itself, for as many whole batches as have no candidate. Python
+    writes those of the first step, those that fill no batch, and those of other encodings.
     """
+
+    shows_long_steps = True
 
     def __init__(self, puzzle: Puzzle, halt: Halt, code: ScryptCode, tables: int) -> None:
         super().__init__(puzzle, halt)
@@ -101,6 +108,8 @@ class ScryptScanner(HashlibScanner):
         self._tables = min(tables, code.tables_max)
         self._step_max = min(at_first(puzzle, STEP_NONCES), STEP_BYTES // _nonce_size(puzzle))
         self._pages: Pages | None = None
+        self._digits = digits_of(puzzle.nonce)
+        self._run: Run | None = None
         self._found: deque[tuple[int, int]] = deque()
         self._found_stop = 0
         self._first_ceiling = 0
@@ -115,7 +124,12 @@ class ScryptScanner(HashlibScanner):
         if self.position >= self._found_stop:
             if min(self._tables, stop - self.position) < HASHES_MIN or self._is_dense(ceiling):
                 return super()._step(stop, ceiling)
-            self._hash(range(self.position, min(stop, self.position + self._count())), ceiling)
+            try:
+                self._hash_next(stop, ceiling)
+            except (OSError, MemoryError):
+                size = f"{self._size / 2**20:,.0f} MiB"
+                notify_once(f"the system does not give {size} for each thread")
+                self._tables, self._pages, self._run = 0, None, None
         while self._found:
             nonce, word = self._found.popleft()
             if word <= ceiling:
@@ -136,24 +150,49 @@ class ScryptScanner(HashlibScanner):
         wanted = min(self._step_max, self._hashed // STEP_GROWTH)
         return max(1, wanted // self._tables) * self._tables
 
+    def _hash_next(self, stop: int, ceiling: int) -> None:
+        """Find the next candidates, unless the search is halted. Raises if it gets no memory."""
+        start, digits = self.position, self._digits
+        if digits is not None and self._hashed:
+            if self._run is None or start not in self._run.nonces:
+                self._run = Run(self._puzzle, digits, digits.width_of(start), self._tables)
+            if batches := (min(stop, self._run.nonces.stop) - start) // self._tables:
+                self._scan(self._run, batches, ceiling)
+                return
+            stop = min(stop, start + self._tables)
+        self._run = None  # `memory_for` does not count it beside these messages.
+        self._hash(range(start, min(stop, start + self._count())), ceiling)
+
+    def _scan(self, run: Run, batches: int, ceiling: int) -> None:
+        start, tables, job = self.position, self._tables, run.batches
+        run.begin(start, batches, ceiling)
+        self._reached = lambda: start + tables * job.done
+        with self._lent_pages() as pages:
+            self._code.scan(run, pages, self._halt)
+        self._found_stop = first = self.reached()
+        if job.done < batches and not self._halt:
+            self._keep(range(first, first + tables), run.keys, ceiling)
+
     def _hash(self, nonces: range, ceiling: int) -> None:
-        """Find the candidates of these nonces, unless the search is halted or gets no memory."""
         puzzle, halt = self._puzzle, self._halt
         messages = [puzzle.prefix + text + puzzle.suffix for text in encoded(puzzle.nonce, nonces)]
-        try:
-            with spare_pages.lent(self._size, self._held, self._pages) as pages:
-                self._pages = pages  # They stay in memory for the next step.
-                digests = self._code.digests(puzzle.function, messages, pages, self._tables, halt)
-        except (OSError, MemoryError):
-            notify_once(f"the system does not give {self._size / 2**20:,.0f} MiB for each thread")
-            self._tables, self._pages = 0, None
-            return
+        with self._lent_pages() as pages:
+            digests = self._code.digests(puzzle.function, messages, pages, self._tables, halt)
         if not halt:
-            words = _leading_words(puzzle, digests, len(nonces))
-            if min(words) <= ceiling:
-                self._found.extend(zip(nonces, words, strict=True))
-            self._found_stop = nonces.stop
-            self._hashed += len(nonces)
+            self._keep(nonces, digests, ceiling)
+
+    @contextlib.contextmanager
+    def _lent_pages(self) -> Iterator[Pages]:
+        with spare_pages.lent(self._size, self._held, self._pages) as pages:
+            self._pages = pages  # They stay in memory for the next step.
+            yield pages
+
+    def _keep(self, nonces: range, digests: bytearray, ceiling: int) -> None:
+        words = _leading_words(self._puzzle, digests, len(nonces))
+        if min(words) <= ceiling:
+            self._found.extend(zip(nonces, words, strict=True))
+        self._found_stop = nonces.stop
+        self._hashed += len(nonces)
 
 
 def _leading_words(puzzle: Puzzle, digests: bytearray, count: int) -> Sequence[int]:

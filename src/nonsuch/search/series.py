@@ -12,9 +12,9 @@ from itertools import repeat
 from operator import attrgetter
 from typing import NamedTuple
 
+from nonsuch.search.costs import at_first
 from nonsuch.search.findings import Outcome
 from nonsuch.search.progress import Progress
-from nonsuch.search.scanners import at_first
 from nonsuch.work.goals import Goal, Shares
 from nonsuch.work.nonce import NONCE_COUNT_MAX
 from nonsuch.work.puzzle import Proof

@@ -8,7 +8,7 @@ from nonsuch.search.asking import begun, first_question, subject_of
 from nonsuch.search.halt import Halt
 from nonsuch.search.progress import Progress
 from nonsuch.search.series import Series
-from nonsuch.search.solver import Solver, Workers
+from nonsuch.search.solver import Solver, Workers, easy_answer
 from nonsuch.work.hashes import OwnFunction
 from nonsuch.work.puzzle import Proof, Puzzle
 from nonsuch.work.questions import Question, Subject
@@ -82,5 +82,7 @@ def first_proof(
     halt: Halt | None = None,
 ) -> Proof | None:
     """The answer to a question; None if its range has none, or if `halt` was set."""
-    found = Solver(Series(question, 1), Workers(threads), Halt(halt)).all_proofs(progress)
+    found = easy_answer(question, threads) if progress is None and halt is None else None
+    if found is None:
+        found = Solver(Series(question, 1), Workers(threads), Halt(halt)).all_proofs(progress)
     return found[0] if found else None

@@ -6,6 +6,7 @@ progress, stops it at a deadline, has it saved, and checks what it has found.
 
 from __future__ import annotations
 
+import functools
 import math
 import numbers
 from collections.abc import Callable, Generator, Iterator
@@ -14,19 +15,20 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, NamedTuple
 
 from nonsuch.errors import LocalError
+from nonsuch.search.brief import brief_outcome, has_searcher
 from nonsuch.search.findings import Outcome
-from nonsuch.search.gpus import Gpus
 from nonsuch.search.halt import Halt
 from nonsuch.search.progress import Progress, search_observer
-from nonsuch.search.searcher import Searcher
 from nonsuch.search.series import Series
 from nonsuch.system.clock import monotonic
 from nonsuch.text.bars import Bar
 from nonsuch.work.goals import Goal
 from nonsuch.work.puzzle import Proof
+from nonsuch.work.questions import Question
 
 if TYPE_CHECKING:
     from nonsuch.search.engines.engine import PieceEngine
+    from nonsuch.search.gpus import Gpus
     from nonsuch.search.saving import Saver
 
 
@@ -70,7 +72,20 @@ def deadline_after(timeout: object) -> float:
     return monotonic() + float(timeout)
 
 
-@dataclass
+def easy_answer(question: Question, threads: int | None) -> list[Proof] | None:
+    """`easy_proofs`, for a caller that only waits for one proof, if it needs no slow import."""
+    return _easy_proofs()(question, threads) if has_searcher() else None
+
+
+@functools.cache
+def _easy_proofs() -> Callable[[Question, int | None], list[Proof] | None]:
+    """An import statement would take as long as two hashes, in each call."""
+    from nonsuch.search.easy import easy_proofs
+
+    return easy_proofs
+
+
+@dataclass(eq=False, repr=False)
 class Solver:
     """Runs a series, until `halt` is set or the monotonic clock reaches `deadline`.
 
@@ -132,11 +147,26 @@ class Solver:
             outcome = search_on(engine, *asked, progress=report, halt=self.halt)
             self.slots = engine.slots()
             return outcome
+        if self._may_be_brief() and (brief := brief_outcome(*asked)):
+            self.slots = max(self.slots, 1)
+            if report is not None:
+                total, end = nonces.stop - nonces.start, brief.proof if brief.ended_early else None
+                after = nonces.stop if end is None else end.nonce
+                report(Progress(brief.hashes, total, brief.seconds, brief.best, after))
+            return brief
+        from nonsuch.search.searcher import Searcher
+
         searcher = Searcher(*asked, threads=threads, halt=self.halt, gpus=gpus)
         outcome = searcher.run(report)
         self.slots = max(self.slots, searcher.threads)
         self.gpu_names = max(self.gpu_names, searcher.gpus, key=len)
         return outcome
+
+    def _may_be_brief(self) -> bool:
+        """A `Searcher` checks other numbers of threads, and knows what a halted search returns."""
+        threads, gpus, _ = self.workers
+        is_plain = threads is None or (type(threads) is int and threads == 1)
+        return is_plain and gpus is None and not self.is_due()
 
     def _report(self, now: Progress) -> None:
         whole = self.series.progress(now)

@@ -75,8 +75,8 @@ class Wanted(NamedTuple):
 
     def read(self, subject: Subject, wording: Wording) -> Target | Pattern | None:
         """Which hashes of this subject count; None without an option."""
-        name = wording.name
-        given = [option for option in self._fields if getattr(self, option) is not None]
+        name, options = wording.name, zip(self._fields, self, strict=True)
+        given = [option for option, value in options if value is not None]
         if len(given) > 1:
             *others, last = map(name, given)
             raise LocalError(f"use only one of {', '.join(others)} and {last}")

@@ -140,6 +140,27 @@ def wakeups(process: psutil.Process) -> int:
     return sum(each.num_ctx_switches().voluntary for each in threads)
 
 
+def memory_bytes(processes: Collection[psutil.Process], exact_above: int) -> int:
+    """The memory in use. Shared pages count for each process, unless the sum is `exact_above`."""
+    sizes = {}
+    for process in processes:
+        with contextlib.suppress(*GONE):
+            sizes[process] = process.memory_info().rss
+    if sum(sizes.values()) > exact_above and len(sizes) > 1:
+        for process in sizes:
+            with contextlib.suppress(*GONE):
+                exact = process.memory_full_info()  # Slow: it reads all page tables.
+                sizes[process] = getattr(exact, "pss", exact.uss)
+    return sum(sizes.values())
+
+
+def open_paths(processes: Collection[psutil.Process]) -> Iterator[str]:
+    """The files that these processes have open; none on Windows, since that call may hang."""
+    for process in () if sys.platform == "win32" else processes:
+        with contextlib.suppress(*GONE):
+            yield from (file.path for file in process.open_files())
+
+
 def addresses_of(processes: Collection[psutil.Process], protocol: str) -> list[tuple[str, int]]:
     """The addresses at which these processes listen for "tcp" or "udp".
 

@@ -1,8 +1,10 @@
-"""Standard input, output and error: terminals, pipes and files, and their encodings."""
+"""Standard input, output and error: terminals, pipes and files, and their encodings.
+
+Each command imports this file, so it imports `ctypes` and `win32.py` only on Windows.
+"""
 
 from __future__ import annotations
 
-import ctypes
 import errno
 import io
 import os
@@ -10,10 +12,7 @@ import signal
 import sys
 from collections.abc import Iterator
 from contextlib import suppress
-from ctypes.wintypes import BOOL, DWORD, HANDLE, LPDWORD, UINT
 from typing import TYPE_CHECKING, TextIO
-
-from nonsuch.system import win32
 
 if TYPE_CHECKING:
     from _typeshed import ReadableBuffer
@@ -22,10 +21,6 @@ READ_BYTES = 2**16
 
 _ESCAPE_SEQUENCES = 0x1 | 0x4
 """ENABLE_PROCESSED_OUTPUT and ENABLE_VIRTUAL_TERMINAL_PROCESSING, which Windows 10 has added."""
-
-_get_mode = win32.Function("GetConsoleMode", BOOL, HANDLE, LPDWORD, failure=None)
-_set_mode = win32.Function("SetConsoleMode", BOOL, HANDLE, DWORD, failure=None)
-_get_code_page = win32.Function("GetACP", UINT)
 
 
 class _Redirected(io.FileIO):
@@ -84,8 +79,11 @@ def needs_old_drawing(stream: TextIO | None) -> bool:
     if sys.platform == "win32":
         import msvcrt
 
+        from nonsuch.system.win32 import set_console_mode
+
         if stream is not None and (mode := _mode(stream)) is not None:
-            return not _set_mode(msvcrt.get_osfhandle(stream.fileno()), mode | _ESCAPE_SEQUENCES)
+            handle = msvcrt.get_osfhandle(stream.fileno())
+            return not set_console_mode(handle, mode | _ESCAPE_SEQUENCES)
     return False
 
 
@@ -100,11 +98,14 @@ def has_few_symbols() -> bool:
 def _mode(stream: TextIO) -> int | None:
     """The mode of a console of Windows; None for every other stream."""
     if sys.platform == "win32":
+        import ctypes.wintypes
         import msvcrt
 
-        mode = DWORD()
+        from nonsuch.system.win32 import get_console_mode
+
+        mode = ctypes.wintypes.DWORD()
         with suppress(OSError, ValueError):
-            if _get_mode(msvcrt.get_osfhandle(stream.fileno()), ctypes.byref(mode)):
+            if get_console_mode(msvcrt.get_osfhandle(stream.fileno()), ctypes.byref(mode)):
                 return mode.value
     return None
 
@@ -158,6 +159,8 @@ def _pieces(descriptor: int) -> Iterator[bytes]:
 def ansi_encoding() -> str | None:
     """The encoding of `Set-Content` in PowerShell 5.1, such as cp1252; None on other systems."""
     if sys.platform == "win32":
-        return f"cp{_get_code_page()}"
+        from nonsuch.system.win32 import get_code_page
+
+        return f"cp{get_code_page()}"
     else:
         return None

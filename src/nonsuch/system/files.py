@@ -10,8 +10,10 @@ from __future__ import annotations
 
 import contextlib
 import errno
+import itertools
 import os
 import shutil
+import stat
 import sys
 import time
 from collections.abc import Callable
@@ -233,3 +235,22 @@ def remove_folder(folder: Path, last: str = "", seconds: float | None = None) ->
         if not os.path.lexists(folder) or stopwatch.read() >= seconds:
             return
         time.sleep(PAUSE_SECONDS)
+
+
+def remove_foreign_folder(folder: Path) -> None:
+    """Delete a folder in which a program may have made others read-only, or nested them deeply."""
+    if folder.is_symlink():
+        folder.unlink()
+        return
+    # On Windows, a junction looks like a folder. There `remove_folder` alone must do.
+    waiting = [] if sys.platform == "win32" else [folder]
+    names = (folder / f"{folder.name}-{number}" for number in itertools.count())
+    free_names = (name for name in names if not os.path.lexists(name))
+    while waiting:
+        with contextlib.suppress(OSError):
+            (current := waiting.pop()).chmod(stat.S_IRWXU)
+            for path in list(current.iterdir()):
+                if not path.is_symlink() and path.is_dir():
+                    path.chmod(stat.S_IRWXU)
+                    waiting.append(path.rename(next(free_names)))
+    remove_folder(folder)

@@ -8,7 +8,6 @@ from __future__ import annotations
 import errno
 import os
 import re
-import shutil
 import sys
 from collections.abc import Sequence
 from contextlib import suppress
@@ -65,14 +64,16 @@ def find_program(word: str, folder: Path | None = Path()) -> str | None:
     """The file of a program, from PATH or from `folder`; None if there is no such program.
 
     On Windows, `shutil.which` of some Pythons adds no ending to a path, or finds the shell script
-    `npm` before npm.cmd.
+    `npm` before npm.cmd. And each command would import three libraries for archives with `shutil`.
     """
     if sys.platform == "win32":
         listed = [] if has_folder(word) else [Path(each.strip('"')) for each in os.get_exec_path()]
         files = (place / file for place in (*listed, folder) if place for file in files_of(word))
         return next((str(each.absolute()) for each in files if os.path.isfile(each)), None)
     else:
-        return shutil.which(os.path.join(folder or "", word) if has_folder(word) else word)
+        folders = [folder or ""] if has_folder(word) else os.get_exec_path()
+        paths = (os.path.join(parent, word) for parent in folders)
+        return next((p for p in paths if os.path.isfile(p) and os.access(p, os.X_OK)), None)
 
 
 def startable(words: Sequence[str], folder: Path = Path(), text: str | None = None) -> list[str]:
@@ -210,3 +211,11 @@ def made_executable(path: Path) -> bool:
         mode = path.stat().st_mode
         path.chmod(mode | (mode & 0o444) >> 2)
     return os.access(path, os.X_OK)
+
+
+def forbids_programs(folder: Path) -> bool:
+    """Whether the folder's disk is mounted with `noexec`. Only Linux tells that."""
+    if sys.platform == "linux":
+        return bool(os.statvfs(folder).f_flag & os.ST_NOEXEC)
+    else:
+        return False

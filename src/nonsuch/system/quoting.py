@@ -18,19 +18,18 @@ split_posix = shlex.split
 _CALL = "& "
 """PowerShell needs this before a program in quotes. cmd refuses it: no form suits both."""
 
-_PLAIN = re.compile(r"(?!@|-[^-].*[.:])[\w@+=:./\\-]+")
+# The patterns stay texts: only Windows needs most of them, and each start would compile them.
+_PLAIN = r"(?!@|-[^-].*[.:])[\w@+=:./\\-]+"
 """A word that needs no quotes on Windows. PowerShell would divide `-Dname.x` at the dot."""
 
-_NEEDS_SINGLE_QUOTES = re.compile(r'[$`\u201c-\u201e]|\\"')
+_NEEDS_SINGLE_QUOTES = r'[$`\u201c-\u201e]|\\"'
 """PowerShell takes typographic quotation marks for plain ones."""
 
-_CHANGED_BY_ANY_SHELL = re.compile(r'[$`\u201c-\u201e"\\!]')
+_CHANGED_BY_ANY_SHELL = r'[$`\u201c-\u201e"\\!]'
 
-_WORD = re.compile(
-    r"""'((?:[^']|'')*)'(?!\S)|(?!')((?:\\[\\"]|"(?:\\.|[^"\\])*"|[^\s"])++)(?!\S)|\S"""
-)
-_DOUBLED = re.compile(r"(['\u2018-\u201b])\1")
-_QUOTES = re.compile(r'(\\*)("+)')
+_WORD = r"""'((?:[^']|'')*)'(?!\S)|(?!')((?:\\[\\"]|"(?:\\.|[^"\\])*"|[^\s"])++)(?!\S)|\S"""
+_DOUBLED = r"(['\u2018-\u201b])\1"
+_QUOTES = r'(\\*)("+)'
 
 
 def quote(word: str) -> str:
@@ -56,7 +55,7 @@ def join_command(words: Sequence[str]) -> str:
 
 def join_portable(words: Iterable[str]) -> str:
     """Arguments for the shells of all systems. A word without such a form is for this system."""
-    return " ".join(quote(w) if _CHANGED_BY_ANY_SHELL.search(w) else _quoted(w) for w in words)
+    return " ".join(quote(w) if re.search(_CHANGED_BY_ANY_SHELL, w) else _quoted(w) for w in words)
 
 
 def split(line: str) -> list[str]:
@@ -89,7 +88,7 @@ def join_windows(words: Iterable[str]) -> str:
 
 def command_windows(words: Sequence[str]) -> str:
     """`join_command` on Windows."""
-    return ("" if _PLAIN.fullmatch(words[0]) else _CALL) + join_windows(words)
+    return ("" if re.fullmatch(_PLAIN, words[0]) else _CALL) + join_windows(words)
 
 
 def split_windows(line: str) -> list[str]:
@@ -98,18 +97,18 @@ def split_windows(line: str) -> list[str]:
     A whole word may also be in single quotes, since PowerShell 5.1 loses inner double quotes.
     """
     words = []
-    for found in _WORD.finditer(line.strip().removeprefix(_CALL)):
+    for found in re.finditer(_WORD, line.strip().removeprefix(_CALL)):
         if found.lastindex is None:
             raise ValueError("No closing quotation")
-        words.append(_unquoted(found[2]) if found[2] else _DOUBLED.sub(r"\1", found[1]))
+        words.append(_unquoted(found[2]) if found[2] else re.sub(_DOUBLED, r"\1", found[1]))
     return words
 
 
 def _quoted(word: str) -> str:
     r"""By Microsoft's "Parsing C command-line arguments". With `\"`, cmd would see a quote end."""
-    if _PLAIN.fullmatch(word):
+    if re.fullmatch(_PLAIN, word):
         return word
-    if _NEEDS_SINGLE_QUOTES.search(word):
+    if re.search(_NEEDS_SINGLE_QUOTES, word):
         return "'{}'".format(re.sub(r"['\u2018-\u201b]", r"\g<0>\g<0>", word))
     # PowerShell 7 passes on both of the last backslashes, which does not change a path.
     return '"{}"'.format(re.sub(r"\\+\Z", r"\g<0>\g<0>", word).replace('"', '""'))
@@ -128,4 +127,4 @@ def _unquoted(word: str) -> str:
         is_inside ^= quotes % 2 == 1
         return "\\" * backslashes + '"' * (is_escaped + quotes // 2)
 
-    return _QUOTES.sub(meant, word)
+    return re.sub(_QUOTES, meant, word)

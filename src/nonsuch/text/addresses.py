@@ -32,11 +32,12 @@ USER_PORT_MIN = 1024
 IPV4_PARTS = 4
 BYTE_MAX = 255
 
-_PORT = re.compile(r"[0-9]{1,5}")
-_SITE = re.compile(r"\w+://([^/]+)")
-_PLACE = re.compile(r"(?:\[(?P<ipv6>[^\[\]]+)\]|(?P<host>[\w.-]+))(?::(?P<port>[0-9]{1,5}))?")
-_NUMBER = re.compile(r"(?:\d+|0[xX][0-9a-fA-F]*)")
-_URL = re.compile(
+# The patterns stay texts until they are needed: each start would compile them all.
+_PORT = r"[0-9]{1,5}"
+_SITE = r"\w+://([^/]+)"
+_PLACE = r"(?:\[(?P<ipv6>[^\[\]]+)\]|(?P<host>[\w.-]+))(?::(?P<port>[0-9]{1,5}))?"
+_NUMBER = r"(?:\d+|0[xX][0-9a-fA-F]*)"
+_URL = (
     r"(?:(?P<scheme>[\w+.-]+)://)?(?:(?P<login>[^/?#]*)@)?(?P<place>[^/?#@]*)"
     r"(?P<path>[^?#@]*)(?P<query>[^@]*)"
 )
@@ -68,14 +69,14 @@ def read_place(text: str, what: str, default_port: int) -> Place:
     For any other text it raises `LocalError`, in which `what` names the argument or option.
     """
     given = text.strip()
-    if url := _SITE.match(given):
+    if url := re.match(_SITE, given):
         raise LocalError(f"{what} must be HOST:PORT, not the URL {given[:80]!r}: type {url[1]}")
     _check_unambiguous(given, what)
-    if _PORT.fullmatch(given):
+    if re.fullmatch(_PORT, given):
         given = f"{THIS_MACHINE}:{given}"
     elif _is_ipv6(given):
         given = f"[{given}]"
-    found = _PLACE.fullmatch(given)
+    found = re.fullmatch(_PLACE, given)
     if found and (
         _is_ipv6(found["ipv6"] or "") or (found["host"] and not is_number(found["host"]))
     ):
@@ -96,7 +97,7 @@ def read_url(text: str, ports: Mapping[str, int], advice: str) -> Url:
     The first scheme may be left out. For any other text it raises `LocalError` with the `advice`
     alone, because the text may have a password.
     """
-    found = _URL.fullmatch(text.strip())
+    found = re.fullmatch(_URL, text.strip())
     scheme = next(iter(ports)) if found is None else found["scheme"] or next(iter(ports))
     port = ports.get(scheme.lower())
     if found is not None and port is not None:
@@ -133,7 +134,7 @@ def _fault_of(host: str) -> str:
 def is_number(host: str) -> bool:
     """Whether the system would make an IPv4 address of a text that is not a whole one."""
     parts = unicodedata.normalize("NFKC", host).removesuffix(".").split(".")
-    if not all(map(_NUMBER.fullmatch, parts)):
+    if not all(re.fullmatch(_NUMBER, part) for part in parts):
         return False
     try:
         ipaddress.IPv4Address(host)
@@ -145,7 +146,7 @@ def is_number(host: str) -> bool:
 def _check_unambiguous(text: str, what: str) -> None:
     """Raise `LocalError` for `::1:7270`: its end can be a port or the last part of the address."""
     host, _, port = text.rpartition(":")
-    is_port = _PORT.fullmatch(port) and USER_PORT_MIN <= int(port) <= PORT_MAX
+    is_port = re.fullmatch(_PORT, port) and USER_PORT_MIN <= int(port) <= PORT_MAX
     if is_port and _is_ipv6(host):
         whole = f", or [{text}] for an address without a port" if _is_ipv6(text) else ""
         raise LocalError(f"{what} {text!r} is ambiguous: type [{host}]:{port}{whole}")

@@ -9,7 +9,6 @@ that people write. Otherwise the error names the likely one and says how to save
 from __future__ import annotations
 
 import codecs
-import json
 import logging
 import os
 import re
@@ -38,9 +37,7 @@ _SAVE_TABLE = 'save it as "CSV UTF-8"'
 _WORKBOOKS = (b"PK\x03\x04", bytes.fromhex("d0cf11e0a1b11ae1"))
 """How the files of spreadsheets and text processors begin: .xlsx, .ods and .docx, and .xls."""
 
-_CONTROL = re.compile(
-    r"[\x00-\x08\x0b-\x1f\x7f-\x9f\u2028-\u202e\u2066-\u2069\ud800-\udfff\ufffe\uffff]"
-)
+_CONTROL = r"[\x00-\x08\x0b-\x1f\x7f-\x9f\u2028-\u202e\u2066-\u2069\ud800-\udfff\ufffe\uffff]"
 """Characters that steer a terminal, turn the direction of a line, or are invalid in XML."""
 
 Guess: TypeAlias = Callable[[bytes], str | None]
@@ -114,7 +111,7 @@ def _from_ansi(source: str, content: bytes) -> str | None:
         text = content.decode(name)
     except (UnicodeDecodeError, LookupError):
         return None
-    if _CONTROL.search(text.replace("\r", "")):  # It is no text.
+    if re.search(_CONTROL, text.replace("\r", "")):  # It is no text.
         return None
     _log.warning("%s is not UTF-8, and is read as %s; if that is wrong, %s", source, name, _SAVE)
     return text
@@ -130,11 +127,13 @@ def escape_controls(text: str) -> str:
 
     So different names stay different, and JSON keeps its values.
     """
-    return _CONTROL.sub(lambda found: json_escapes(found[0]), text)
+    return re.sub(_CONTROL, lambda found: json_escapes(found[0]), text)
 
 
 def json_escapes(characters: str) -> str:
     """These characters as they stand in a JSON text that is ASCII."""
+    import json
+
     return json.dumps(characters)[1:-1]
 
 

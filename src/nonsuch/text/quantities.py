@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping
-from decimal import Decimal
 
 from nonsuch.basics.numerals import numeral, real_numeral, whole_numeral
 from nonsuch.errors import LocalError, shown
@@ -69,6 +68,8 @@ def parse_decimal(text: str, what: str) -> float:
 
 def parse_quantity(text: str, what: str, unit: str) -> float:
     """Read a number that may have a unit: `600 s`, `100ms`, `25 %`. Without one it is in `unit`."""
+    from decimal import Decimal
+
     text = text.strip()
     units = UNITS.get(unit or "share", {unit: "1"})
     split = _WITH_UNIT.fullmatch(text)

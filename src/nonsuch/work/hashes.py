@@ -43,6 +43,10 @@ FUNCTIONS_KEPT_MAX = 1024
 PREFIXES_KEPT_MAX = 16
 """Prefixes whose state is kept: a search has one, and a pool those of some jobs in turn."""
 
+LONG_PREFIX_BYTES = 4096
+KEY_BYTES = 64
+"""The state of a longer prefix is looked up by its length and this many last bytes."""
+
 
 class Hashed(Protocol):
     """What the functions of `hashlib` return."""
@@ -73,6 +77,8 @@ class HashFunction:
 
     name: str
     size: int
+    digest: Callable[[bytes], bytes]
+    """The hash of one whole message."""
     digests: Digests
     memory: int = 0
     seconds: float = FAST_SECONDS
@@ -92,10 +98,6 @@ class HashFunction:
     def family(self) -> str:
         """Its name without parameters, as `hash_names` has it."""
         return self.name.partition(":")[0]
-
-    def digest(self, message: bytes) -> bytes:
-        """The hash of one whole message."""
-        return self.digests(b"", (message,), b"")[0]
 
 
 def hash_name(given: object) -> str | OwnFunction:
@@ -185,18 +187,42 @@ class State(Hashed, Protocol):
         """Append to the message."""
 
 
+@dataclass(frozen=True, slots=True)
+class _LongPrefix:
+    """A key of a cache. Python's `hash` of all bytes would take half as long as SHA-256."""
+
+    text: bytes
+
+    def __hash__(self) -> int:
+        return hash((len(self.text), self.text[-KEY_BYTES:]))
+
+
 @functools.lru_cache(PREFIXES_KEPT_MAX)
-def _hashed(name: str, size: int | None, prefix: bytes) -> State:
+def _hashed(name: str, size: int | None, prefix: bytes | _LongPrefix) -> State:
     """The state after a prefix. Copying it is faster than hashing even a short prefix again."""
+    text = prefix if isinstance(prefix, bytes) else prefix.text
     if size is None:
-        return hashlib.new(name, prefix, usedforsecurity=False)
-    return (hashlib.blake2b if name == "blake2b" else hashlib.blake2s)(prefix, digest_size=size)
+        return hashlib.new(name, text, usedforsecurity=False)
+    return (hashlib.blake2b if name == "blake2b" else hashlib.blake2s)(text, digest_size=size)
+
+
+def _whole(name: str, size: int | None) -> Callable[[bytes], bytes]:
+    """To copy an empty state is faster than to make one."""
+    copy = _hashed(name, size, b"").copy
+
+    def digest(message: bytes) -> bytes:
+        state = copy()
+        state.update(message)
+        return state.digest()
+
+    return digest
 
 
 def _continued(
     name: str, size: int | None, prefix: bytes, nonces: Sequence[bytes], suffix: bytes
 ) -> list[bytes]:
-    copy, digests = _hashed(name, size, prefix).copy, []
+    key = prefix if len(prefix) <= LONG_PREFIX_BYTES else _LongPrefix(prefix)
+    copy, digests = _hashed(name, size, key).copy, []
     for nonce in nonces:
         state = copy()
         state.update(nonce + suffix)
@@ -207,10 +233,13 @@ def _continued(
 def _twice(name: str) -> HashFunction:
     once, again = _of_hashlib(TWICE[name]), getattr(hashlib, TWICE[name])
 
-    def digests(prefix: bytes, nonces: Sequence[bytes], suffix: bytes) -> list[bytes]:
-        return [again(digest).digest() for digest in once.digests(prefix, nonces, suffix)]
+    def digest(message: bytes) -> bytes:
+        return once.digest(once.digest(message))
 
-    return HashFunction(name, once.size, digests)
+    def digests(prefix: bytes, nonces: Sequence[bytes], suffix: bytes) -> list[bytes]:
+        return [again(first).digest() for first in once.digests(prefix, nonces, suffix)]
+
+    return HashFunction(name, once.size, digest, digests)
 
 
 def _of_hashlib(name: str) -> HashFunction:
@@ -222,7 +251,7 @@ def _of_hashlib(name: str) -> HashFunction:
         ) from None
     if size not in SIZES or name.startswith("shake"):
         raise LocalError(f"{name} has no fixed length: choose another function, such as sha3_256")
-    return HashFunction(name, size, functools.partial(_continued, name, None))
+    return HashFunction(name, size, _whole(name, None), functools.partial(_continued, name, None))
 
 
 # Functions that take only whole messages.
@@ -235,10 +264,18 @@ def _keccak256() -> HashFunction:
     except ImportError:
         raise MissingHash(f"keccak256 needs pycryptodome: {extra_advice('keccak')}") from None
 
+    def digest(message: bytes) -> bytes:
+        return new(data=message, digest_bits=256).digest()
+
     # A call passes several layers of Python. It also hashes the prefix: a state cannot be copied.
-    digests = _each(lambda message: new(data=message, digest_bits=256).digest())
     return HashFunction(
-        "keccak256", 32, digests, seconds=6e-6, byte_seconds=4e-9, library="pycryptodome"
+        "keccak256",
+        32,
+        digest,
+        _each(digest),
+        library="pycryptodome",
+        seconds=6e-6,
+        byte_seconds=4e-9,
     )
 
 
@@ -256,7 +293,7 @@ def _own(function: OwnFunction) -> HashFunction:
 
     sizes: Sequence[int] = SIZES
     sizes = [len(digest(b"one message, to learn the length of a digest"))]
-    return HashFunction(name, sizes[0], _each(digest))
+    return HashFunction(name, sizes[0], digest, _each(digest))
 
 
 def _each(digest: Callable[[bytes], bytes]) -> Digests:
@@ -328,7 +365,8 @@ def _blake2(name: str, values: _Values) -> HashFunction:
     size = values.within(name, "size", SIZES[0], whole.size)
     if size == whole.size:
         return whole
-    return HashFunction(values.after(name), size, functools.partial(_continued, name, size))
+    digests = functools.partial(_continued, name, size)
+    return HashFunction(values.after(name), size, _whole(name, size), digests)
 
 
 def _scrypt(name: str, values: _Values) -> HashFunction:
@@ -356,7 +394,7 @@ def _scrypt(name: str, values: _Values) -> HashFunction:
     # PBKDF2 hashes the salt again for each 32 of these bytes.
     byte_seconds = 2e-9 * (4 * r * p if values.salt is None else 2)
     return HashFunction(
-        values.after(name), size, _each(digest), memory, seconds, byte_seconds, *values
+        values.after(name), size, digest, _each(digest), memory, seconds, byte_seconds, *values
     )
 
 
@@ -383,7 +421,7 @@ def _argon2id(name: str, values: _Values) -> HashFunction:
     # For each KiB and pass. With several lanes, the library starts four threads a lane and pass.
     seconds = (t + 1) * m * 5e-7 + (p > 1) * t * p * 2e-4 + size * 1e-8 + 2e-5
     return HashFunction(
-        values.after(name), size, _each(digest), memory, seconds, library="argon2-cffi"
+        values.after(name), size, digest, _each(digest), memory, seconds, library="argon2-cffi"
     )
 
 

@@ -8,12 +8,10 @@ of libraries. Capitals and underscores in a name do not count: `merkleRoot` is `
 
 from __future__ import annotations
 
-import json
 import re
 import struct
 from collections.abc import Mapping
 from contextlib import suppress
-from datetime import UTC, datetime
 from itertools import islice
 from typing import NamedTuple
 
@@ -35,6 +33,8 @@ TEXT_BYTES_MAX = 64 * 2**20
 
 KEYS_MAX = 1000
 """The names of a block's JSON among which other spellings are found. A block has about twenty."""
+
+_JSON_START = re.compile(rb'(\xef\xbb\xbf)?\s*[{["]')
 
 
 class Field(NamedTuple):
@@ -119,6 +119,8 @@ def chosen(message: bytes, claimed: str | None) -> tuple[bytes, str]:
     wanted = claimed and joined_digits(claimed).lower()
     named = (block for block in blocks if wanted and _id_in(block) == wanted)
     if block := next(named, None):
+        import json
+
         return json.dumps(block).encode(), ""
     _opened(message)  # It fails if no single block is in the main chain.
     return message, (
@@ -130,8 +132,8 @@ def chosen(message: bytes, claimed: str | None) -> tuple[bytes, str]:
 def is_json_of_block(message: bytes) -> bool:
     """Whether this message is JSON with all fields of a header."""
     try:
-        has_bits = b'bits"' in message or b'Bits"' in message
-        return has_bits and _is_json(message) and bool(read(message))
+        has_bits = _is_json(message) and (b'bits"' in message or b'Bits"' in message)
+        return has_bits and bool(read(message))
     except LocalError:
         return False
 
@@ -160,6 +162,8 @@ def value_of(field: Field, header: bytes) -> int | str:
 
 def lines_of(header: bytes) -> list[str]:
     """A whole header field by field, in lines of less than 80 characters."""
+    from datetime import UTC, datetime
+
     time = datetime.fromtimestamp(number_of(TIME, header), UTC)
     notes = {
         VERSION.name: f" (0x{number_of(VERSION, header):08x})",
@@ -212,7 +216,7 @@ def _blocks(block: Block) -> list[object]:
 
 
 def _is_json(data: bytes) -> bool:
-    return re.match(rb'(\xef\xbb\xbf)?\s*[{["]', data) is not None
+    return _JSON_START.match(data) is not None
 
 
 def _unwrapped(value: object) -> list[object]:
@@ -322,6 +326,8 @@ def _word(field: Field, key: str, value: object) -> int:
 
 def _from_date(value: object) -> int | None:
     """The seconds of a time as ISO 8601 writes it; None if it is not one that a header can have."""
+    from datetime import datetime
+
     text = str(value).strip().upper() if isinstance(value, str | datetime) else ""
     if found := re.fullmatch(f"({_DATE}) ?({_ZONE})?", text):
         zone = "Z" if found[2] in (None, "UTC", "GMT") else found[2]

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import json
-
 from nonsuch.errors import LocalError
 
 VALUES_MAX = 2**21
@@ -17,6 +15,8 @@ _PIECE_BYTES = 2**16
 
 def loaded(text: str | bytes, what: str, advice: str) -> object:
     """The value of this JSON. For other text, the `LocalError` says where it is invalid."""
+    import json
+
     _check_size(text.encode(errors="replace") if isinstance(text, str) else text, what, advice)
     try:
         return json.loads(text)

@@ -49,6 +49,7 @@ VERSION_COUNT = 4
 
 _HEADER_MIDDLE_SIZE = 72
 _BYTES = bytes(range(256))
+_HEX_COUNTS = [min(16**width, NONCE_COUNT_MAX) for width in range(WIDTH_MAX + 1)]
 
 
 class OwnEncoding(Protocol):
@@ -185,7 +186,7 @@ class Hex:
     @property
     def count(self) -> int:
         """How many nonces there are: 16**width, but at most 2**64."""
-        return min(1 << 4 * (self.width or WIDTH_MAX), NONCE_COUNT_MAX)
+        return _HEX_COUNTS[self.width or WIDTH_MAX]
 
     @property
     def digits(self) -> Digits:
@@ -195,19 +196,15 @@ class Hex:
 
     def encode(self, nonce: int) -> bytes:
         """The ASCII digits. Raises `LocalError` unless 0 <= nonce < `count`."""
-        return self._form % _nonce(nonce, self.count)
+        return (b"%0*X" if self.upper else b"%0*x") % (self.width or 1, _nonce(nonce, self.count))
 
     def encode_all(self, nonces: Sequence[int]) -> list[bytes]:
         """Encode many ascending nonces, three times as fast as `encode`."""
         nonces = _nonces(nonces, self.count)
         if _is_long_run(nonces):
             return _counted(self, nonces)
-        form = self._form
+        form = (b"%%0%dX" if self.upper else b"%%0%dx") % (self.width or 1)
         return [form % nonce for nonce in nonces]
-
-    @property
-    def _form(self) -> bytes:
-        return (b"%%0%dX" if self.upper else b"%%0%dx") % (self.width or 1)
 
 
 @dataclass(frozen=True, slots=True, init=False)
@@ -536,7 +533,8 @@ Written = Decimal | Hex | Alphabet | Mask
 Positional = Written | Raw
 NonceEncoding = Decimal | Hex | Alphabet | Mask | Raw | SquareDifference | Versions
 
-_BUILT_IN = frozenset(each.encode for each in NonceEncoding.__args__)
+_CLASSES = frozenset(NonceEncoding.__args__)
+_BUILT_IN = frozenset(kind.encode for kind in _CLASSES)
 
 
 def is_built_in(encoding: OwnEncoding) -> bool:
@@ -546,7 +544,16 @@ def is_built_in(encoding: OwnEncoding) -> bool:
 
 def digits_of(encoding: OwnEncoding) -> Digits | None:
     """How an encoding writes nonces; None unless it is positional."""
-    return encoding.digits if isinstance(encoding, Positional) and is_built_in(encoding) else None
+    if not isinstance(encoding, Positional):
+        return None
+    return encoding.digits if type(encoding) in _CLASSES or is_built_in(encoding) else None
+
+
+def encoded_one(encoding: NonceEncoding, nonce: int) -> bytes:
+    """The bytes of a nonce, also with a class of the program's own. Raises `LocalError`."""
+    if type(encoding) in _CLASSES:
+        return encoding.encode(nonce)
+    return encoded(encoding, (nonce,))[0]
 
 
 def encoded(encoding: NonceEncoding, nonces: Sequence[int]) -> list[bytes]:

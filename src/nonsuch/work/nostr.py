@@ -9,7 +9,6 @@ The signature is made of the id, afterwards. Nothing here needs a secret key.
 
 from __future__ import annotations
 
-import json
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
@@ -136,6 +135,8 @@ def _compact(value: object) -> bytes:
 
     NIP-01 would leave rare control characters unescaped. Programs escape them, as JSON demands.
     """
+    import json
+
     try:
         text = json.dumps(value, ensure_ascii=False, allow_nan=False, separators=(",", ":"))
         return text.encode()

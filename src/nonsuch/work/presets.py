@@ -32,7 +32,7 @@ from nonsuch.work import hashcash as stamps
 from nonsuch.work import headers
 from nonsuch.work import namechain as blocks
 from nonsuch.work import nostr as events
-from nonsuch.work.nonce import Decimal, Raw, SquareDifference
+from nonsuch.work.nonce import Raw, SquareDifference
 from nonsuch.work.puzzle import Proof, Puzzle, as_bytes
 from nonsuch.work.target import Target
 
@@ -71,17 +71,17 @@ _GOSSIP_NONCE = Raw(8, "big")
 
 def plain(message: bytes | str) -> Puzzle:
     """Nonsuch's own: the message followed by the nonce in decimal, all 256 bits compared."""
-    return Puzzle(prefix=message, nonce=Decimal())
+    return Puzzle(message)
 
 
 def liteminer(message: bytes | str) -> Puzzle:
     """The message, one space, the decimal nonce; the first 64 bits of the digest compared."""
-    return Puzzle(prefix=as_bytes(message) + b" ", nonce=Decimal(), rank_bits=LITEMINER_RANK_BITS)
+    return Puzzle(prefix=as_bytes(message) + b" ", rank_bits=LITEMINER_RANK_BITS)
 
 
 def race(transaction: bytes | str) -> Puzzle:
     """The transaction followed by the decimal nonce; the network asks for four zero digits."""
-    return Puzzle(prefix=transaction, nonce=Decimal())
+    return Puzzle(transaction)
 
 
 def gossip(data: bytes | str, parent: bytes = bytes(PARENT_SIZE)) -> Puzzle:

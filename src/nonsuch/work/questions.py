@@ -17,7 +17,7 @@ from typing import NamedTuple
 from nonsuch.errors import LocalError, shown
 from nonsuch.work import headers
 from nonsuch.work.goals import First, Goal, Lowest
-from nonsuch.work.hashes import OwnFunction
+from nonsuch.work.hashes import SIZES, OwnFunction
 from nonsuch.work.nonce import SquareDifference
 from nonsuch.work.presets import PRESETS, Preset, preset_named
 from nonsuch.work.puzzle import DIGEST_BITS, Proof, Puzzle, as_bytes
@@ -32,6 +32,9 @@ ENDLESS_NONCES = 2**48
 
 TINY_HASH = 2**192
 """Only one hash in 2**64 is lower."""
+
+USUAL_TARGET_MIN = 2 ** (DIGEST_BITS - 8 * SIZES.start)
+"""An easier target fits the shortest hash, and is too large to be a compact form."""
 
 TEMPLATE = Preset("template", "text with {nonce} in it", Puzzle.from_template)
 
@@ -56,7 +59,8 @@ class Subject(NamedTuple):
         """The subject of a message, or of a finished puzzle, for which `preset` has no meaning."""
         if isinstance(given, Puzzle):
             rules = PRESETS["peer" if isinstance(given.nonce, SquareDifference) else "plain"]
-            return cls(replace(rules, build=lambda _: given, target=None), b"", function)
+            own = Preset(rules.name, rules.summary, lambda _: given, first_nonce=rules.first_nonce)
+            return cls(own, b"", function)
         check_unpacked(given)
         chosen, message = preset_named(preset), as_bytes(given)
         return cls(chosen, headers.read(message) if chosen.takes_blocks else message, function)
@@ -113,13 +117,13 @@ class Subject(NamedTuple):
 
     def _with_function(self, puzzle: Puzzle) -> Puzzle:
         puzzle = puzzle if self.function is None else replace(puzzle, hash=self.function)
-        name, seconds = puzzle.function.name, puzzle.function.seconds
+        function = puzzle.function
         if self.preset.name == "nostr" and puzzle.hash != "sha256":
-            raise LocalError(f"the id of a Nostr event is its sha256, not its {name}")
-        if seconds > HASH_SECONDS_MAX:
+            raise LocalError(f"the id of a Nostr event is its sha256, not its {function.name}")
+        if function.seconds > HASH_SECONDS_MAX:
             raise LocalError(
-                f"one hash of {name} would take about {seconds / 3600:,.1f} hours: choose smaller"
-                " parameters"
+                f"one hash of {function.name} would take about {function.seconds / 3600:,.1f}"
+                " hours: choose smaller parameters"
             )
         return puzzle
 
@@ -145,8 +149,15 @@ class Question(NamedTuple):
                 f"the range is empty: its first nonce, {first}, is above its last one, {last}"
             )
         is_endless = self.nonces.stop - self.nonces.start > ENDLESS_NONCES
-        if is_endless and (why := self.too_many_zeros or self._compact):
+        if is_endless and (why := self._unreachable):
             raise LocalError(why)
+
+    @property
+    def _unreachable(self) -> str:
+        """Why no search can meet the target; empty if one can."""
+        if self.target is None or self.target.value >= USUAL_TARGET_MIN:
+            return ""
+        return self.too_many_zeros or self._compact
 
     @property
     def too_many_zeros(self) -> str:
@@ -174,13 +185,14 @@ class Question(NamedTuple):
     @property
     def has_placeholder(self) -> bool:
         """Whether its text looks like a template, although it is not read as one."""
-        preset = self.subject.preset
+        preset, prefix = self.subject.preset, self.puzzle.prefix
         is_text = preset is not TEMPLATE and preset.document is None
-        return is_text and re.search(rb"\{nonce[:}]", self.puzzle.prefix) is not None
+        # To look for one byte is many times faster than to look for a pattern.
+        return is_text and ord("{") in prefix and re.search(rb"\{nonce[:}]", prefix) is not None
 
     def warnings(self) -> Iterator[str]:
         """What has a true answer, but is probably not meant."""
-        if why := self.too_many_zeros or self._compact:
+        if why := self._unreachable:
             yield why
         if why := self.subject.missing_preset:
             yield why
@@ -196,7 +208,7 @@ class Question(NamedTuple):
                 f"the range begins at {self.nonces.start}, but the {preset.name} network refuses"
                 f" nonces below {preset.first_nonce}"
             )
-        if self.target and self.target.work == 1 and 0 < self.puzzle.origin < TINY_HASH:
+        if 0 < self.puzzle.origin < TINY_HASH and self.target and self.target.work == 1:
             yield (
                 "every hash reaches the least hash, which is read as"
                 f" {self.puzzle.origin:064x}: write it with {2 * function.size} hex digits for"

@@ -11,7 +11,6 @@ The characters between the brackets count in the order in which they are written
 from __future__ import annotations
 
 import re
-import string
 from itertools import chain, groupby, repeat
 
 from nonsuch.errors import LocalError
@@ -20,18 +19,19 @@ from nonsuch.work.nonce import WIDTH_MAX, Alphabet, Decimal, Hex, Mask, NonceEnc
 FORMS_MAX = 1000
 """How often `{nonce:` may occur. One is the nonce; to rule out each other one takes time."""
 
+# The patterns stay texts until a template needs them: each start would compile them all.
 # Between the first brackets there is room for all 256 bytes as `\xNN`. Later classes are
 # shorter, so that an invalid template is refused within a second.
 _REPEATS = r"(?:\{[^{}]{0,16}\}|[+*?]?)"
 _CLASS = r"\[(?:\\.|[^\\\]]){0,%d}+\]" + _REPEATS
 _CLASSES = f"{_CLASS % 1024}(?:{_CLASS % 128}){{0,{WIDTH_MAX - 1}}}+"
-_PLACE = re.compile(rf"\{{nonce(:{_CLASSES}|:[^{{}}]{{0,16}})?\}}", re.DOTALL)
-_NUMBER = re.compile(r"(?::(?:0([0-9]+))?([dxX]?))?")
+_PLACE = rf"(?s)\{{nonce(:{_CLASSES}|:[^{{}}]{{0,16}})?\}}"
+_NUMBER = r"(?::(?:0([0-9]+))?([dxX]?))?"
 _LISTED = r"\[((?:\\.|[^\\\]])*)\]"
-_ALPHABET = re.compile(rf":{_LISTED}\{{([0-9]+)(?:,([0-9]+))?\}}", re.DOTALL)
-_POSITIONS = re.compile(rf"{_LISTED}(?:\{{([1-9][0-9]?)\}})?", re.DOTALL)
+_ALPHABET = rf"(?s):{_LISTED}\{{([0-9]+)(?:,([0-9]+))?\}}"
+_POSITIONS = rf"(?s){_LISTED}(?:\{{([1-9][0-9]?)\}})?"
 _CHARACTER = r"(\\x[0-9a-fA-F]{2}|\\.|.)"
-_RANGE = re.compile(rf"\\d|{_CHARACTER}(?:-{_CHARACTER})?", re.DOTALL)
+_RANGE = rf"(?s)\\d|{_CHARACTER}(?:-{_CHARACTER})?"
 
 _PLAIN = Decimal()
 
@@ -50,7 +50,7 @@ def split_template(template: bytes) -> tuple[bytes, Written, bytes]:
             f" this one has '{{nonce:' {count} times"
         )
     text = template.decode("latin-1")  # one character for each byte
-    before, *rest = _PLACE.split(text, maxsplit=2)
+    before, *rest = re.split(_PLACE, text, maxsplit=2)
     if not rest and "{nonce:" in text:
         raise _unknown(text[text.index("{nonce:") :])
     if len(rest) != 2:
@@ -63,27 +63,27 @@ def split_template(template: bytes) -> tuple[bytes, Written, bytes]:
 
 
 def _encoding(form: str) -> Written:
-    if number := _NUMBER.fullmatch(form):
+    if number := re.fullmatch(_NUMBER, form):
         width, kind = number.groups()
         if kind in ("x", "X"):
             return Hex(int(width) if width else None, upper=kind == "X")
         return Decimal(int(width or 1))
-    if alphabet := _ALPHABET.fullmatch(form):
+    if alphabet := re.fullmatch(_ALPHABET, form):
         listed, length, length_max = alphabet.groups()
         return Alphabet(_characters(listed), int(length), int(length_max or length))
-    if len(_POSITIONS.findall(form)) > 1:
+    if len(re.findall(_POSITIONS, form)) > 1:
         return mask_of(form[1:])
     raise _unknown(f"{{nonce{form}}}")
 
 
 def mask_of(listed: str) -> Mask:
     """The mask that is written like `[a-z]{2}[0-9]`. Raises `LocalError` for other text."""
-    if _POSITIONS.sub("", listed):
+    if re.sub(_POSITIONS, "", listed):
         raise LocalError(
             f"a nonce with several classes has a fixed length, and {listed[:60]!a} does not: write"
             " each class as [a-z] or [a-z]{2}, and search each length with a template of its own"
         )
-    positions = _POSITIONS.findall(listed)
+    positions = re.findall(_POSITIONS, listed)
     runs = (repeat(_characters(text), int(count or 1)) for text, count in positions)
     return Mask(chain.from_iterable(runs))
 
@@ -102,12 +102,12 @@ def _characters(listed: str) -> bytes:
         raise LocalError(
             r"an alphabet cannot begin with ^: list the characters that it has, and write \^ for ^"
         )
-    return b"".join(map(_range, _RANGE.finditer(listed)))
+    return b"".join(map(_range, re.finditer(_RANGE, listed)))
 
 
 def _range(found: re.Match[str]) -> bytes:
     if found[1] is None:
-        return string.digits.encode()
+        return b"0123456789"
     first, last = _byte(found[1]), _byte(found[2] or found[1])
     if first > last:
         raise LocalError(

@@ -36,6 +36,9 @@ def bench(
     hashes the message once and copies that state for each nonce; scrypt, argon2id and keccak256
     have no such loop. The column "code" names the generated code or the library that searches.
 
+    The column "serial" is the part of a thread's time under Python's interpreter lock.
+    With 1 %, many threads are at most 100 times as fast as one.
+
     Example: nonsuch bench --hash sha512
     """
     if preset is not None and preset not in CASES:
@@ -62,11 +65,12 @@ def _cases(preset: str | None, function: str | None) -> dict[str, Case]:
 
 def _table(measured: dict[str, Comparison]) -> str:
     (library,) = {result.library for result in measured.values()}
-    lines = [["preset", "search", library, "ratio", "copied midstate", "ratio", "code"]]
+    lines = [["preset", "search", library, "ratio", "copied midstate", "ratio", "serial", "code"]]
     for name, result in measured.items():
         plain = _cells(result.hashlib, result.ratio)
         midstate = _cells(result.midstate, result.ratio_to_midstate)
-        lines.append([name, format_rate(result.search), *plain, *midstate, result.code])
+        serial = "-" if math.isnan(result.serial) else f"{100 * result.serial:.2f} %"
+        lines.append([name, format_rate(result.search), *plain, *midstate, serial, result.code])
     return aligned(lines)
 
 

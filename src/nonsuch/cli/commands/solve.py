@@ -1,7 +1,5 @@
 """`nonsuch solve`: find the nonce with the lowest hash, or the first below a target."""
 
-from __future__ import annotations
-
 import os
 import signal
 from collections.abc import Generator
@@ -12,9 +10,7 @@ from pathlib import Path
 from types import FunctionType
 from typing import Annotated, NamedTuple
 
-import typer
-
-from nonsuch import Halt, LocalError, Progress, Proof, registry
+from nonsuch import Halt, LocalError, Progress, Proof
 from nonsuch.cli import EXIT_SIGNAL, options
 from nonsuch.cli.answers import Answer, Source
 from nonsuch.cli.options import option
@@ -50,7 +46,7 @@ _ALONE_USELESS = dict.fromkeys(
 
 
 def solve(
-    context: typer.Context,
+    context: options.Context,
     message: options.Message = None,
     upto: options.Upto = None,
     start: options.Start = None,
@@ -118,6 +114,7 @@ def solve(
         wanted = Wanted(zeros, zero_bits, bits, target, difficulty, begins, least, equals, ends)
         typed = Typed(subject, wanted, start, upto, count)
     if pool is not None and typed is not None:
+        from nonsuch import registry
         from nonsuch.cli.access import Access
 
         task = typed.task()
@@ -154,7 +151,7 @@ class _How(NamedTuple):
         return words
 
 
-@dataclass
+@dataclass(eq=False, repr=False)
 class _Run:
     """Searches for a task, prints the answer, and saves the search if it does not get that far."""
 

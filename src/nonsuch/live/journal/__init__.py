@@ -245,8 +245,10 @@ class Journal:
             for effect in effects
             if effect.replaces or effect.record is not None
         ]
-        with self._failures("write"):
+        try:  # Not `_failures`: a context manager is slow, and many commits have one record.
             self._file.append(entries)
+        except (OSError, ValueError) as error:
+            raise self._failure("write", error) from None
 
     def check(self) -> None:
         """Write the journal at its path again, if another program has moved or replaced it.
@@ -266,9 +268,13 @@ class Journal:
     def _failures(self, verb: str) -> Iterator[None]:
         try:
             yield
-        except Damaged as error:
-            raise self._damaged(f"the journal {self.path} is damaged: {error}") from None
-        except JournalChanged:
-            raise
         except (OSError, ValueError) as error:
-            raise LocalError(f"cannot {verb} the journal {self.path}: {why_not(error)}") from None
+            raise self._failure(verb, error) from None
+
+    def _failure(self, verb: str, error: Exception) -> LocalError:
+        """The error for people, with the name of the journal."""
+        if isinstance(error, Damaged):
+            return self._damaged(f"the journal {self.path} is damaged: {error}")
+        if isinstance(error, JournalChanged):
+            return error
+        return LocalError(f"cannot {verb} the journal {self.path}: {why_not(error)}")

@@ -208,8 +208,10 @@ class JournalFile:
         """Return once the path names a file with all commits. Usually it takes one system call."""
         if self._failure:
             raise JournalChanged(self._failure)
+        if self._left is None or self._is_in_place():
+            return
         stopwatch = Stopwatch()
-        while self._left is not None and not self._is_in_place():
+        while not self._is_in_place():
             kept = self._read_again()
             try:
                 self._return(kept)
@@ -223,12 +225,14 @@ class JournalFile:
     def _is_in_place(self) -> bool:
         if KEEPS_OTHERS_OUT:
             return True  # And Windows may report the date of an open file late.
-        with contextlib.suppress(OSError):
+        try:
             if version_at(self._absolute) == self._left:
                 return True
             if version_at(self._path) == self._left:  # The working folder has another name now.
                 self._absolute = self._path.absolute()
                 return True
+        except OSError:
+            pass
         return False
 
     def _place(self) -> Path:
@@ -329,9 +333,9 @@ def write(file: BinaryIO, owner: str, entries: Iterable[Entry]) -> tuple[int, in
 def _write_all(file: BinaryIO, place: int, data: bytes) -> int:
     """Write everything: the system may take only a part at once. Returns where it ends."""
     file.seek(place)
-    rest = memoryview(data)
-    while rest:
-        rest = rest[file.write(rest) :]
+    count = file.write(data)
+    while count < len(data):
+        count += file.write(memoryview(data)[count:])
     return place + len(data)
 
 

@@ -16,8 +16,10 @@ its own: that of a block, with the bytes of each group of four reversed.
 from __future__ import annotations
 
 import re
+import struct
+from binascii import a2b_hex
 from functools import lru_cache
-from typing import Annotated, TypeVar
+from typing import Annotated, Literal, TypeVar
 
 import msgspec
 from msgspec import Meta, Raw
@@ -188,6 +190,28 @@ class _Submit(msgspec.Struct, array_like=True):
     version_bits: str | None = None
 
 
+_Word = Annotated[str, Meta(min_length=8, max_length=8)]
+
+
+class _UsualSubmit(msgspec.Struct, array_like=True):
+    user: _Name
+    job: _Name
+    extranonce2: str
+    timestamp: _Word
+    nonce: _Word
+    version_bits: _Word | None = None
+
+
+class _UsualLine(msgspec.Struct):
+    method: Literal["mining.submit"]
+    id: Raw
+    params: _UsualSubmit
+
+
+_read_usual = msgspec.json.Decoder(_UsualLine).decode
+_read_words = struct.Struct(">3I").unpack
+
+
 class PoolWire(_LineWire):
     """The pool's end of a connection.
 
@@ -204,10 +228,37 @@ class PoolWire(_LineWire):
 
     def feed(self, data: bytes) -> list[object]:
         """Take received bytes, as above. A device that speaks Stratum V2 is told from the first."""
+        if self._extranonce2_size and not self._buffer and (share := self._usual_share(data)):
+            return [share]
         if not self._is_heard and is_key(data):
             raise RemoteProtocolError(OTHER_VERSION)
         self._is_heard = True
         return super().feed(data)
+
+    def _usual_share(self, data: bytes) -> messages.Submit | None:
+        """The share, if these bytes are one short line without any odd habit, as nearly all are.
+
+        The general way gives the same message, but takes more than twice as long.
+        """
+        if len(data) > ID_BYTES_MAX or data.find(b"\n") != len(data) - 1:
+            return None
+        if data.count(b"[") + data.count(b"{") > BRACKETS_MAX:
+            return None
+        try:
+            line = _read_usual(data)
+            share, size = line.params, self._extranonce2_size
+            digits = share.version_bits
+            words = share.timestamp + share.nonce + (digits or "00000000")
+            timestamp, nonce, bits = _read_words(a2b_hex(words))
+            extranonce2 = a2b_hex(share.extranonce2)
+        except (msgspec.DecodeError, ValueError):
+            return None
+        if len(extranonce2) != size:
+            return None
+        chosen = bits if digits else None
+        return messages.Submit(
+            bytes(line.id), share.user, share.job, extranonce2, timestamp, nonce, chosen
+        )
 
     def _answer(self, line: _Line) -> messages.Answer:
         try:
@@ -264,13 +315,13 @@ class PoolWire(_LineWire):
 
     def encode(self, message: object) -> bytes:
         """The line of a message; empty if this pool does not send such messages."""
+        if isinstance(message, messages.Accepted):  # First, because most messages answer a share.
+            return b'{"id":%b,"result":true,"error":null}\n' % message.id
         match message:
             case messages.Notify():
                 return _job(message)
             case messages.SetDifficulty(difficulty=difficulty):
                 return _line(NO_ID, "mining.set_difficulty", _digits(difficulty))
-            case messages.Accepted(id=request):
-                return b'{"id":%b,"result":true,"error":null}\n' % request
             case messages.Refused(id=request, code=code, reason=reason):
                 error = (request, code, msgspec.json.encode(reason))
                 return b'{"id":%b,"result":null,"error":[%d,%b,null]}\n' % error

@@ -23,10 +23,10 @@ from weakref import WeakValueDictionary
 
 from nonsuch.basics.recent import Recent
 from nonsuch.errors import LocalError
+from nonsuch.search.costs import is_costly
 from nonsuch.search.halt import Halt
 from nonsuch.search.interpreters import safe_path
 from nonsuch.search.machine import refusals_told
-from nonsuch.search.scanners import is_costly
 from nonsuch.search.searcher import run_search
 from nonsuch.system.workers import spawned_as_workers, start_tracker
 from nonsuch.work.goals import Goal

@@ -18,8 +18,9 @@ from nonsuch.search.generators.hashes.algorithm import Algorithm
 from nonsuch.search.generators.trace import Layout, trace_tail
 from nonsuch.system.workers import after_fork
 
-DERIVED_KEPT_MAX = 8
-"""Tables of derived words: half a megabyte for decimal digits, and 16 for the largest alphabets."""
+DERIVED_KEPT_BYTES_MAX = 2**26
+"""A table of derived words has half a megabyte for decimal digits, and each length of a message
+modulo 64 needs its own. One for the largest alphabets has 16 megabytes."""
 
 DERIVED_GROUP = 16
 """Such a table has this many lanes of each column in turn, so a kernel reads it in order."""
@@ -41,9 +42,25 @@ def aligned_words(count: int) -> Words:
     return (ctypes.c_uint32 * count).from_buffer(mmap.mmap(-1, WORD_SIZE * count))
 
 
-@functools.lru_cache(DERIVED_KEPT_MAX)
+_derived: dict[tuple[Layout, tuple[bytes, ...]], Words] = {}
+
+
 def derived_table(layout: Layout, lows: tuple[bytes, ...]) -> Words:
-    """The nodes `of_lanes`, from the table of each word in which the lanes differ."""
+    """The nodes `of_lanes`, from the table of each word in which the lanes differ.
+
+    The newest tables are kept. There is no lock, which a fork could inherit: threads use a copy.
+    """
+    table = _derived.get((layout, lows))
+    if table is None:
+        table = _derived[layout, lows] = _derive(layout, lows)
+        size = 0
+        for key, kept in reversed(_derived.copy().items()):
+            if (size := size + ctypes.sizeof(kept)) > DERIVED_KEPT_BYTES_MAX:
+                _derived.pop(key, None)
+    return table
+
+
+def _derive(layout: Layout, lows: tuple[bytes, ...]) -> Words:
     graph, output = layout.traced(tabled=True, tail=True)
     nodes = [Reference(graph.nodes[index].kind, index) for index in graph.of_lanes(output)[1]]
     inputs = {f"low {index}": low for index, low in zip(layout.vary, lows, strict=True)}

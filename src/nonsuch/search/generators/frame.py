@@ -11,7 +11,8 @@ each batch of lanes. This file wraps them into one function:
         for each batch of lanes from job.lane to lane_stop:
             <varying code>
             if some lane's word <= job.limit: note row and lane in the job, return 1
-        if *job.halt: note the row, return 0
+        note the next row in the job, where other threads can see it
+        if *job.halt: return 0
     return 0
 
 So a scan returns at the first batch that holds a candidate, and calling it again after moving
@@ -65,6 +66,12 @@ class Job(ctypes.Structure):
         self.state[: len(states)] = states
         self.message[: len(message)] = message
         self.row_base[:] = self.message[self.row_word : self.row_word + ROW_WORDS]
+
+    def add(self, word: int, difference: int) -> None:
+        """Change one word of the message."""
+        self.message[word] += difference
+        if 0 <= word - self.row_word < ROW_WORDS:
+            self.row_base[word - self.row_word] += difference
 
 
 def job_address(name: str, field: str, index: int = 0, size: int = 4) -> str:
@@ -171,13 +178,13 @@ def frame(
         "br i1 %more_lanes, label %next_batch, label %row_done, !prof !1",
         "row_done:",
         "%row.after = add i64 %row, 1",
+        *_store("row", "%row.after", "over"),
         "%halted = load volatile i32, ptr %halt, align 4",
         "%running = icmp eq i32 %halted, 0",
         "%more_rows = icmp ult i64 %row.after, %row_stop",
         "%onward = and i1 %running, %more_rows",
         "br i1 %onward, label %next_row, label %over",
         "over:",
-        *_store("row", "%row.after", "over"),
         *_store("lane", "0", "over"),
         "ret i32 0",
         "hit:",

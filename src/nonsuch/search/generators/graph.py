@@ -311,8 +311,8 @@ def parity(*words: Word) -> Word:
     varying = [word for word in words if word.varying is not None]
     others = [word for word in words if word.varying is None]
     terms = [*varying, *([functools.reduce(xor, others)] if others else [])]
-    if words[0].graph.ternary and len(terms) >= 3:
-        graph = words[0].graph
+    graph = words[0].graph
+    while graph.ternary and len(terms) >= 3:
         terms[:3] = [graph.word(graph.apply("parity", *map(Word.operand, terms[:3])))]
     return functools.reduce(xor, terms)
 

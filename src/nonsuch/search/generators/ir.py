@@ -55,7 +55,8 @@ class Code:
     def table(self, kind: str, numbers: Sequence[int]) -> str:
         """The address of these constants. Its name is global, so `letter` must be unique."""
         name, elements = f"@{next(self._names)}", ", ".join(f"{kind} {each}" for each in numbers)
-        self.tables.append(f"{name} = private constant [{len(numbers)} x {kind}] [{elements}]")
+        content = f"[{len(numbers)} x {kind}] [{elements}]"
+        self.tables.append(f"{name} = private constant {content}, align 64")
         return name
 
     def shuffle(self, kind: str, left: str, right: str, lanes: Sequence[int]) -> str:
@@ -68,6 +69,13 @@ class Code:
         vector = f"<{lanes} x {kind}>"
         first = self.set(f"insertelement {vector} poison, {kind} {value}, i32 0")
         return self.shuffle(vector, first, "poison", [0] * lanes)
+
+    def in_register(self, kind: str, value: str, registers: str = "x") -> str:
+        """The same value, which must be in one of x86's `registers` here: "x" is for vectors.
+
+        This is empty assembly, which LLVM moves past no other such assembly.
+        """
+        return self.set(f'call {kind} asm sideeffect "", "={registers},0"({kind} {value})')
 
     @contextmanager
     def when(self, condition: str) -> Iterator[None]:

@@ -45,10 +45,14 @@ def lanes_module(layout: Layout, lanes: int, ways: int, ternary: bool) -> str:
     """
     bits = layout.algorithm.bits
     is_short = layout.blocks + layout.double <= WRITTEN_OUT_MAX
-    loops = not (is_short and layout.algorithm.whole is SHA256)
+    # Only rounds that are written out can skip zeros. For several ways, that is too much code.
+    zeros = layout.zero_words > 0 and ways == 1
+    loops = not (zeros or (is_short and layout.algorithm.whole is SHA256))
     tabled = layout.reads_table(ternary=ternary)
-    graph, output = layout.traced(ternary=ternary, tabled=tabled, loops=loops, tail=True)
-    scan = (_Scan if layout.versions == 1 else _VersionsScan)(layout, graph, lanes, ways)
+    graph, output = layout.traced(
+        ternary=ternary, tabled=tabled, loops=loops, tail=True, zeros=zeros
+    )
+    scan = (LaneScan if layout.versions == 1 else _VersionsScan)(layout, graph, lanes, ways)
     candidate = scan.set(f"icmp ne i{lanes} {scan.low_lanes(output)}, 0")
     return frame(
         entry=scan.entry,
@@ -65,12 +69,12 @@ def uniform_vectors(
     layout: Layout, graph: Graph, words: Sequence[Operand], lanes: int
 ) -> tuple[list[str], dict[Operand, str]]:
     """LLVM IR that computes these constant or uniform words in all lanes, and the name of each."""
-    scan = _Scan(layout, graph, lanes, ways=1)
+    scan = LaneScan(layout, graph, lanes, ways=1)
     scan.emit(graph.live(*words))
     return scan.uniform, {word: scan.name(word)[0] for word in words}
 
 
-class _Scan(Vectors):
+class LaneScan(Vectors):
     """Writes uniform nodes into the code of a row, and varying nodes into that of a batch."""
 
     def __init__(self, layout: Layout, graph: Graph, lanes: int, ways: int) -> None:
@@ -166,7 +170,7 @@ class _Scan(Vectors):
         self.lines = lines
 
 
-class _VersionsScan(_Scan):
+class _VersionsScan(LaneScan):
     """The same for several midstates. Their uniform words are in a table, written once a row."""
 
     def low_lanes(self, output: Reference) -> str:

@@ -330,6 +330,7 @@ class Field:
             last_word=last_word,
             last_offset=last_word and (puzzle.backwards or offset_of(puzzle) != 0),
             backwards=puzzle.backwards,
+            zero_words=self.algorithm.zero_words(end.length - end.before - self._first_byte),
         )
 
     @functools.cached_property
@@ -386,6 +387,25 @@ class Field:
         state = midstate(algorithm, blocks[:body], after_prefix, before)
         words = algorithm.split(algorithm.words_of(blocks[body:tail]))
         return algorithm.split(state), (*words, min(length, before + tail))
+
+    def chunk_change(self, start: int) -> tuple[int, int] | None:
+        """A word of `chunk_state`'s message, and what this chunk adds to that of the chunk before.
+
+        None if more than one digit has changed, or the midstate. The message must have no tail.
+        """
+        characters, offset = self._chunk_digit
+        digit = (start - self.zero) // self.chunk % len(characters)
+        if not digit or offset < 0:
+            return None
+        word, byte = divmod(offset, WORD_SIZE)
+        return word, characters[digit] - characters[digit - 1] << 8 * (WORD_SIZE - 1 - byte)
+
+    @functools.cached_property
+    def _chunk_digit(self) -> tuple[bytes, int]:
+        """The characters and the byte of the lowest digit in which two chunks differ."""
+        digit_index = len(self.radix.classes)
+        (offset,) = self._offsets(range(digit_index, digit_index + 1))
+        return self.digits.classes[digit_index], offset - self._first_byte
 
     def chunk_tail(self, start: int, tail_blocks: int) -> Tail:
         """The table for the blocks that `chunk_state` leaves out: one or more."""

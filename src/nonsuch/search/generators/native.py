@@ -1,17 +1,18 @@
 """LLVM IR to a function in memory, by llvmlite: the only file that imports it, when called.
 
 A layout is compiled to an object once; the object is kept on disk and loaded again by the next
-process. (Measured: compiling takes 0.02 to 0.6 s of processor time a layout, loading 5 ms.)
+process, which is much faster than compiling it.
 """
 
 from __future__ import annotations
 
+import contextlib
 import ctypes
 import functools
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass
 from types import ModuleType
-from typing import Protocol, TypeVar
+from typing import Protocol, TypeVar, cast
 
 from nonsuch.errors import KernelUnavailable
 from nonsuch.search.cache import read_cache, write_cache
@@ -41,6 +42,8 @@ Scan = Callable[[object], int]
 F = TypeVar("F")
 
 _SCAN_PROTOTYPE = ctypes.CFUNCTYPE(ctypes.c_int32, ctypes.POINTER(Job))
+
+_observers: list[Callable[[], None]] = []
 
 
 @functools.cache
@@ -109,10 +112,41 @@ def compile_functions(
     engine.finalize_object()
     functions = {}
     for name, prototype in prototypes.items():
-        function = functions[name] = prototype(engine.get_function_address(name))
+        function = prototype(engine.get_function_address(name))
         # The engine owns the code and must live as long as this does.
         function.engine = engine  # type: ignore[attr-defined]
+        functions[name] = cast("F", _observable(cast("_Function", function)))
     return functions
+
+
+@contextlib.contextmanager
+def calls_observed(observer: Callable[[], None]) -> Iterator[None]:
+    """Meanwhile, each thread calls `observer` before and after each call of generated code."""
+    _observers.append(observer)
+    try:
+        yield
+    finally:
+        _observers.remove(observer)
+
+
+class _Function(Protocol):
+    def __call__(self, *arguments: object) -> object: ...
+
+
+def _observable(function: _Function) -> _Function:
+    @functools.wraps(function, updated=())
+    def call(*arguments: object) -> object:
+        if not _observers:
+            return function(*arguments)
+        observers = [*_observers]
+        for observer in observers:
+            observer()
+        result = function(*arguments)
+        for observer in observers:
+            observer()
+        return result
+
+    return call
 
 
 def _object(ir: str, processor: Processor) -> bytes:

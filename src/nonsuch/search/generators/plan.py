@@ -2,18 +2,22 @@
 
 Here are the record, what fills it, and the code that hashes its nonces side by side. `general.py`
 and `extremes.py` make functions of that.
+
+An easy puzzle is solved in the time of a few lines of Python. So a plan is only some joined bytes,
+and the compiled code makes words and vectors of them, on its own stack.
 """
 
 from __future__ import annotations
 
-import ctypes
 import functools
 import struct
 from array import array
-from typing import ClassVar
+from bisect import bisect_right
+from collections.abc import Iterator
+from contextlib import contextmanager
 
 from nonsuch.search.generators import layout
-from nonsuch.search.generators.graph import WORD_SIZE, Kind, Word
+from nonsuch.search.generators.graph import Kind, Word
 from nonsuch.search.generators.hashes import DOUBLE
 from nonsuch.search.generators.hashes.algorithm import (
     Algorithm,
@@ -25,194 +29,178 @@ from nonsuch.search.generators.vectors import (
     Names,
     Vectors,
 )
-from nonsuch.work.nonce import ENCODINGS_KEPT_MAX, WIDTH_MAX
-from nonsuch.work.puzzle import DIGEST_BITS, DIGEST_SIZE, Puzzle
+from nonsuch.work.nonce import ENCODINGS_KEPT_MAX, WIDTH_MAX, text_count
+from nonsuch.work.puzzle import Puzzle
 
 VECTOR_BITS = 256
 """If the processor's vectors are shorter, LLVM takes two."""
 
+WIDE_VECTOR_BITS = 512
+"""Those of AVX-512."""
+
+LANES_MAX = 16
+
 ANY_BASE = 0
-"""Each place has the base that the plan names for it."""
+"""Each place has the base that the table names for it."""
 
+COLUMNS_SIZE_MAX = 2**17
+"""Bytes of the columns of one `digit_table`: a binary nonce needs this many."""
+
+_WIDTH_FIELDS = "digits", "zero", "length", "padded"
+_PUZZLE_FIELDS = "before", "digit_first", "is_little", "offset", "double", "little", "backwards"
+_FIELDS = _WIDTH_FIELDS + _PUZZLE_FIELDS
+"""A plan has these numbers of 64 bits, the midstate, and the padded blocks from `before` on.
+
+`length` and `padded` are the bytes of the whole message, without and with its padding. The nonce
+has `digits` zero bytes from `digit_first` on. `little` and `backwards` are -1 or 0.
+"""
+
+_pack_width = struct.Struct(f"<{len(_WIDTH_FIELDS)}Q").pack
+_pack_puzzle = struct.Struct(f"<{len(_PUZZLE_FIELDS)}q").pack
+
+_TABLE_FIELDS = "row", "lane_places"
 _CLASS_SIZE = 256
+_CLASSES_AT = 8 * len(_TABLE_FIELDS)
+_COLUMNS_AT = _CLASSES_AT + WIDTH_MAX * (_CLASS_SIZE + 1)
 
-_VECTOR_SIZE = VECTOR_BITS // 8
-_ALIGNMENT = 64
+_OWN_BLOCKS_MAX = 2
+"""The blocks in which lanes differ: no nonce is wider than a block."""
 
-
-class Plan(ctypes.Structure):
-    """A puzzle with nonces of one width, as generated code reads it by these offsets.
-
-    `template` is the message of the latest nonce, and `values` has its digits, the lowest first.
-    `message` has vectors of its first `own_blocks`, in which the lanes differ. `little` and
-    `backwards` are all ones or zero. `characters` is a `class_table`.
-    """
-
-    _fields_: ClassVar = [
-        ("mask", ctypes.c_uint64 * 4),
-        ("lowest", ctypes.c_uint64 * 4),
-        ("highest", ctypes.c_uint64 * 4),
-        ("origin", ctypes.c_uint64 * 4),
-        ("offset", ctypes.c_uint64),
-        ("before", ctypes.c_uint64),
-        ("blocks", ctypes.c_uint64),
-        ("own_blocks", ctypes.c_uint64),
-        ("length", ctypes.c_uint64),
-        ("double", ctypes.c_uint64),
-        ("little", ctypes.c_uint64),
-        ("backwards", ctypes.c_uint64),
-        ("zero", ctypes.c_uint64),
-        ("characters", ctypes.c_char_p),
-        ("values", ctypes.c_uint8 * WIDTH_MAX),
-        ("word_first", ctypes.c_uint64),
-        ("words", ctypes.c_uint64),
-        ("digits", ctypes.c_uint64),
-        ("digit_at", ctypes.c_uint64),
-        ("digit_step", ctypes.c_int64),
-        ("template", ctypes.c_void_p),
-        ("midstate", ctypes.c_void_p),
-        ("message", ctypes.c_void_p),
-    ]
+LENGTHS_KEPT_MAX = 1024
+"""Lengths of messages whose numbers and padding are kept, some 400 bytes each."""
 
 
-class PreparedPuzzle:
-    """A plan, its memory, and the nonces that it is for: those of `puzzle` in [start, stop).
+class Plans:
+    """Those of one puzzle. `midstate` is the `packed` state after the prefix's whole blocks."""
 
-    One thread uses it at a time. `after_prefix` is the state after the prefix's whole blocks.
-    """
-
-    def __init__(
-        self, algorithm: Algorithm, puzzle: Puzzle, width: int, after_prefix: State
-    ) -> None:
-        self.puzzle = puzzle
-        digits = layout.positional(puzzle)
-        self.base, self.characters = class_table(digits.classes)
-        nonces = digits.nonces(width)
-        self.start, self.stop = nonces.start, nonces.stop
-        first = len(puzzle.prefix) % algorithm.block_size
-        last = first + width - 1
-        words = range(first // algorithm.word_size, last // algorithm.word_size + 1)
-        end = layout.padded_end(algorithm, puzzle, bytes(width))
-        template, own_blocks = _packed(algorithm, end.blocks), last // algorithm.block_size + 1
-        self._memory = self._laid_out(
-            message=_spread(template[: own_blocks * algorithm.block_words]),
-            midstate=array(algorithm.word_form, after_prefix).tobytes(),
-            template=template.tobytes(),
+    def __init__(self, algorithm: Algorithm, puzzle: Puzzle, midstate: bytes) -> None:
+        prefix, self._suffix, self._algorithm = puzzle.prefix, puzzle.suffix, algorithm
+        self.digits = digits = layout.positional(puzzle)
+        self.table = digit_table(digits.classes)
+        self._length = len(prefix) + len(self._suffix)
+        first = len(prefix) % algorithm.block_size
+        numbers = _pack_puzzle(
+            before := len(prefix) - first,
+            first,
+            digits.is_little,
+            layout.offset_of(puzzle),
+            puzzle.hash in DOUBLE,
+            -(puzzle.rank_order == "little"),
+            -puzzle.backwards,
         )
-        self._plan = Plan(
-            offset=layout.offset_of(puzzle),
-            before=end.before,
-            blocks=len(end.blocks) // algorithm.block_size,
-            own_blocks=own_blocks,
-            length=end.length,
-            double=puzzle.hash in DOUBLE,
-            little=-(puzzle.rank_order == "little"),
-            backwards=-puzzle.backwards,
-            zero=digits.zero(width),
-            characters=self.characters,
-            word_first=words.start,
-            words=len(words),
-            digits=width,
-            digit_at=first if digits.is_little else last,
-            digit_step=1 if digits.is_little else -1,
-            **self._addresses,
-        )
-        ranked = (1 << puzzle.rank_bits) - 1 << DIGEST_BITS - puzzle.rank_bits
-        self._plan.mask[:] = _quarters(ranked)
-        self._plan.origin[:] = _quarters(puzzle.origin)
-        self.address = ctypes.addressof(self._plan)
-        memory = memoryview(self._plan).cast("B")
-        starts = Plan.lowest.offset, Plan.highest.offset
-        self.lowest, self.highest = (memory[start : start + DIGEST_SIZE] for start in starts)
+        self._head = numbers + midstate + prefix[before:]
 
-    def _laid_out(self, **parts: bytes) -> array[int]:
-        """Memory with these parts, of which the first is aligned for vectors."""
-        content = b"".join(parts.values())
-        # Not `aligned_words`: a new page takes as long as thirty hashes by `hashlib`.
-        memory = array("B", bytes(len(content) + _ALIGNMENT))
-        at = memory.buffer_info()[0] + -memory.buffer_info()[0] % _ALIGNMENT
-        ctypes.memmove(at, content, len(content))
-        self._addresses = {}
-        for name, part in parts.items():
-            self._addresses[name] = at
-            at += len(part)
-        return memory
+    def at(self, nonce: int) -> tuple[bytes, int]:
+        """The plan for the nonces that are as wide as this one, and the first that is wider."""
+        digits = self.digits
+        index = bisect_right(digits.stops, nonce)
+        zero = digits.stops[index - 1] if index and digits.restarts else 0
+        numbers, gap, padding = _of_width(self._algorithm, self._length, digits.width + index, zero)
+        return b"".join((numbers, self._head, gap, self._suffix, padding)), digits.stops[index]
+
+
+@functools.lru_cache(LENGTHS_KEPT_MAX)
+def _of_width(algorithm: Algorithm, length: int, width: int, zero: int) -> tuple[bytes, ...]:
+    """The numbers, the room for a nonce, and the padding, if the other text has this length."""
+    padding = algorithm.pad(length + width)
+    padded = length + width + len(padding)
+    return _pack_width(width, zero, length + width, padded), bytes(width), padding
+
+
+def packed(algorithm: Algorithm, state: State) -> bytes:
+    """Words as in memory. All processors with generated code are little-endian."""
+    return array(algorithm.word_form, state).tobytes()
 
 
 @functools.lru_cache(ENCODINGS_KEPT_MAX)
-def class_table(classes: tuple[bytes, ...]) -> tuple[int, bytes]:
-    """The base of all places or `ANY_BASE`, and for each its characters and its highest digit."""
-    base, *others = {*map(len, classes)}
-    table = b"".join(listed.ljust(_CLASS_SIZE) + bytes([len(listed) - 1]) for listed in classes)
-    return ANY_BASE if others else base, table
+def digit_table(classes: tuple[bytes, ...]) -> bytes:
+    """The characters of nonces with these places, as the code reads them.
 
-
-def _quarters(number: int) -> tuple[int, ...]:
-    """A number of 256 bits as four of 64 bits, the lowest first."""
-    return struct.unpack("<4Q", number.to_bytes(DIGEST_SIZE, "little"))
-
-
-def _packed(algorithm: Algorithm, message: bytes) -> array[int]:
-    """Its words as in memory. All processors with generated code are little-endian."""
-    words = array(algorithm.word_form, message)
-    if algorithm.order == "big":
-        words.byteswap()
-    return words
-
-
-def _spread(words: array[int]) -> bytes:
-    """Each word in all lanes of a vector."""
-    packed, size = words.tobytes(), words.itemsize
-    lanes = _VECTOR_SIZE // size
-    return b"".join([packed[at : at + size] * lanes for at in range(0, len(packed), size)])
+    The nonces of a `row` differ only in the lowest `lane_places`. After these two numbers come the
+    characters and the highest digit of each place. Then each of the lowest places has a column with
+    its character in each nonce of a row, and in `LANES_MAX` more.
+    """
+    places = 1
+    while (
+        places < len(classes)
+        and text_count(classes[:places]) < layout.ROW_NONCES_MIN
+        and (places + 1) * text_count(classes[: places + 1]) <= COLUMNS_SIZE_MAX
+    ):
+        places += 1
+    row = text_count(classes[:places])
+    radix = layout.Radix(classes, row, row, places, (places, places))
+    listed = b"".join(chars.ljust(_CLASS_SIZE) + bytes([len(chars) - 1]) for chars in classes)
+    columns = b"".join(radix.column(place, 1, row + LANES_MAX) for place in range(places))
+    return (struct.pack("<2Q", row, places) + listed).ljust(_COLUMNS_AT) + columns
 
 
 class PlanCode(Vectors):
-    """A function with the argument `%plan`, for digits of one base, or of the plan's."""
+    """A function with the arguments `%plan` and `%table`, for digits of one base, or of any."""
 
-    def __init__(self, algorithm: Algorithm, base: int = ANY_BASE) -> None:
-        super().__init__("c", VECTOR_BITS // algorithm.bits, algorithm.bits)
+    def __init__(self, algorithm: Algorithm, vector_bits: int, base: int = ANY_BASE) -> None:
+        super().__init__("c", vector_bits // algorithm.bits, algorithm.bits)
         self.algorithm = algorithm
         self._base = base
-        self._template = self.field("template", "ptr")
+        self._midstate = self.element("i64", "%plan", len(_FIELDS))
+        self._template = self.element(self.word, self._midstate, len(algorithm.initial))
         self._state = self.local(self.vector, len(algorithm.initial))
         self._block = self.local(self.vector, algorithm.block_words)
+        self._message = self.local(self.vector, _OWN_BLOCKS_MAX * algorithm.block_words)
+        first, digits = self.field("digit_first"), self.field("digits")
+        last = self.set(f"add i64 {first}, {self.set(f'sub i64 {digits}, 1')}")
+        is_little = self.set(f"icmp ne i64 {self.field('is_little')}, 0")
+        self._digit_at = self.set(f"select i1 {is_little}, i64 {first}, i64 {last}")
+        self._digit_step = self.set(f"select i1 {is_little}, i64 1, i64 -1")
+        last_block = self.set(f"udiv i64 {last}, {algorithm.block_size}")
+        self._own_blocks = self.set(f"add i64 {last_block}, 1")
+        size = self.set(f"sub i64 {self.field('padded')}, {self.field('before')}")
+        self._blocks = self.set(f"udiv i64 {size}, {algorithm.block_size}")
+        with self.repeat(self._own_blocks) as block:
+            self._spread_block(self._own(block), block)
 
-    def address(self, name: str) -> str:
-        """The address of a field of the plan."""
-        return self.element("i8", "%plan", getattr(Plan, name).offset)
+    def field(self, name: str) -> str:
+        """The value of a field of the plan or of the table."""
+        return self.load("i64", self._address(name), 1)
 
-    def field(self, name: str, kind: str = "i64") -> str:
-        """The value of a field of the plan."""
-        return self.load(kind, self.address(name))
+    def _address(self, name: str) -> str:
+        record, names = ("%plan", _FIELDS) if name in _FIELDS else ("%table", _TABLE_FIELDS)
+        return self.element("i64", record, names.index(name))
 
-    def write_nonce(self, nonce: str) -> None:
-        """Write all digits of a nonce into the template."""
-        rest = [self.set(f"sub i64 {nonce}, {self.field('zero')}")]
+    def number_of(self, nonce: str) -> str:
+        """What the digits of a nonce show."""
+        return self.set(f"sub i64 {nonce}, {self.field('zero')}")
+
+    def write_nonce(self, nonce: str, lane: str) -> None:
+        """Write all digits of a nonce into the message of one lane."""
+        with self._characters(self.number_of(nonce)) as (place, character):
+            word, byte = self._byte_of(place)
+            at = self.cell(self.word, self._message, self.lanes, word, lane)
+            self.store("i8", character, self.element("i8", at, byte), 1)
+
+    def write_row(self, number: str) -> None:
+        """Write the digits of a number into all lanes."""
+        with self._characters(number) as (place, character):
+            self._write_digit(place, self.splat("i8", character, self.lanes))
+
+    def write_lanes(self, index: str) -> None:
+        """Give the lanes the lowest digits of the nonces of a row, from this index on."""
+        counts = f"i64 {self.field('lane_places')}, i64 {self.field('digits')}"
+        size = self.set(f"add i64 {self.field('row')}, {LANES_MAX}")
+        first = self.element("i8", self.element("i8", "%table", _COLUMNS_AT), index)
+        with self.repeat(self.set(f"call i64 @llvm.umin.i64({counts})")) as place:
+            at = self.element("i8", first, self.set(f"mul i64 {place}, {size}"))
+            self._write_digit(place, self.load(f"<{self.lanes} x i8>", at, 1))
+
+    @contextmanager
+    def _characters(self, number: str) -> Iterator[tuple[str, str]]:
+        """What is written inside runs for each place, with the number's character there."""
+        rest = [number]
         with self.repeat(self.field("digits"), "i64", rest) as place:
             base = self._base_at(place)
             quotient = self.set(f"udiv i64 {rest[0]}, {base}")
             whole = self.set(f"mul i64 {quotient}, {base}")
-            self._set_digit(place, self.set(f"sub i64 {rest[0]}, {whole}"))
+            yield place, self._class_byte(place, self.set(f"sub i64 {rest[0]}, {whole}"))
             rest[0] = quotient
-
-    def count_up(self) -> None:
-        """Go to the next nonce. The first of its width follows the last."""
-        with self.repeat(self.field("digits")) as place:
-            before = self.load("i8", self.element("i8", self.address("values"), place), 1)
-            value = self.set(f"add i64 {self.set(f'zext i8 {before} to i64')}, 1")
-            fits = self.set(f"icmp ult i64 {value}, {self._base_at(place)}")
-            self._set_digit(place, self.set(f"select i1 {fits}, i64 {value}, i64 0"))
-            self.break_if(fits, place)
-
-    def copy_to(self, lane: str) -> None:
-        """Copy the words that have digits into the message of a lane."""
-        message, begin = self.field("message", "ptr"), self.field("word_first")
-        with self.repeat(self.field("words")) as offset:
-            index = self.set(f"add i64 {begin}, {offset}")
-            word = self.load(self.word, self.element(self.word, self._template, index), WORD_SIZE)
-            at = self.cell(self.word, message, self.lanes, index, lane)
-            self.store(self.word, word, at, WORD_SIZE)
 
     def _base_at(self, place: str) -> Value:
         if self._base != ANY_BASE:
@@ -221,30 +209,42 @@ class PlanCode(Vectors):
         return self.set(f"add i64 {highest}, 1")
 
     def _class_byte(self, place: str, index: Value) -> str:
-        at = self.cell("i8", self.field("characters", "ptr"), _CLASS_SIZE + 1, place, index)
-        return self.load("i8", at, 1)
+        classes = self.element("i8", "%table", _CLASSES_AT)
+        return self.load("i8", self.cell("i8", classes, _CLASS_SIZE + 1, place, index), 1)
 
-    def _set_digit(self, place: str, value: str) -> None:
-        kept = self.element("i8", self.address("values"), place)
-        self.store("i8", self.set(f"trunc i64 {value} to i8"), kept, 1)
-        character = self._class_byte(place, value)
-        steps = self.set(f"mul i64 {place}, {self.field('digit_step')}")
-        at = self.set(f"add i64 {self.field('digit_at')}, {steps}")
+    def _byte_of(self, place: str) -> tuple[str, str]:
+        """The word of the message that has this place, and which of its bytes, from the lowest."""
+        size = self.algorithm.word_size
+        steps = self.set(f"mul i64 {place}, {self._digit_step}")
+        at = self.set(f"add i64 {self._digit_at}, {steps}")
         if self.algorithm.order == "big":
-            at = self.set(f"xor i64 {at}, {self.algorithm.word_size - 1}")
-        self.store("i8", character, self.element("i8", self._template, at), 1)
+            at = self.set(f"xor i64 {at}, {size - 1}")
+        return self.set(f"udiv i64 {at}, {size}"), self.set(f"urem i64 {at}, {size}")
+
+    def _write_digit(self, digit_index: str, characters: str) -> None:
+        vector, (word, byte) = self.vector, self._byte_of(digit_index)
+        shift = self.set(f"shl i64 {byte}, 3")
+        if self.word != "i64":
+            shift = self.set(f"trunc i64 {shift} to {self.word}")
+        others = self.set(f"xor {self.word} {self.set(f'shl {self.word} 255, {shift}')}, -1")
+        new = self.set(f"zext <{self.lanes} x i8> {characters} to {vector}")
+        new = self.set(f"shl {vector} {new}, {self.splat(self.word, shift, self.lanes)}")
+        at = self.element(vector, self._message, word)
+        old = self.load(vector, at, self.size)
+        old = self.set(f"and {vector} {old}, {self.splat(self.word, others, self.lanes)}")
+        self.store(vector, self.set(f"or {vector} {old}, {new}"), at, self.size)
 
     def hash_lanes(self) -> None:
         """Hash the message of each lane."""
-        algorithm, count = self.algorithm, self.algorithm.block_words
-        self._spread_to(self._state, self.field("midstate", "ptr"), len(algorithm.initial))
-        with self.repeat(self.field("blocks")) as block:
-            is_shared = self.set(f"icmp uge i64 {block}, {self.field('own_blocks')}")
+        algorithm = self.algorithm
+        for index in range(len(algorithm.initial)):
+            word = self.spread(self.element(self.word, self._midstate, index))
+            self.store_all(self._state, word, index)
+        with self.repeat(self._blocks) as block:
+            is_shared = self.set(f"icmp uge i64 {block}, {self._own_blocks}")
             with self.when(is_shared):
-                shared = self.cell(self.word, self._template, count, block, 0)
-                self._spread_to(self._block, shared, count)
-            own = self.cell(self.vector, self.field("message", "ptr"), count, block, 0)
-            words = self.set(f"select i1 {is_shared}, ptr {self._block}, ptr {own}")
+                self._spread_block(self._block, block)
+            words = self.set(f"select i1 {is_shared}, ptr {self._block}, ptr {self._own(block)}")
             end = self.set(f"add i64 {self.field('before')}, {end_of(self, algorithm, block)}")
             length = self.field("length")
             hashed = self.set(f"call i64 @llvm.umin.i64(i64 {end}, i64 {length})")
@@ -260,19 +260,33 @@ class PlanCode(Vectors):
 
     def state(self, index: int) -> str:
         """One word of the digests."""
-        return self.load(self.vector, self.element(self.vector, self._state, index), _VECTOR_SIZE)
+        return self.load(self.vector, self.element(self.vector, self._state, index), self.size)
 
     def read(self, source: str, index: int) -> Names:
         """The input of a graph: a word of the `state`, or a field of the plan."""
-        return [self.state(index)] if source == "state" else self.spread(self.address(source))
+        return [self.state(index)] if source == "state" else self.spread(self._address(source))
 
     def _compress(self, words: str, hashed: Value, is_last: Value) -> None:
         arguments = f"ptr {self._state}, ptr {words}, i32 {hashed}, i32 {is_last}"
         self.lines.append(f"call void @compress({arguments})")
 
-    def _spread_to(self, vectors: str, words: str, count: int) -> None:
-        for index in range(count):
-            self.store_all(vectors, self.spread(self.element(self.word, words, index)), index)
+    def _own(self, block: str) -> str:
+        return self.cell(self.vector, self._message, self.algorithm.block_words, block, 0)
+
+    def _spread_block(self, vectors: str, block: str) -> None:
+        """Write each word of one of the plan's blocks into all lanes of a vector."""
+        with self.repeat(self.algorithm.block_words) as index:
+            word = word_of_block(self, self.algorithm, self._template, block, index)
+            at = self.element(self.vector, vectors, index)
+            self.store(self.vector, self.splat(self.word, word, self.lanes), at, self.size)
+
+
+def word_of_block(code: Vectors, algorithm: Algorithm, blocks: str, block: str, index: str) -> str:
+    """One word of the bytes of a message."""
+    word = code.word
+    value = code.load(word, code.cell(word, blocks, algorithm.block_words, block, index), 1)
+    is_big = algorithm.order == "big"
+    return code.set(f"call {word} @llvm.bswap.{word}({word} {value})") if is_big else value
 
 
 def end_of(code: Code, algorithm: Algorithm, block: str) -> str:

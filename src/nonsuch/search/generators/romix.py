@@ -8,14 +8,20 @@ other entries, so each has a table of its own, and words are transposed on the w
 Two groups take turns: while one is mixed, the processor fetches the entries of the other. Lanes
 without a block of their own repeat the last block, and share its table.
 
+With *pairs*, a lane has two words of its block, and a vector is twice as wide. A group then needs
+half as many instructions for Salsa20, and no more tables. Each round swaps the words of four pairs.
+
 n and r are arguments, so one module serves all parameters. Litecoin's r = 1 has a function of its
 own, which computes fewer addresses and is 5 % faster.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from dataclasses import dataclass
+from functools import partial
 
+from nonsuch.search.generators.graph import WORD_SIZE
 from nonsuch.search.generators.ir import Value
 from nonsuch.search.generators.vectors import Vectors
 
@@ -40,8 +46,25 @@ _SPILLED = {_COLUMNS: (4, 9), _ROWS: (1, 6)}
 """The words that each round leaves in memory. AVX2 has 16 registers, and a step needs two of them.
 These words are not needed for the longest time. LLVM would move more of them."""
 
-_READY = [quarter[step % 4] for step in range(1, 5) for quarter in _ROWS]
-"""The words in the order in which the last round finishes them."""
+_PARTNER = 0b1010
+"""`word ^ _PARTNER` is two rows and two columns away. Each round does the same with both words."""
+
+
+@dataclass(frozen=True, slots=True)
+class Style:
+    """How a group of `lanes` blocks uses the vectors of a processor.
+
+    `can_rotate` says that the processor rotates a vector in fewer than three instructions.
+    """
+
+    lanes: int
+    can_rotate: bool
+    has_pairs: bool
+
+    @property
+    def lane_words(self) -> int:
+        """The words that a vector has of each block."""
+        return 2 if self.has_pairs else 1
 
 
 def memory_size(n: int, r: int, tables: int) -> int:
@@ -50,16 +73,15 @@ def memory_size(n: int, r: int, tables: int) -> int:
     return GROUPS_MAX * LANES_MAX * 2 * block + tables * (n * block + _TABLE_GAP)
 
 
-def romix_functions(lanes: int, *, can_rotate: bool) -> list[str]:
+def romix_functions(style: Style) -> list[str]:
     """LLVM IR of `romix`, which replaces `count` blocks, `tables` of them at the same time.
 
     `memory` is aligned to 64 bytes. If the word at `halt` is set, the results mean nothing.
-    `can_rotate` says that the processor rotates a vector in fewer than three instructions.
     """
-    code = Lanes(lanes)
+    code = Lanes(style.lanes)
     lines = ["declare void @llvm.prefetch.p0(ptr, i32, i32, i32)"]
     for name, r, comparison in ("romix.one", "1", "eq"), ("romix.any", "%r", "ne"):
-        lines += _RoMix(lanes, can_rotate, r).named(name)
+        lines += _RoMix(style, r).named(name)
         with code.when(code.number(f"icmp {comparison}", "%r", 1)):
             code.lines.append(f"call void @{name}({_ARGUMENTS})")
     return lines + code.function(f"void @romix({_ARGUMENTS})")
@@ -103,67 +125,86 @@ class Lanes(Vectors):
 
 
 class _Salsa(Lanes):
-    """Salsa20/8 (section 3). Its output stays in the registers for the next input."""
+    """Salsa20/8 (section 3). Its output stays in the registers for the next input.
 
-    def __init__(self, lanes: int, can_rotate: bool) -> None:
-        super().__init__(lanes)
-        self._can_rotate = can_rotate
+    A pair has the number of its first word. `_order` has the words of a part as they stand in
+    memory, which is the order in which the last round finishes them.
+    """
+
+    def __init__(self, style: Style) -> None:
+        super().__init__(style.lanes * style.lane_words)
+        self._style = style
+        count = len(_ROWS) // style.lane_words
+        self._rounds = [(quarters[:count], words) for quarters, words in _SPILLED.items()]
+        self._order = [quarter[step % 4] for step in range(1, 5) for quarter in _ROWS[:count]]
         self._input = self.local(self.vector, _WORDS)
         self._spilled = self.local(self.vector, _WORDS)
+        self._input_pairs: dict[int, str] = {}
         self._registers: dict[int, str] = {}
 
     def set_input(self, word: int, value: str) -> None:
-        """Set one word before the rounds."""
+        """Set one word before the rounds. All pairs fit into the registers twice."""
+        self._registers[word] = value
+        if self._style.has_pairs:
+            self._input_pairs[word] = value
+            return
         self.keep(self._input, word, value)
         if word in _SPILLED[_ROWS]:
-            self.keep(self._spilled, word, value)
-        else:
-            self._registers[word] = value
+            self.keep(self._spilled, word, self._registers.pop(word))
 
     def rounds(self, beside: Callable[[str], None]) -> None:
         """All rounds. `beside` gets the number of each double round, and adds other work to it."""
         words, values = [*self._registers], [*self._registers.values()]
         with self.repeat(_DOUBLE_ROUNDS, self.vector, values) as index:
             self._registers = dict(zip(words, values, strict=True))
-            for quarters, spilled in _SPILLED.items():
-                self._round(quarters, spilled)
+            for quarters, spilled in self._rounds:
+                self._round(quarters, () if self._style.has_pairs else spilled)
             beside(index)
             values[:] = [self._registers[word] for word in words]
 
     def output(self, word: int) -> str:
         """One word after the rounds."""
-        return self.words("add", self._word(word), self.read(self._input, word))
+        before = self._input_pairs.get(word) or self.read(self._input, word)
+        return self.words("add", self._word(word), before)
 
     def _round(self, quarters: Sequence[Sequence[int]], spilled: Sequence[int]) -> None:
         for step, bits in enumerate(_ROTATIONS):
             for quarter in quarters:
                 total = self.words("add", self._word(quarter[step]), self._word(quarter[step - 1]))
                 word = quarter[step - 3]
-                self._registers[word] = self._xor_rotated(self._word(word), total, bits)
+                self._registers[word] = self._xor_rotated(word, total, bits)
                 if word in spilled:
                     self.keep(self._spilled, word, self._registers[word])
         for word in spilled:
             del self._registers[word]
 
-    def _xor_rotated(self, old: str, total: str, bits: int) -> str:
-        high, low = self.words("shl", total, bits), self.words("lshr", total, 32 - bits)
-        if self._can_rotate:
-            return self.words("xor", old, self.words("or", high, low))
-        # The second shift may then come a cycle later without a loss.
-        return self.words("xor", self.words("xor", old, high), low)
+    def _xor_rotated(self, word: int, total: str, bits: int) -> str:
+        if self._style.can_rotate:
+            high, low = self.words("shl", total, bits), self.words("lshr", total, 32 - bits)
+            return self.words("xor", self._word(word), self.words("or", high, low))
+        # LLVM would begin several steps at once, and spill up to 20 more vectors in two rounds.
+        in_order = partial(self.in_register, self.vector)
+        total = in_order(total)
+        half = in_order(self.words("xor", self._word(word), self.words("shl", total, bits)))
+        low = self.words("lshr", in_order(total), 32 - bits)
+        return in_order(self.words("xor", half, low))
 
     def _word(self, word: int) -> str:
+        if self._style.has_pairs and word not in self._registers:
+            pair, swapped = self._registers.pop(word ^ _PARTNER), [n ^ 1 for n in range(self.lanes)]
+            self._registers[word] = self.shuffle(self.vector, pair, "poison", swapped)
         return self._registers.get(word) or self.read(self._spilled, word)
 
 
 class _RoMix(_Salsa):
     """For each lane, `_tables` has the address of its table, and `_entries` that of one entry."""
 
-    def __init__(self, lanes: int, can_rotate: bool, r: str) -> None:
-        super().__init__(lanes, can_rotate)
+    def __init__(self, style: Style, r: str) -> None:
+        super().__init__(style)
+        self._lanes, self._lane_words = style.lanes, style.lane_words
         self._r, self._is_one = r, r == "1"
         self._given, self._tables, self._entries = (
-            self.local("ptr", GROUPS_MAX * lanes) for _ in range(3)
+            self.local("ptr", GROUPS_MAX * style.lanes) for _ in range(3)
         )
         # LLVM's code generator does not carry computed constants into loops.
         self._parts: Value = 2 if self._is_one else self.number("mul", r, 2)
@@ -183,11 +224,11 @@ class _RoMix(_Salsa):
     def _mix_all(self, blocks: str, count: str) -> None:
         """ROMix of as many blocks as there are tables, or fewer (section 5)."""
         last = self.number("sub", count, 1)
-        last_group = self.number("udiv", last, self.lanes)
+        last_group = self.number("udiv", last, self._lanes)
         groups = self.number("add", last_group, 1)
         self._assign(blocks, last)
         with self.repeat(groups) as group:
-            self._gather(self._block(group, 0), self._addresses(self._given, group), xor=False)
+            self._copy_given(group, back=False)
             with self.repeat("%n") as step:
                 self._break_if_halted(step)
                 self._write_step(group, step)
@@ -197,12 +238,12 @@ class _RoMix(_Salsa):
             with self.repeat(groups) as group:
                 self._read_step(group, self.number("sub", last_group, group), step)
         with self.repeat(groups) as group:
-            self._scatter(self._block(group, 0), self._addresses(self._given, group))
+            self._copy_given(group, back=True)
 
     def _assign(self, blocks: str, last: str) -> None:
         """Give each lane a block and a table, as `memory_size` counts them."""
         size = self.number("add", self.number("mul", "%n", self._block_size), _TABLE_GAP)
-        with self.repeat(GROUPS_MAX * self.lanes) as lane:
+        with self.repeat(GROUPS_MAX * self._lanes) as lane:
             own = self.least(lane, last)
             block = self.at(blocks, own, self._block_size)
             table = self.at(self._block(GROUPS_MAX, 0), own, size)
@@ -219,92 +260,123 @@ class _RoMix(_Salsa):
         self._block_mix(group, step, self._of_group(self._tables, group), ahead)
 
     def _read_step(self, group: str, other: str, step: str) -> None:
-        self._gather(self._block(group, step), self._addresses(self._entries, group), xor=True)
+        self._gather(self._block(group, step), self._addresses(self._entries, group))
         self._block_mix(group, step, self._of_group(self._entries, other), 0)
         self._choose_entries(group, self.number("add", step, 1))
 
     def _choose_entries(self, group: str, step: Value) -> None:
         """Integerify: the first word of the last part is the number of the entry."""
-        words = self.read(self._part(self._block(group, step), self._last_part), 0)
+        last = self._part(self._block(group, step), self._last_part)
+        words = self.read(last, self._order.index(0))
         numbers = self.words("and", words, self.in_all_lanes(self.number("sub", "%n", 1)))
         # 32 bits are enough, because no table is larger than `hashes.MEMORY_MAX`.
         offsets = self.words("mul", numbers, self.in_all_lanes(self._block_size))
-        kind = f"<{self.lanes} x ptr>"
+        offsets = self.shuffle(
+            self.vector, offsets, "poison", range(self.lanes)[:: self._lane_words]
+        )
+        kind, narrow = f"<{self._lanes} x ptr>", f"<{self._lanes} x i32>"
         tables = self.load(kind, self._of_group(self._tables, group))
-        entries = self.set(f"getelementptr i8, {kind} {tables}, {self.vector} {offsets}")
+        entries = self.set(f"getelementptr i8, {kind} {tables}, {narrow} {offsets}")
         self.store(kind, entries, self._of_group(self._entries, group))
 
     def _block_mix(self, group: str, step: str, fetched: str, ahead: Value) -> None:
         """Section 4. Meanwhile, fetch the block `ahead` parts behind each address of `fetched`."""
         old, new = self._block(group, step), self._block(group, self.number("add", step, 1))
-        latest = [self._part(old, self._last_part)]
-        with self.repeat(self._r, "ptr", latest) as pair:
-            first = self.number("mul", pair, 2)
-            inputs, part = self._part(old, first), self.number("add", first, ahead)
-            even = self._part(new, pair)
-            for word in _READY:
-                before = self.read(latest[0], word)
-                self.set_input(word, self.words("xor", before, self.read(inputs, word)))
-            self.rounds(lambda index: self._fetch(fetched, index, part))
-            for word in _READY:
-                self.keep(even, word, before := self.output(word))
-                self.set_input(word, self.words("xor", before, self.read(inputs, _WORDS + word)))
-            self.rounds(lambda index: self._fetch(fetched, index, self.number("add", part, 1)))
-            latest[0] = self._part(even, self._r)
-            for word in _READY:
-                self.keep(latest[0], word, self.output(word))
+        last = self._part(old, self._last_part)
+        latest = [self.read(last, slot) for slot in range(len(self._order))]
+        # One Salsa20 for all parts: two would not fit a shared cache of decoded instructions.
+        with self.repeat(self._parts, self.vector, latest) as index:
+            inputs, part = self._part(old, index), self.number("add", index, ahead)
+            for slot, word in enumerate(self._order):
+                self.set_input(word, self.words("xor", latest[slot], self.read(inputs, slot)))
+            self.rounds(lambda double_round: self._fetch(fetched, double_round, part))
+            outputs = inputs if self._is_one else self._part(new, self._reordered(index))
+            for slot, word in enumerate(self._order):
+                latest[slot] = self.output(word)
+                self.keep(outputs, slot, latest[slot])
+
+    def _reordered(self, index: str) -> str:
+        """The index of a part in the next block: even parts come first."""
+        first = self.number("mul", self.number("and", index, 1), self._r)
+        return self.number("add", first, self.number("lshr", index, 1))
 
     def _fetch(self, addresses: str, double_round: str, part: str) -> None:
         """A quarter of the lanes in each double round: all at once would stall the processor."""
-        for lane in range(0, self.lanes, _DOUBLE_ROUNDS):
+        for lane in range(0, self._lanes, _DOUBLE_ROUNDS):
             place = self.element("ptr", addresses, self.number("add", double_round, lane))
             at = self.at(self.load("ptr", place), part, PART_SIZE)
             self.lines.append(f"call void @llvm.prefetch.p0(ptr {at}, i32 0, i32 3, i32 1)")
 
     # Between a group's block and the bytes of each lane.
 
-    def _gather(self, block: str, addresses: Sequence[str], *, xor: bool) -> None:
-        with self.repeat(self._parts) as index:
-            part, four = self._part(block, index), "<4 x i32>"
-            sources = [self.at(each, index, PART_SIZE) for each in addresses]
-            for first in range(0, _WORDS, 4):
-                rows = [self.load(four, self.at(each, first, 4), 1) for each in sources]
-                if self.lanes > 4:
-                    rows = [self.shuffle(four, rows[n], rows[n + 4], range(8)) for n in range(4)]
-                for word, value in enumerate(self._transposed(rows), first):
-                    new = self.words("xor", value, self.read(part, word)) if xor else value
-                    self.keep(part, word, new)
+    def _copy_given(self, group: str, *, back: bool) -> None:
+        """Word by word, because the caller's words have another order than those of a table."""
+        block, given = self._block(group, 0), self._of_group(self._given, group)
+        with self.repeat(self._parts) as index, self.repeat(self._lanes) as lane:
+            theirs = self.at(self.load("ptr", self.element("ptr", given, lane)), index, PART_SIZE)
+            ours = self.at(self._part(block, index), lane, WORD_SIZE * self._lane_words)
+            for slot, first in enumerate(self._order):
+                for half, word in enumerate((first, first ^ _PARTNER)[: self._lane_words]):
+                    outside = self.element("i32", theirs, word)
+                    inside = self.cell("i32", ours, self.lanes, slot, half)
+                    source, target = (inside, outside) if back else (outside, inside)
+                    self.store("i32", self.load("i32", source, 1), target, 1)
 
-    def _scatter(self, block: str, addresses: Sequence[str], ahead: Value = 0) -> None:
+    def _gather(self, block: str, addresses: Sequence[str]) -> None:
+        """Mix the entry at each address into its lane."""
+        four, size = f"<{4 * self._lane_words} x i32>", WORD_SIZE * self._lane_words
+        with self.repeat(self._parts) as index:
+            part = self._part(block, index)
+            sources = [self.at(address, index, PART_SIZE) for address in addresses]
+            for first in range(0, len(self._order), 4):
+                rows = [self.load(four, self.at(source, first, size), 16) for source in sources]
+                if self._lanes > 4:
+                    both = range(self.lanes)
+                    rows = [self.shuffle(four, rows[n], rows[n + 4], both) for n in range(4)]
+                for slot, value in enumerate(self._transposed(rows), first):
+                    self.keep(part, slot, self.words("xor", value, self.read(part, slot)))
+
+    def _scatter(self, block: str, addresses: Sequence[str], ahead: Value) -> None:
+        eight, size = f"<{8 * self._lane_words} x i32>", WORD_SIZE * self._lane_words
         with self.repeat(self._parts) as index:
             part, place = self._part(block, index), self.number("add", index, ahead)
-            for first in (0, 8):
+            for first in range(0, len(self._order), 8):
                 words = [self.read(part, first + word) for word in range(8)]
                 for lane, row in self._rows(words):
-                    at = self.at(self.at(addresses[lane], place, PART_SIZE), first, 4)
-                    self.store("volatile <8 x i32>", row, at, 1)
+                    at = self.at(self.at(addresses[lane], place, PART_SIZE), first, size)
+                    self.store(f"volatile {eight}", row, at, 16)
 
     def _rows(self, words: Sequence[str]) -> Iterator[tuple[int, str]]:
         """Each lane, and what it has of eight vectors."""
-        pairs = zip(self._transposed(words[:4]), self._transposed(words[4:]), strict=True)
-        for lane, (left, right) in enumerate(pairs):
-            for half in range(0, self.lanes, 4):
-                order = [side + half + word for side in (0, self.lanes) for word in range(4)]
-                yield lane + half, self.shuffle(self.vector, left, right, order)
+        squares = zip(self._transposed(words[:4]), self._transposed(words[4:]), strict=True)
+        for lane, (left, right) in enumerate(squares):
+            for half in range(0, self._lanes, 4):
+                order = [side + half + word for side in (0, self._lanes) for word in range(4)]
+                yield lane + half, self._picked(left, right, order)
 
-    def _transposed(self, vectors: Sequence[str]) -> Iterator[str]:
+    def _transposed(self, vectors: Sequence[str]) -> list[str]:
         """Four vectors, of which each four lanes are transposed as a square."""
 
         def merged(left: str, right: str, order: Sequence[int]) -> str:
-            halves = range(0, self.lanes, 4)
-            lanes = [half + each % 4 + each // 4 * self.lanes for half in halves for each in order]
-            return self.shuffle(self.vector, left, right, lanes)
+            halves = range(0, self._lanes, 4)
+            lanes = (half + n % 4 + n // 4 * self._lanes for half in halves for n in order)
+            return self._picked(left, right, lanes)
 
         a, b, c, d = vectors
-        for order in (0, 4, 1, 5), (2, 6, 3, 7):
+        columns = {}
+        # The first shuffles are quicker if no word leaves its 16 bytes of the vector.
+        for first, second in ((0, 2), (1, 3)) if self._style.has_pairs else ((0, 1), (2, 3)):
+            order = first, first + 4, second, second + 4
             upper, lower = merged(a, b, order), merged(c, d, order)
-            yield merged(upper, lower, (0, 1, 4, 5))
-            yield merged(upper, lower, (2, 3, 6, 7))
+            columns[first] = merged(upper, lower, (0, 1, 4, 5))
+            columns[second] = merged(upper, lower, (2, 3, 6, 7))
+        return [columns[lane] for lane in range(4)]
+
+    def _picked(self, left: str, right: str, lanes: Iterable[int]) -> str:
+        """`shuffle` of whole lanes."""
+        count = self._lane_words
+        words = [count * lane + word for lane in lanes for word in range(count)]
+        return self.shuffle(self.vector, left, right, words)
 
     # Addresses.
 
@@ -315,11 +387,11 @@ class _RoMix(_Salsa):
         return self._part("%memory", self.number("mul", place, self._parts))
 
     def _part(self, block: str, index: Value) -> str:
-        return self.at(block, index, PART_SIZE * self.lanes)
+        return self.at(block, index, PART_SIZE * self._lanes)
 
     def _of_group(self, array: str, group: str) -> str:
-        return self.element(f"[{self.lanes} x ptr]", array, group)
+        return self.element(f"[{self._lanes} x ptr]", array, group)
 
     def _addresses(self, array: str, group: str) -> list[str]:
         first = self._of_group(array, group)
-        return [self.load("ptr", self.element("ptr", first, lane)) for lane in range(self.lanes)]
+        return [self.load("ptr", self.element("ptr", first, lane)) for lane in range(self._lanes)]

@@ -13,29 +13,42 @@ from itertools import groupby
 from nonsuch.errors import KernelUnavailable
 from nonsuch.search.backends import feature_groups, host_processor
 from nonsuch.search.generators import native, romix
+from nonsuch.search.generators.batches import Batches, scan_function
+from nonsuch.search.generators.graph import WORD_SIZE
+from nonsuch.search.generators.layout import offset_of, word_of
 from nonsuch.search.generators.pbkdf2 import pbkdf2_functions
 from nonsuch.search.generators.vectors import vector_attributes
 from nonsuch.search.halt import Halt
 from nonsuch.system.pages import Pages
 from nonsuch.work.hashes import HashFunction, hash_function
-from nonsuch.work.puzzle import DIGEST_SIZE
+from nonsuch.work.nonce import Decimal, Digits
+from nonsuch.work.puzzle import DIGEST_SIZE, Puzzle
 
 _PROBES = "scrypt:n=16", "scrypt:n=4,r=3,p=2,size=64,salt=5a"
 _PROBED = [bytes(range(first, first + size)) for size in (55, 80) for first in range(10)]
+_PROBED_NONCES = range(190, 214)
 
 
-def lanes_for(groups: Collection[str]) -> int:
-    """How many hashes share a vector. NEON has enough registers to use two for each vector."""
-    return romix.LANES_MAX if {"avx512", "avx2", "neon"}.intersection(groups) else 4
+def style_for(groups: Collection[str], model: str) -> romix.Style:
+    """For a processor with these groups of features, and this name in LLVM.
+
+    NEON has enough registers to use two for each vector. Zen 4 computes a vector of 512 bits in two
+    halves, so pairs would only add their swaps.
+    """
+    return romix.Style(
+        lanes=romix.LANES_MAX if {"avx512", "avx2", "neon"}.intersection(groups) else 4,
+        can_rotate="avx512" in groups or "neon" in groups,
+        has_pairs="avx512" in groups and not model.startswith("znver"),
+    )
 
 
-def scrypt_module(groups: Collection[str]) -> str:
-    """LLVM IR of `pbkdf2` and `romix`, for a processor with these groups of features."""
-    lanes = lanes_for(groups)
+def scrypt_module(style: romix.Style) -> str:
+    """LLVM IR of `pbkdf2`, `romix` and `scan`."""
     lines = [
-        *pbkdf2_functions(lanes),
-        *romix.romix_functions(lanes, can_rotate="avx512" in groups or "neon" in groups),
-        f"attributes #0 = {{ nounwind {vector_attributes(lanes)} }}",
+        *pbkdf2_functions(style.lanes),
+        *romix.romix_functions(style),
+        *scan_function(),
+        f"attributes #0 = {{ nounwind {vector_attributes(style.lanes * style.lane_words)} }}",
     ]
     return "\n".join(lines) + "\n"
 
@@ -50,18 +63,63 @@ def tables_size(function: HashFunction, tables: int) -> int:
     return romix.memory_size(function.parameters["n"], function.parameters["r"], tables)
 
 
+class Run:
+    """The batches of `tables` messages whose nonces have `width` of these digits."""
+
+    def __init__(self, puzzle: Puzzle, digits: Digits, width: int, tables: int) -> None:
+        function, classes = puzzle.function, digits.classes[:width]
+        self.nonces, self._digits, self._width = digits.nonces(width), digits, width
+        message, salt = puzzle.prefix + bytes(width) + puzzle.suffix, function.salt
+        key_digests = -(-function.size // DIGEST_SIZE)
+        self.keys, self._text = bytearray(tables * key_digests * DIGEST_SIZE), bytearray(width)
+        self.buffers = {
+            "messages": (messages := bytearray(message) * tables),
+            "salts": messages if salt is None else bytearray(salt * tables or 1),
+            "blocks": bytearray(tables * blocks_size(function)),
+            "keys": self.keys,
+            "text": self._text,
+            "successors": bytearray().join(bytes.maketrans(c, c[1:] + c[:1]) for c in classes),
+            "zeros": bytearray(characters[0] for characters in classes),
+        }
+        self.batches = Batches(
+            count=tables,
+            message_size=len(message),
+            salt_size=len(message if salt is None else salt),
+            block_digests=blocks_size(function) // DIGEST_SIZE,
+            key_digests=key_digests,
+            width=width,
+            lowest=len(puzzle.prefix) + (0 if digits.is_little else width - 1),
+            direction=1 if digits.is_little else -1,
+            word_start=0 if puzzle.rank_order == "big" else function.size - WORD_SIZE,
+            is_big=puzzle.rank_order == "big",
+            is_backwards=puzzle.backwards,
+            offset=offset_of(puzzle),
+            **{name: function.parameters[name] for name in "nrp"},
+            **{name: _address(buffer) for name, buffer in self.buffers.items()},
+        )
+
+    def begin(self, nonce: int, batches: int, limit: int) -> None:
+        """Plan one or more batches from this nonce on. All of their nonces must be in `nonces`."""
+        text = self._digits.written(nonce - self._digits.zero(self._width), self._width)
+        self._text[:] = text if self._digits.is_little else text[::-1]
+        self.batches.batches, self.batches.limit, self.batches.done = batches, limit, 0
+
+
 class ScryptCode:
     """The functions of the module. Raises `KernelUnavailable` if this machine cannot run them."""
 
     def __init__(self) -> None:
-        groups, at, number = feature_groups(), ctypes.c_void_p, ctypes.c_uint64
+        style = style_for(feature_groups(), native.host_model())
+        at, number = ctypes.c_void_p, ctypes.c_uint64
         prototypes = {
             "pbkdf2": ctypes.CFUNCTYPE(None, at, number, at, number, at, number, number),
             "romix": ctypes.CFUNCTYPE(None, at, number, number, number, at, number, at),
+            "scan": ctypes.CFUNCTYPE(None, at),
         }
-        functions = native.compile_functions(scrypt_module(groups), host_processor(), prototypes)
+        functions = native.compile_functions(scrypt_module(style), host_processor(), prototypes)
         self._pbkdf2, self._romix = functions["pbkdf2"], functions["romix"]
-        self.lanes = lanes_for(groups)
+        self._scan = functions["scan"]
+        self.lanes = style.lanes
         self.tables_max = romix.GROUPS_MAX * self.lanes
         self._check()
 
@@ -87,6 +145,11 @@ class ScryptCode:
         self._romix(_address(blocks), p * len(messages), n, r, memory.address, tables, halt.address)
         return self._derived(passwords, bytes(blocks), function.size)
 
+    def scan(self, run: Run, memory: Pages, halt: Halt) -> None:
+        """Hash the planned batches until one has a candidate, or until `halt` is set."""
+        run.batches.memory, run.batches.halt = memory.address, halt.address
+        self._scan(ctypes.addressof(run.batches))
+
     def _derived(
         self, runs: Sequence[tuple[bytes, int, int]], salts: bytes | None, size: int
     ) -> bytearray:
@@ -111,8 +174,18 @@ class ScryptCode:
             except OSError as error:
                 raise KernelUnavailable(f"the system gives no memory: {error}") from error
             found = self.digests(function, _PROBED, memory, self.tables_max, Halt())
-            if found != b"".join(map(function.digest, _PROBED)):
+            is_right = found == b"".join(map(function.digest, _PROBED))
+            if not (is_right and self._finds_lowest(Puzzle(hash=function.name), memory)):
                 raise KernelUnavailable("the generated code does not hash as hashlib does")
+
+    def _finds_lowest(self, puzzle: Puzzle, memory: Pages) -> bool:
+        """Whether a scan stops at the batch with the lowest hash."""
+        digits, tables = Decimal().digits, 4
+        words = [word_of(puzzle, digest) for digest in puzzle.digests(_PROBED_NONCES)]
+        run = Run(puzzle, digits, digits.width_of(_PROBED_NONCES.start), tables)
+        run.begin(_PROBED_NONCES.start, len(words) // tables, min(words))
+        self.scan(run, memory, Halt())
+        return bool(run.batches.done == words.index(min(words)) // tables)
 
 
 def _address(buffer: bytearray) -> int:

@@ -49,7 +49,7 @@ class Layout:
     from `versions` midstates; `Backend.shares_words` says which code can do that. With `has_parts`,
     the function `is_linear`, so a table has what the lanes change in the message schedule; with
     `has_long_parts`, that table has megabytes. With `backwards`, the two hex digits of each byte of
-    the word change places, before the offset is added.
+    the word change places, before the offset is added. The only block ends with `zero_words`.
     """
 
     blocks: int
@@ -62,6 +62,7 @@ class Layout:
     has_parts: bool = False
     has_long_parts: bool = False
     backwards: bool = False
+    zero_words: int = 0
 
     def reads_table(self, *, ternary: bool) -> bool:
         """Whether vectors should read the parts. AVX-512 computes long ones faster than that."""
@@ -88,12 +89,13 @@ class Layout:
         tabled: bool = False,
         loops: bool = False,
         tail: bool = False,
+        zeros: bool = False,
     ) -> tuple[Graph, Reference]:
         """Its graph for one version, and the word whose lowest 32 bits are compared with the limit.
 
         `tabled` is for code that reads the nodes `of_lanes` from a table, and `loops` for code with
         loops over rounds. With `tail`, the message ends before the `tail_blocks`, which a loop
-        reads from another table.
+        reads from another table. With `zeros`, the `zero_words` are constants, and not inputs.
         """
         algorithm, blocks = self.algorithm, self.blocks - tail * self.tail_blocks
         graph = Graph(ternary, algorithm.bits, loops)
@@ -102,6 +104,8 @@ class Layout:
             block = self._block(graph, number, blocks)
             if tabled and self.has_parts:
                 block = block._replace(parts=self._parts(graph, number))
+            if zeros and (count := self.zero_words):
+                block = block._replace(words=[*block.words[:-count], *[graph.word(0)] * count])
             state = algorithm.compress(state, block)
         if blocks < self.blocks:
             width = len(trace_tail(algorithm)[1])

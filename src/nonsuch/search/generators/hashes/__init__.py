@@ -6,6 +6,7 @@ from nonsuch.search.generators.hashes.algorithm import Algorithm
 from nonsuch.search.generators.hashes.blake2 import BLAKE2B, BLAKE2S, of_size
 from nonsuch.search.generators.hashes.keccak import KECCAK_FORMS
 from nonsuch.search.generators.hashes.md5 import MD5
+from nonsuch.search.generators.hashes.ripemd160 import RIPEMD160
 from nonsuch.search.generators.hashes.sha1 import SHA1
 from nonsuch.search.generators.hashes.sha256 import SHA224, SHA256
 from nonsuch.search.generators.hashes.sha512 import SHA512_FORMS
@@ -16,7 +17,8 @@ PORTABLE = SHA256, SHA1, MD5, BLAKE2S
 """The functions that also browsers and GPUs have code for."""
 
 ALGORITHMS = {
-    each.name: each for each in (*PORTABLE, SHA224, *SHA512_FORMS, BLAKE2B, *KECCAK_FORMS)
+    algorithm.name: algorithm
+    for algorithm in (*PORTABLE, SHA224, *SHA512_FORMS, BLAKE2B, *KECCAK_FORMS, RIPEMD160)
 }
 
 DOUBLE = {name: ALGORITHMS[once] for name, once in TWICE.items()}

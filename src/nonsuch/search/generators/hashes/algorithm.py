@@ -94,6 +94,12 @@ class Algorithm:
         """The bytes that follow a message of `length` bytes."""
         return self.padding(self, length)
 
+    def zero_words(self, length: int) -> int:
+        """The words of zeros that end the only block of a message; 0 for less than a quarter."""
+        padding = self.pad(length)
+        is_short = length < self.block_size <= 4 * len(padding)
+        return len(padding) // self.word_size if is_short and not any(padding) else 0
+
     def words_of(self, message: bytes) -> tuple[int, ...]:
         """A message of whole words as numbers."""
         form = ">" if self.order == "big" else "<"

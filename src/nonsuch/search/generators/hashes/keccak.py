@@ -13,7 +13,7 @@ from nonsuch.search.generators.graph import Word, parity, repeat
 from nonsuch.search.generators.hashes.algorithm import Algorithm, Block
 
 _ROUNDS = 24
-_STATE_WORDS = 25
+STATE_WORDS = 25
 
 
 def _constants() -> Iterator[int]:
@@ -29,14 +29,24 @@ def _constants() -> Iterator[int]:
 
 def _counts() -> list[int]:
     """Section 3.2.2: how far each word is rotated."""
-    counts, x, y = [0] * _STATE_WORDS, 1, 0
-    for t in range(_STATE_WORDS - 1):
+    counts, x, y = [0] * STATE_WORDS, 1, 0
+    for t in range(STATE_WORDS - 1):
         counts[x + 5 * y] = (t + 1) * (t + 2) // 2 % 64
         x, y = y, (2 * x + 3 * y) % 5
     return counts
 
 
-_CONSTANTS, _COUNTS = [*_constants()], _counts()
+CONSTANTS, COUNTS = [*_constants()], _counts()
+
+
+def sources(row: int) -> list[int]:
+    """Section 3.2.3: the indices of the words that move into a row."""
+    return [(y + 3 * row) % 5 + 5 * y for y in range(5)]
+
+
+def absorbed(state: Sequence[Word], block: Block) -> list[Word]:
+    """The state that the permutation gets."""
+    return [*map(xor, state, block.words), *state[len(block.words) :]]
 
 
 def _rounds(state: Sequence[Word], constants: Sequence[Word]) -> list[Word]:
@@ -44,20 +54,18 @@ def _rounds(state: Sequence[Word], constants: Sequence[Word]) -> list[Word]:
     a = [*state]
     for constant in constants:
         c = [parity(*a[x::5]) for x in range(5)]
-        d = [c[x - 1] ^ c[x - 4].left(1) for x in range(5)]
+        d = [(c[x - 1], c[x - 4].left(1)) for x in range(5)]
         new: list[Word] = []
         for row in range(5):
-            sources = [(y + 3 * row) % 5 + 5 * y for y in range(5)]
-            b = [(a[at] ^ d[at % 5]).left(_COUNTS[at]) for at in sources]
+            b = [parity(*d[at % 5], a[at]).left(COUNTS[at]) for at in sources(row)]
             new += [b[x] ^ (~b[x - 4] & b[x - 3]) for x in range(5)]
         a = [new[0] ^ constant, *new[1:]]
     return a
 
 
 def _compress(state: Sequence[Word], block: Block) -> list[Word]:
-    absorbed = [*map(xor, state, block.words), *state[len(block.words) :]]
-    first, *middle, last = map(state[0].graph.word, _CONSTANTS)
-    return _rounds(repeat(_rounds, _rounds(absorbed, [first]), middle, 2), [last])
+    first, *middle, last = map(state[0].graph.word, CONSTANTS)
+    return _rounds(repeat(_rounds, _rounds(absorbed(state, block), [first]), middle, 2), [last])
 
 
 def _padding(first: int, algorithm: Algorithm, length: int) -> bytes:
@@ -66,8 +74,8 @@ def _padding(first: int, algorithm: Algorithm, length: int) -> bytes:
 
 
 def _sponge(name: str, size: int, first: int) -> Algorithm:
-    padding, rate = functools.partial(_padding, first), 8 * _STATE_WORDS - 2 * size
-    return Algorithm(name, size, "little", (0,) * _STATE_WORDS, _compress, padding, 64, rate)
+    padding, rate = functools.partial(_padding, first), 8 * STATE_WORDS - 2 * size
+    return Algorithm(name, size, "little", (0,) * STATE_WORDS, _compress, padding, 64, rate)
 
 
 KECCAK_FORMS = (

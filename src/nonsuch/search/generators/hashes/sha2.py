@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
+from itertools import islice
 from math import isqrt
 
 from nonsuch.search.generators.graph import Word, repeat
@@ -39,6 +40,15 @@ SQUARE_ROOTS = tuple(isqrt(prime << 128) % 2**64 for prime in _PRIMES[:16])
 Counts = tuple[int, int, int]
 
 
+def _one_ahead(words: Iterator[Word]) -> Iterator[Word]:
+    """The same words, but each comes only after the next one has been traced."""
+    waiting = [*islice(words, 1)]
+    for word in words:
+        yield waiting.pop()
+        waiting.append(word)
+    yield from waiting
+
+
 @dataclass(frozen=True, slots=True, eq=False)
 class Sha2:
     """One constant per round, and the counts of the four sigmas. A small one ends with a shift."""
@@ -66,15 +76,26 @@ class Sha2:
 
     def rounds(self, state: Sequence[Word], totals: Iterable[Word]) -> list[Word]:
         """The working words after one round for each of the `sums`."""
-        a, b, c, d, e, f, g, h = state
-        for total in totals:
+        # All values that a and e have had. The latest four are a, b, c, d and e, f, g, h.
+        a_words, e_words = [*state[3::-1]], [*state[:3:-1]]
+        # Ternary logic overwrites an operand. If the next round has already added g and c, then
+        # choice and majority may overwrite them, which saves two copies of a register.
+        ahead = _one_ahead if state[0].graph.ternary else iter
+
+        def first_halves() -> Iterator[Word]:
             # The uniform part goes in with the first varying term: h is ready before the rest.
-            t1 = (h + total).settled() + e.choose(f, g) + e.right(*self.big_sigma1)
-            # In this order of the instructions, AVX2 is 3 % faster than with `a` first.
-            new_e = (d + t1).settled()
-            new_a = (t1 + a.majority(b, c) + a.right(*self.big_sigma0)).settled()
-            a, b, c, d, e, f, g, h = new_a, a, b, c, new_e, e, f, g
-        return [a, b, c, d, e, f, g, h]
+            starts = ((h + total).settled() for h, total in zip(e_words, totals, strict=False))
+            for d, start in zip(a_words, ahead(starts), strict=False):
+                g, f, e = e_words[-3:]
+                t1 = start + e.choose(f, g) + e.right(*self.big_sigma1)
+                e_words.append((d + t1).settled())
+                yield t1
+
+        # In this order of the instructions, AVX2 is 3 % faster than with `a` first.
+        for t1 in ahead(first_halves()):
+            c, b, a = a_words[-3:]
+            a_words.append((t1 + a.majority(b, c) + a.right(*self.big_sigma0)).settled())
+        return [*a_words[:-5:-1], *e_words[:-5:-1]]
 
     def algorithm(self, name: str, initial: State, bits: int) -> Algorithm:
         """The function whose digest is the whole state."""

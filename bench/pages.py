@@ -1,0 +1,134 @@
+"""Tables in Markdown, and their places in `docs/measurements.md` and the README.
+
+A benchmark with `--write` replaces the text between `<!-- bench NAME -->` and `<!-- end -->`. The
+README's table has no figures of its own: it is copied from that page. After you edit a figure of
+the page by hand, run `python3 bench/pages.py`.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from pathlib import Path
+from statistics import median_low
+from typing import NamedTuple
+
+ROOT = Path(__file__).parents[1]
+MEASUREMENTS = ROOT / "docs" / "measurements.md"
+README = ROOT / "README.md"
+
+IN_README = {
+    "`sha256`": "SHA-256 of 52 bytes",
+    "`sha256` on Zen 3": "… with SHA instructions (Zen 3, an earlier version)",
+    "`sha256d`": "Bitcoin headers",
+    "`sha512`": "SHA-512",
+    "`sha3_256`": "SHA3-256",
+    "`scrypt`": "Litecoin's scrypt",
+    "Bitcoin shares, 500 at once": "Bitcoin shares checked per second, if 500 arrive together",
+    "Bitcoin shares, 1 at once": "… if each arrives alone",
+    "`proofs`, nonces per share: 1": "`proofs` in Python, if every nonce is a proof",
+}
+"""The comparisons that the README always shows, and their names there."""
+
+
+class Comparison(NamedTuple):
+    """Cells of the page: our rate, the other program with its rate, and the ratio."""
+
+    own: str
+    other: str
+    ratio: str
+
+
+def table(columns: Sequence[str], rows: Iterable[Sequence[str]]) -> Iterator[str]:
+    """Its lines. All columns but the first are aligned to the right."""
+    yield f"| {' | '.join(columns)} |"
+    yield "|---|" + "--:|" * (len(columns) - 1)
+    for cells in rows:
+        yield f"| {' | '.join(cells)} |"
+
+
+def printed(lines: Iterable[str]) -> list[str]:
+    """Print each line as soon as it is measured, and return all."""
+    kept = []
+    for line in lines:
+        print(line, flush=True)
+        kept.append(line)
+    return kept
+
+
+def middle_round(own: Sequence[float], other: Sequence[float]) -> int:
+    """The round with the median ratio. The medians of both rates could have another ratio."""
+    ratios = [a / b for a, b in zip(own, other, strict=True)]
+    return ratios.index(median_low(ratios))
+
+
+def write(name: str, lines: Iterable[str], options: str) -> None:
+    """Put the lines of a benchmark into the page, with its command and this machine."""
+    import machine  # The rest of this file needs no package.
+
+    origin = f"Measured by `bench {name} {options} --write` on {machine.described()}."
+    _replace(MEASUREMENTS, name, [*lines, "", origin])
+    write_readme()
+
+
+def write_readme() -> None:
+    """Copy the page's figures into the README."""
+    _replace(README, "summary", summary(MEASUREMENTS.read_text(encoding="utf-8")))
+
+
+def _replace(page: Path, name: str, lines: Iterable[str]) -> None:
+    start, end = f"<!-- bench {name} -->", "<!-- end -->"
+    new = "\n".join([start, "", *lines, "", end])
+    text, count = re.subn(f"(?s){start}.*?{end}", lambda _: new, page.read_text(encoding="utf-8"))
+    if count != 1:
+        raise SystemExit(f"{page} must have the comment {start} exactly once")
+    page.write_text(text, encoding="utf-8", newline="\n")
+
+
+def summary(page: str) -> Iterator[str]:
+    """The README's table. It always has the comparison with the lowest ratio."""
+    found = dict(comparisons(page))
+    worst = min(found, key=lambda name: float(found[name].ratio))
+    names = {worst: worst} | IN_README
+    names[worst] += " (**furthest behind**)"
+    rows = ([names[name], *found[name]] for name in dict.fromkeys([*IN_README, worst]))
+    return table(("On one processor", "Nonsuch", "Fastest other program", "Ratio"), rows)
+
+
+def comparisons(page: str) -> Iterator[tuple[str, Comparison]]:
+    """Each ratio of our speed to that of another program or of plain Python, by its name."""
+    for row in rows_of(page):
+        column, name = next(iter(row.items()))
+        if column == "Function":
+            yield from _of_function(name, row)
+        elif column == "With SHA instructions":
+            yield name, Comparison("", row["Other program"], row["Ratio"])
+        elif "ckpool" in row:
+            shares = Comparison(row["Nonsuch"], f"ckpool, {row['ckpool']}", row["Ratio"].split()[0])
+            yield f"Bitcoin shares, {name} at once", shares
+        elif time := row.get("Time ÷ that of a line of `hashlib`"):
+            yield f"{column}: {name}", Comparison("", "`hashlib`", f"{1 / float(time):.2f}")
+        for heading, ratio in row.items():
+            if call := heading.endswith(" ÷ loop") and heading.removesuffix(" ÷ loop"):
+                yield f"{call}, {column.lower()}: {name}", Comparison("", "a loop", ratio)
+
+
+def _of_function(name: str, row: Mapping[str, str]) -> Iterator[tuple[str, Comparison]]:
+    own = row["Nonsuch"]
+    yield f"{name} beside a loop", Comparison(own, f"a loop, {row['Loop']}", row["Speed-up"])
+    if row["Ratio"]:
+        yield name, Comparison(own, row["Fastest other program"], row["Ratio"])
+    if row["With AVX2 alone"]:
+        ratio, other = row["With AVX2 alone"].split(", ")
+        yield f"{name} with AVX2 alone", Comparison("", other, ratio)
+
+
+def rows_of(page: str) -> Iterator[Mapping[str, str]]:
+    """The cells of each row of each table, by the names of their columns."""
+    for text in re.findall(r"(?m)(?:^\|.*\n)+", page):
+        columns, _, *rows = ([*map(str.strip, line.split("|")[1:-1])] for line in text.splitlines())
+        yield from (dict(zip(columns, cells, strict=True)) for cells in rows)
+
+
+if __name__ == "__main__":
+    write_readme()

@@ -1,0 +1,56 @@
+"""The list of all commands: those that belong to no network, and those of the built-in networks."""
+
+from __future__ import annotations
+
+from nonsuch import registry
+from nonsuch.registry import Command, Network
+
+_PRESETS = "nonsuch.cli.options:preset_table"
+
+_GENERAL = {
+    "Start here": {
+        "up": Command(".up:up", "Run a network and watch it in a browser", epilog=".up:names"),
+        "learn": Command(".replay:learn", "Show a first lesson in a browser"),
+        "solve": Command(".solve:solve", "Find a nonce on this machine", epilog=_PRESETS),
+    },
+    "Nonces and speed": {
+        "verify": Command(".verify:verify", "Check a nonce", epilog=_PRESETS),
+        "bench": Command(".bench:bench", "Compare the search with a hashlib loop"),
+        "info": Command(".info:info", "Show the search code and its speed"),
+    },
+    "Classes and experiments": {
+        "check": Command(
+            ".check:check", "Find mistakes in your miner, pool or peer", epilog=".check:names"
+        ),
+        "simulate": Command(
+            ".simulate:simulate", "Test a network in virtual time", epilog=".simulate:names"
+        ),
+        "study": Command(
+            "nonsuch.study.cli.study:study",
+            "Measure delays, attacks and difficulty rules",
+            epilog="nonsuch.study.cli.arguments:parameters_text",
+            takes_unknown=True,
+        ),
+    },
+    "Files": {
+        "replay": Command(".replay:replay", "Show a recording in a browser"),
+        "journal": Command(
+            ".journal:journal",
+            "Back up, restore or repair a journal",
+            {
+                "backup": Command(".journal:back_up_journal", "Copy a journal"),
+                "restore": Command(".journal:restore_journal", "Replace a journal by a copy"),
+                "mend": Command(".journal:mend_journal", "Repair a damaged journal"),
+            },
+        ),
+        "token": Command(".token:token", "Write a new token into a file"),
+        "files": Command(".files:files", "Write a sample script or configuration file"),
+    },
+}
+"""The commands that belong to no network, under the headings of the help."""
+
+
+def own_networks() -> list[Network]:
+    """All that have commands, except plug-ins, in the order of the help."""
+    general = [Network("nonsuch.cli.commands", listed, title) for title, listed in _GENERAL.items()]
+    return [*general[:2], *registry.built_in().values(), *general[2:]]
