@@ -27,8 +27,8 @@
     python3 dev.py bench ARGS...   measure the search kernel on this machine
     python3 dev.py bench pool      measure the pool; likewise bitcoin, chain, check, clients,
                                    coordinator, engines, flood, forms, functions, gossip, gpu,
-                                   hashes, journal, peer, play, scale, slow_paths, start, stratum2,
-                                   study, tabs and web
+                                   hashes, journal, peer, play, scale, slow_paths, small, start,
+                                   stratum2, study, tabs, variants and web
     python3 dev.py files [FOLDER]  list the source files, and what each is for
     python3 dev.py docs            build the website in docs/_build; warnings are errors
     python3 dev.py wheel [FOLDER]  build a wheel in this folder (otherwise in dist)
@@ -129,10 +129,12 @@ BENCHMARKS = (
     "pool",
     "scale",
     "slow_paths",
+    "small",
     "start",
     "stratum2",
     "study",
     "tabs",
+    "variants",
     "web",
 )
 """Files in bench/ that `bench NAME` runs; without a name it runs the kernel's."""

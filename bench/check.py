@@ -56,14 +56,16 @@ def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__.partition("\n")[0])
     parser.add_argument("roles", nargs="*")
     parser.add_argument("--busy", type=int, default=0, metavar="N")
-    parser.add_argument("--mutants", type=int, default=0, metavar="N")
+    parser.add_argument("--mutants", type=int, metavar="N")
+    parser.add_argument("--solutions", type=Path, default=ROOT / "bench" / "solutions")
     parser.add_argument("--seed", type=int, default=1, help="of the sample of mutants")
     parser.add_argument("--matching", action="append", default=[], help="text in a mutant's change")
     arguments = parser.parse_args()
-    if arguments.mutants:
-        from mutants import measure  # dev.py installs mutmut only for this option.
+    if arguments.mutants is not None:
+        from mutants import Sample, measure  # dev.py installs mutmut only for this option.
 
-        measure(arguments.roles, arguments.mutants, arguments.seed, arguments.matching)
+        sample = Sample(arguments.solutions, arguments.mutants, arguments.seed, arguments.matching)
+        measure(arguments.roles, sample)
         return 0
     findings: list[str] = []
     with contextlib.ExitStack() as stack:

@@ -1,8 +1,9 @@
-"""Mistakes that no author has chosen: does `nonsuch check` take points for them?
+"""Does `nonsuch check` take points from wrong programs, and only from them?
 
-mutmut's operators change a correct program in one place, and further mutants each lack one
-statement. A mutant that loses no points is a survivor. `survivors/ROLE.toml` says for each whether
-it is `harmless`, or breaks a rule of the task and is `unseen`. Without a label it is unseen.
+`solutions/ROLE.py` is a correct program. mutmut's operators change it in one place, and further
+mutants each lack one statement. `ROLE.toml` has changes by hand: `mistakes`, and correct `habits`.
+It also says for each mutant that loses no points whether it is `harmless`, or breaks a rule of the
+task and is `unseen`. Without a label it is unseen.
 """
 
 from __future__ import annotations
@@ -24,15 +25,13 @@ from libcst import matchers
 from mutmut.mutation.mutators import mutation_operators
 
 from nonsuch import Target
+from nonsuch.checking import histories
 from nonsuch.checking.program import swept
 from nonsuch.checking.results import Result, Verdict
 from nonsuch.checking.running import Order, check
 from nonsuch.cli.commands.check import role_named
 
-SOLUTIONS = Path(__file__).resolve().parents[1] / "tests" / "checking" / "solutions"
-LABELS = Path(__file__).with_name("survivors")
-
-OUTCOMES = ("crashes", "wrong", "unseen", "harmless")
+OUTCOMES = ("crashes", "wrong", "unseen", "harmless", "false alarm")
 """The first two lose points, with and without a traceback. "Cannot tell" takes no points."""
 
 
@@ -111,49 +110,76 @@ async def _first_loss(role: str, settings: dict, code: str) -> Result | None:
     return next((each for each in report.steps if each.points < each.points_max), None)
 
 
-async def _measure(role: str, count: int, seed: int, matching: Sequence[str]) -> str:
-    settings = tomllib.loads((LABELS / f"{role}.toml").read_text(encoding="utf-8"))
-    harmless, unseen = settings.get("harmless", {}), settings.get("unseen", {})
-    code = (SOLUTIONS / f"{role}.py").read_text(encoding="utf-8")
-    if not matching and (loss := await _first_loss(role, settings, code)):
-        sys.exit(f"{role}: the correct program loses points in {loss.step}: {loss.text}")
-    # An order by hashes keeps the rest of a sample if one line of the program changes.
-    mutants = sorted(
-        (each for each in mutants_of(code) if any(t in each.change for t in matching or [""])),
-        key=lambda each: hashlib.sha256(f"{seed} {each.change}".encode()).digest(),
-    )
-    waiting, counts = iter(mutants[:count]), Counter[str]()
+def _variants(code: str, changes: dict[str, list[list[str]]]) -> Iterator[Mutant]:
+    """Programs that an author has changed by hand: each name has pairs of an old and a new text."""
+    for name, pairs in changes.items():
+        changed = code
+        for old, new in pairs:
+            if changed.count(old) != 1:
+                sys.exit(f"{name}: the program has {old!r} {changed.count(old)} times, not once")
+            changed = changed.replace(old, new)
+        yield Mutant(name, changed)
+
+
+class Sample(NamedTuple):
+    """Which programs of the `folder` are checked: `count` mutants, and those made by hand."""
+
+    folder: Path
+    count: int
+    seed: int
+    matching: Sequence[str]
+
+    def matches(self, mutant: Mutant) -> bool:
+        return any(text in mutant.change for text in self.matching or [""])
+
+    def mutants(self, code: str) -> list[Mutant]:
+        """An order by hashes keeps the rest of a sample if one line of the program changes."""
+        return sorted(
+            filter(self.matches, mutants_of(code) if self.count else ()),
+            key=lambda mutant: hashlib.sha256(f"{self.seed} {mutant.change}".encode()).digest(),
+        )[: self.count]
+
+
+async def _measure(role: str, sample: Sample) -> str:
+    settings = tomllib.loads((sample.folder / f"{role}.toml").read_text(encoding="utf-8"))
+    code = (sample.folder / f"{role}.py").read_text(encoding="utf-8")
+    habits = {"the program itself": [], **settings.get("habits", {})}
+    harmless = dict.fromkeys(habits, "A correct program.") | settings.get("harmless", {})
+    by_hand = _variants(code, habits | settings.get("mistakes", {}))
+    waiting = iter([*filter(sample.matches, by_hand), *sample.mutants(code)])
+    counts = Counter[str]()
     undecided: list[Mutant] = []
 
-    async def work(sample: Iterable[Mutant]) -> None:
-        for change, mutated in sample:
+    async def work(mutants: Iterable[Mutant]) -> None:
+        for change, mutated in mutants:
             loss = await _first_loss(role, settings, mutated)
-            if loss and loss.verdict is Verdict.CANNOT_TELL and sample is waiting:
+            if loss and loss.verdict is Verdict.CANNOT_TELL and mutants is waiting:
                 undecided.append(Mutant(change, mutated))
                 continue
             why = f"{loss.step}, {loss.verdict}: {loss.text} " if loss else ""
-            if loss and loss.verdict is Verdict.WRONG:
+            if change in harmless:
+                outcome = "false alarm" if loss else "harmless"
+            elif loss and loss.verdict is Verdict.WRONG:
                 outcome = "crashes" if '  File "' in loss.output else "wrong"
-                why += "FALSE ALARM" * (change in harmless)
             else:
-                outcome = "harmless" if change in harmless else "unseen"
-                why += harmless.get(change) or unseen.get(change, "NO LABEL")
+                outcome = "unseen"
+                why += settings.get("unseen", {}).get(change, "NO LABEL")
             counts[outcome] += 1
-            print(f"{outcome:10}{change}\n{'':14}{why}", flush=True)
+            print(f"{outcome:12}{change}\n{'':14}{why}{harmless.get(change, '')}", flush=True)
 
     await asyncio.gather(*(work(waiting) for _ in range(settings["at_once"])))
     await work(undecided)  # One at a time: another mutant may have kept the machine busy.
-    lost = counts["crashes"] + counts["wrong"]
     return (
-        f"{role}: {counts.total()} of {len(mutants)} mutants:"
-        f" {', '.join(f'{counts[each]} {each}' for each in OUTCOMES)};"
-        f" {lost / max(lost + counts['unseen'], 1):.1%} of those that break a rule lose points"
+        f"{role}: {', '.join(f'{counts[outcome]} {outcome}' for outcome in OUTCOMES)};"
+        f" {counts['wrong'] / max(counts['wrong'] + counts['unseen'], 1):.1%} of the wrong"
+        " programs that do not crash lose points"
     )
 
 
-def measure(roles: Sequence[str], count: int, seed: int, matching: Sequence[str]) -> None:
-    """Print what happens to each mutant of a sample, and then a line for each role."""
-    roles = roles or sorted(each.stem for each in LABELS.glob("*.toml"))
+def measure(roles: Sequence[str], sample: Sample) -> None:
+    """Print what happens to each program of a sample, and then a line for each role."""
+    histories.SHRINK_SECONDS = 0  # Only the marks count here.
+    roles = roles or sorted(path.stem for path in sample.folder.glob("*.toml"))
     with swept():
-        lines = [asyncio.run(_measure(each, count, seed, matching)) for each in roles]
+        lines = [asyncio.run(_measure(role, sample)) for role in roles]
     print("", *lines, sep="\n")

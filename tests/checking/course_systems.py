@@ -1,13 +1,15 @@
 """Models of what course systems give and take. None of the systems themselves was tried.
 
 They follow Moodle's `mod/assign` (`downloader.php`, `gradingtable.php`, `feedback/offline`) and
-`grade/import/csv`, Canvas's `content_zipper.rb` and `gradebook_importer.rb`, and D2L's article
-"Importing grades". The names in Brightspace's download are those that lecturers' scripts expect.
+`grade/import/csv`, Canvas's `content_zipper.rb`, `group_category.rb` and `gradebook_importer.rb`,
+and D2L's article "Importing grades". The names in Brightspace's download are those that lecturers'
+scripts expect.
 """
 
 import csv
 import io
 import re
+import unicodedata
 import zipfile
 
 ENGLISH = (
@@ -61,6 +63,35 @@ def worksheet(students, language=ENGLISH):
         for n, (name, status, group) in students.items()
     )
     return f"{header}\r\n{text.getvalue()}".encode("utf-8-sig")
+
+
+def anonymous(export):
+    """The worksheet for a lecturer who may not see names: it lacks them and the addresses."""
+    header, rows = rows_of(export, "utf-8-sig")
+    csv.writer(text := io.StringIO()).writerows([row[0], *row[3:]] for row in (header, *rows))
+    return text.getvalue().encode("utf-8-sig")
+
+
+def canvas_name(name, user, attachment, file="pool_miner.py", is_late=False):
+    """A file of the download. `name` is `Berg, Anna`, or a group's with one member as `user`.
+
+    Canvas keeps what Ruby counts as a word: letters, marks, digits and `_`.
+    """
+    parts = [re.sub(r"_(\d+)_", r"\1", name).lower(), *["LATE"] * is_late, str(user)]
+    kinds = ("L", "M", "Nd", "Pc")
+    kept = (sign for sign in "_".join(parts) if unicodedata.category(sign).startswith(kinds))
+    return f"{''.join(kept)}_{attachment}_{file}"
+
+
+def canvas_gradebook(students, groups=None):
+    """`students` has the name for each number. Only a lecturer can add the column of `groups`."""
+    header = ["Student", "ID", "SIS User ID", "SIS Login ID", "Section", *["Group"] * bool(groups)]
+    rows = (
+        [name, n, f"100{n}", f"u{n}", "A", *([groups.get(n, "")] if groups else [])]
+        for n, name in students.items()
+    )
+    csv.writer(text := io.StringIO()).writerows([header, *rows])
+    return text.getvalue().encode()
 
 
 def upload_worksheet(data, language=ENGLISH):

@@ -60,9 +60,13 @@ def programs(root):
     found = []
     for each in psutil.process_iter():
         with suppress(psutil.Error):
-            if Path(each.cwd()).is_relative_to(root.resolve() / "week"):
+            if Path(each.cwd()).is_relative_to(root.resolve() / "copies"):
                 found.append(each)
     return found
+
+
+def has_starved(root):
+    return any("starved" in files for _, _, files in os.walk(root / "copies"))
 
 
 def until(condition):
@@ -179,6 +183,59 @@ def test_the_lecturer_s_own_script_and_list_may_lie_beside_the_submissions(tmp_p
     assert (tmp_path / "gradebook.csv").read_text() == names
 
 
+VANDAL = """
+import glob, os, shutil, sys
+print(os.getcwd(), sys.argv, os.environ.get("PWD"), os.environ.get("OLDPWD"))
+for path in ["hard", "file", "marks", "folder/habit", "up/b/habit", "above/week/b/habit"]:
+    try:
+        open(path, "w").write("lower")
+    except OSError:
+        pass
+for path in [*glob.glob("../*"), *glob.glob("../../../*"), ".."]:
+    shutil.rmtree(path, ignore_errors=True)
+sys.exit(1)
+"""
+
+
+@pytest.mark.posix
+def test_a_program_harms_neither_the_originals_nor_another_student(tmp_path, monkeypatch):
+    hand_in(tmp_path, {"a": "", "b": "dozes", "c": "right"})
+    week = tmp_path / "week"
+    (week / "a" / "echo.py").write_text(VANDAL)
+    (week / "a" / "hard").hardlink_to(week / "c" / "habit")
+    links = {"file": "../c/habit", "folder": week / "c", "up": "..", "above": tmp_path}
+    for name, target in (links | {"marks": tmp_path / "out" / "reports" / "x"}).items():
+        (week / "a" / name).symlink_to(target)
+    (week / "run.sh").write_text(f'exec "{sys.executable}" -S echo.py "$@"')
+    monkeypatch.setenv("PWD", str(week))
+    monkeypatch.setenv("OLDPWD", str(week))
+
+    def originals():
+        return {each: each.read_bytes() for each in week.glob("*/*") if each.is_file()}
+
+    before = originals()
+    options = "--jobs", "2", "--out", "out", "--", "sh", "../run.sh"
+    with checker(tmp_path, "echo", *options) as process:
+        process.communicate(timeout=100)
+    assert originals() == before
+    assert [row[2] for row in table(tmp_path)[1:]] == ["0", "3", "3"]
+    report = (tmp_path / "out" / "reports" / "a.json").read_text()
+    assert "/copies/" in report
+    assert str(week) not in report
+    assert not (tmp_path / "out" / "reports" / "x").exists()
+    assert not any((tmp_path / "copies").iterdir())
+
+
+def test_a_folder_that_is_too_large_to_copy_gets_no_mark(tmp_path):
+    hand_in(tmp_path, {"a": "right", "b": "right"})
+    (tmp_path / "week" / "a").joinpath(*"x" * 41).mkdir(parents=True)
+    with checker(tmp_path, "echo", "--out", "out", *COMMAND) as process:
+        process.communicate(timeout=100)
+    first, second = table(tmp_path)[1:]
+    assert (first[1:3], second[1:3]) == (["cannot tell", ""], ["right", "3"])
+    assert "has more than 40 levels of nested folders: remove" in first[7]
+
+
 def test_programs_with_a_fixed_port_take_turns(tmp_path):
     hand_in(tmp_path, dict.fromkeys("abc", ""))
     port = str(free_port())
@@ -193,7 +250,7 @@ def test_programs_with_a_fixed_port_take_turns(tmp_path):
 def test_a_killed_checker_leaves_no_process(tmp_path):
     hand_in(tmp_path, {"a": "children starves"})
     with checker(tmp_path, "echo", *COMMAND) as process:
-        until((tmp_path / "week" / "a" / "starved").exists)
+        until(lambda: has_starved(tmp_path))
         assert len(programs(tmp_path)) >= 3
         process.kill()
         until(lambda: not programs(tmp_path))
@@ -214,13 +271,14 @@ def test_any_end_keeps_what_is_finished_and_leaves_no_process(tmp_path, name):
     hand_in(tmp_path, {"a": "right", "b": "children starves", "c": "right"})
     number = signal.Signals[name]
     with checker(tmp_path, "echo", "--jobs", "1", "--out", "out", *COMMAND) as process:
-        until((tmp_path / "week" / "b" / "starved").exists)
+        until(lambda: has_starved(tmp_path))
         assert len(programs(tmp_path)) == 3
         os.killpg(process.pid, number)
         _, errors = process.communicate(timeout=100)
         until(lambda: not programs(tmp_path))
     assert process.returncode in (128 + number, -number)
     assert "Traceback" not in errors
+    assert name in ("SIGHUP", "SIGKILL") or not any((tmp_path / "copies").iterdir())
     assert [row[:3] for row in table(tmp_path)[1:]] == [
         ["a", "right", "3"],
         ["b", "not checked", ""],

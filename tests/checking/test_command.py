@@ -28,7 +28,7 @@ def test_a_mistake_is_told_in_all_forms_and_its_command_repeats_it(tmp_path):
     assert done.returncode == 1
     assert lines[3].startswith("wrong work Your hashes meet the target only if the hash is read")
     assert lines[-3].endswith("garbage, late-parent. The step work must pass first.")
-    assert lines[-1].startswith("Wrong: 3.5 of 19.5 points.")
+    assert lines[-1].startswith("Wrong: 3.5 of 24.5 points.")
     scores = json.loads((tmp_path / "results.json").read_text())["tests"]
     assert sum(each.get("score", 0) for each in scores) == 3.5
     assert all("little-endian" in (tmp_path / each).read_text("utf-8") for each in files[1::2])

@@ -10,6 +10,7 @@ HABITS = {
     "bare": ("wrong", "blocks", "write BLOCK and a space before your block"),
     "hash": ("wrong", "blocks", "send the text that you have hashed, not its hash"),
     "digits": ("wrong", "blocks", "looks for BITS zeros in hex"),
+    "loops": ("wrong", "blocks", "Look for an endless loop"),
     "code": ("wrong", "name", "your secret code as their name"),
     "anna": ("advice", "name", "the name anna, not example"),
     "line-end": ("wrong", "work", "your program hashes a newline too"),
@@ -37,6 +38,7 @@ TOGETHER = (
     "anna,rounds,one-line,restarts,task",
     "next,pieces",
     "skips-own",
+    "loops",
 )
 """One miner makes several mistakes, which saves a hundred starts."""
 
@@ -44,7 +46,7 @@ TOGETHER = (
 @CROWD
 async def test_each_mistake_is_named_and_nothing_else():
     expected = {each: [HABITS[one] for one in each.split(",")] for each in TOGETHER}
-    expected["unusual,slow"] = None
+    expected["unusual,slow"] = expected["polls"] = None
     commands = {each: python("contest.py", each) for each in expected}
     assert_named(await all_checked("contest", commands, at_once=4, patience=0.1), expected)
 

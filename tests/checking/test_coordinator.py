@@ -1,8 +1,20 @@
 """The roles `agent` and `coordinator`: each usual mistake is named, and nothing else is."""
 
 import asyncio
+from random import Random
+
+import pytest
 
 from nonsuch import Target
+from nonsuch.checking import Role, histories, step
+from nonsuch.checking.running import Order, check
+from nonsuch.networks.coordinator.check import coordinator, events, offers
+from nonsuch.networks.coordinator.check.coordinator import CoordinatorRole
+from nonsuch.networks.coordinator.check.events import Joins, Leaves, Lie, Lies, Solves, Waits, Way
+from nonsuch.networks.coordinator.check.player import Player
+from nonsuch.networks.coordinator.check.rule import misses_a_header
+from nonsuch.networks.coordinator.header import STOCK_TARGET
+from nonsuch.search.solve import first
 from tests.checking.checks import CROWD, NONSUCH, all_checked, assert_named, checked, python, told
 from tests.ports import free_port
 
@@ -10,6 +22,7 @@ EASY = Target.from_zero_bits(8)
 
 AGENTS = {
     **dict.fromkeys(("right", "slow", "rolls-time", "answers-twice", "two-links")),
+    **dict.fromkeys(("reconnects", "random-start")),
     "absent": ("wrong", "answers", "does not connect to port"),
     "nonce-only": ("wrong", "answers", "only a nonce"),
     "hex": ("wrong", "answers", "sends hex digits"),
@@ -28,6 +41,10 @@ AGENTS = {
     "short-read": ("wrong", "pieces", "read until you have 108 bytes"),
     "drops-second": ("wrong", "newest", "does not answer the second"),
     "fixed-target": ("advice", "target", "Read the target from each header"),
+    "from-zero": ("advice", "nonce", "Count upwards from the nonce in the header"),
+    "loses-zero": ("wrong", "histories", "does not answer the newest header"),
+    "same-parent": ("wrong", "histories", "does not answer the newest header"),
+    "as-text": ("wrong", "histories", "in these fields: previous hash, Merkle root."),
 }
 
 COORDINATORS = {
@@ -52,20 +69,102 @@ COORDINATORS = {
     "any-hash": ("wrong", "false", "above the target"),
     "few-zeros": ("wrong", "false", "above the target"),
     "crashes": ("wrong", "false", "has exited with code 1"),
-    "any-parent": ("advice", "parent", "not in its chain"),
+    "any-parent": ("advice", "parent", "Accept only answers that name your latest block"),
+}
+
+HISTORIES = {
+    **dict.fromkeys(("strict", "own-timers", "current-only")),
+    "own-target": ("wrong", "histories", "a target which the agent has chosen"),
+    "one-block": ("wrong", "histories", "do not name the hash of a valid solution"),
+    "too-strict": ("wrong", "histories", "do not name the hash of a valid solution"),
+    "short-read": ("wrong", "histories", "do not name the hash of a valid solution"),
+    "deaf-to-liars": ("wrong", "histories", "do not name the hash of a valid solution"),
+    "five-agents": ("wrong", "histories", "Only some agents get a header"),
 }
 
 
+@pytest.fixture(autouse=True)
+def _without_shrinking(monkeypatch):
+    monkeypatch.setattr(histories, "SHRINK_SECONDS", 0)
+
+
 @CROWD
+@pytest.mark.timeout(600)
 async def test_each_mistake_of_an_agent_is_named():
     commands = {each: python("agent.py", each, "{port}") for each in AGENTS}
     assert_named(await all_checked("agent", commands, at_once=6, target=EASY, patience=0.2), AGENTS)
 
 
 @CROWD
+@pytest.mark.timeout(600)
 async def test_each_mistake_of_a_coordinator_is_named():
     commands = {each: python("coordinator.py", each, "{port}") for each in COORDINATORS}
-    assert_named(await all_checked("coordinator", commands, patience=0.2), COORDINATORS)
+    reports = await all_checked("coordinator", commands, at_once=8, only=("parent",), patience=0.2)
+    assert_named(reports, COORDINATORS)
+
+
+@CROWD
+@pytest.mark.timeout(600)
+async def test_histories_find_what_the_plain_rounds_of_a_coordinator_do_not(monkeypatch):
+    """Each coordinator counts as slow, and so gets only the opening."""
+    monkeypatch.setattr(coordinator, "ROUNDS_BY_PERIOD", {})
+    monkeypatch.setattr(coordinator, "PROMPT_SECONDS", -1)
+    commands = {each: python("coordinator.py", each, "{port}", "0.5") for each in HISTORIES}
+    assert_named(await all_checked("coordinator", commands, 5, patience=0.2), HISTORIES)
+
+
+async def test_a_winner_that_then_lies_may_be_disconnected():
+    history = Joins(1), Joins(2), Waits(), Solves(1), Lies(1, Lie.ABOVE), Waits()
+
+    class Short(Role):
+        arguments = ("{port}",)
+
+        @step("")
+        async def plays(self, trial):
+            await (player := Player(trial, is_thorough=True)).start()
+            await player.play(history)
+
+    command = python("coordinator.py", "strict", "{port}", "0.5")
+    assert_named({0: await check(Order("coordinator", Short, command))}, {0: None})
+
+
+@pytest.mark.parametrize("seed", range(1, 30))
+def test_the_opening_for_a_coordinator_has_each_kind_of_event(seed):
+    history = events.draw(Random(seed))
+    assert CoordinatorRole.histories.histories.of_seed(seed) == tuple(history)
+    opening = events.first_rounds(history, events.OPENING_ROUNDS)
+    assert opening.count(Waits()) == 4, "with the task's 15 s, a fifth header comes after 68 s"
+    assert {event.way for event in opening if isinstance(event, Leaves)} == set(Way)
+    lies = {event.lie for event in opening if isinstance(event, Lies)}
+    assert lies == set(Lie) - {Lie.REPEATED, Lie.HASHED_ONCE, Lie.REVERSED}
+    one, two = (event for event in opening if isinstance(event, Solves))
+    assert (one.agent, len(one.cuts), two.after, two.is_narrow) == (two.agent, 2, Lie.LATE, True)
+
+
+def test_later_rounds_have_rivals_and_many_winners():
+    solves = [e for seed in (1, 2, 3) for e in events.draw(Random(seed)) if isinstance(e, Solves)]
+    assert any(event.rival and event.cuts for event in solves)
+    assert {event.start for event in solves} == set(events.STARTS)
+    assert len({event.agent for event in solves}) > 5
+
+
+def test_an_agent_must_have_joined_and_a_late_solution_needs_a_block():
+    joins, late = events.Joins(1), Lies(1, Lie.LATE)
+    history = [Solves(1), joins, late, Solves(1, rival=2), Solves(1), Solves(1), Waits(), late]
+    assert events.possible(history) == [joins, Solves(1), Waits(), late]
+
+
+def test_a_missing_header_differs_from_a_timer_for_each_agent():
+    assert misses_a_header([0, 30, 45], [0, 15, 30, 45])
+    assert not any(misses_a_header([at, at + 17, at + 30], [0, 15, 30, 45]) for at in range(15))
+
+
+def test_the_history_for_an_agent_has_each_header_and_one_comes_during_a_long_search():
+    history = offers.draw(Random(histories.FIRST_SEED))
+    assert {kind for offer in history for kind in offer.kinds} == set(offers.Kind)
+    (offer,) = (offer for offer in history if offer.cuts == (108,))
+    header = offer.headers(None, STOCK_TARGET)[0]
+    assert first(header.puzzle, STOCK_TARGET, threads=1).nonce > 4 * STOCK_TARGET.work
 
 
 async def test_our_nodes_pass():

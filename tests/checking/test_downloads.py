@@ -1,16 +1,20 @@
 """Which file of a download is checked, and what archives can do."""
 
+import asyncio
 import io
 import os
 import random
 import tarfile
+from contextlib import closing
 from importlib import resources
 
 import pytest
 
 from nonsuch import LocalError
 from nonsuch.checking.marking import copies
-from nonsuch.checking.marking.folders import opened, submissions_in
+from nonsuch.checking.marking.download import opened
+from nonsuch.checking.marking.folders import submissions_in
+from nonsuch.checking.marking.workspace import Workspace
 from tests.checking.course_systems import zipped
 
 MINER = "pool_miner.py"
@@ -18,13 +22,34 @@ STARTER = (resources.files("nonsuch") / "samples" / MINER).read_bytes()
 SAVED = b"\xef\xbb\xbf# Anna Berg\r\n" + b"\r\n".join(STARTER.splitlines())
 
 
-def found_in(folder, files, *command, is_zip=True):
+def handed_in(folder, files, *command, is_zip=True):
     (work := folder / "work").mkdir()
     download = folder / "week"
     for name, content in ({"": zipped(files)} if is_zip else files).items():
         (download / name).parent.mkdir(parents=True, exist_ok=True)
         (download / name).write_bytes(content)
-    return submissions_in(opened(download, work), command or ("python3", MINER), [], work)
+    download, command = opened(download, work), command or ("python3", MINER)
+    found = submissions_in(download, command, [])
+    return found, Workspace(download, found, command, [])
+
+
+def found_in(*arguments, **options):
+    return handed_in(*arguments, **options)[0]
+
+
+def in_copies(look, *arguments, **options):
+    """Each submission, and what `look` sees in the copy that would run."""
+    found, workspace = handed_in(*arguments, **options)
+
+    async def seen(submission):
+        async with workspace.copy_of(submission) as copy:
+            return look(copy)
+
+    async def all_seen():
+        return [await seen(each) if each.choice else None for each in found]
+
+    with closing(workspace):
+        return found, asyncio.run(all_seen())
 
 
 def chosen(*arguments, **options):
@@ -95,15 +120,17 @@ def test_loose_files_of_one_student_come_together(tmp_path):
         "1-9 - Wei Li - Oct 5, 2026 905 AM - hashes.py": b"2",
         "index.html": b"",
     }
-    found = found_in(tmp_path, files)
+
+    def contents(copy):
+        return [(copy.choice.folder / e).read_bytes() for e in (copy.command[1], "hashes.py")]
+
+    found, seen = in_copies(contents, tmp_path, files)
     assert [(e.label.who, e.label.is_late, len(e.choice.notes)) for e in found] == [
         ("Wei Li", False, 0),
         ("berganna", True, 2),
         ("Tom Kay", False, 0),
     ]
-    for each in found:
-        names = each.command[1], "hashes.py"
-        assert [(each.choice.folder / name).read_bytes() for name in names] == [b"1", b"2"]
+    assert seen == [[b"1", b"2"]] * 3
 
 
 def test_two_folders_stay_two_submissions(tmp_path):
@@ -142,7 +169,7 @@ def test_an_archive_beyond_a_limit_costs_only_its_own_mark(tmp_path, monkeypatch
         nested = zipped({"n.zip": nested})
     files = {
         "a.zip": zipped({MINER: b"1", "zeros": bytes(2**20)}),
-        "b.tgz": tarred(dict.fromkeys(map(str, range(20)), b"")),
+        "b.tgz": tarred(dict.fromkeys(map(str, range(21)), b"")),
         "c.zip": zipped({"a/" * 41 + MINER: b"1"}),
         "d.zip": nested,
         "e.py": b"1",
@@ -164,16 +191,20 @@ def test_a_damaged_archive_gives_the_right_file_or_none(tmp_path):
         data = bytearray(zipped({MINER: b"work"}))
         data[chance.randrange(len(data))] = chance.randrange(256)
         files[f"{number}.zip"] = bytes(data)
-    found = found_in(tmp_path, files)
-    assert {each.choice and each.choice.file.read_bytes() for each in found} == {None, b"work"}
+    _, seen = in_copies(lambda copy: copy.choice.file.read_bytes(), tmp_path, files)
+    assert set(seen) == {None, b"work"}
 
 
 @pytest.mark.linux
 def test_a_program_becomes_executable_and_its_folder_need_not_be_utf8(tmp_path):
     files = {os.fsdecode(b"M\xfcller/hw/bin/miner"): b"1", "z/Makefile": b""}
-    first, second = found_in(tmp_path, files, "bin/miner", is_zip=False)
+    (first, second), seen = in_copies(
+        lambda copy: os.access(copy.choice.folder / "bin/miner", os.X_OK),
+        *(tmp_path, files, "bin/miner"),
+        is_zip=False,
+    )
     assert (first.name, first.file) == ("M\ufffdller", "hw/bin/miner")
-    assert os.access(first.choice.folder / "bin/miner", os.X_OK)
+    assert seen == [True, None]
     assert second.problem.startswith("has no bin/miner")
 
 

@@ -7,8 +7,8 @@ from pathlib import Path
 import pytest
 
 from nonsuch import LocalError, Target
-from nonsuch.networks.gossip.check import searches
 from nonsuch.networks.gossip.check.prepared import GENESIS, HARDEST, branch, just_above
+from nonsuch.networks.gossip.check.role import GossipMiner
 from tests.checking.checks import CROWD, all_checked, assert_named, checked, homework, python
 from tests.cli.conftest import run_here
 
@@ -77,7 +77,8 @@ def miner(habits, target="{target}"):
 async def test_each_mistake_is_named_and_nothing_else():
     expected = {each: [FURTHER[one] for one in each.split(",")] for each in TOGETHER} | HABITS
     commands = {each: miner(each) for each in expected}
-    reports = await all_checked("gossip", commands, at_once=5, target=EASY, patience=0.2)
+    steps = tuple(step.name for step in GossipMiner.steps() if step.histories is None)
+    reports = await all_checked("gossip", commands, 5, target=EASY, patience=0.2, only=steps)
     assert_named(reports, expected)
     assert reports["slow,unusual,learns-late"].points == 21
 
@@ -106,18 +107,18 @@ async def test_a_miner_waits_for_a_genesis_block():
     assert_named({0: report}, {0: ("wrong", "genesis", "mines at once without the word genesis")})
 
 
-async def test_an_endless_search_is_wrong_and_not_slow(monkeypatch):
-    monkeypatch.setattr(searches, "VAIN_SECONDS", 0.1)
-    report = await checked("gossip", miner("floods,never"), target=EASY, patience=0.03)
+async def test_an_endless_search_is_wrong_and_not_slow():
+    command = miner("floods,never")
+    report = await checked("gossip", command, target=Target(2**240), patience=0.03)
     assert_named({0: report}, {0: ("wrong", "sends", "in vain, even with the target 2**250")})
 
 
 async def test_the_solution_of_the_homework_gets_all_points():
     command = python("../solutions/gossip.py", "{target}")
-    steps = ("no-work", "no-parent", "sizes", "binary", "equal")
+    steps = ("no-work", "no-parent", "sizes", "binary", "equal", "histories")
     report = await checked("gossip", command, target=Target(2**243), only=steps)
     assert_named({0: report}, {0: None})
-    assert report.points == 21
+    assert report.points == 26
 
 
 async def test_an_easier_target_of_the_miner_is_guessed():

@@ -38,6 +38,12 @@ def test_moodle_takes_its_worksheet_with_feedback(tmp_path, language, grade):
     assert "<script" not in feedback
 
 
+@pytest.mark.parametrize(("language", "grade"), [(systems.ENGLISH, 66.67), (systems.GERMAN, 5)])
+def test_moodle_takes_an_anonymous_worksheet(tmp_path, language, grade):
+    data = handed_back(tmp_path, systems.anonymous(systems.worksheet(STUDENTS, language)))
+    assert {n: e[0] for n, e in systems.upload_worksheet(data, language).items()} == {411: grade}
+
+
 def test_a_marked_worksheet_keeps_the_time_that_protects_newer_marks(tmp_path):
     time = "Friday, 9 October 2026, 8:00 AM"
     export = systems.worksheet(STUDENTS).replace(b",100.00", b"5.00,100.00")

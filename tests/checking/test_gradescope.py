@@ -44,7 +44,7 @@ def test_a_wrong_program_gets_its_points_and_the_autograder_succeeds(image):
     assert run(image, "run_autograder").returncode == 0
     steps = json.loads((image / RESULTS).read_text("utf-8"))["tests"]
     assert [each["status"] for each in steps[:2]] == ["passed", "failed"]
-    assert sum(each.get("max_score", 0) for each in steps) == 10
+    assert sum(each.get("max_score", 0) for each in steps) == 12
 
 
 def test_a_student_is_told_which_file_is_missing(image):

@@ -7,31 +7,12 @@ import sys
 import pytest
 
 from nonsuch.checking import Advice, Wrong
+from nonsuch.cli.commands.check import role_named
 from nonsuch.networks.pool.check.heartbeats import Beat, check_beats
 from nonsuch.networks.pool.check.miner import HIGH
 from nonsuch.networks.pool.check.talk import LAST, TEXT, WINNER, hash_of, hashes
 from tests.checking.checks import NONSUCH, all_checked, assert_named, checked, homework, python
 from tests.cli.conftest import run_here
-
-POOLS = {
-    "right": None,
-    "hangs-up": None,
-    "not-ready": None,
-    "early": ("wrong", "answer", "It answers while a miner still mines"),
-    "no-text": ("wrong", "answer", "its Data is not the job's text"),
-    "one-miner": ("wrong", "shares", "no work to one of two idle miners"),
-    "same-nonces": ("wrong", "shares", "Both miners get the same nonces"),
-    "remainder": ("wrong", "last-nonce", "No interval from Lower to Upper - 1 had 8044"),
-    "beyond": ("wrong", "last-nonce", "Your nonce is above N"),
-    "upper": ("advice", "last-nonce", "only if a miner also hashes Upper"),
-    "signed": ("wrong", "zero", "With N = 0, your answer has the right nonce, but its Hash"),
-    "answers-once": ("wrong", "second-job", "In a second job, your pool gives the client no"),
-    "keeps-best": ("wrong", "second-job", "That was the answer to the first job"),
-    "loses": ("wrong", "crash", "The interval with the lowest hash is lost"),
-    "no-timer": ("wrong", "hang", "silent for 3 s, your pool gives the client no answer"),
-    "no-newcomer": ("wrong", "newcomer", "a new one has joined, your pool gives the client no"),
-    "trusts": ("advice", "liar", "It trusts the miner's Hash"),
-}
 
 MINERS = {
     "right": None,
@@ -44,6 +25,7 @@ MINERS = {
     "no-text": ("wrong", "answers", "Data of your ProofOfWork"),
     "hashes-nothing": ("wrong", "answers", "not the result of a search"),
     "no-end": ("wrong", "answers", "Begin at Lower, and stop before Upper"),
+    "stuck": ("wrong", "answers", "Its NumProcessed stays at 1."),
     "guesses": ("wrong", "answers", "not the result of a search"),
     "own-hash": ("wrong", "lowest", "not that of your nonce"),
     "strips": ("wrong", "lowest", "not that of your nonce"),
@@ -81,18 +63,18 @@ CLIENTS = {
 
 def habits(role, expected, patience):
     commands = {habit: python("liteminer.py", role, habit) for habit in expected}
-    return all_checked(role, commands, at_once=6, patience=patience)
+    steps = tuple(step.name for step in role_named(role).steps() if not step.histories)
+    return all_checked(role, commands, at_once=6, patience=patience, only=steps)
 
 
 @pytest.mark.timeout(300)
 async def test_each_habit_gets_its_own_finding():
     # All these programs mostly wait, so they run together.
-    pools, miners, clients = await asyncio.gather(
-        habits("pool", POOLS, 0.5),
+    miners, clients = await asyncio.gather(
         habits("miner", MINERS, 0.25),
         habits("client", CLIENTS, 0.3),
     )
-    for reports, expected in (pools, POOLS), (miners, MINERS), (clients, CLIENTS):
+    for reports, expected in (miners, MINERS), (clients, CLIENTS):
         assert_named(reports, expected)
     points = {"hashes-nothing": 1, "little-endian": 5, "own-hash": 5, "answers-twice": 8}
     assert {habit: miners[habit].points for habit in points} == points
@@ -121,7 +103,7 @@ async def test_our_own_nodes_and_a_plain_solution_pass():
         checked("pool", (*NONSUCH, *pool), only=("answer",)),
         checked("miner", (*NONSUCH, *miner)),
         checked("client", (*NONSUCH, *client)),
-        checked("miner", python("../solutions/miner.py")),
+        checked("miner", python("../solutions/miner.py"), only=("edges", "heartbeat")),
     )
     assert_named(dict(enumerate(reports)), dict.fromkeys(range(4)))
 

@@ -18,6 +18,7 @@ import pytest
 from nonsuch.checking import Wrong
 from nonsuch.networks.peer.check import blocks
 from nonsuch.networks.peer.check.reading import Block, Chain, Messages, Said
+from nonsuch.networks.peer.check.steps import Peer
 from tests.checking.checks import CROWD, NONSUCH, checked, python, told
 from tests.needs import IPV6
 
@@ -120,7 +121,10 @@ EDGES = [
 """Mistakes for which only their own steps run."""
 
 
-async def assert_found(habits, mistakes, only=()):
+FIXED_STEPS = tuple(step.name for step in Peer.steps() if not step.histories)
+
+
+async def assert_found(habits, mistakes, only=FIXED_STEPS):
     command = python("peer.py", ",".join(("quick", *habits, *mistakes)))
     report = await checked("peer", command, patience=0.2, only=only)
     found = {each.step: each for each in report.steps if each.is_finding}
@@ -142,9 +146,15 @@ async def test_each_mistake_is_named_and_nothing_else():
 @CROWD
 @pytest.mark.timeout(300)
 async def test_a_mistake_at_an_edge_or_one_that_stops_later_steps_gives_one_message():
+    turns = asyncio.Semaphore(6)  # Too many starts at once hold up the checker.
+
+    async def in_turn(mistakes, only):
+        async with turns:
+            await assert_found((), mistakes, only)
+
     await asyncio.gather(
-        *(assert_found((), each, tuple(step for _, step, _ in each.values())) for each in EDGES),
-        *(assert_found((), each) for each in BLOCKING),
+        *(in_turn(edge, tuple(step for _, step, _ in edge.values())) for edge in EDGES),
+        *(in_turn(mistakes, FIXED_STEPS) for mistakes in BLOCKING),
     )
 
 
@@ -162,7 +172,9 @@ async def test_a_peer_may_use_only_ipv6():
 async def test_our_own_peers_and_a_plain_solution_pass():
     ours = (*NONSUCH, "peer", "--dialect", "text", "--journal", "off")
     for report in await asyncio.gather(
-        checked("peer", (sys._base_executable, "-S", "-c", HURRIED), patience=0.2),
+        checked(
+            "peer", (sys._base_executable, "-S", "-c", HURRIED), patience=0.2, only=FIXED_STEPS
+        ),
         checked("peer", ours, only=("rules",)),
         checked("peer", (sys.executable, str(EXAMPLE)), only=("print",)),
     ):

@@ -47,6 +47,9 @@ HABITS = {  # The slowest come first.
     "decodes": ("advice", "garbage", "not UTF-8"),
 }
 
+STEPS = ("late-node", "garbage")
+"""With those that they need, these are all steps but the histories."""
+
 ONE_STEP = {"no-reply", "whole-seconds", "many-zeros", "keeps-three", "not-node3", "one-name"}
 """To save time, these get only the step of their finding. A similar habit gets all steps."""
 
@@ -67,7 +70,7 @@ async def test_each_mistake_is_named(tmp_path):
 
     async def report(habit):
         async with turns:
-            only = HABITS[habit][1:2] if habit in ONE_STEP else ()
+            only = HABITS[habit][1:2] if habit in ONE_STEP else STEPS
             return habit, await race(habit, tmp_path / habit, only=only)
 
     reports = dict(await asyncio.gather(*map(report, HABITS)))
@@ -125,6 +128,8 @@ def test_true_times_count_in_each_form(habit):
         ({"taken": lambda _: 0.1}, "time_taken is 0.1,"),
         ({"taken": lambda seconds: -seconds}, "time_taken is -0.2103,"),
         ({"taken": lambda seconds: 1000 * seconds}, "time_taken is 210.3,"),
+        ({"start": -3}, "start_time is earlier than the transaction"),
+        ({"end": 0.001}, "time_taken is 0.2103,"),
         ({"taken": lambda _: float("nan")}, "Write a number of seconds"),
     ],
 )

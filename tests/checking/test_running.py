@@ -191,6 +191,19 @@ async def test_a_step_that_is_cancelled_does_not_spoil_the_next_listener(tmp_pat
         await second.close()
 
 
+@pytest.mark.posix
+@pytest.mark.parametrize("rounds", range(5))
+async def test_a_call_at_the_end_of_a_step_leaves_no_open_socket(tmp_path, rounds):
+    """asyncio needs several rounds of its loop for a call. The step may end in any of them."""
+    trial = Trial(Setup((), tmp_path, Target(1), range(0), 1))
+    with socket.create_connection(("127.0.0.1", (await trial.listen("pool")).port), 5) as call:
+        for _ in range(rounds):
+            await asyncio.sleep(0)
+        await trial.close()
+        with pytest.raises(ConnectionResetError):
+            call.recv(1)
+
+
 @IPV6
 async def test_a_server_that_refuses_ipv4_is_reached():
     assert (await check(order("ipv6"))).verdict == "right"

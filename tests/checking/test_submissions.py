@@ -1,14 +1,24 @@
 """Whose a submission is. The names are those that course systems give."""
 
+import unicodedata
 from pathlib import Path
 
 import pytest
 
-from nonsuch.checking.marking.folders import Submission
+from nonsuch.checking.marking.download import opened
+from nonsuch.checking.marking.folders import Submission, submissions_in
 from nonsuch.checking.marking.labels import label_of
 from nonsuch.checking.marking.owners import Owners
 from nonsuch.text.lists.reading import read_list
-from tests.checking.course_systems import ENGLISH, GERMAN, worksheet
+from tests.checking.course_systems import (
+    ENGLISH,
+    GERMAN,
+    anonymous,
+    canvas_gradebook,
+    canvas_name,
+    worksheet,
+    zipped,
+)
 
 FORMS = Path(__file__).parents[1] / "data" / "lists" / "forms"
 
@@ -167,3 +177,92 @@ def test_a_user_name_beats_a_similar_name_and_a_team_has_its_members(tmp_path):
         "annaberg_501_77001_miner.py": "matches Anna Berg (row 2) and Anna Bergmann (row 3)",
     }
     assert owners(tmp_path, expected, students) == expected
+
+
+def in_download(root, names, export):
+    """The same for the files of a whole download, in their order."""
+    (root / "list.csv").write_bytes(export)
+    (root / "week.zip").write_bytes(zipped(dict.fromkeys(names, "1")))
+    (root / "work").mkdir()
+    listed, download = read_list(root / "list.csv"), opened(root / "week.zip", root / "work")
+    found = submissions_in(download, ["python3", "pool_miner.py"], [], listed)
+    known = Owners(listed, download.root, found)
+    owned = {names.index(next(iter(e.parts)).name): known.of(e) for e in found}
+    return [[s.row for s in owned[at].students] or owned[at].doubt for at in sorted(owned)]
+
+
+@pytest.mark.parametrize("form", ["NFC", "NFD"])
+@pytest.mark.parametrize("has_numbers", [True, False])
+def test_names_with_combining_marks_find_their_own_student(tmp_path, form, has_numbers):
+    people = [
+        "ใจดี, สมศักดิ์",
+        "शर्मा, सुनील",
+        "शर्मा, सोनल",
+        "Müller, Jürgen",
+        "Nguyễn, Thị",
+        "ごとう, けん",
+    ]
+    strangers = ["शर्मा, सोनाली", "ことう, けん"]
+    names = [
+        unicodedata.normalize(form, canvas_name(name, n, 77000 + n, is_late=n % 2))
+        for n, name in enumerate(people + strangers, 501)
+    ]
+    plain = "\n".join(["Name", *(f'"{name}"' for name in people)]).encode()
+    export = canvas_gradebook(dict(enumerate(people, 501))) if has_numbers else plain
+    nobody = "matches no student of the list"
+    assert in_download(tmp_path, names, export) == [[2], [3], [4], [5], [6], [7], nobody, nobody]
+
+
+PEOPLE = {501: "Berg, Anna", 502: "Kay, Tom", 503: "Li, Wei", 504: "Roth, Eva"}
+
+
+@pytest.mark.parametrize("word", ["Project ", "Lab ", "Assignment ", "Team_", "Project Group "])
+def test_the_groups_that_canvas_names_have_their_members(tmp_path, word):
+    groups = {501: f"{word}1", 502: f"{word}1", 503: f"{word}11", 504: f"{word}2"}
+    names = [
+        canvas_name(groups[502], 502, 77001, "hashes.py"),
+        canvas_name(groups[502], 502, 77002),
+        canvas_name(groups[503], 503, 77003, is_late=True),
+        canvas_name(groups[504], 501, 77004),
+    ]
+    assert in_download(tmp_path, names, canvas_gradebook(PEOPLE, groups)) == [
+        [2, 3],
+        [4],
+        "has the number of Anna Berg (row 2), who is not in this group",
+    ]
+
+
+def test_without_groups_in_the_list_only_the_member_with_the_number_gets_the_mark(tmp_path):
+    names = [
+        canvas_name(f"Project {n}", user, 77000 + n) for n, user in enumerate([502, 504, 9999])
+    ]
+    found = in_download(tmp_path, names, canvas_gradebook(PEOPLE))
+    assert found == [[3], [5], "matches no student of the list"]
+
+
+def test_two_groups_that_canvas_spells_alike_get_no_mark(tmp_path):
+    export = canvas_gradebook(PEOPLE, {501: "Lab 1-1", 502: "Lab 11"})
+    found = in_download(tmp_path, [canvas_name("Lab 11", 502, 77001)], export)
+    assert found == ["matches the groups Lab 1-1 and Lab 11"]
+
+
+@pytest.mark.parametrize("form", ["lab1_501_100{}_pool_miner.py", "lab1_100{}_2026_pool_miner.py"])
+def test_names_that_students_have_typed_are_no_group_of_canvas(tmp_path, form):
+    export = b"Name,ID,Group\nAnna Berg,100502,Lab 1\nTom Kay,100503,Lab 1\n"
+    assert in_download(tmp_path, [form.format(502), form.format(503)], export) == [[2], [3]]
+
+
+@pytest.mark.parametrize("language", [ENGLISH, GERMAN])
+def test_an_anonymous_worksheet_has_its_participants_and_groups(tmp_path, language):
+    students = {48211: ("", "Submitted", "Blue"), 48212: ("", "No submission", "Red")}
+    (path := tmp_path / "list.csv").write_bytes(anonymous(worksheet(students, language)))
+    word = language[0].strip().replace("/", "")
+    expected = {
+        f"{word}_48212": [3],
+        "Blue_48212": [2],
+        "Green_48212": f"has the number of {language[0]}48212 (row 3), but another name",
+        f"{word}_48213": "matches no student of the list",
+    }
+    expected = {f"{name}_assignsubmission_file": each for name, each in expected.items()}
+    assert owners(tmp_path, expected, path) == expected
+    assert not read_list(path).remarks

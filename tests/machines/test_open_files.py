@@ -65,7 +65,7 @@ def test_a_step_that_does_not_fit_alone_cannot_tell_and_spoils_no_other(on) -> N
 @NO_QUOTA
 @pytest.mark.parametrize(
     ("limit", "pace"),
-    [({"soft_files": 256}, "8 at a time"), ({"hard_files": 1024}, "3 at a time and not 8; the")],
+    [({"soft_files": 256}, "8 at a time"), ({"hard_files": 1024}, "2 at a time and not 8; the")],
 )
 def test_eight_peers_get_their_marks(on, tmp_path: Path, limit, pace: str) -> None:
     resource = pytest.importorskip("resource")

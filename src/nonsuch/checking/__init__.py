@@ -2,12 +2,12 @@
 
 A `Role` lists the steps for one kind of program. Each step gets a `Trial`, with which it starts the
 program anew, talks to it and waits. A step that returns is right; else it raises `Wrong`, `Advice`
-or `CannotTell`.
+or `CannotTell`. A `history_step` plays random lists of events.
 """
 
 from nonsuch.checking.links import Datagrams, Link, Listener
 from nonsuch.checking.results import Advice, CannotTell, Skipped, Wrong
-from nonsuch.checking.roles import Role, step
+from nonsuch.checking.roles import Role, history_step, step
 from nonsuch.checking.trial import Trial
 
 __all__ = [
@@ -20,5 +20,6 @@ __all__ = [
     "Skipped",
     "Trial",
     "Wrong",
+    "history_step",
     "step",
 ]

@@ -1,8 +1,8 @@
-"""The open files of the checker, which all checks in its process share.
+"""The open files of the checker and the machine's memory, which all checks in a process share.
 
 One program can make the checker hold thousands of connections. So the checker opens no socket if
 few files are left, and counts that as a *shortage*. A step that fails during a shortage proves
-nothing, and is repeated alone.
+nothing, and is repeated alone. The same holds if the machine has little memory left.
 """
 
 from __future__ import annotations
@@ -14,18 +14,19 @@ import functools
 import os
 from collections.abc import AsyncIterator
 
-from nonsuch.system.open_files import OPEN_FILES_MODEST, files_left, open_files_max
+from nonsuch.system.open_files import OPEN_FILES_MODEST, files_advice, files_left, open_files_max
 
 STEP_FILES = 32
-"""The open files of an average step. The eight steps of a correct peer have 200 together."""
+"""The open files of an average step. Each step of a correct peer has about 25."""
 
 
 class Crowd:
-    """The steps of all checks. `shortages` counts how often one of them has lacked files."""
+    """The steps of all checks. It counts the `shortages`, and `shortage` describes the last."""
 
     def __init__(self) -> None:
         open_files_max(OPEN_FILES_MODEST)
         self.shortages = 0
+        self.shortage = ""
         self._door = asyncio.Lock()
         self._running = 0
         self._is_empty = asyncio.Event()
@@ -51,8 +52,13 @@ class Crowd:
     def need_files(self) -> None:
         """Call this for each new socket or process. Raises `OSError` if few files are left."""
         if files_left() <= 0:
-            self.shortages += 1
+            self.note_shortage(f"The checker needs more files for this step; {files_advice()}.")
             raise OSError(errno.EMFILE, os.strerror(errno.EMFILE))
+
+    def note_shortage(self, text: str) -> None:
+        """Count a shortage. `text` is the finding for a step that meets one even alone."""
+        self.shortages += 1
+        self.shortage = text
 
 
 @functools.lru_cache(maxsize=1)

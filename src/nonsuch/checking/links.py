@@ -29,6 +29,9 @@ DATAGRAMS_MAX = 10_000
 CALLS_MAX = 2_000
 """Connections that a listener accepts in one step. A program may open one for each request."""
 
+LINK_ROUNDS = 2
+"""After `accept`, asyncio makes a transport in one round, and calls the `Link` in the next."""
+
 Reader = Callable[[bytes], Iterable[object]]
 """Takes the next bytes of a connection, and gives the complete messages: the `feed` of a wire."""
 
@@ -192,9 +195,18 @@ class Entrance(socket.socket):
     def __init__(self, log: Log, own: socket.socket) -> None:
         super().__init__(own.family, own.type, own.proto, own.detach())
         self._log = log
+        self._is_accepting = True
+
+    async def stop_accepting(self) -> None:
+        """Wait until each accepted call has its `Link`. Without one, its socket would stay open."""
+        self._is_accepting = False
+        for _ in range(LINK_ROUNDS):
+            await asyncio.sleep(0)
 
     def accept(self) -> tuple[socket.socket, object]:
         """asyncio calls this up to 100 times in a row, before any `Link` hears of a connection."""
+        if not self._is_accepting:
+            raise BlockingIOError
         try:
             crowd().need_files()
         except OSError as error:
@@ -211,6 +223,7 @@ class Listener:
         self.name = name
         self.port = port
         self.links: list[Link] = []
+        self.servers: list[asyncio.Server] = []
         self._log = log
         self._accepted = accepted
 
@@ -230,6 +243,13 @@ class Listener:
         """Reset all its connections."""
         for link in self.links:
             link.close()
+
+    def stop(self) -> None:
+        """Also refuse new connections, as a node does that has crashed."""
+        self._log.add(self.name, "", "stops")
+        for server in self.servers:
+            server.close()
+        self.close()
 
 
 class Datagrams(asyncio.DatagramProtocol):

@@ -1,10 +1,11 @@
-"""Signs in a program's output that this machine has failed it, and not its author."""
+"""A failed program's output: its error, and signs that this machine is at fault, not its author."""
 
 from __future__ import annotations
 
 import re
 
 from nonsuch.checking.program import Program
+from nonsuch.system.processes import ending_of
 
 COMMAND_NOT_FOUND = 127
 """The exit code of a shell, and of `env`."""
@@ -25,6 +26,18 @@ _SIGNS = {
     r"Too many open files in system": "This machine has too many open files. Use fewer --jobs.",
     r"Read-only file system": "The program cannot write its files. Check it in a writable folder.",
 }
+
+ERROR_CHARACTERS_MAX = 200
+
+_ERROR = re.compile(r"^(?!\s).*(?:error|exception|panic|fatal).*", re.IGNORECASE | re.MULTILINE)
+"""The lines of a stack trace are indented, and the line with its cause is not."""
+
+
+def error_of(program: Program) -> str:
+    """The line of its output that says why it has ended; or else its exit status."""
+    lines = _ERROR.findall(program.output) or program.output.strip().splitlines()
+    status = ending_of(program.exit_code or 0)
+    return f"{lines[-1].strip()[:ERROR_CHARACTERS_MAX]} ({status})" if lines else status
 
 
 def fault_of_machine(program: Program) -> str:

@@ -24,6 +24,7 @@ from typing import cast
 
 import psutil
 
+from nonsuch.checking.limits import Limits
 from nonsuch.checking.links import Log
 from nonsuch.live.children import OUTPUT_VARIABLES
 from nonsuch.search.interpreters import command_of, environment
@@ -51,7 +52,8 @@ KILL_ROUNDS_MAX = 100
 PRUNED_AFTER = 1000
 """After this number of new processes, `main` forgets those that have ended."""
 
-_COLOUR = re.compile(r"\x1b\[[0-9;]*m")
+_NOISE = re.compile(r"\x1b\[[0-9;]*m|Picked up JAVA_TOOL_OPTIONS.*\n")
+"""Colours, and Java's answer to the variable of `Limits`."""
 
 _checker = secrets.token_hex(8)
 _numbers = itertools.count()
@@ -63,15 +65,17 @@ class Program(asyncio.SubprocessProtocol):
     """A program from its start. Each of the `ticks` of its clock is a callback of the `log`.
 
     `clock` is its own time, and `cpu_seconds` the processor time of all its processes. It
-    `was_held_up` if it or the checker has waited long for a processor.
+    `was_held_up` if it or the checker has waited long for a processor. If it exceeds one of the
+    `limits`, it is killed, and `excess` says why.
     """
 
-    def __init__(self, log: Log) -> None:
+    def __init__(self, log: Log, limits: Limits) -> None:
         self.clock = self.cpu_seconds = 0.0
         self.ticks = self.output_bytes = 0
         self.is_alive = True
-        self.is_runnable = self.was_held_up = False
-        self._log = log
+        self.is_runnable = self.was_held_up = self._is_frozen = False
+        self.excess = ""
+        self._log, self._limits = log, limits
         self._mark = f"{_checker} {next(_numbers)}"
         self._output = b""
         self._output_ended = asyncio.Event()
@@ -85,17 +89,23 @@ class Program(asyncio.SubprocessProtocol):
 
     async def start(self, words: Sequence[str], folder: Path) -> None:
         """Start it. Its standard input stays open, since prompts end with it. Raises `OSError`."""
-        variables = {**os.environ, **OUTPUT_VARIABLES, MARK_VARIABLE: self._mark}
+        variables = self._variables(folder)
         await self._group.start_in_loop(
             self, startable(words, folder), stdin=subprocess.PIPE, env=variables, cwd=folder
         )
         self._tick()
 
+    def _variables(self, folder: Path) -> dict[str, str]:
+        variables = {**os.environ, **OUTPUT_VARIABLES, **self._limits.variables}
+        variables |= {MARK_VARIABLE: self._mark, "PWD": str(folder.resolve())}
+        variables.pop("OLDPWD", None)  # Both would name the folders of a class's originals.
+        return variables
+
     @property
     def output(self) -> str:
         """The end of its standard output and standard error."""
         is_cut = len(self._output) == OUTPUT_BYTES_KEPT
-        return "…" * is_cut + _COLOUR.sub("", self._output.decode(errors="replace"))
+        return "…" * is_cut + _NOISE.sub("", self._output.decode(errors="replace"))
 
     @property
     def exit_code(self) -> int | None:
@@ -131,12 +141,14 @@ class Program(asyncio.SubprocessProtocol):
     @contextlib.contextmanager
     def frozen(self) -> Iterator[None]:
         """Stop its processes during this block, so that all messages of the block come at once."""
+        self._is_frozen = True
         try:
             for member in self._members:
                 with contextlib.suppress(*GONE):
                     member.suspend()
             yield
         finally:
+            self._is_frozen = False
             for member in self._members:
                 with contextlib.suppress(*GONE):
                     member.resume()
@@ -162,6 +174,7 @@ class Program(asyncio.SubprocessProtocol):
     def _tick(self) -> None:
         with self._log.callback():
             self._advance()
+            self._enforce_limits()
         self._timer = asyncio.get_running_loop().call_later(self._pause, self._tick)
 
     def _advance(self) -> None:
@@ -172,9 +185,14 @@ class Program(asyncio.SubprocessProtocol):
         self.cpu_seconds += used
         self.clock += min(passed, used) if self.is_runnable else passed
         self.was_held_up |= now - self._advanced > HELD_UP_SECONDS
-        if used or not self.is_runnable:
+        if used or not self.is_runnable or self._is_frozen:
             self._advanced = now
         self._pause = min(TICK_SECONDS[0] + (now - self._began) / 10, TICK_SECONDS[1])
+
+    def _enforce_limits(self) -> None:
+        self.excess = self.excess or self._limits.exceeded_by(self._members)
+        if self.excess:
+            self._activity.kill(self._members)
 
     def _measure(self) -> float:
         """Look at all its processes. Returns the processor time that they have used meanwhile."""

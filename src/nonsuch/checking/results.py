@@ -27,6 +27,14 @@ class Verdict(StrEnum):
 VERDICT_WIDTH = max(map(len, Verdict)) + 2
 
 
+class Ending(StrEnum):
+    """How a program has ended in a step that it has failed. A lecturer should look at each."""
+
+    AT_START = "dies at its start"
+    CRASH = "crashes"
+    LIMIT = "was stopped"
+
+
 class Finding(Exception):
     """Ends a step. `text` is whole sentences for the program's author.
 
@@ -80,7 +88,9 @@ class Result(msgspec.Struct, frozen=True, kw_only=True):
     """One step. `claim` is what it checks, and `text` what it found, unless the program is right.
 
     `output` is the end of what the program wrote, and `again` the command for this step alone.
-    `messages_left_out` are missing in the middle of `messages`.
+    `messages_left_out` are missing in the middle of `messages`. A finding of a random history has
+    its `seed`, and the events of the shortest `history` that shows it. If the program has an
+    `ending`, `error` is the cause in one line.
     """
 
     step: str
@@ -97,6 +107,10 @@ class Result(msgspec.Struct, frozen=True, kw_only=True):
     again: str = ""
     messages: tuple[Message, ...] = ()
     messages_left_out: int = 0
+    seed: int | None = None
+    history: tuple[str, ...] = ()
+    ending: Ending | None = None
+    error: str = ""
 
     @property
     def is_finding(self) -> bool:
@@ -132,6 +146,11 @@ class Report(msgspec.Struct, frozen=True):
         """Whether a step with points cannot tell, so that the program may deserve more."""
         return any(each.is_required and each.verdict is Verdict.CANNOT_TELL for each in self.steps)
 
+    @property
+    def first_ending(self) -> Result | None:
+        """The first step with points in which the program has died or was stopped."""
+        return next((step for step in self.steps if step.is_required and step.ending), None)
+
 
 def heading(report: Report) -> list[str]:
     """Lines that say whose program was checked, and when."""
@@ -146,8 +165,12 @@ def heading(report: Report) -> list[str]:
 
 def evidence(result: Result) -> dict[str, str]:
     """What a finding shows beside its text, by the names that people read."""
-    names = ("sent", "came", "output", "again")
-    return {name: text for name in names if (text := getattr(result, name))}
+    texts = {
+        "seed": "" if result.seed is None else str(result.seed),
+        "history": "\n".join(f"{count}. {event}" for count, event in enumerate(result.history, 1)),
+        **{name: getattr(result, name) for name in ("sent", "came", "output", "again")},
+    }
+    return {name: text for name, text in texts.items() if text}
 
 
 def points(result: Result) -> str:

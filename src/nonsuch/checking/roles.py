@@ -2,28 +2,32 @@
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass
+from random import Random
 from typing import ClassVar, TypeVar, cast
 
+from nonsuch.checking.histories import Histories, History
 from nonsuch.checking.trial import Trial
 from nonsuch.errors import LocalError
 from nonsuch.work.target import Target
 
 R = TypeVar("R", bound="Role")
+E = TypeVar("E")
 
 
 @dataclass(frozen=True, eq=False)
 class Step:
-    """A method of a role that `step` has marked."""
+    """A method of a role that `step` or `history_step` has marked."""
 
     name: str
     claim: str
-    run: Callable[[Role, Trial], Awaitable[None]]
+    run: Callable[[Role, Trial, History], Awaitable[None]]
     needs: tuple[Step, ...]
     is_required: bool
     weight: float
     only_with: str
+    histories: Histories | None = None
 
 
 def step(
@@ -37,11 +41,43 @@ def step(
     """
 
     def marked(method: Callable[[R, Trial], Awaitable[None]]) -> Step:
-        name = method.__name__.strip("_").replace("_", "-")
-        run = cast(Callable[[Role, Trial], Awaitable[None]], method)
-        return Step(name, claim, run, needs, not advice, 0 if advice else weight, only_with)
+        def run(role: Role, trial: Trial, _history: History) -> Awaitable[None]:
+            return method(cast(R, role), trial)
+
+        points = 0 if advice else weight
+        return Step(_name(method.__name__), claim, run, needs, not advice, points, only_with)
 
     return marked
+
+
+def history_step(
+    claim: str,
+    *needs: Step,
+    draw: Callable[[Random], Sequence[E]] | Sequence[Callable[[Random], Sequence[E]]],
+    possible: Callable[[Sequence[E]], Sequence[E]] = tuple,
+    count: int,
+    weight: float = 1,
+) -> Callable[[Callable[[R, Trial, Sequence[E]], Awaitable[None]]], Step]:
+    """Mark a method as a step that plays `count` random histories, each in a trial of its own.
+
+    `draw` makes the events of a history; the `str` of an event is a sentence for students. The
+    check removes events from a failing history, and `possible` then drops those that cannot happen.
+    Put this step after the required ones: if one of them is wrong, a failure here is not reported.
+
+    If `draw` is a list of functions, they take turns, so that each check has each kind of history.
+    """
+
+    def marked(method: Callable[[R, Trial, Sequence[E]], Awaitable[None]]) -> Step:
+        run = cast(Callable[[Role, Trial, History], Awaitable[None]], method)
+        kept = cast(Callable[[Sequence[object]], Sequence[object]], possible)
+        histories = Histories([draw] if callable(draw) else draw, kept, count)
+        return Step(_name(method.__name__), claim, run, needs, True, weight, "", histories)
+
+    return marked
+
+
+def _name(method: str) -> str:
+    return method.strip("_").replace("_", "-")
 
 
 class Role:
@@ -54,6 +90,7 @@ class Role:
     - `usual_target` is the task's target; None if `--target` has no meaning. `hardest_target`
       and `easiest_target` are the limits for `--target`.
     - `together` is the number of steps that may run at once, each with a process of its own.
+    - `limits_computing` makes an endless loop wrong; see `Trial.expect`.
     """
 
     arguments: ClassVar[tuple[str, ...]] = ()
@@ -64,6 +101,7 @@ class Role:
     hardest_target: ClassVar[Target | None] = None
     easiest_target: ClassVar[Target | None] = None
     together: ClassVar[int] = 1
+    limits_computing: ClassVar[bool] = False
 
     @classmethod
     def steps(cls) -> list[Step]:

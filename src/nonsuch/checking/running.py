@@ -12,14 +12,25 @@ from pathlib import Path
 from msgspec.structs import replace
 
 from nonsuch.checking.crowd import crowd
-from nonsuch.checking.machine import fault_of_machine
-from nonsuch.checking.results import Advice, CannotTell, Finding, Report, Result, Verdict, Wrong
+from nonsuch.checking.histories import FIRST_SEED, Attempt, Histories, History
+from nonsuch.checking.limits import FILES_MIB, MEMORY_MIB, Limits
+from nonsuch.checking.machine import error_of, fault_of_machine
+from nonsuch.checking.results import (
+    Advice,
+    CannotTell,
+    Ending,
+    Finding,
+    Report,
+    Result,
+    Skipped,
+    Verdict,
+    Wrong,
+)
 from nonsuch.checking.roles import Role, Step
 from nonsuch.checking.trial import Setup, Trial, placeholders_in
 from nonsuch.errors import LocalError
 from nonsuch.system import quoting
 from nonsuch.system.clock import monotonic
-from nonsuch.system.open_files import files_advice
 from nonsuch.system.timers import Timer, timeout
 from nonsuch.work.target import TARGET_MAX, Target
 
@@ -37,7 +48,8 @@ class Order:
     """What to check: a `command` in a `folder`, in a `role` with this `name`.
 
     `only` are names of steps, and `weights` their points. `port` replaces a port that the task
-    prescribes. `typed` is what to type before `--only`. Raises `LocalError` if a value is invalid.
+    prescribes. `typed` is what to type before `--only`. `seed` is that of the first random history.
+    `memory_mib` and `files_mib` are its `Limits`. Raises `LocalError` if a value is invalid.
     """
 
     name: str
@@ -51,6 +63,9 @@ class Order:
     patience: float = 1.0
     seconds_max: float = SECONDS_MAX
     typed: str = ""
+    seed: int = FIRST_SEED
+    memory_mib: int = MEMORY_MIB
+    files_mib: int = FILES_MIB
 
     def __post_init__(self) -> None:
         role = self.role
@@ -166,23 +181,31 @@ class _Run:
 
     def __init__(self, order: Order) -> None:
         self._order = order
-        self._role = order.role()
-        target = order.target or order.role.usual_target or Target(TARGET_MAX)
-        self._setup = Setup(order.words, order.folder, target, order.fixed_ports, order.patience)
+        role, self._role = order.role, order.role()
+        target = order.target or role.usual_target or Target(TARGET_MAX)
+        self._setup = Setup(
+            order.words,
+            order.folder,
+            target,
+            order.fixed_ports,
+            order.patience,
+            role.limits_computing,
+            order.seed,
+        )
+        self._limits = Limits(order.folder, order.memory_mib, order.files_mib)
         self.timer = Timer(order.seconds_max)
         self._trials: dict[Step, Trial] = {}
         self._blocked_by: dict[Step, str] = {}
-        self._is_serial = bool(order.fixed_ports) or order.role.together == 1
-        self._turns = asyncio.Semaphore(order.role.together)
+        self._is_serial = bool(order.fixed_ports) or role.together == 1
+        self._turn_count = 1 if self._is_serial else role.together
+        self._turns = asyncio.Semaphore(self._turn_count)
         self._gathering = asyncio.Lock()
         self.tasks: dict[Step, asyncio.Task[Result]] = {}
         for step in order.steps:
-            before = list(self.tasks.values())[-1:] if self._is_serial else []
-            before += (self.tasks[each] for each in step.needs)
-            self.tasks[step] = asyncio.create_task(self._result(step, before))
+            self.tasks[step] = asyncio.create_task(self._result(step, [*self.tasks.values()]))
 
-    async def _result(self, step: Step, before: list[asyncio.Task[Result]]) -> Result:
-        if before:
+    async def _result(self, step: Step, earlier: list[asyncio.Task[Result]]) -> Result:
+        if before := earlier if self._is_serial else [self.tasks[need] for need in step.needs]:
             await asyncio.wait(before)
         skipped = Result(
             step=step.name,
@@ -191,59 +214,91 @@ class _Run:
             is_required=self._order.requires(step),
             points_max=self._order.weight(step),
         )
-        causes = [self._blocked_by[each] for each in step.needs if each in self._blocked_by]
+        causes = [self._blocked_by[need] for need in step.needs if need in self._blocked_by]
         if not self._order.applies(step):
             causes = [f"The command has no {step.only_with}."]
         if causes:
             self._blocked_by[step] = causes[0]
             return replace(skipped, text=causes[0])
+        if step.histories is None:
+            return self._judged(step, await self._attempt(step), skipped)
+        return self._judged(step, await self._explored(step, step.histories, earlier), skipped)
+
+    async def _explored(
+        self, step: Step, histories: Histories, earlier: list[asyncio.Task[Result]]
+    ) -> Attempt:
+        """The histories run beside the earlier steps, whose messages name a mistake better."""
+        began, play = monotonic(), functools.partial(self._attempt, step)
+        attempt = await histories.worst(play, self._order.seed)
+        if attempt.is_wrong:
+            results = [await asyncio.shield(task) for task in earlier]
+            wrong = [result for result in results if result.verdict is Verdict.WRONG]
+            if cause := max(wrong, key=lambda result: result.points_max > 0, default=None):
+                # If `weights` takes the points from a rule, the histories do not ask for it either.
+                excused = Advice(f"A history fails, and so does {cause.step}, which has no points.")
+                skipped = Skipped(f"The step {cause.step} must pass first.")
+                attempt = Attempt(skipped if cause.points_max else excused, attempt.trial, 0)
+            else:
+                attempt = await histories.shortest(play, attempt)
+        return attempt._replace(seconds=monotonic() - began)
+
+    async def _attempt(self, step: Step, history: History = ()) -> Attempt:
         async with self._turns:
             began = monotonic()
-            finding = await self._finding(step)
-        has_ended = any(not each.is_alive for each in self._trials[step].programs)
-        if finding and has_ended and step.needs and not self._is_serial:
+            finding, trial = await self._finding(step, history)
+        has_ended = any(not program.is_alive for program in trial.programs)
+        has_company = step.needs or sum(not other.needs for other in self.tasks) > 1
+        if finding and has_ended and has_company and not self._is_serial:
             # Another copy of the program may have had a file or a further port that it needs.
             async with self._gathering, AsyncExitStack() as all_turns:
-                for _ in range(self._role.together):
+                for _ in range(self._turn_count):
                     await all_turns.enter_async_context(self._turns)
-                finding = await self._finding(step)
-        return self._judged(step, finding, replace(skipped, seconds=round(monotonic() - began, 1)))
+                finding, trial = await self._finding(step, history)
+        return Attempt(finding, trial, monotonic() - began, history)
 
-    async def _finding(self, step: Step) -> Finding | None:
-        for _ in range(TRIES_MAX):
-            finding, trial = await self._tried_with_files(step), self._trials[step]
-            faults = filter(None, map(fault_of_machine, trial.programs))
-            # If later steps go on, the program works: it may only lack an optional module.
-            has_failed = isinstance(finding, Wrong | CannotTell) and not finding.goes_on
-            if has_failed and (fault := next(faults, "")):
-                return CannotTell(fault)
-            was_held_up = any(each.was_held_up for each in trial.programs)
-            if finding is None or isinstance(finding, CannotTell) or not was_held_up:
-                return finding
-        return CannotTell("This machine is too busy for this step. Try it again later.")
+    async def _finding(
+        self, step: Step, history: History, tries: int = TRIES_MAX
+    ) -> tuple[Finding | None, Trial]:
+        finding, trial = await self._tried_without_shortage(step, history)
+        if excess := _excess(trial):
+            return Wrong(f"Your program {excess}, so the check has stopped it."), trial
+        faults = filter(None, map(fault_of_machine, trial.programs))
+        # If later steps go on, the program works: it may only lack an optional module.
+        has_failed = isinstance(finding, Wrong | CannotTell) and not finding.goes_on
+        if has_failed and (fault := next(faults, "")):
+            return CannotTell(fault), trial
+        was_held_up = any(program.was_held_up for program in trial.programs)
+        if finding is None or isinstance(finding, CannotTell) or not was_held_up:
+            return finding, trial
+        if tries > 1:
+            return await self._finding(step, history, tries - 1)
+        return CannotTell("This machine is too busy for this step. Try it again later."), trial
 
-    async def _tried_with_files(self, step: Step) -> Finding | None:
-        """A finding counts only if the checker had enough open files during the whole step."""
-        for is_alone in (False, True):
-            async with crowd().turn(is_alone=is_alone):
-                shortages = crowd().shortages
-                trial = self._trials[step] = Trial(self._setup)
-                try:
-                    finding = await self._tried(step, trial)
-                    had_files = crowd().shortages == shortages
-                finally:
-                    await trial.close()
-            if finding is None or had_files:
-                return finding
-        return CannotTell(f"The checker needs more files for this step; {files_advice()}.")
+    async def _tried_without_shortage(
+        self, step: Step, history: History, *, is_alone: bool = False
+    ) -> tuple[Finding | None, Trial]:
+        """A finding counts only if open files and memory sufficed during the whole step."""
+        async with crowd().turn(is_alone=is_alone):
+            shortages = crowd().shortages
+            trial = Trial(self._setup, self._limits)
+            try:
+                finding = await self._tried(step, trial, history)
+                had_enough = crowd().shortages == shortages
+            finally:
+                await trial.close()
+        if finding is None or had_enough:
+            return finding, trial
+        if not is_alone:
+            return await self._tried_without_shortage(step, history, is_alone=True)
+        return CannotTell(crowd().shortage), trial
 
-    async def _tried(self, step: Step, trial: Trial) -> Finding | None:
+    async def _tried(self, step: Step, trial: Trial, history: History) -> Finding | None:
         limit = None
         try:
             async with timeout(self.timer.seconds_left) as limit:
                 async with _beginning(asyncio.get_running_loop()):
                     await asyncio.sleep(0)  # After the deadline, no program is started.
-                await step.run(self._role, trial)
+                await step.run(self._role, trial, history)
         except Finding as finding:
             return finding
         except Exception as error:  # noqa: BLE001  # One program must not end the check of a class.
@@ -252,13 +307,17 @@ class _Run:
             return CannotTell(f"The checker has failed: {type(error).__name__}: {error}")
         return None
 
-    def _judged(self, step: Step, finding: Finding | None, result: Result) -> Result:
-        trial = self._trials[step]
+    def _judged(self, step: Step, attempt: Attempt, result: Result) -> Result:
+        finding, trial = attempt.finding, attempt.trial
         if not trial.programs and step.needs:  # It has looked at the messages of an earlier step.
-            trial = self._trials[step] = self._trials[step.needs[0]]
+            trial = self._trials[step.needs[0]]
+        self._trials[step] = trial
         messages = trial.log.messages
         result = replace(
-            result, messages=messages, messages_left_out=trial.log.count - len(messages)
+            result,
+            seconds=round(attempt.seconds, 1),
+            messages=messages,
+            messages_left_out=trial.log.count - len(messages),
         )
         if finding is None:
             return replace(result, verdict=Verdict.RIGHT, points=result.points_max)
@@ -271,6 +330,8 @@ class _Run:
         is_advice = finding.verdict is Verdict.WRONG and not result.is_required
         output = trial.program.output if trial.programs else ""
         typed = self._order.typed or f"nonsuch check {self._order.name}"
+        ending, error = (None, "") if is_passed else _ending(step, trial)
+        seed = "" if attempt.seed is None else f" --seed {attempt.seed}"
         return replace(
             result,
             verdict=Verdict.ADVICE if is_advice else finding.verdict,
@@ -279,5 +340,25 @@ class _Run:
             sent=trial.log.sent if finding.sent is None else finding.sent,
             came=trial.log.came if finding.came is None else finding.came,
             output="\n".join(output.splitlines()[-OUTPUT_LINES_MAX:]),
-            again=f"{typed} --only {step.name} -- {quoting.join(self._order.command)}",
+            again=f"{typed} --only {step.name}{seed} -- {quoting.join(self._order.command)}",
+            seed=attempt.seed,
+            history=tuple(map(str, attempt.history)),
+            ending=ending,
+            error=error,
         )
+
+
+def _excess(trial: Trial) -> str:
+    return next((program.excess for program in trial.programs if program.excess), "")
+
+
+def _ending(step: Step, trial: Trial) -> tuple[Ending | None, str]:
+    """How the program has ended by itself or by a limit, and why."""
+    if excess := _excess(trial):
+        return Ending.LIMIT, f"it {excess}"
+    if trial.programs and not trial.program.is_alive:
+        if not (step.needs or trial.log.came):
+            return Ending.AT_START, error_of(trial.program)
+        if trial.program.exit_code:
+            return Ending.CRASH, error_of(trial.program)
+    return None, ""

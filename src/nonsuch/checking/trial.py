@@ -15,6 +15,7 @@ from pathlib import Path
 from typing import TypeVar
 
 from nonsuch.checking.crowd import crowd
+from nonsuch.checking.limits import Limits
 from nonsuch.checking.links import Datagrams, Entrance, Link, Listener, Log, Reader, unreachable
 from nonsuch.checking.program import Program
 from nonsuch.checking.results import PROGRAM, CannotTell, Wrong
@@ -38,8 +39,18 @@ START_SECONDS = 15.0
 COMPUTING_SECONDS = 30.0
 """How long a step waits for a program that still computes."""
 
+HASH_RATE_MIN = 5_000
+"""Hashes per second of processor time. Python with `hashlib` is a hundred times as fast."""
+
+WORK_FACTOR_MAX = 14
+"""Fewer than one search in a million needs more than this many times the expected hashes."""
+
 CALM_SECONDS, CALM_PART = 0.5, 0.25
 """A program that uses only this part of a processor for this time has no search or endless loop."""
+
+ACCEPT_ROUNDS = 6
+"""Rounds of asyncio's loop from a new connection to its first bytes. If the checker is busy, each
+round has a tick of the program's clock."""
 
 PORTS = range(10_000, 20_000, 10)
 """Groups of ports for programs. Systems give higher ones to connections, at any time."""
@@ -66,7 +77,7 @@ def placeholders_in(words: Iterable[str]) -> set[str]:
 class Setup:
     """How each step starts the program. `fixed_ports` are those that no argument chooses.
 
-    `patience` multiplies all times that the checker waits.
+    `patience` multiplies all times that the checker waits. `seed` is that of the first history.
     """
 
     words: tuple[str, ...]
@@ -74,6 +85,8 @@ class Setup:
     target: Target
     fixed_ports: range
     patience: float
+    limits_computing: bool = False
+    seed: int = 0
 
 
 class Trial:
@@ -82,13 +95,18 @@ class Trial:
     All `seconds` are those of the program's own clock, which stands still on a busy machine.
     """
 
-    def __init__(self, setup: Setup) -> None:
+    def __init__(self, setup: Setup, limits: Limits | None = None) -> None:
         self.target = setup.target
         self.folder = setup.folder
+        self.seed = setup.seed
+        self.has_fixed_ports = bool(setup.fixed_ports)
+        self.patience = setup.patience
         self.log = Log()
         self.programs: list[Program] = []
         self._setup = setup
+        self._limits = limits or Limits(setup.folder)
         self._hosts: dict[int, str] = {}
+        self._entrances: list[Entrance] = []
         self._opened = contextlib.ExitStack()
 
     @property
@@ -140,10 +158,12 @@ class Trial:
             if (filled := PLACEHOLDER.sub(lambda m: str(values.get(m[1], m[0])), word)) or not word
         ]
         self.log.add(PROGRAM, "", f"starts: {' '.join(words)}")
-        self.programs.append(Program(self.log))
+        self.programs.append(Program(self.log, self._limits))
         try:
             await self.program.start(words, self.folder)
         except OSError as error:  # A missing interpreter, or a file for another system.
+            if not self.folder.is_dir():
+                raise Wrong("Your program has deleted its own folder.") from None
             why = error.strerror or error
             raise CannotTell(f"This machine cannot start {words[0]}: {why}.") from None
 
@@ -192,7 +212,8 @@ class Trial:
 
         def entrance(family: socket.AddressFamily, address: tuple[str, int]) -> Entrance:
             own = bound(family, socket.SOCK_STREAM, address, *REUSE * bool(port))
-            return self._opened.enter_context(Entrance(self.log, own))
+            self._entrances.append(self._opened.enter_context(Entrance(self.log, own)))
+            return self._entrances[-1]
 
         crowd().need_files()
         sockets = [entrance(socket.AF_INET, (HOST, port))]
@@ -205,6 +226,7 @@ class Trial:
             # If the step is cancelled at the server's start, the loop must forget the socket.
             server = await loop.create_server(listener.accept, sock=own, start_serving=False)
             self._opened.callback(server.close)
+            listener.servers.append(server)
             await server.start_serving()
         return listener
 
@@ -248,14 +270,19 @@ class Trial:
         idle: float = IDLE_SECONDS,
         seconds: float = COMPUTING_SECONDS,
         searches: bool = False,
+        hashes: float | None = None,
     ) -> T:
         """Wait for the first true value of `condition`. `missing` is a sentence for its absence.
 
         Raises `Wrong` if the program has ended, or was idle for `idle` seconds. Raises `CannotTell`
         if it still computes after `seconds`: it may be right, and slow. A program that `searches`
         for its answer may also sleep between its hashes.
+
+        If the role `limits_computing`, a program that still computes is wrong too. One that
+        `searches` is wrong only if it had the time for `hashes`, the most that an answer needs.
         """
-        program, patience = self.program, self._setup.patience
+        program, patience = self.program, self.patience
+        cpu_seconds = program.cpu_seconds
         idleness = Idleness(program, self.log, idle * patience, searches=searches)
         if value := await self._wait(
             condition, max(seconds, 2 * idle) * patience, idleness.is_long
@@ -266,13 +293,20 @@ class Trial:
         if idleness.is_long():
             slept = f"It was idle for {idle * patience:g} s; --patience waits longer."
             raise self._silent(f"{missing} {slept}")
+        used = program.cpu_seconds - cpu_seconds
+        needed = (math.inf if searches else 0) if hashes is None else hashes / HASH_RATE_MIN
+        if self._setup.limits_computing and used > needed * patience:
+            raise self._silent(
+                f"{missing} It has run for {max(seconds, 2 * idle) * patience:g} s, far longer than"
+                " this needs. Look for an endless loop; --patience waits longer."
+            )
         raise CannotTell(
             f"{missing} It is still computing, so it may only be slow.", came="nothing"
         )
 
     async def wait(self, condition: Callable[[], T | None], seconds: float) -> T | None:
         """The first true value of `condition`; None after `seconds` or the program's end."""
-        return await self._wait(condition, seconds * self._setup.patience)
+        return await self._wait(condition, seconds * self.patience)
 
     async def pause(self, seconds: float) -> None:
         """Give the program some time."""
@@ -299,7 +333,10 @@ class Trial:
         end = self.program.clock + seconds
         value = await self._until(condition, lambda: self._is_over(end) or gives_up())
         ticks = self.program.ticks  # What the program has sent is read until the next tick.
-        return value or await self._until(condition, lambda: self.program.ticks > ticks)
+        value = value or await self._until(condition, lambda: self.program.ticks > ticks)
+        for _ in range(0 if value else ACCEPT_ROUNDS):
+            await asyncio.sleep(0)
+        return value or await self._until(condition, lambda: True)
 
     def _is_over(self, end: float) -> bool:
         return not self.program.is_alive or self.program.clock >= end
@@ -326,6 +363,8 @@ class Trial:
         try:
             for program in self.programs:
                 await program.stop()
+            for entrance in self._entrances:
+                await entrance.stop_accepting()
         finally:
             self._opened.close()
             await asyncio.sleep(0)  # asyncio closes sockets in its next round.

@@ -46,6 +46,8 @@ def play():
         if "deaf" in habits and bits > HARD_BITS:
             time.sleep(1000)
         while not first or bits > HARD_BITS or select.select([server], [], [], 0)[0]:
+            if "polls" in habits and rest:  # Its timer fires in the middle of a line.
+                say("WORK")
             whole, rest = lines(rest)
             for words in map(str.split, whole):
                 if words[:2] == ["OK", "task"]:
@@ -61,6 +63,8 @@ def play():
                 break
         if not first or bits > HARD_BITS:
             continue
+        while "loops" in habits:
+            pass
         if "slow" in habits:
             time.sleep(0.3)
         while not counts(f"{first} {name} {nonce}", bits):

@@ -64,11 +64,23 @@ def add(block):
         heights[block[1]] = heights[tip]
     if "first" in habits and tip not in (None, block[1]):
         return
+    if "fears-own" in habits and block not in sent and block[1] in (hash_of(*b) for b in sent):
+        return
     heights[name] = heights.get(block[1], -1) + 1
     if tip is None or heights[name] >= heights[tip] + LEAD or block[1] == tip:
         tip = name
     if child := waiting.pop(name, None):
         add(child)
+
+
+def is_trusted(parent):
+    """Whether the miner forgets to check the work of a block with this parent."""
+    is_below_tip = parent in heights and heights[parent] < heights[tip]
+    return (
+        "trusts" in habits
+        or ("trusts-root" in habits and tip is None)
+        or ("trusts-forks" in habits and is_below_tip)
+    )
 
 
 def receive(seconds):
@@ -86,8 +98,7 @@ def receive(seconds):
         return True
     if "prints" in habits:
         block[0].decode()
-    is_trusted = "trusts" in habits or ("trusts-root" in habits and tip is None)
-    if is_trusted or has_work(block, target + ("one-more" in habits)):
+    if is_trusted(block[1]) or has_work(block, target + ("one-more" in habits)):
         before = tip
         add(block)
         while "stops" in habits and tip == before:
@@ -112,9 +123,9 @@ def mine(parent, data):
 
 def publish(block):
     is_late = "learns-late" in habits and "genesis" in sys.argv and len(sent) < 10
-    if not sent or not ("flat" in habits or is_late):
-        add(block)
     sent.append(block)
+    if len(sent) == 1 or not ("flat" in habits or is_late):
+        add(block)
     send(*block)
 
 

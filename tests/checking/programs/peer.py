@@ -80,7 +80,7 @@ def add_block(texts, proof):
 def mine_pool():
     """Make a block if five transactions and a proof are there."""
     global next_proof
-    if len(pool) < 5 or next_proof is None or has("no-block"):
+    if len(pool) < 5 - has("four") or next_proof is None or has("no-block"):
         return
     count = len(pool) if has("whole-pool") else 5
     add_block(pool[:count], next_proof + has("proof-plus-one"))
@@ -120,6 +120,8 @@ def answer(request):
         case "tx":
             if not is_valid(request):
                 pool.extend([request] * has("mines-rejected"))
+                return "Rejected"
+            if len(pool) >= 5 and has("refuses-sixth"):
                 return "Rejected"
             if len(pool) < 5 or not has("drops-sixth"):
                 pool.append(request)
@@ -247,29 +249,50 @@ def follows(old, new):
     return is_linked and is_hashed and is_proved and are_valid and are_new
 
 
-def is_better(other):
+def is_better(other, length):
     if has("keeps-chain") or (has("no-fork") and other[1 : len(chain)] != chain[1:]):
         return False
-    checked = other[-2:] if has("last-only") else other
-    is_longer = len(other) > len(chain) or (has("takes-any") and other != chain)
+    first = -2 if has("last-only") else -3 if has("last-two") else 0
+    checked = other[len(chain) - 1 if has("new-only") else first :]
+    is_longer = len(other) + has("ties") > length or (has("takes-any") and other != chain)
     return is_longer and all(map(follows, checked, checked[1:]))
 
 
-def heartbeats():
+def transactions(blocks):
+    return [text for block in blocks for text in block["transaction"]]
+
+
+def adopt(other):
     global next_proof
+    returned = transactions(chain) * has("returns")
+    chain[:], next_proof = chain + other[len(chain) :] if has("appends") else other, None
+    held = transactions(chain[-1:] if has("last-spent") else chain)
+    pool[:] = [text for text in returned + pool if text not in held or has("spends-again")]
+    if has("clears-pool"):
+        pool.clear()
+
+
+def valid_part(blocks):
+    pairs = zip(blocks, blocks[1:], strict=False)  # noqa: RUF007
+    return blocks[: next((n for n, pair in enumerate(pairs, 1) if not follows(*pair)), None)]
+
+
+def heartbeats():
     place = (
         0 if has("pair") else "blockchain" if has("object") else 1 if has("pickle") else slice(None)
     )
     while not has("no-heartbeat"):
+        before = len(chain)
         for port in NEIGHBOURS[: 1 if has("one-neighbour") else None]:
             other = ask(port, "hb", is_list=True)
+            if not other and has("forgets-neighbour"):
+                NEIGHBOURS.remove(port)
             if has("last-neighbour") and port != NEIGHBOURS[-1]:
                 continue
+            other = other and (valid_part if has("valid-part") else list)(other[place])
             with lock:
-                if other and is_better(other[place]):
-                    chain[:], next_proof = other[place], None
-                    held = [text for each in chain for text in each["transaction"]]
-                    pool[:] = [text for text in pool if text not in held or has("spends-again")]
+                if other and is_better(other, before if has("old-length") else len(chain)):
+                    adopt(other)
         time.sleep(0 if has("floods") else 5 * SECOND)
 
 

@@ -12,7 +12,8 @@ from pathlib import Path
 
 habit, first_port = sys.argv[1], int(sys.argv[2])
 LEDGER = Path("ledger.json")
-lock, barrier, won, own = threading.Lock(), threading.Barrier(3), set(), []
+lock, barrier, won, own = threading.Lock(), threading.Barrier(3), [], []
+callers = []
 
 
 def proof_of_work(text):
@@ -20,7 +21,8 @@ def proof_of_work(text):
         return 0, "0" * 64
     for nonce in itertools.count():
         data = f"{nonce}{text}" if habit == "nonce-first" else f"{text}{nonce}"
-        digits = hashlib.sha256(data.encode()).hexdigest()
+        hashed = hashlib.sha256(data.encode("ascii" if habit == "ascii" else "utf-8", "ignore"))
+        digits = hashed.hexdigest()
         zeros = {"few-zeros": "0", "many-zeros": "000", "endless": "OO"}.get(habit, "00")
         if digits.startswith(zeros):
             return nonce + (habit == "off-by-one"), digits
@@ -35,7 +37,10 @@ def record(entry):
     own.append(entry)
     entries = [*(json.loads(LEDGER.read_text()) if LEDGER.exists() else []), entry]
     kept = {"overwrites": [entry], "forgets": own, "keeps-three": entries[-3:]}
+    kept["keeps-twenty"] = entries[-20:]
     text = json.dumps(kept.get(habit, entries), indent=4)
+    if habit == "no-escapes":
+        text = text.replace('\\"', '"')
     with LEDGER.open("w") as file:
         if habit == "writes-slowly" and len(own) == 1:
             file.write(text[:-20])
@@ -53,6 +58,8 @@ def now():
 
 
 def search(name, text):
+    while habit == "spins" and "€" in text:
+        pass
     if (habit == "only-node1" and name != "Node1") or (habit == "not-node3" and name == "Node3"):
         return
     name = "Node1" if habit == "one-name" else name
@@ -70,10 +77,16 @@ def search(name, text):
         del entry["time_taken"]
     if habit == "odd-nonce":
         entry["nonce"] = [10**100, "\ud800"]
+    if habit == "last-caller":
+        time.sleep(0.1)
+        entry["node"] = callers[-1]
+    if habit == "no-zero" and not nonce:
+        return
     with lock:
-        key = "any" if habit == "wins-once" else text
-        if habit != "no-ledger" and (key not in won or habit == "all-win"):
-            won.add(key)
+        key = {"wins-once": "any", "by-hash": digits}.get(habit, text)
+        known = won[-1:] if habit == "remembers-one" else won
+        if habit != "no-ledger" and (key not in known or habit == "all-win"):
+            won.append(key)
             record(entry)
 
 
@@ -88,7 +101,15 @@ def serve(number):
         text = text if habit == "unstripped" else text.strip()
         if habit == "late-wins":
             won.clear()
-        threading.Thread(target=search, args=(f"Node{number + 1}", text)).start()
+        if habit == "joins-words":
+            text = " ".join(text.split())
+        callers.append(name := f"Node{number + 1}")
+        if habit == "passes-on":  # After three head starts, the next node is the quickest.
+            name = f"Node{(number + (len(callers) > 9)) % 3 + 1}"
+        searcher = threading.Thread(target=search, args=(name, text))
+        searcher.start()
+        if habit == "one-by-one":
+            searcher.join()
         client.sendall(b"Transaction received. Processing POW..." * (habit != "no-reply"))
         client.close()
 

@@ -203,12 +203,20 @@ def _starters() -> set[bytes]:
 
 
 def _digest(file: Traversable) -> bytes:
-    return hashlib.sha256(b"\n".join(_lines(file)) or file.read_bytes()).digest()
+    if lines := _lines(file):
+        return hashlib.sha256(b"\n".join(lines)).digest()
+    digest = hashlib.sha256()
+    with file.open("rb") as content:
+        while chunk := content.read(SOURCE_BYTES_MAX):
+            digest.update(chunk)
+    return digest.digest()
 
 
 def _lines(file: Traversable) -> list[bytes]:
     """They stay the same if an editor saves the file, or a student adds a name in a comment."""
-    if len(content := file.read_bytes()) > SOURCE_BYTES_MAX:
+    with file.open("rb") as opened:
+        content = opened.read(SOURCE_BYTES_MAX + 1)
+    if len(content) > SOURCE_BYTES_MAX:
         return []
     lines = map(bytes.rstrip, content.removeprefix(codecs.BOM_UTF8).splitlines())
     return [each for each in lines if each and not each.lstrip().startswith((b"# ", b"// "))]

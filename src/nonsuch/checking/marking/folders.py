@@ -1,17 +1,17 @@
 """The submissions in a lecturer's download, each as a folder in which the command can run.
 
-A submission is copied if the check must unpack, rename or change one of its files.
+To find its program, a submission is copied if a file must be unpacked, renamed or changed. That
+copy is removed at once, to leave room for the next one. `workspace` makes the copy that runs.
 """
 
 from __future__ import annotations
 
+import filecmp
 import os
 import re
-import shutil
 from collections import defaultdict
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field
-from itertools import islice
 from pathlib import Path
 
 from nonsuch.checking.marking import copies
@@ -26,24 +26,24 @@ from nonsuch.checking.marking.choice import (
     needed_by,
     shown,
 )
-from nonsuch.checking.marking.copies import ARCHIVE, Copier, Unreadable, as_valid
-from nonsuch.checking.marking.labels import Label, label_of
+from nonsuch.checking.marking.copies import ARCHIVE, Copier, NoRoom, Room, as_valid
+from nonsuch.checking.marking.download import METADATA, UNPACK_IT, Download, visible
+from nonsuch.checking.marking.labels import Label, labels_of
+from nonsuch.checking.marking.readers import Unreadable
 from nonsuch.errors import LocalError, os_errors_told
+from nonsuch.system.files import remove_foreign_folder
 from nonsuch.system.programs import HOW_EXECUTABLE, find_program, has_folder, made_executable
+from nonsuch.text.lists.reading import ClassList
 from nonsuch.text.lists.rows import STUDENTS_MAX
 from nonsuch.text.lists.systems import System
-
-METADATA = "submission_metadata.yml"
-"""Gradescope's file with the students of each folder."""
 
 _INDEX = "index.html"
 """Brightspace's page with the comments of the students."""
 
-ENTRIES_MAX = 10 * STUDENTS_MAX
-"""Files and folders at the top of a download."""
-
 NESTING_MAX = 3
 """Archives inside each other, in one submission."""
+
+REMOVE_FILES = "remove what the program does not need"
 
 _COPY_NUMBER = re.compile(r"(-\d\d?| ?\(\d\d?\))+$")
 """Canvas and browsers add it to a name that they have seen before."""
@@ -53,12 +53,16 @@ _COPY_NUMBER = re.compile(r"(-\d\d?| ?\(\d\d?\))+$")
 class Submission:
     """What was handed in at one time. It has a `choice` and a `command`, or else a `problem`.
 
-    `top` is its folder, or a copy of its `origin`. `closed` has the archives that could not be
-    unpacked, each with the reason. A file of the download `is_stray` if it is no submission.
+    `parts` are its files and folders in the download, and `origin` is the first one. `top` is that
+    folder, or the place of a copy. `needed` is the word of the command that names the student's
+    file. `closed` has the archives that could not be unpacked, each with the reason. A file of the
+    download `is_stray` if it is no submission.
     """
 
     name: str
     label: Label
+    parts: Mapping[Path, Label] = field(default_factory=dict)
+    needed: str = ""
     top: Path = Path()
     origin: Path = Path()
     files: Sequence[Path] = ()
@@ -76,41 +80,52 @@ class Submission:
         return shown(self.choice.file or self.choice.folder, self.top) or os.curdir
 
 
-def opened(download: Path, work: Path) -> Path:
-    """The folder with the submissions. An archive is unpacked in `work`. Raises `LocalError`."""
-    root = download
-    with os_errors_told(f"cannot read {download}"):
-        if download.is_file():
-            try:
-                Copier(copies.DOWNLOAD_MAX).unpack(download, root := work / download.name)
-            except Unreadable as error:
-                raise LocalError(f"{download} {error}: unpack it, and name the folder") from None
-        inside = _visible(root)
-        if len(inside) != 1 or not inside[0].is_dir() or label_of(inside[0].name).system:
-            return root
-        is_class = any(e.name == METADATA or label_of(e.name).system for e in _visible(inside[0]))
-        return inside[0] if is_class or root != download else root
+class Copy:
+    """A folder for the copy of one submission. The `copier` is for files, not for archives."""
+
+    def __init__(self, folder: Path, room: Room) -> None:
+        self.folder = folder
+        self.copier = Copier(copies.FOLDER_MAX, room)
+        self.unpacker = Copier(copies.SUBMISSION_MAX, room)
+
+    def remove(self) -> None:
+        """Remove it, and give its room back."""
+        remove_foreign_folder(self.folder)
+        self.copier.release()
+        self.unpacker.release()
+
+    def fill(self, submission: Submission, top: Path) -> None:
+        """Copy and unpack the parts of a submission to `top`. Raises as `Copier` does."""
+        submission.top = top
+        for at, (path, label) in enumerate(submission.parts.items()):
+            own = path.name if not label.file or ARCHIVE.fullmatch(label.file) else label.file
+            is_top = at == 0 and path.is_dir()
+            self.copier.copy(path, top if is_top else top / copies.safe_name(own))
+        _unpack_all(submission, self.unpacker)
 
 
 def submissions_in(
-    root: Path, command: Sequence[str], ours: Collection[Path], work: Path
+    download: Download,
+    command: Sequence[str],
+    ours: Collection[Path],
+    listed: ClassList | None = None,
 ) -> list[Submission]:
-    """The submissions by name, without `ours`. Copies go to `work`. Raises `LocalError`."""
+    """The submissions by name, without `ours`. Raises `LocalError`."""
+    root = download.root
     with os_errors_told(f"cannot read {root}"):
         # The lecturer's own script may lie beside the submissions, also as `../run.sh`.
         named = (root / "student" / each for each in command)
         scripts = (each for each in named if SOURCE.search(each.name))
-        parts = _parts(root, [*ours, *scripts, work, root / METADATA, root / _INDEX])
+        others = [*ours, *scripts, download.work, root / METADATA, root / _INDEX]
+        parts = _parts(root, others, listed)
         if not parts or len(parts) > 2 * STUDENTS_MAX:
             raise LocalError(f"{root.name} has {len(parts)} submissions: name the right download")
-        found = [
-            _taken(each, command[0], work.resolve() / f"s{at}") for at, each in enumerate(parts)
-        ]
+        # A word such as `miner.c` names a student's file only if a submission has that file.
+        guess = needed_by(command, [])
+        found = [_examined(download, paths, guess, command) for paths in parts]
         needed = needed_by(command, [file for each in found for file in each.files])
-        for each in found:
-            each.problem = each.problem or _prepare(each, needed, command)
-            if not (each.choice or each.label.system) and SOURCE.search(each.name):
-                each.is_stray = each.origin.is_file()
+        if needed != guess:
+            found = [_examined(download, paths, needed, command) for paths in parts]
     if not any(_has_program(each, needed) for each in found):
         problem = found[0].problem or f"has no {needed}: correct the command"
         raise LocalError(f"no submission can be checked; {found[0].name} {problem}")
@@ -121,53 +136,54 @@ def submissions_in(
     return sorted(last, key=lambda each: each.name.casefold())
 
 
-def _visible(folder: Path) -> list[Path]:
-    paths = list(islice(folder.iterdir(), ENTRIES_MAX + 1))
-    if len(paths) > ENTRIES_MAX:
-        raise LocalError(f"{folder.name} has more than {ENTRIES_MAX} files: name the right folder")
-    return sorted(e for e in paths if not e.name.startswith(".") and e.name not in copies.LITTER)
-
-
-def _parts(root: Path, ours: Collection[Path]) -> list[list[Path]]:
+def _parts(root: Path, ours: Collection[Path], listed: ClassList | None) -> list[dict[Path, Label]]:
     """The files and folders of each submission. An archive belongs to the folder of its name."""
     others = set(map(os.path.realpath, ours))
-    parts = defaultdict[str, list[Path]](list)
-    for path in sorted(_visible(root), key=lambda each: label_of(each.name).is_text):
-        label = label_of(path.name)
-        if os.path.realpath(path) not in others and not (label.is_text and label.prefix in parts):
+    labels = labels_of(
+        [path for path in visible(root) if os.path.realpath(path) not in others], listed
+    )
+    parts = defaultdict[str, dict[Path, Label]](dict)
+    for path, label in sorted(labels.items(), key=lambda item: item[1].is_text):
+        if not (label.is_text and label.prefix in parts):
             key = ARCHIVE.sub("", label.prefix)
             is_second_folder = path.is_dir() and any(each.is_dir() for each in parts.get(key, ()))
-            parts[path.name if is_second_folder else key].append(path)
+            parts[path.name if is_second_folder else key][path] = label
     return list(parts.values())
 
 
-def _taken(parts: Sequence[Path], program: str, top: Path) -> Submission:
-    first, name = parts[0], as_valid(parts[0].name)
-    label = label_of(name)
-    submission = Submission(
-        label.prefix if parts[1:] and label.file else name, label, top, first.resolve()
-    )
-    if not (label.system or first.is_dir() or ARCHIVE.search(name) or SOURCE.search(name)):
+def _examined(
+    download: Download, parts: Mapping[Path, Label], needed: str, command: Sequence[str]
+) -> Submission:
+    first, label = next(iter(parts.items()))
+    name = label.prefix if len(parts) > 1 and label.file else as_valid(first.name)
+    submission = Submission(name, label, parts, needed, origin=first.resolve())
+    is_source = bool(SOURCE.search(name))
+    if refused := [download.refused[path] for path in parts if path in download.refused]:
+        submission.problem = f"{refused[0]}: {UNPACK_IT}"
+    elif not (label.system or first.is_dir() or ARCHIVE.search(name) or is_source):
         submission.problem = "is a file: move it into the folder of its student"
         submission.is_stray = True
-        return submission
-    if len(parts) == 1 and first.is_dir():
-        files = files_in(submission.origin)
-        if not _needs_copy(submission, files, program):
-            submission.top, submission.files = submission.origin, files
-            return submission
-    copier = Copier(copies.SUBMISSION_MAX)
-    try:
-        for path in parts:
-            own = label_of(path.name).file
-            own = copies.safe_name(path.name if not own or ARCHIVE.fullmatch(own) else own)
-            copier.copy(path, top if path is first and path.is_dir() else top / own)
-    except Unreadable as error:
-        shutil.rmtree(top, ignore_errors=True)
-        submission.problem = f"{error}: remove what the program does not need"
     else:
-        _unpack_all(submission, copier)
+        submission.problem = _problem_of(download, submission, command)
+        submission.is_stray = (
+            is_source and first.is_file() and not (submission.choice or label.system)
+        )
     return submission
+
+
+def _problem_of(download: Download, submission: Submission, command: Sequence[str]) -> str:
+    copy = Copy(download.work / "examined", download.room)
+    try:
+        submission.top = submission.origin
+        is_folder = len(submission.parts) == 1 and submission.origin.is_dir()
+        submission.files = files_in(submission.origin) if is_folder else ()
+        if _needs_copy(submission, submission.files, command[0]):
+            copy.fill(submission, copy.folder)
+        return prepare(submission, command, download.root, copy.copier)
+    except (Unreadable, NoRoom) as error:
+        return f"{error}: {REMOVE_FILES}"
+    finally:
+        copy.remove()
 
 
 def _needs_copy(submission: Submission, files: Sequence[Path], program: str) -> bool:
@@ -197,15 +213,15 @@ def _unpack_all(submission: Submission, copier: Copier) -> None:
             try:
                 copier.unpack(file, folder)
             except Unreadable as error:
-                shutil.rmtree(folder, ignore_errors=True)
+                remove_foreign_folder(folder)
                 submission.closed[name] = str(error)
             files += (inside := files_in(folder))
             waiting += ((each, nesting + 1) for each in inside)
 
 
-def _prepare(submission: Submission, needed: str, command: Sequence[str]) -> str:
+def prepare(submission: Submission, command: Sequence[str], root: Path, copier: Copier) -> str:
     """Set the choice and the command, or return the problem: it may be no student's fault."""
-    top, files = submission.top, submission.files
+    top, files, needed = submission.top, submission.files, submission.needed
     choice = choose_file(top, files, needed) if needed else choose_folder(top, files, command)
     closed = [f"has {name}, which {why}" for name, why in submission.closed.items()][:1]
     if choice is None and closed:
@@ -224,30 +240,41 @@ def _prepare(submission: Submission, needed: str, command: Sequence[str]) -> str
     choice.notes += closed
     choice.rivals += submission.closed
     if submission.label.system is System.CANVAS:
-        _restore_names(choice, [each for each in files if each.parent == top == choice.folder])
+        _restore_names(
+            choice, [file for file in files if file.parent == top == choice.folder], copier
+        )
     submission.choice = choice
     submission.command = tuple(
-        word if each == needed else _outside(submission, each) for each in command
+        word if argument == needed else _outside(submission, choice.folder, argument, root)
+        for argument in command
     )
     return ""
 
 
-def _outside(submission: Submission, word: str) -> str:
-    """In a copy, `../run.sh` still means the lecturer's file beside the submission."""
-    if submission.top == submission.origin or Path(word).parts[:1] != (os.pardir,):
+def named_beside(submission: Submission, word: str) -> Path | None:
+    """The lecturer's file that a word such as `../run.sh` means, seen from the original."""
+    path = Path(os.path.normpath(submission.origin / word))
+    return path if Path(word).parts[:1] == (os.pardir,) and os.path.lexists(path) else None
+
+
+def _outside(submission: Submission, folder: Path, word: str, root: Path) -> str:
+    """A file among the submissions is copied too, so that the program does not learn their path."""
+    if (path := named_beside(submission, word)) is None:
         return word
-    return os.path.normpath(submission.origin / word)
+    if not path.is_relative_to(root := root.resolve()):
+        return str(path)
+    return os.path.relpath(submission.top.parent / path.relative_to(root), folder)
 
 
-def _restore_names(choice: Choice, files: Sequence[Path]) -> None:
+def _restore_names(choice: Choice, files: Sequence[Path], copier: Copier) -> None:
     """Canvas renames `helper.py` to `helper-1.py` if it comes again, and so breaks its import."""
     for file in files:
         first = file.with_name((_COPY_NUMBER.sub("", file.stem) or file.stem) + file.suffix)
         is_module = file != choice.file and SOURCE.search(file.name)
         if not os.path.lexists(first):
-            shutil.copy2(file, first)
+            copier.copy(file, first)
             choice.notes += [as_valid(f"has {file.name} for {first.name}")] if is_module else []
-        elif is_module and first.is_file() and first.read_bytes() != file.read_bytes():
+        elif is_module and first.is_file() and not filecmp.cmp(first, file, shallow=False):
             choice.rivals.append(as_valid(file.name))
 
 

@@ -12,9 +12,26 @@ has its name in place of the student's. The number is then the group's in Moodle
 from __future__ import annotations
 
 import re
+from collections.abc import Collection, Sequence
+from pathlib import Path
 from typing import NamedTuple
 
-from nonsuch.text.lists.systems import System
+from nonsuch.checking.marking.copies import as_valid
+from nonsuch.text.lists.cells import plain
+from nonsuch.text.lists.reading import ClassList
+from nonsuch.text.lists.systems import System, groups_of, numbers_of, system_of
+
+_LETTER = r"[A-Za-z0-9\x80-\U0010ffff]"
+"""Canvas keeps the combining marks of a name, which `\\w` does not match."""
+
+_AFTER_NAME = (
+    r"(?P<late>_LATE|_late)?_(?P<number>\d+))_(\d{3,}_(?P<file>.+)|(?P<text>text|link)\.html)"
+)
+_TASK = r"(?i:hw|homework|assignment|lab|project|task|exercise|week)"
+_NUMBERED_GROUP = re.compile(
+    rf"(?P<who>{_TASK}\d+)(_LATE|_late)?_(?P<number>\d{{3,}})_(?P<attachment>\d{{3,}})_.+"
+)
+"""Canvas names the groups of the set "Projects" `Project 1` and so on (`group_category.rb`)."""
 
 _FORMS = {
     System.MOODLE: re.compile(
@@ -26,9 +43,8 @@ _FORMS = {
         r"(?P<time>((?! - ).)*\b20\d\d\b((?! - ).)*\d\d(\s?[APap][Mm])?))( ?- |\b)(?P<file>.*)"
     ),
     System.CANVAS: re.compile(
-        r"(?!(?i:hw|homework|assignment|lab|project|task|exercise|week)\d*_)"  # hw_3_1001234_anna
-        r"(?P<prefix>(?P<who>[^\W_]+([_-]+[a-z]+)*?)(?P<late>_LATE|_late)?_(?P<number>\d+))_"
-        r"(\d{3,}_(?P<file>.+)|(?P<text>text|link)\.html)"
+        rf"(?!{_TASK}\d*_)"  # hw_3_1001234_anna
+        rf"(?P<prefix>(?P<who>{_LETTER}+([_-]+[a-z]+)*?){_AFTER_NAME}"
     ),
 }
 
@@ -66,9 +82,48 @@ class Label(NamedTuple):
         return f"{year}-{_MONTHS.index(month) + 1:02}-{before or after:0>2} {hours:02}:{minute}"
 
 
-def label_of(name: str) -> Label:
-    """The label of any name. If a person has chosen the name, all but a date says who it is."""
-    for system, form in _FORMS.items():
+def labels_of(paths: Sequence[Path], listed: ClassList | None) -> dict[Path, Label]:
+    """The labels in a download. Only the list or other names show that `lab1_…` is from Canvas."""
+    names = {path: as_valid(path.name) for path in paths}
+    files = [name for path, name in names.items() if path.is_file()]
+    groups = _canvas_groups(files, listed)
+    return {path: label_of(name, groups if path.is_file() else ()) for path, name in names.items()}
+
+
+def _canvas_groups(files: Sequence[str], listed: ClassList | None) -> set[str]:
+    """The groups of the list, and those that only the names of the files show.
+
+    Canvas gives each group the number of one member, and each file a number of its own. Students
+    may type a similar name, such as `lab1_2026_1001234_miner.py`, but with their ID in it.
+    """
+    groups, users, ids = set[str](), set[str](), set[str]()
+    if listed:
+        groups = {plain(name) for name, _ in groups_of(listed)}
+        users = {*numbers_of(listed).values()} if system_of(listed) is System.CANVAS else users
+        ids = {id_ for student in listed.students for id_ in student.identity.ids}
+    found = [match for name in files if (match := _NUMBERED_GROUP.fullmatch(name))]
+    pairs = {(plain(match["who"]), match["number"]) for match in found}
+    named, numbers = {who for who, _ in pairs}, {number for _, number in pairs}
+    attachments = {match["attachment"].lstrip("0") for match in found}
+    has_ids = attachments <= ids and not numbers <= users
+    if has_ids or len(named) == 1 < len(numbers):
+        return groups - named
+    is_regular = len(named) == len(numbers) == len(pairs) and len(attachments) == len(found)
+    has_others = len(pairs) > 1 or any(label_of(name).system is System.CANVAS for name in files)
+    return groups | named if is_regular and (has_others or numbers <= users) else groups
+
+
+def label_of(name: str, groups: Collection[str] = ()) -> Label:
+    """The label of any name. If a person has chosen the name, all but a date says who it is.
+
+    The `plain` names of `groups` may look like a task or end with a number: `Lab 1`, `Team_1`.
+    """
+    forms = list(_FORMS.items())
+    for end in (at for at, sign in enumerate(name) if sign == "_"):
+        if groups and re.fullmatch(rf"({_LETTER}|_)+", name[:end]) and plain(name[:end]) in groups:
+            form = re.compile(rf"(?P<prefix>(?P<who>.{{{end}}}){_AFTER_NAME}")
+            forms.insert(len(_FORMS) - 1, (System.CANVAS, form))
+    for system, form in forms:
         if found := form.fullmatch(name):
             parts = found.groupdict("")
             return Label(

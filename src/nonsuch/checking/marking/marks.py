@@ -16,8 +16,10 @@ import msgspec
 
 from nonsuch.checking.marking.folders import Submission
 from nonsuch.checking.marking.owners import Owned, Owners
+from nonsuch.checking.marking.workspace import Workspace
 from nonsuch.checking.results import Report, Result, Verdict, heading
 from nonsuch.checking.running import Order, check
+from nonsuch.system import quoting
 from nonsuch.text.lists.gradebook import Grade
 from nonsuch.text.lists.reading import ClassList
 from nonsuch.text.lists.rows import Entry
@@ -118,13 +120,15 @@ class Marking:
         students = self._owned[submission].students if submission in self._with_row else ()
         return ", ".join(each.identity.name for each in students) or submission.name
 
-    async def run(self, jobs: int, tell: Callable[[Submission], object]) -> None:
+    async def run(
+        self, workspace: Workspace, jobs: int, tell: Callable[[Submission], object]
+    ) -> None:
         """Check all submissions that are `ready`, `jobs` at a time. `tell` gets each at its end."""
         waiting = iter(self.ready)
 
         async def work() -> None:
             for each in waiting:
-                self.reports[each] = await self._checked(each)
+                self.reports[each] = await self._checked(each, workspace)
                 tell(each)
 
         tasks = [asyncio.create_task(work()) for _ in range(min(jobs, len(self.ready)))]
@@ -138,10 +142,17 @@ class Marking:
             if isinstance(end, Exception):
                 raise end
 
-    async def _checked(self, submission: Submission) -> Report:
-        assert submission.choice is not None
-        folder, command = submission.choice.folder, submission.command
-        report = await check(dataclasses.replace(self.order, folder=folder, command=command))
+    async def _checked(self, submission: Submission, workspace: Workspace) -> Report:
+        async with workspace.copy_of(submission) as copy:
+            if copy.choice:
+                folder, command = copy.choice.folder, copy.command
+                report = await check(
+                    dataclasses.replace(self.order, folder=folder, command=command)
+                )
+            else:
+                submission.problem = copy.problem
+                self._notes[submission] = "; ".join(self._problems(submission))
+                report = _unchecked(self.order, f"The submission {copy.problem}.")
         time, late = self._times(submission)
         return msgspec.structs.replace(
             report, student=self.title(submission), file=submission.file, handed_in=time, late=late
@@ -212,6 +223,8 @@ class Marking:
     def _mark(self, submission: Submission, student: str, cells: tuple[str, ...]) -> Mark:
         report, note = self.reports.get(submission), self._notes[submission]
         points = report.points if report and self.is_sure(submission) else None
+        if step := report and report.first_ending:
+            note = "; ".join(filter(None, (f"{step.ending}: {step.error}", note)))
         if report and points is None:
             note = "; ".join(filter(None, (f"has {self.points_text(submission)}", note)))
         time, late = self._times(submission)
@@ -246,6 +259,25 @@ class Marking:
     def _number(self, points: float) -> str:
         """If Excel separates cells by semicolons, it takes 1.2 for a day, and 1,2 for a number."""
         return f"{points:g}".replace(".", "," if self.separator == ";" else ".")
+
+
+def _unchecked(order: Order, why: str) -> Report:
+    """The report of a program that could not be copied, and so has not run."""
+    steps = tuple(
+        Result(
+            step=step.name,
+            verdict=Verdict.CANNOT_TELL,
+            claim=step.claim,
+            text=why,
+            is_required=order.requires(step),
+            points_max=order.weight(step),
+        )
+        for step in order.steps
+    )
+    points_max = sum(step.points_max for step in steps)
+    return Report(
+        order.name, quoting.join(order.command), Verdict.CANNOT_TELL, 0, points_max, 0, steps
+    )
 
 
 def _feedback(report: Report) -> list[str]:

@@ -21,10 +21,11 @@ from typing import NamedTuple
 
 from nonsuch.checking.marking.choice import SOURCE
 from nonsuch.checking.marking.copies import ARCHIVE
-from nonsuch.checking.marking.folders import METADATA, Submission
+from nonsuch.checking.marking.download import METADATA
+from nonsuch.checking.marking.folders import Submission
 from nonsuch.checking.marking.labels import Label
 from nonsuch.text.encodings import read_text
-from nonsuch.text.lists.cells import digits_in, plain
+from nonsuch.text.lists.cells import digits_in, is_mark, plain
 from nonsuch.text.lists.headers import phrases
 from nonsuch.text.lists.identity import Identity
 from nonsuch.text.lists.layout import NUMBER_DIGITS_MIN
@@ -112,7 +113,7 @@ class Owners:
             return Owned(doubt=f"matches no student without Gradescope's {METADATA}")
         label = submission.label
         if label.number and label.system is self._system and self._numbers:
-            return self._group(label) or self._numbered(label)
+            return self._numbered_group(label) or self._numbered(label)
         owned = self._named(label.who, is_user=not label.system)
         return owned if owned.students else self._group(label) or self._shortened(label) or owned
 
@@ -145,6 +146,14 @@ class Owners:
             return Owned(doubt=f"matches the groups {groups[0][0]} and {groups[1][0]}")
         return Owned(groups[0][1]) if groups else None
 
+    def _numbered_group(self, label: Label) -> Owned | None:
+        """In Canvas the number is a member's. If the list disagrees, its groups may be outdated."""
+        group, holder = self._group(label), self._by_number.get(label.number)
+        members = group.students if group and label.system is System.CANVAS else ()
+        if members and holder and holder not in members:
+            return Owned(doubt=f"has the number of {_listed([holder])}, who is not in this group")
+        return group
+
     def _numbered(self, label: Label) -> Owned:
         """The number may be that of a group, so it counts only if the name fits too."""
         if self._is_other_worksheet:
@@ -171,6 +180,13 @@ class Owners:
         has_part = plain(label.who).startswith(parts) or plain(label.who).endswith(parts)
         if label.system is System.CANVAS and has_part and not found:
             return Owned([holder], f"has the number and a part of the name of {_listed([holder])}")
+        # Its gradebook has no groups. The number must not be another student's ID as well.
+        is_group = label.system is System.CANVAS and label.who[-1].isdecimal() and not found
+        if is_group and set(self._covered([label.number])) <= {holder}:
+            who = _listed([holder])
+            return Owned(
+                [holder], f"is a group's, but without a column Group counts only for {who}"
+            )
         return Owned(doubt=f"has the number of {_listed([holder])}, but another name")
 
     def _named(self, text: str, *, is_user: bool = False) -> Owned:
@@ -229,13 +245,15 @@ def _is_usual(word: str) -> bool:
 
 
 def _words(text: str) -> list[str]:
-    parts = re.split(r"[\W_]+|(?<=[a-z])(?=[A-Z])", unicodedata.normalize("NFC", text))
-    return [each for each in parts if each]
+    signs = unicodedata.normalize("NFC", text)
+    spaced = "".join(sign if sign.isalnum() or is_mark(sign) else " " for sign in signs)
+    return re.sub(r"(?<=[a-z])(?=[A-Z])", " ", spaced).split()
 
 
 def _spellings(text: str) -> set[str]:
     """`muller` and `mueller` for `Müller`. Zeros at the beginning do not count, as in an ID."""
-    return {plain(each).lstrip("0") for each in (text, text.lower().translate(_UMLAUTS))} - {""}
+    replaced = unicodedata.normalize("NFC", text).lower().translate(_UMLAUTS)
+    return {plain(form).lstrip("0") for form in (text, replaced)} - {""}
 
 
 def _texts(student: Entry) -> Iterator[str]:

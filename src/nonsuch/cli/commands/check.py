@@ -15,6 +15,8 @@ import typer
 from nonsuch import LocalError, registry
 from nonsuch.checking import Role
 from nonsuch.checking.graders import gradescope_of, junit_of
+from nonsuch.checking.histories import FIRST_SEED
+from nonsuch.checking.limits import FILES_MIB, MEMORY_MIB
 from nonsuch.checking.page import page_of
 from nonsuch.checking.program import swept
 from nonsuch.checking.results import VERDICT_WIDTH, Report, Result, Verdict, details, summary
@@ -37,6 +39,7 @@ EXIT_CANNOT_TELL = 3
 EXIT_CODES = {Verdict.RIGHT: 0, Verdict.WRONG: EXIT_NO, Verdict.CANNOT_TELL: EXIT_CANNOT_TELL}
 
 WEIGHT_MAX = 10_000
+LIMIT_MIB_MAX = 2**24
 
 _COLOURS = {Verdict.RIGHT: "green", Verdict.WRONG: "bold red", Verdict.SKIPPED: "dim"}
 
@@ -102,6 +105,13 @@ def check(
         str | None, option("NAME", "Assignment in the gradebook", usual="a new one")
     ] = None,
     json: options.Json = False,
+    seed: Annotated[int, option("N", "Seed of the first random history", least=0)] = FIRST_SEED,
+    memory_limit: Annotated[
+        int, option("MIB", "Memory of a program, in MiB", least=16, most=LIMIT_MIB_MAX)
+    ] = MEMORY_MIB,
+    file_limit: Annotated[
+        int, option("MIB", "Size of all files that it writes, in MiB", least=1, most=LIMIT_MIB_MAX)
+    ] = FILES_MIB,
 ) -> int:
     """Each step restarts the program, with the arguments of its task.
 
@@ -114,7 +124,13 @@ def check(
     Example: nonsuch check gossip -- python3 miner.py
     """
     refuse_useless(context, _useless(submissions, students, out))
-    kept = {"--target": target, "--port": port, "--patience": patience if patience != 1 else None}
+    kept = {
+        "--target": target,
+        "--port": port,
+        "--patience": patience != 1 and patience,
+        "--memory-limit": memory_limit != MEMORY_MIB and memory_limit,
+        "--file-limit": file_limit != FILES_MIB and file_limit,
+    }
     typed = [word for name, value in kept.items() if value for word in (name, str(value))]
     order = Order(
         role,
@@ -126,6 +142,9 @@ def check(
         weights=dict(map(_weight, _items(weights))),
         patience=patience,
         seconds_max=time_limit,
+        seed=seed,
+        memory_mib=memory_limit,
+        files_mib=file_limit,
         typed=f"{program()} {quoting.join(['check', role, *typed])}",
     )
     if not command:

@@ -5,8 +5,10 @@ from __future__ import annotations
 import itertools
 import os
 import re
+import unicodedata
 from collections import Counter
 from collections.abc import Iterable, Sequence
+from contextlib import closing
 from pathlib import Path
 
 import msgspec
@@ -14,11 +16,13 @@ import msgspec
 from nonsuch import LocalError
 from nonsuch.checking.crowd import STEP_FILES
 from nonsuch.checking.marking.copies import safe_name
-from nonsuch.checking.marking.folders import Submission, opened, submissions_in
+from nonsuch.checking.marking.download import opened
+from nonsuch.checking.marking.folders import Submission, submissions_in
 from nonsuch.checking.marking.marks import MISSING, Mark, Marking
+from nonsuch.checking.marking.workspace import Workspace
 from nonsuch.checking.page import page_of
 from nonsuch.checking.program import swept
-from nonsuch.checking.results import VERDICT_WIDTH, Verdict
+from nonsuch.checking.results import VERDICT_WIDTH, Ending, Verdict
 from nonsuch.checking.running import Order
 from nonsuch.cli.terminal import errors, output, print_result, printable
 from nonsuch.errors import os_errors_told
@@ -28,6 +32,7 @@ from nonsuch.search.machine import default_threads
 from nonsuch.system.files import MOMENT_SECONDS, InUse, is_in_use
 from nonsuch.system.open_files import count_with_files, files_advice
 from nonsuch.system.storing import write_common, write_result
+from nonsuch.text.lists.cells import is_mark
 from nonsuch.text.lists.columns import Chosen
 from nonsuch.text.lists.gradebook import GRADEBOOK, Gradebook
 from nonsuch.text.lists.reading import read_list
@@ -37,14 +42,22 @@ from nonsuch.text.words import plural
 
 TABLE = "marks.csv"
 REPORTS = "reports"
+NEW_GRADEBOOK = "gradebook-new.csv"
+"""Its name if the list of students has the usual one."""
 
 STEM_BYTES_MAX = 200
 """File systems allow 255 for a name."""
 
+_ENDINGS = {
+    Ending.AT_START: "Died at the start; check whether a newer Python, Java or Node.js is needed:",
+    Ending.CRASH: "Crashed later:",
+    Ending.LIMIT: "Stopped at a limit:",
+}
+
 
 def check_class(
     order: Order,
-    download: Path,
+    path: Path,
     students: Path | None,
     chosen: Chosen,
     *,
@@ -56,15 +69,18 @@ def check_class(
     """Check all submissions. Returns the worst verdict, and the signal that has ended it or 0."""
     listed = None if students is None else read_list(students, chosen)
     ours = [] if students is None else [students]
-    ours += () if out is None else (out, out / TABLE, out / GRADEBOOK, out / REPORTS)
+    if out is not None:
+        ours += out, *(out / name for name in (TABLE, GRADEBOOK, NEW_GRADEBOOK, REPORTS))
     title, points_max = assignment or f"Homework {order.name}", sum(map(order.weight, order.steps))
     gradebook = Gradebook(listed, title, points_max) if listed else None
     with temporary_folder() as work:
-        root = opened(download, work)
-        marking = Marking(order, root, submissions_in(root, order.command, ours, work), listed)
+        download = opened(path, work)
+        found = submissions_in(download, order.command, ours, listed)
+        marking = Marking(order, download.root, found, listed)
         files = None if out is None else _Files(marking, out, students, gradebook)
         try:
-            stopped_by = _run(marking, files, jobs, json=json)
+            with closing(Workspace(download, found, order.command, ours)) as workspace:
+                stopped_by = _run(marking, workspace, files, jobs, json=json)
         finally:
             table = None if files is None else files.finish()
     marks = marking.marks
@@ -74,14 +90,17 @@ def check_class(
     return marks.verdict, stopped_by
 
 
-def _run(marking: Marking, files: _Files | None, jobs: int | None, *, json: bool) -> int:
+def _run(
+    marking: Marking, workspace: Workspace, files: _Files | None, jobs: int | None, *, json: bool
+) -> int:
     order = marking.order
     wanted = min(1 if order.fixed_ports else jobs or default_threads(), len(marking.ready))
     jobs = count_with_files(wanted, STEP_FILES * order.role.together)
     pace = f"{jobs} at a time" + (f" and not {wanted}; {files_advice()}" if jobs < wanted else "")
     if order.fixed_ports:
         pace = f"one after the other, because each program uses port {order.fixed_ports[0]}"
-    for line in (*marking.remarks, f"checking {plural(len(marking.ready), 'submission')}, {pace}"):
+    remarks = *marking.remarks, *workspace.remarks
+    for line in (*remarks, f"checking {plural(len(marking.ready), 'submission')}, {pace}"):
         errors.print(f"nonsuch: {printable(line)}")
 
     def tell(submission: Submission) -> None:
@@ -91,7 +110,7 @@ def _run(marking: Marking, files: _Files | None, jobs: int | None, *, json: bool
             output.print(printable(_line(marking, submission)))
 
     with swept():
-        return run_until_signal(lambda: marking.run(jobs, tell))
+        return run_until_signal(lambda: marking.run(workspace, jobs, tell))
 
 
 class _Files:
@@ -107,7 +126,7 @@ class _Files:
         """What could not be written, because its file is open in another program."""
         with os_errors_told(f"cannot write to {out}"):
             if students and self._grades.exists() and self._grades.samefile(students):
-                self._grades = self._grades.with_stem(f"{self._grades.stem}-new")
+                self._grades = out / NEW_GRADEBOOK
             if students and self._table.exists() and self._table.samefile(students):
                 raise LocalError(f"--out {out} would overwrite {students}: name another folder")
             self._reports.mkdir(parents=True, exist_ok=True)
@@ -154,7 +173,9 @@ def _stems(submissions: Iterable[Submission]) -> Iterable[str]:
     """A name for the files of each, which is safe in a shell and differs in more than capitals."""
     taken: set[str] = set()
     for each in submissions:
-        safe = re.sub(r"[^\w.@-]+", "_", each.name).strip("._-") or "submission"
+        name = unicodedata.normalize("NFC", each.name)
+        marks = "".join(filter(is_mark, name))
+        safe = re.sub(rf"[^\w{marks}.@-]+", "_", name).strip("._-") or "submission"
         safe = safe_name(safe).encode()[:STEM_BYTES_MAX].decode(errors="ignore")
         stems = itertools.chain([safe], (f"{safe}-{number}" for number in itertools.count(2)))
         stem = next(stem for stem in stems if stem.casefold() not in taken)
@@ -183,6 +204,14 @@ def _to_look_at(rows: Sequence[Mark]) -> Iterable[str]:
     for what, found in kinds.items():
         if found:
             yield f"{what}: {'; '.join(each.student or each.submission for each in found)}."
+    steps = [(row, step) for row in rows if (step := row.report and row.report.first_ending)]
+    for ending, title in _ENDINGS.items():
+        lines = [
+            f"  {row.student or row.submission}: {step.error}"
+            for row, step in steps
+            if step.ending is ending
+        ]
+        yield from [title, *lines] if lines else ()
 
 
 def _summarise(marking: Marking, table: Path | None, advice: str) -> None:

@@ -18,6 +18,10 @@ _LETTERS |= str.maketrans({"æ": "ae", "œ": "oe"})
 _JOINERS = "\N{ZERO WIDTH NON-JOINER}\N{ZERO WIDTH JOINER}"
 """They are invisible, but Persian and Indian names are written with them."""
 
+_SPELLING_MARKS = re.compile("[\u0900-\u1aaf\u1b00-\u1c4f\u3099\u309a\ua800-\uabff]")
+"""The scripts of South and Southeast Asia, and Japanese. Their marks are no accents: if two names
+differ in a vowel or a tone, they are different names."""
+
 _SUFFIXES = phrases("Jr., Sr., II, III, IV")
 """What follows a comma in a name, and is no first name."""
 
@@ -67,7 +71,16 @@ def word_of(text: str) -> str:
 
 def plain(text: str) -> str:
     """The letters and digits of a text in any script, without capitals and accents."""
-    return folded(text.lower().translate(_LETTERS))
+    small = text[:COMPARED_CHARACTERS_MAX].lower().translate(_LETTERS).casefold()
+    apart = unicodedata.normalize("NFKD", small)
+    return "".join(
+        sign for sign in apart if sign.isalnum() or (is_mark(sign) and _SPELLING_MARKS.match(sign))
+    )
+
+
+def is_mark(sign: str) -> bool:
+    """Whether this is a combining mark, such as an accent or a vowel of Hindi."""
+    return unicodedata.category(sign).startswith("M")
 
 
 def mostly(test: Callable[[str], object], cells: Iterable[str]) -> bool:

@@ -41,6 +41,9 @@ SURE_DIGITS = range(6, 10)
 RUNNING_NUMBER_MAX = 99
 """Numbers up to this one, or up to twice the count of rows, only count the rows."""
 
+WORKSHEET_COLUMNS_MIN = 4
+"""Moodle's worksheet has at least the identifier, the status, the grade and its time."""
+
 _CANVAS = phrases(
     "Student, LastName, FirstName, ID, SIS User ID, SIS Login ID, Integration ID, Section"
 )
@@ -134,6 +137,9 @@ def roles_of(file: str, columns: Sequence[Column], chosen: Chosen) -> Roles:
             each.kind = Kind.NAME if len(roles.names) == 1 else Kind.MIDDLE
     elif {"identifier", "githubusername"} <= {folded(each.title) for each in columns}:
         _as_repository_roster(roles, columns)
+    elif _is_anonymous_worksheet(columns):
+        columns[0].kind = Kind.NAME
+        roles.names = columns[:1]
     else:
         roles.names = _names(file, columns)
         places = [each.place for each in roles.names]
@@ -215,6 +221,16 @@ def _as_repository_roster(roles: Roles, columns: Sequence[Column]) -> None:
     else:
         roles.names = [each for each in columns if each.kind is Kind.NAME][:1]
         roles.spare_name = identifier
+
+
+def _is_anonymous_worksheet(columns: Sequence[Column]) -> bool:
+    """In anonymous marking, the status follows `Identifier` (`mod/assign/gradingtable.php`)."""
+    first, *rest = columns
+    if len(columns) < WORKSHEET_COLUMNS_MIN or not mostly(PARTICIPANT.fullmatch, first.cells):
+        return False
+    has_names = rest[0].kind is Kind.UNKNOWN and rest[0].has_names
+    is_named = any(column.kind in NAMES for column in rest)
+    return first.kind in (*IDS, Kind.UNKNOWN) and not has_names and not is_named
 
 
 def _names(file: str, columns: Sequence[Column]) -> Sequence[Column]:

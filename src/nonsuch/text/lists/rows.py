@@ -17,7 +17,7 @@ from nonsuch.text.lists.cells import (
     mostly,
     why_no_student,
 )
-from nonsuch.text.lists.columns import Column, Roles
+from nonsuch.text.lists.columns import PARTICIPANT, Column, Roles
 from nonsuch.text.lists.headers import KNOWN_BY, SHOWN_AS, Kind, header_of
 from nonsuch.text.lists.identity import NAME_CHARACTERS_MAX, Identity
 from nonsuch.text.lists.layout import LeftOut
@@ -184,7 +184,8 @@ def doubts_about(students: Sequence[Entry]) -> Iterator[str]:
             yield f"row {each.row} has no ID and no mail address: check that it is a student"
         elif each.role != usual_role:
             yield f"row {each.row} has another role than most rows: check that it is a student"
-    if odd := [each.row for each in students if _NO_NAME.search(each.identity.name)]:
+    named = (student for student in students if not PARTICIPANT.fullmatch(student.identity.name))
+    if odd := [student.row for student in named if _NO_NAME.search(student.identity.name)]:
         yield (
             f"the name in row {odd[0]} does not look like a name (rows of this kind: {len(odd)});"
             " check the row, or add --name-column"

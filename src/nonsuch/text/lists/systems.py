@@ -90,7 +90,9 @@ def system_of(listed: ClassList) -> System | None:
         return System.CANVAS
     if titles & {"orgdefinedid", folded(END_OF_LINE)}:
         return System.BRIGHTSPACE
-    has_participants = all(PARTICIPANT.fullmatch(each.cells[0]) for each in listed.students)
+    has_participants = all(
+        PARTICIPANT.fullmatch(cleaned(student.cells[0])) for student in listed.students
+    )
     return System.MOODLE if has_participants or worksheet_of(listed) else None
 
 
@@ -99,7 +101,7 @@ def numbers_of(listed: ClassList) -> dict[Entry, str]:
     match system_of(listed):
         case System.CANVAS:
             place = [*map(folded, listed.titles)].index("id")
-            return {each: id_in(each.cells[place]) for each in listed.students}
+            return {student: id_in(cleaned(student.cells[place])) for student in listed.students}
         case System.MOODLE:
             return {each: re.sub(r"\D", "", each.cells[0]) for each in listed.students}
         case _:

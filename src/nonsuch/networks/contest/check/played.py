@@ -13,6 +13,7 @@ from typing import TypeVar
 
 from nonsuch.checking import CannotTell, Link, Trial, Wrong
 from nonsuch.checking.links import shown
+from nonsuch.checking.trial import COMPUTING_SECONDS, HASH_RATE_MIN, WORK_FACTOR_MAX
 from nonsuch.errors import RemoteProtocolError
 from nonsuch.networks.contest.blocks import Parts, Refusal, split
 from nonsuch.networks.contest.lines import LineWire
@@ -37,6 +38,11 @@ CODE, NAME = "47110815", "example"
 BLOCKS_MAX = 1000
 """Blocks that wait for the step. A program that does not wait for answers sends more."""
 
+SHELL_HASH_RATE = 200
+"""Hashes per second of a shell that starts a process for each. Students may write such a miner."""
+
+PIECE_SECONDS, PIECE_BYTES = 0.2, 20
+
 
 class PlayedContest:
     """The contest of one step, in this `task`. `players` have said hello, and get `work`."""
@@ -49,6 +55,7 @@ class PlayedContest:
         self._blocks: deque[tuple[Link, str]] = deque(maxlen=BLOCKS_MAX)
         self._sender: Link | None = None
         self._fault = ""
+        self._unsent: dict[Link, bytes] = {}
 
     async def open(self) -> None:
         """Start the program, and wait for its hello."""
@@ -57,8 +64,15 @@ class PlayedContest:
 
     async def _expect(self, condition: Callable[[], T | None], missing: str) -> T:
         """Wait. A silence gets its cause, if the last bytes of the program show one."""
+        needed = WORK_FACTOR_MAX * 2**self.work.bits / SHELL_HASH_RATE if self.players else 0
         try:
-            return await self._trial.expect(condition, missing, searches=bool(self.players))
+            return await self._trial.expect(
+                condition,
+                missing,
+                seconds=max(COMPUTING_SECONDS, 1.5 * needed),
+                searches=bool(self.players),
+                hashes=needed * HASH_RATE_MIN,
+            )
         except (Wrong, CannotTell) as finding:
             if self._fault and finding.came == "nothing":
                 raise type(finding)(f"{finding} {self._fault}") from None
@@ -104,12 +118,27 @@ class PlayedContest:
             case _:
                 pass
 
-    def encoded(self, link: Link, *messages: Reply) -> bytes:
+    def _encoded(self, link: Link, *messages: Reply) -> bytes:
         """These lines, in the form that the program uses at this connection."""
         return b"".join(map(self._wires[link].encode, messages))
 
     def _send(self, link: Link, *messages: Reply) -> None:
-        link.send(self.encoded(link, *messages))
+        if link in self._unsent:  # An answer must not come in the middle of another line.
+            self._unsent[link] += self._encoded(link, *messages)
+        else:
+            link.send(self._encoded(link, *messages))
+
+    async def tell_in_pieces(self, work: Work) -> None:
+        """Send new work to all players, with a pause in its line."""
+        self.work = work
+        for link in self.players:
+            line = self._encoded(link, work)
+            link.send(line[:PIECE_BYTES])
+            self._unsent[link] = line[PIECE_BYTES:]
+        await self._trial.pause(PIECE_SECONDS)
+        while self._unsent:
+            link, rest = self._unsent.popitem()
+            link.send(rest)
 
     def tell(self, *messages: Reply) -> None:
         """Send lines to all players, in one piece. The last `Work` among them counts."""

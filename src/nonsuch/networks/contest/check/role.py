@@ -10,7 +10,7 @@ from collections.abc import Sequence
 from nonsuch.checking import Advice, Role, Trial, Wrong, step
 from nonsuch.checking.trial import HOST
 from nonsuch.networks.contest.blocks import Parts, count_bits, has_bits, hash_of, mistake_in
-from nonsuch.networks.contest.check.played import CODE, NAME, PlayedContest
+from nonsuch.networks.contest.check.played import CODE, NAME, PIECE_SECONDS, PlayedContest
 from nonsuch.networks.contest.judge import PAUSED
 from nonsuch.networks.contest.marks import FAST, FIND, MINE
 from nonsuch.networks.contest.messages import Accepted, Refused, TaskChanged, Work
@@ -29,7 +29,6 @@ NEW_WORK_SECONDS = 30.0
 """A contest has a new block every ten seconds. A program that reads less often finds none."""
 
 RECONNECT_SECONDS = 12.0
-PIECE_SECONDS = 0.2
 
 SHARES, DOUBLES_MAX = 3, 50
 """Several threads, or a search that goes on after `NO double`, may repeat some shares."""
@@ -65,6 +64,7 @@ class ContestMiner(Role):
 
     arguments = (HOST, "{port}", "{code}")
     together = 3
+    limits_computing = True
 
     def __init__(self) -> None:
         self._first: list[Parts] = []
@@ -174,12 +174,8 @@ class ContestMiner(Role):
                 came="nothing",
             )
         contest.reply(Accepted(4))
-        contest.work = _work(4)
-        lines = {each: contest.encoded(each, contest.work) for each in contest.players}
-        for piece in (slice(20), slice(20, None)):
-            await trial.pause(PIECE_SECONDS)
-            for link, line in lines.items():
-                link.send(line[piece])
+        await trial.pause(PIECE_SECONDS)
+        await contest.tell_in_pieces(_work(4))
         await contest.block(
             "Your program loses a line that comes in two pieces. Read up to the newline."
         )

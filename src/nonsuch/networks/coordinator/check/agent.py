@@ -1,23 +1,33 @@
-"""The steps for an agent. The checker is its coordinator, and sends the same headers each time."""
+"""The steps for an agent. The checker is its coordinator, and sends the same headers each time.
+
+The rule: the newest header comes back, and each answer is a solution of a header that was sent.
+"""
 
 from __future__ import annotations
 
+import asyncio
+from collections.abc import Sequence
 from dataclasses import replace
 
-from nonsuch.checking import Link, Role, Trial, Wrong, step
-from nonsuch.networks.coordinator.check.headers import Inbox, expect_whole
-from nonsuch.networks.coordinator.header import HEADER_BYTES, STOCK_TARGET, VERSION, Block, Header
+from nonsuch.checking import Link, Role, Trial, Wrong, history_step, step
+from nonsuch.checking.trial import WORK_FACTOR_MAX
+from nonsuch.networks.coordinator.check.headers import Inbox, expect_whole, pieces_of
+from nonsuch.networks.coordinator.check.offers import TIMESTAMP, Kind, Offer, draw
+from nonsuch.networks.coordinator.header import HEADER_BYTES, STOCK_TARGET, Block, Header
 from nonsuch.networks.coordinator.wire import HeaderWire
 from nonsuch.work.mistakes import SURE_BITS, Attempt, Mistake, mistake_in_work
-from nonsuch.work.puzzle import sha256d
 from nonsuch.work.target import Target
 
-TIMESTAMP = 1_700_000_000
 HEADERS = 4
-PIECES_SECONDS = 0.5
+
+PIECES_SECONDS, SHORT_SECONDS = 0.5, 0.005
+"""The pause between two pieces: in the step `pieces`, and in histories, which have many."""
 
 HARDER = 4
 """The step `target` asks for this many times the work."""
+
+HARDER_NUMBERS = (1, 4, 7, 27)
+"""Its headers. With the task's target, their searches are short, and pass an easier solution."""
 
 _KEPT = {
     "version": "version",
@@ -31,10 +41,7 @@ _TIME = Mistake(
     "the time is that of the coordinator's header", "Change no field after you have hashed it."
 )
 
-
-def _header(number: int, target: Target) -> Header:
-    parent, root = sha256d(b"parent %d" % number), sha256d(b"root %d" % number)
-    return Header.of(VERSION, parent, root, TIMESTAMP, target, 0)
+_SILENT = "Your agent does not answer a header."
 
 
 def _changed(answer: Header, header: Header) -> list[str]:
@@ -42,62 +49,71 @@ def _changed(answer: Header, header: Header) -> list[str]:
 
 
 class _Coordinator:
-    """Sends headers on all connections: an agent may open several, or a new one for each header."""
+    """Sends headers on all connections: an agent may open several, or a new one for each header.
 
-    def __init__(self, trial: Trial) -> None:
-        self._trial = trial
+    `answers` has each different answer, with the newest header that it fits.
+    """
+
+    def __init__(self, trial: Trial, target: Target) -> None:
+        self.answers: dict[Header, Header] = {}
+        self._trial, self._target = trial, target
         self._links: list[Link] = []
         self._inboxes: list[Inbox] = []
         self._sent: list[Header] = []
-        self._pieces: list[tuple[bytes, str]] = []
+        self._unanswered = b""
+        self._answer: Header | None = None
 
     @classmethod
-    async def of(cls, trial: Trial) -> _Coordinator:
+    async def of(cls, trial: Trial, target: Target | None = None) -> _Coordinator:
         """Start the agent, and wait until it connects."""
-        self = cls(trial)
+        self = cls(trial, target or trial.target)
         await trial.called("coordinator", self._accepted)
         return self
 
     def _accepted(self, link: Link) -> None:
+        """An agent that connects before the next answer gets the newest header too."""
         link.reader = inbox = Inbox()
         self._inboxes.append(inbox)
         self._links.append(link)
-        for piece in self._pieces:
-            link.send(*piece)
+        if data := self._unanswered[(len(self._unanswered) - 1) // HEADER_BYTES * HEADER_BYTES :]:
+            link.send(data, "the newest header, as far as it was sent")
 
-    def send(self, data: bytes, message: str) -> None:
-        """Send bytes. An agent that connects before the next answer gets them too."""
-        self._pieces.append((data, message))
-        for link in self._links:
-            if not link.is_closed:
-                link.send(data, message)
-
-    async def solved(self, header: Header, missing: str) -> Header:
-        """Send a header, and return its answer."""
-        self.send(header.data, str(header))
-        return await self.answer([header], missing)
-
-    async def answer(self, headers: list[Header], missing: str) -> Header:
-        """The answer to the last of these new headers. Answers to earlier ones are no mistake."""
+    async def solved(self, offer: Offer, missing: str, pause: float = SHORT_SECONDS) -> Header:
+        """Send the headers of an offer, and return the answer to the last one."""
+        headers = offer.headers(self._sent[-1] if self._sent else None, self._target)
+        data, text = b"".join(h.data for h in headers), "; and ".join(map(str, headers))
         self._sent += headers
-        *earlier, header = self._sent
-        old = {each.parent for each in earlier}
-
-        def came() -> Header | None:
-            for inbox in self._inboxes:
-                inbox.headers = [each for each in inbox.headers if each.parent not in old]
-            return next((each.headers[0] for each in self._inboxes if each.headers), None)
-
-        answer = await expect_whole(self._trial, self._inboxes, came, missing, searches=True)
-        if changed := _changed(answer, header):
+        for at, (piece, message) in enumerate(pieces_of(data, offer.cuts, text)):
+            if at:
+                await asyncio.sleep(SHORT_SECONDS)  # The program's clock may tick at once.
+                await self._trial.pause(pause)
+            self._unanswered += piece
+            for link in self._links:
+                if not link.is_closed:
+                    link.send(piece, message)
+        hashes = self._target.work * (WORK_FACTOR_MAX + 2 * len(headers))
+        answer = await expect_whole(self._trial, self._inboxes, self._came, missing, hashes=hashes)
+        if changed := _changed(answer, headers[-1]):
             raise Wrong(
                 f"Your answer differs from the header in these fields: {', '.join(changed)}."
                 " Send the header back with its new nonce, and keep the other fields.",
-                sent=str(header),
+                sent=str(headers[-1]),
                 came=str(answer),
             )
-        self._pieces.clear()
+        self._unanswered, self._answer = b"", None
         return answer
+
+    def _came(self) -> Header | None:
+        """An answer to the newest header, or to none. Answers to earlier ones are no mistake."""
+        for inbox in self._inboxes:
+            while inbox.headers:
+                answer = inbox.headers.pop(0)
+                fitting = [header for header in self._sent if not _changed(answer, header)]
+                if fitting:
+                    self.answers[answer] = fitting[-1]
+                if not fitting or fitting[-1] is self._sent[-1]:
+                    self._answer = self._answer or answer
+        return self._answer
 
 
 class AgentRole(Role):
@@ -106,38 +122,35 @@ class AgentRole(Role):
     usual_port = HeaderWire.service.port
     usual_target = STOCK_TARGET
     hardest_target = Target.from_zero_bits(24)
-    together = 3
+    together = 4
+    limits_computing = True
 
     @step("Each header comes back: 108 bytes with the same fields", weight=2)
     async def answers(self, trial: Trial) -> None:
         """Four headers, each after the answer to the one before."""
         coordinator = await _Coordinator.of(trial)
-        missing = "Your agent does not answer a header."
-        self._answers: list[Header] = []
+        missing = _SILENT
+        self._answers: dict[Header, Header] = {}
         for number in range(HEADERS):
-            self._answers.append(await coordinator.solved(_header(number, trial.target), missing))
+            answer = await coordinator.solved(Offer(number), missing)
+            self._answers[answer] = coordinator.answers[answer]
             missing = "Your agent stops answering. After each answer, read the next header."
 
     @step("The hash of each answer meets the target", answers, weight=3)
     async def work(self, trial: Trial) -> None:
         """Looks at the answers of the first step."""
-        highest = max(self._answers, key=lambda each: Block(each).rank)
+        highest = max(self._answers, key=lambda answer: Block(answer).rank)
         if not trial.target.admits(Block(highest).rank):
-            header = _header(self._answers.index(highest), trial.target)
-            came = f"{highest}; its hash is {Block(highest).id.hex()}"
-            raise Wrong(_diagnosis(self._answers, trial.target), sent=str(header), came=came)
+            text = _diagnosis(list(self._answers), trial.target)
+            raise Wrong(text, sent=str(self._answers[highest]), came=_hashed(highest))
 
     @step("A header that comes in two pieces is solved", answers)
     async def pieces(self, trial: Trial) -> None:
         """A whole header comes first, so the agent already reads when the first piece comes."""
         coordinator = await _Coordinator.of(trial)
-        await coordinator.solved(_header(0, trial.target), "Your agent does not answer a header.")
-        header, half = _header(1, trial.target), HEADER_BYTES // 2
-        coordinator.send(header.data[:half], f"the first {half} bytes of: {header}")
-        await trial.pause(PIECES_SECONDS)
-        coordinator.send(header.data[half:], f"the last {half} bytes of: {header}")
+        await coordinator.solved(Offer(0), _SILENT)
         try:
-            await coordinator.answer([header], "Your agent does not answer.")
+            await coordinator.solved(Offer(1, cuts=(HEADER_BYTES // 2,)), _SILENT, PIECES_SECONDS)
         except Wrong:
             raise Wrong(
                 "Your agent does not solve a header that comes in two pieces. TCP may split any"
@@ -148,26 +161,56 @@ class AgentRole(Role):
     async def newest(self, trial: Trial) -> None:
         """The agent may solve the older one too."""
         coordinator = await _Coordinator.of(trial)
-        both = [_header(number, trial.target) for number in range(2)]
-        coordinator.send(b"".join(each.data for each in both), f"{both[0]}; and {both[1]}")
         missing = (
             "If two headers come at once, your agent does not answer the second. One read may"
             f" return both, so keep the bytes after the first {HEADER_BYTES}."
         )
-        await coordinator.answer(both, missing)
+        await coordinator.solved(Offer(0, (Kind.NEW, Kind.NEW)), missing)
+
+    @history_step(
+        "In a random history, the newest header is solved, and each answer is valid",
+        work,
+        draw=draw,
+        count=1,
+        weight=2,
+    )
+    async def histories(self, trial: Trial, history: Sequence[Offer]) -> None:
+        """Each offer comes after the answer to the one before."""
+        coordinator = await _Coordinator.of(trial)
+        for number, offer in enumerate(history, 1):
+            missing = f"Your agent does not answer the newest header of event {number}."
+            await coordinator.solved(offer, missing)
+            for answer, header in coordinator.answers.items():
+                if not trial.target.admits(Block(answer).rank):
+                    text = "The hash of your answer is above the target. Send only solved headers."
+                    raise Wrong(text, sent=str(header), came=_hashed(answer))
 
     @step("The target is read from the header", work, advice=True)
     async def target(self, trial: Trial) -> None:
         """The task has only one target."""
-        coordinator = await _Coordinator.of(trial)
         harder = Target(trial.target.value // HARDER)
-        for number in range(HEADERS):
-            header = _header(number, harder)
-            answer = await coordinator.solved(header, "Your agent does not answer a harder header.")
-            if not harder.admits(Block(answer).rank):
+        coordinator = await _Coordinator.of(trial, harder)
+        for number in HARDER_NUMBERS:
+            missing = "Your agent does not answer a harder header."
+            if not harder.admits(Block(await coordinator.solved(Offer(number), missing)).rank):
                 raise Wrong(
                     "Your answer does not meet a harder target. Read the target from each header."
                 )
+
+    @step("The search begins at the header's nonce", work, advice=True)
+    async def nonce(self, trial: Trial) -> None:
+        """The task's coordinator always sends 0. A search from a random nonce is good too."""
+        coordinator = await _Coordinator.of(trial)
+        answer = await coordinator.solved(Offer(0, (Kind.STARTED,)), _SILENT)
+        if answer.nonce < WORK_FACTOR_MAX * trial.target.work:
+            raise Wrong(
+                "Your search begins at 0. Count upwards from the nonce in the header, so that a"
+                " coordinator can give each agent other nonces."
+            )
+
+
+def _hashed(answer: Header) -> str:
+    return f"{answer}; its hash is {Block(answer).id.hex()}"
 
 
 def _attempt(answer: Header) -> Attempt:

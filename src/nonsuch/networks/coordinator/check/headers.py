@@ -2,17 +2,22 @@
 
 from __future__ import annotations
 
+import itertools
 import re
 from collections.abc import Callable, Sequence
 from typing import TypeVar
 
 from nonsuch.checking import Trial, Wrong
 from nonsuch.checking.links import shown
+from nonsuch.checking.trial import COMPUTING_SECONDS, HASH_RATE_MIN
 from nonsuch.networks.coordinator.header import HEADER_BYTES, NONCE_BYTES, Header
 from nonsuch.networks.coordinator.wire import HeaderWire
 from nonsuch.text.words import plural
 
 T = TypeVar("T")
+
+SEARCH_SECONDS_MAX = 130.0
+"""Enough to prove an endless loop with the task's target."""
 
 _HEX_DIGITS = re.compile(rb"[0-9a-fA-F]{64}")
 
@@ -53,22 +58,36 @@ class Inbox:
         raise Wrong(text, came=shown(self.data))
 
 
+def pieces_of(data: bytes, cuts: Sequence[int], message: str) -> list[tuple[bytes, str]]:
+    """The parts of the data between the cuts, each with its text for the log."""
+    return [
+        (data[start:end], f"bytes {start + 1} to {end} of: " * bool(cuts) + message)
+        for start, end in itertools.pairwise((0, *cuts, len(data)))
+    ]
+
+
 async def expect_whole(
     trial: Trial,
     inboxes: Sequence[Inbox],
     condition: Callable[[], T | None],
     missing: str,
     *,
-    searches: bool = False,
+    hashes: int | None = None,
 ) -> T:
-    """`Trial.expect`, until all headers are whole too. Invalid bytes explain a silence."""
+    """`Trial.expect`, until all headers are whole too. Invalid bytes explain a silence.
+
+    A program that searches gets the time for `hashes`.
+    """
+    seconds = min(max(1.1 * (hashes or 0) / HASH_RATE_MIN, COMPUTING_SECONDS), SEARCH_SECONDS_MAX)
 
     def is_met() -> T | None:
         value = condition()
         return value if all(each.is_whole for each in inboxes) else None
 
     try:
-        value = await trial.expect(is_met, missing, searches=searches)
+        value = await trial.expect(
+            is_met, missing, seconds=seconds, searches=bool(hashes), hashes=hashes
+        )
     except Wrong:
         _check(inboxes)
         raise

@@ -124,10 +124,12 @@ class Watch:
         return Wrong(choice.complaint + more, sent=sent, came=shown(came))
 
 
-async def chosen(trial: Trial, wire: GossipWire, tries: Sequence[tuple[Choice, Target]]) -> Watch:
+async def chosen(
+    trial: Trial, wire: GossipWire, hash_rate: float, tries: Sequence[tuple[Choice, Target]]
+) -> Watch:
     """The first of these tries in which the miner builds on the chain. Raises a finding."""
     for number, (choice, target) in enumerate(tries):
-        watch = Watch(await Peers.started(trial, target), choice, wire)
+        watch = Watch(await Peers.started(trial, target, hash_rate), choice, wire)
         # A block of the miner just before a refused one would hide that the miner takes it.
         if await watch.follows(is_frozen=number > 0 or bool(choice.refused)):
             return watch

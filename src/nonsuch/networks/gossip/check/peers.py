@@ -1,4 +1,4 @@
-"""The two other miners that a step plays: they send prepared blocks, and wait for the miner's."""
+"""The other miners that a step plays: they send prepared blocks, and wait for the miner's."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from typing import TypeVar
 
 from nonsuch.checking import Datagrams, Trial, Wrong
 from nonsuch.checking.links import shown
-from nonsuch.checking.trial import COMPUTING_SECONDS, HOST, START_SECONDS
+from nonsuch.checking.trial import COMPUTING_SECONDS, HASH_RATE_MIN, HOST, START_SECONDS
 from nonsuch.errors import RemoteProtocolError
 from nonsuch.networks.gossip.messages import Announcement, Block
 from nonsuch.networks.gossip.wire import GossipWire
@@ -22,6 +22,10 @@ READ_SECONDS = 2.0
 
 HASHES_SECOND_MIN = 15_000
 """A block may take as long as at this speed. A miner in Python has at least 15 times as much."""
+
+BAD_LUCK = 40
+"""A search takes this many times its mean less than once in a million checks, even if the mean is
+measured with only 12 blocks."""
 
 _MISREAD = {
     b"\x80": "It looks like a pickle; send JSON.",
@@ -45,25 +49,38 @@ def decoded(datagram: bytes) -> Block:
 
 @dataclass
 class Peers:
-    """The `sockets` of both, for one start of a miner at this `port` and with this `target`."""
+    """The `sockets` of all, for one start of a miner at this `port` and with this `target`.
+
+    The miner has at least the `hash_rate`, per second of processor time.
+    """
 
     trial: Trial
     target: Target
     port: int
     sockets: Sequence[Datagrams]
+    hash_rate: float
     _address: tuple[str, int] | None = None
 
     @classmethod
-    async def started(cls, trial: Trial, target: Target, *, genesis: bool = False) -> Peers:
-        """Start the miner anew."""
-        port, sockets = trial.port(), [await trial.datagrams(f"peer {each}") for each in (1, 2)]
+    async def started(
+        cls,
+        trial: Trial,
+        target: Target,
+        hash_rate: float = 0,
+        *,
+        genesis: bool = False,
+        count: int = 2,
+    ) -> Peers:
+        """Start the miner anew, with `count` peers."""
+        port = trial.port()
+        sockets = [await trial.datagrams(f"peer {number + 1}") for number in range(count)]
         addresses = ",".join(f"{HOST}:{each.port}" for each in sockets)
         await trial.start(port, peers=addresses, genesis="genesis" * genesis, target=target.value)
-        return cls(trial, target, port, sockets)
+        return cls(trial, target, port, sockets, max(hash_rate, HASH_RATE_MIN))
 
     @property
     def received(self) -> list[bytes]:
-        """The datagrams of the peer that has got more."""
+        """The datagrams of the peer that has got the most."""
         return max((each.received for each in self.sockets), key=len)
 
     async def send(
@@ -83,8 +100,9 @@ class Peers:
     ) -> T:
         """Wait for something that takes the miner one search."""
         seconds = max(COMPUTING_SECONDS, self.target.work / HASHES_SECOND_MIN)
+        hashes = BAD_LUCK * self.target.work * HASH_RATE_MIN / self.hash_rate  # At the least rate.
         return await self.trial.expect(
-            condition, missing, idle=START_SECONDS, seconds=seconds, searches=True
+            condition, missing, idle=START_SECONDS, seconds=seconds, searches=True, hashes=hashes
         )
 
     async def get(self, count: int) -> None:

@@ -1,6 +1,7 @@
 """The steps for a gossip miner. The first five look at a miner that begins a chain alone.
 
-The others start it without `genesis`, and send it prepared blocks (`choices.py`).
+The others start it without `genesis`, and send it prepared blocks: fixed branches in
+`choices.py`, and random ones in `player.py`.
 
 Our homework has rules that programs for COM-402 do not follow. They give points only if the command
 has `{target}`, as the homework's has.
@@ -10,15 +11,17 @@ from __future__ import annotations
 
 import contextlib
 import math
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
-from nonsuch.checking import Advice, CannotTell, Role, Skipped, Trial, Wrong, step
+from nonsuch.checking import Advice, CannotTell, Role, Skipped, Trial, Wrong, history_step, step
 from nonsuch.checking.links import shown
 from nonsuch.errors import RemoteProtocolError
 from nonsuch.networks.gossip.check import searches
 from nonsuch.networks.gossip.check.choices import Choice, Overtaken, Watch, chosen
+from nonsuch.networks.gossip.check.histories import Event, draw
 from nonsuch.networks.gossip.check.peers import READ_SECONDS, Peers, decoded
+from nonsuch.networks.gossip.check.player import Player
 from nonsuch.networks.gossip.check.prepared import (
     EASIEST,
     FORK_HEIGHT,
@@ -48,6 +51,9 @@ TRIES = 3
 HARDER = (Target(2**240), GOSSIP_TARGET)
 """Targets for its further starts, if it takes one."""
 
+HISTORIES = 5
+"""Each costs the miner about four blocks, and the other steps about 30."""
+
 GARBAGE = (b"\xff", b"", b"[]", b'{"data": 1}', b'{"data": "", "previous": "x", "p_o_w": "x"}')
 
 
@@ -58,6 +64,7 @@ class GossipMiner(Role):
     usual_target = hardest_target = GOSSIP_TARGET
     easiest_target = EASIEST
     together = 3
+    limits_computing = True
 
     def __init__(self) -> None:
         self._datagrams: list[bytes] = []
@@ -67,6 +74,8 @@ class GossipMiner(Role):
         self._shortage: Wrong | CannotTell | None = None
         self._wire = GossipWire("previous")
         self._has_stopped = False
+        self._hash_rate = 0.0
+        self._player = Player()
 
     # A miner alone.
 
@@ -103,6 +112,7 @@ class GossipMiner(Role):
         with self._noting_shortage(), _going_on():
             await searches.lasts(trial, peers)
         self._later = peers.received[: searches.BLOCKS_MANY]
+        self._hash_rate = await searches.hash_rate(trial, peers)
 
     @contextlib.contextmanager
     def _noting_shortage(self) -> Iterator[None]:
@@ -204,7 +214,7 @@ class GossipMiner(Role):
     async def _chooses(self, trial: Trial, choice: Choice) -> bool:
         """Check the miner's choice. Returns whether refused blocks have stopped its mining."""
         tries = [(choice, each) for each in _targets(trial)]
-        return (await chosen(trial, self._wire, tries)).has_stopped
+        return (await chosen(trial, self._wire, self._hash_rate, tries)).has_stopped
 
     async def _builds_on(self, trial: Trial, name: str, sent: str, complaint: str) -> None:
         await self._chooses(trial, Choice(sent, complaint, branch(name), branch(name)))
@@ -303,7 +313,8 @@ class GossipMiner(Role):
         sent = "31 blocks, then 6 without proof of work"
         choice = Choice(sent, complaint, main, (*main, *false), false, following)
         await self._refuses(trial, choice, "A block without proof of work")
-        await chosen(trial, self._wire, [_near_miss(trial, each) for each in _targets(trial)])
+        near_misses = [_near_miss(trial, target) for target in _targets(trial)]
+        await chosen(trial, self._wire, self._hash_rate, near_misses)
         if _is_homework(trial):
             complaint = "Your miner accepts a genesis block whose hash is above the target."
             await searches.waits(trial, self._wire, complaint, without_work(ROOT, 1))
@@ -347,7 +358,19 @@ class GossipMiner(Role):
         sent = "a block whose hash is the target, 31 more blocks"
         chains = [branch("equal"), *[branch("main")] * (TRIES - 1)]
         tries = [(Choice(sent, complaint, each, each), Target(each[0].rank)) for each in chains]
-        await chosen(trial, self._wire, tries)
+        await chosen(trial, self._wire, self._hash_rate, tries)
+
+    @history_step(
+        "It mines on a longest valid chain in random histories",
+        work,
+        links,
+        draw=draw,
+        count=HISTORIES,
+        weight=5,
+    )
+    async def histories(self, trial: Trial, events: Sequence[Event]) -> None:
+        """Each history has a start of its own."""
+        await self._player.play(trial, events, self._wire, self._hash_rate)
 
     @step("It survives malformed datagrams", longest, advice=True)
     async def garbage(self, trial: Trial) -> None:

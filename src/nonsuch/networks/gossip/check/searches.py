@@ -7,6 +7,7 @@ from collections.abc import Iterator, Sequence
 
 from nonsuch.checking import CannotTell, Trial, Wrong
 from nonsuch.checking.links import shown
+from nonsuch.checking.program import TICK_SECONDS
 from nonsuch.checking.trial import CALM_SECONDS, COMPUTING_SECONDS
 from nonsuch.networks.gossip.check.peers import READ_SECONDS, Peers, decoded
 from nonsuch.networks.gossip.check.prepared import EASIEST, GENESIS, HARDEST, branch
@@ -27,7 +28,7 @@ SEARCH_SECONDS = 0.3
 """A miner that has used this processor time since it got a block is in its search, also in Java."""
 
 VAIN_SECONDS = 8.0
-"""A miner in Python finds a block of 2**235 in this time, and any miner one of 2**250."""
+"""A miner in Python finds a block of 2**235 in this time."""
 
 LATE_SECONDS = 1.5
 """The homework allows one second between two readings. `--patience` does not shorten this."""
@@ -49,6 +50,14 @@ async def lasts(trial: Trial, peers: Peers) -> None:
             await peers.get(len(peers.received) + 1)
         if not await trial.wait(lambda: len(peers.received) > BLOCKS_MANY, READ_SECONDS):
             await peers.get(len(peers.received) + 1)
+
+
+async def hash_rate(trial: Trial, peers: Peers) -> float:
+    """The hashes per second that the miner's blocks prove; 0 if it has found too few."""
+    count = len(peers.received)
+    await trial.pause(TICK_SECONDS[0])  # The next tick measures the processor time for them.
+    seconds = trial.program.cpu_seconds + TICK_SECONDS[1]
+    return count * peers.target.work / seconds if count >= BLOCKS_FEW else 0
 
 
 async def grows(trial: Trial) -> None:
@@ -96,13 +105,8 @@ async def finds_any(trial: Trial, wire: GossipWire, complaint: str, *, genesis: 
     peers = await Peers.started(trial, EASIEST, genesis=genesis)
     # This waits for the port even without blocks, so the time of a compiler does not count.
     await peers.send(wire, [] if genesis else [GENESIS, branch("main")[0]], is_frozen=True)
-    used = trial.program.cpu_seconds
-    try:
-        await peers.get(1 + genesis)
-    except CannotTell:
-        if (used := trial.program.cpu_seconds - used) > VAIN_SECONDS:
-            vain = f"It computes for {used:.0f} s in vain, even with the target 2**250."
-            raise Wrong(f"{complaint} {vain}", came="nothing") from None
+    vain = f"{complaint} It searches in vain, even with the target 2**250."
+    await peers.expect(lambda: len(peers.received) > genesis, vain)
 
 
 async def reads(trial: Trial, wire: GossipWire) -> None:

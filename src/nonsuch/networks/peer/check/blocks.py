@@ -23,7 +23,7 @@ from nonsuch.networks.peer.original import GENESIS_INDEX, json_hash, proves
 
 HASHED = ("previousHash", "transaction", "proof")
 
-_HASH_RULE = "The task asks for SHA-256 of previousHash + transactions + proof."
+HASH_RULE = "The task asks for SHA-256 of previousHash + transactions + proof."
 
 _HASH = re.compile(r"(0x)?[0-9a-fA-F]{50,64}|[0-9]{70,78}|[\w+/-]{43}=?|b['\"].{33,129}")
 """256 bits in hex (Java may drop zeros), as a number, in base64, or as Python's bytes."""
@@ -97,23 +97,23 @@ def _hash_faults(parent: Block, block: Block) -> Iterator[str]:
     if not block.key("currentHash"):
         return
     if not _HASH.fullmatch(str(own)):
-        yield f"Your `currentHash` is {shown(own)!r}, which is not a hash. {_HASH_RULE}"
+        yield f"Your `currentHash` is {shown(own)!r}, which is not a hash. {HASH_RULE}"
     if own == parent["currentHash"]:
-        yield f"Two of your blocks have the same `currentHash`. {_HASH_RULE}"
+        yield f"Two of your blocks have the same `currentHash`. {HASH_RULE}"
     is_other = named in (own, parent["previousHash"]) or not _HASH.fullmatch(str(named))
     if is_other and named != parent["currentHash"]:
         yield f"Your `previousHash` is {shown(named)!r}, which is not the hash of the block before."
     if lacking := _not_hashed(block):
-        yield f"Your `currentHash` is computed without `{'` and `'.join(lacking)}`. {_HASH_RULE}"
+        yield f"Your `currentHash` is computed without `{'` and `'.join(lacking)}`. {HASH_RULE}"
 
 
 def _not_hashed(block: Block) -> list[str]:
     """The fields without which the checker gets the block's hash."""
-    if _way_of(block) is not None:
+    if is_hashed(block):
         return []
     for values in itertools.product(*((block[name], "", [], None) for name in HASHED)):
         fields = dict(zip(HASHED, values, strict=True))
-        if _way_of(block.changed(**fields)) is not None:
+        if is_hashed(block.changed(**fields)):
             return [name for name in HASHED if fields[name] != block[name]]
     return []
 
@@ -121,15 +121,34 @@ def _not_hashed(block: Block) -> list[str]:
 def advise_on_hashes(chain: Chain) -> None:
     """Hashes that may be right, but that the checker cannot compute."""
     parent, block = chain.blocks[-2:]
-    whole = _sha256(json.dumps(parent.fields, sort_keys=True, default=str))
-    if block.key("currentHash") and block["previousHash"] not in (parent["currentHash"], whole):
+    if block.key("currentHash") and not is_linked(parent, block):
         raise Advice(
             "Your `previousHash` is neither the `currentHash` of the block before, nor the hash"
             " of that block as JSON. Other peers cannot check it."
         )
-    if block.key("currentHash") and _way_of(block) is None:
-        text = f"The checker cannot compute your `currentHash` from your block. {_HASH_RULE}"
+    if block.key("currentHash") and not is_hashed(block):
+        text = f"The checker cannot compute your `currentHash` from your block. {HASH_RULE}"
         raise Advice(text, sent="pb", came=shown(block.fields))
+
+
+def is_linked(parent: Block, block: Block) -> bool:
+    """Whether a block names its parent in one of the two usual ways."""
+    return block["previousHash"] in _names(parent)
+
+
+def is_hashed(block: Block) -> bool:
+    """Whether the checker can compute the block's `currentHash`."""
+    return _way_of(block) is not None
+
+
+def relinked(block: Block, old: Block, new: Block, proof: int) -> Block:
+    """The child of the `old` parent as a child of the `new` one, with this proof."""
+    way = _names(old).index(block["previousHash"]) if is_linked(old, block) else 0
+    return rehashed(block, previousHash=_names(new)[way], proof=proof)
+
+
+def _names(parent: Block) -> tuple[object, str]:
+    return parent["currentHash"], _sha256(json.dumps(parent.fields, sort_keys=True, default=str))
 
 
 def rehashed(block: Block, **fields: object) -> Block:

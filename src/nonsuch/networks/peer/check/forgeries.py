@@ -2,17 +2,39 @@
 
 from __future__ import annotations
 
+import functools
 import itertools
 import re
+from collections.abc import Iterable
 from dataclasses import replace
+from enum import Enum
 from typing import NamedTuple
 
-from nonsuch.networks.peer.check.blocks import rehashed
+from nonsuch.checking import Advice, Wrong
+from nonsuch.checking.links import shown
+from nonsuch.networks.peer.check.blocks import rehashed, relinked
 from nonsuch.networks.peer.check.reading import SENDER, Block, Chain
 from nonsuch.networks.peer.original import json_hash, next_proof, proves
 from nonsuch.work import presets
 
 _OTHER_HASH = json_hash("another block")
+
+_LINK_RULE = "The task checks each new block against the previous one."
+_SENDER_RULE = "The task accepts a block only if all its transactions are valid."
+
+
+class Fault(Enum):
+    """What is invalid in a block. The value continues "Block 3 has"."""
+
+    NO_ZERO = "a proof whose hash does not begin with 0"
+    ONE_ZERO = "a proof whose hash begins with only one 0"
+    OLD_PROOF = "the proof of the block before"
+    LINK = "a wrong `previousHash`"
+    OLD_LINK = "the `previousHash` of the block before"
+    SENDER = "a transaction without a sender"
+    EDITED = "a transaction whose sender was removed after hashing"
+    HASH = "a wrong `currentHash`"
+    SPENT = "a transaction of the block before"
 
 
 class Forgery(NamedTuple):
@@ -22,17 +44,33 @@ class Forgery(NamedTuple):
     block: Block
     fault: str
 
-    def is_in(self, chain: Chain) -> bool:
-        """Whether a peer with this chain has taken the block."""
-        return any(each.marks == self.block.marks for each in chain.blocks)
+
+def check_refused(
+    forgeries: Iterable[Forgery], chain: Chain, finding: type[Wrong | Advice] = Wrong
+) -> None:
+    """Raises the `finding` if the peer's chain has one of the false blocks."""
+    marks = [block.marks for block in chain.blocks]
+    for forgery in forgeries:
+        if forgery.block.marks in marks:
+            sent = f"a chain with {shown(forgery.block.fields)}"
+            raise finding(f"You accept a neighbour's block {forgery.fault}", sent=sent)
 
 
+@functools.lru_cache
+def valid_proof(last: int, skipped: int = 0) -> int:
+    """The smallest valid proof, or a later one."""
+    if not skipped:
+        return next_proof(last)
+    return next(n for n in itertools.count(valid_proof(last, skipped - 1) + 1) if proves(last, n))
+
+
+@functools.lru_cache
 def false_proof(last: int, zeros: int) -> int:
     """A number whose hash begins with this many zeros. It is no proof after the next one either.
 
     Without a zero at its start, the hash has two right after it.
     """
-    puzzle, following = presets.peer(last), next_proof(last)
+    puzzle, following = presets.peer(last), valid_proof(last)
     return next(
         number
         for number in itertools.count(1)
@@ -41,56 +79,50 @@ def false_proof(last: int, zeros: int) -> int:
     )
 
 
-def _ending(chain: Chain, tip: Block, fault: str) -> Forgery:
-    if tip.marks == chain.blocks[-1].marks:  # The block lacks the field, so it is still right.
-        return with_false_proof(chain, 0)
-    return Forgery(replace(chain, blocks=(*chain.blocks[:-1], tip)), tip, fault)
+def forged(chain: Chain, fault: Fault, number: int = 0, entry: int = -1) -> Forgery:
+    """The chain with a fault in block `number`, or else in the last. The genesis is block 1.
+
+    The blocks after it are valid children of the false block. `entry` chooses the transaction.
+    """
+    number = number or len(chain.blocks)
+    *blocks, right = chain.blocks[:number]
+    false, text = _false(blocks[-1], right, fault, entry)
+    if false.marks == right.marks:  # The block lacks the field, so it is still right.
+        return forged(chain, Fault.NO_ZERO, number)
+    blocks.append(false)
+    for parent, block in itertools.pairwise(chain.blocks[number - 1 :]):
+        last = blocks[-1].proof
+        proof = block.proof if proves(last, block.proof) else valid_proof(last)
+        blocks.append(relinked(block, parent, blocks[-1], proof))
+    hint = " Do you check only the last one?" * (number < len(blocks))
+    return Forgery(replace(chain, blocks=tuple(blocks)), false, text + hint)
 
 
-def with_false_proof(chain: Chain, zeros: int) -> Forgery:
-    """The hash of the last proof begins with one zero, or with none."""
-    last = chain.blocks[-2].proof
-    false = false_proof(last, zeros)
-    fault = f"with the proof {false}, which is invalid after {last}."
-    rule = "The task checks the proof of each new block."
-    return _ending(chain, rehashed(chain.blocks[-1], proof=false), f"{fault} {rule}")
-
-
-def with_earlier_false_proof(chain: Chain) -> Forgery:
-    """A right block follows the one with the false proof."""
-    start, false, fault = with_false_proof(replace(chain, blocks=chain.blocks[:-1]), 0)
-    link, proof = false["currentHash"], next_proof(false.proof)
-    blocks = (*start.blocks, rehashed(chain.blocks[-1], previousHash=link, proof=proof))
-    return Forgery(replace(chain, blocks=blocks), false, f"{fault} Do you check only the last one?")
-
-
-def with_false_link(chain: Chain) -> Forgery:
-    """The last block names another parent."""
-    fault = "whose `previousHash` is not the hash of the block before."
-    rule = "The task checks each new block against the previous one."
-    return _ending(chain, rehashed(chain.blocks[-1], previousHash=_OTHER_HASH), f"{fault} {rule}")
-
-
-def with_false_hash(chain: Chain) -> Forgery:
-    """The last block has the hash of other data."""
-    fault = "with an invalid `currentHash`. Compute the hash of each new block again."
-    return _ending(chain, chain.blocks[-1].changed(currentHash=_OTHER_HASH), fault)
-
-
-def with_false_sender(chain: Chain) -> Forgery:
-    """The last transaction has no sender."""
-    tip = chain.blocks[-1]
-    entries = [*tip.entries[:-1], *map(_without_sender, tip.entries[-1:])]
-    fault = "with a transaction that has no sender."
-    rule = "The task accepts a block only if all its transactions are valid."
-    return _ending(chain, rehashed(tip, transaction=entries), f"{fault} {rule}")
-
-
-def with_spent_transaction(chain: Chain) -> Forgery:
-    """The last block repeats a transaction of its parent."""
-    parent, tip = chain.blocks[-2:]
-    fault = "that repeats a transaction of the block before. The task rejects spent transactions."
-    return _ending(chain, rehashed(tip, transaction=tip.entries[:-1] + parent.entries[:1]), fault)
+def _false(parent: Block, block: Block, fault: Fault, entry: int) -> tuple[Block, str]:
+    match fault:
+        case Fault.NO_ZERO | Fault.ONE_ZERO | Fault.OLD_PROOF:
+            last = parent.proof
+            proof = last if fault is Fault.OLD_PROOF else false_proof(last, fault is Fault.ONE_ZERO)
+            text = f"with the proof {proof}, which is invalid after {last}."
+            return rehashed(block, proof=proof), f"{text} The task checks the proof of each block."
+        case Fault.LINK | Fault.OLD_LINK:
+            link = (fault is Fault.OLD_LINK and parent["previousHash"]) or _OTHER_HASH
+            text = f"whose `previousHash` is not the hash of the block before. {_LINK_RULE}"
+            return rehashed(block, previousHash=link), text
+        case Fault.SENDER | Fault.EDITED:
+            entries = block.entries
+            if entries:
+                entries[entry % len(entries)] = _without_sender(entries[entry % len(entries)])
+            change = Block.changed if fault is Fault.EDITED else rehashed
+            text = f"with a transaction that has no sender. {_SENDER_RULE}"
+            return change(block, transaction=entries), text
+        case Fault.HASH:
+            text = "with an invalid `currentHash`. Compute the hash of each new block again."
+            return block.changed(currentHash=_OTHER_HASH), text
+        case Fault.SPENT:
+            text = "that repeats a transaction of the block before."
+            false = rehashed(block, transaction=block.entries[:-1] + parent.entries[:1])
+            return false, f"{text} The task rejects spent transactions."
 
 
 def _without_sender(entry: object) -> object:

@@ -19,8 +19,8 @@ Besides its 5 s, a peer may wait 2 s for the end of each answer."""
 
 LOOK_SECONDS = 0.05
 
-FLOOD_SECONDS, FLOOD_HEARTBEATS_SECOND = 0.3, 50
-"""A loop without a pause sends more in this time. A published peer sends two in a second."""
+FLOOD_SECONDS, FLOOD_HEARTBEATS_SECOND = 0.3, 20
+"""A loop without a pause sends more, also on a busy machine. A published peer sends 2 a second."""
 
 _RULE = "The task sends `hb` to each neighbour every 5 s."
 
@@ -29,7 +29,7 @@ async def check_heartbeats(trial: Trial, peer: Running) -> None:
     """Both neighbours get them, neither without a pause nor only every 10 s."""
     first = peer.neighbours[0]
     is_timely = False
-    if await trial.wait(lambda: any(e.heartbeats for e in peer.neighbours), HEARTBEAT_SECONDS):
+    if await trial.wait(lambda: peer.heartbeats, HEARTBEAT_SECONDS):
         began, count = monotonic(), first.heartbeats
         await trial.pause(FLOOD_SECONDS)
         if (rate := (first.heartbeats - count) / (monotonic() - began)) > FLOOD_HEARTBEATS_SECOND:
@@ -40,7 +40,7 @@ async def check_heartbeats(trial: Trial, peer: Running) -> None:
         counts = " and ".join(f"{each.name} gets {each.heartbeats}" for each in peer.neighbours)
         raise Wrong(
             f"{_RULE} Of your heartbeats, {counts}.{_ended(trial)}",
-            came=f"{sum(each.heartbeats for each in peer.neighbours)} times hb",
+            came=f"{peer.heartbeats} times hb",
             goes_on=any(each.heartbeats > 1 for each in peer.neighbours),
         )
     if not is_timely and await _is_late(trial, first):  # The first gap may be a part of the start.

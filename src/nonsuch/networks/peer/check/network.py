@@ -1,4 +1,4 @@
-"""The nodes around a checked peer: a client, a miner and two neighbours."""
+"""The nodes around a checked peer: a client, a miner and its neighbours."""
 
 from __future__ import annotations
 
@@ -6,9 +6,10 @@ import functools
 from collections import deque
 from collections.abc import Callable, Sequence
 
-from nonsuch.checking import CannotTell, Link, Trial, Wrong
+from nonsuch.checking import CannotTell, Link, Listener, Trial, Wrong
 from nonsuch.checking.links import shown
 from nonsuch.networks.peer.block import BLOCK_TRANSACTIONS
+from nonsuch.networks.peer.check.forgeries import valid_proof
 from nonsuch.networks.peer.check.reading import (
     PICKLE_WRAPPER,
     SENDER,
@@ -18,10 +19,13 @@ from nonsuch.networks.peer.check.reading import (
     encoded,
     hides_chain,
     new_content,
+    number_in,
 )
 from nonsuch.networks.peer.dialects.pickle import PICKLE
 from nonsuch.networks.peer.dialects.text import TEXT
-from nonsuch.networks.peer.original import next_proof
+
+NEIGHBOURS = "BCD"
+"""Their IDs. Only some histories have the third."""
 
 LOOK_SECONDS = (0.02, 0.5)
 """Time between two looks at the chain: at first, and later."""
@@ -41,6 +45,12 @@ HEARTBEAT_SECONDS = 25.0
 HANDLING_SECONDS = 2.0
 """Further time for a chain that the peer has already got twice."""
 
+MINER_SECONDS = 12.0
+"""Time for a block. The task's miner asks every second, but it may start late."""
+
+DIGITS_SECONDS = 0.05
+"""Time for the rest of a number. Nothing marks its end."""
+
 GROW_SECONDS = 4.0
 """Time after which a peer without a new block gets five more transactions."""
 
@@ -48,8 +58,6 @@ STALLS_MAX = 4
 """How often in a row it gets them."""
 
 _NO_JSON = "The task asks for UTF-8 text, and for chains in JSON."
-
-_next_proof = functools.lru_cache(next_proof)
 
 
 class Neighbour:
@@ -65,10 +73,22 @@ class Neighbour:
         self.heartbeats = self.port = 0
         self.hears_transactions = self.may_confuse = False
         self.news: deque[Said] = deque(maxlen=2)
+        self.listener: Listener | None = None
+        self._links: list[Link] = []
         self._dialect = dialect
 
+    def stop(self) -> None:
+        """Stop listening, and reset all connections."""
+        if self.listener is not None:
+            self.listener.stop()
+        self.listener = None
+
     def accept(self, link: Link) -> None:
-        """Answer the requests on a new connection."""
+        """Answer the requests on a new connection. A peer may open one for each request."""
+        for ended in [link for link in self._links if link.is_closed]:
+            self._links.remove(ended)
+            ended.hang_up()
+        self._links.append(link)
         link.reader = Messages().feed
         link.handle = functools.partial(self._answer, link, set())
 
@@ -133,7 +153,9 @@ class Client:
         link = await self.tell(request)
         missing = f"Your peer does not answer `{request[:2]}`."
         try:
-            await self._arrival(link, missing)
+            await self._trial.expect(
+                lambda: link.messages or link.is_closed, missing, seconds=ANSWER_SECONDS
+            )
         except Wrong:
             if not self._messages.rest.strip():
                 raise
@@ -144,25 +166,6 @@ class Client:
             raise Wrong(cut, came=shown(rest))
         await self._trial.pause(LOOK_SECONDS[1] / 5)  # Its output may show why.
         raise Wrong(f"{missing} It closes the connection.", came="nothing")
-
-    async def _arrival(self, link: Link, missing: str) -> None:
-        """Wait for an answer, or for the end of the connection.
-
-        Some peers have a loop that never sleeps. Such a peer is not slow if it answers others.
-        """
-
-        async def wait(link: Link) -> None:
-            await self._trial.expect(
-                lambda: link.messages or link.is_closed, missing, seconds=ANSWER_SECONDS
-            )
-
-        try:
-            await wait(link)
-        except CannotTell:
-            other = await Client(self._trial, self._port, self._dialect, "miner").tell("gp")
-            await wait(other)
-            if not (link.messages or link.is_closed):
-                raise Wrong(missing, came="nothing") from None
 
     async def ask(self, request: str) -> Said:
         """The answer to a request, in the peer's dialect. Raises `Wrong` if none comes."""
@@ -176,7 +179,7 @@ class Client:
 class Running:
     """A peer that was started, with its `client` and its `neighbours`.
 
-    `accepted` are the contents that it has accepted.
+    `accepted` are the contents that it has accepted. `seen` gets each of its answers to `pb`.
     """
 
     def __init__(self, trial: Trial, dialect: str, shows: Sequence[Chain]) -> None:
@@ -184,27 +187,47 @@ class Running:
         self._dialect = dialect
         self._port = trial.port()
         self.accepted: set[str] = set()
+        self.seen: Callable[[Chain], object] = lambda _: None
+        self.is_started = False
         self.client = self.another("client")
-        self.neighbours = [Neighbour("BC"[at], dialect, each) for at, each in enumerate(shows)]
+        self.neighbours = [
+            Neighbour(NEIGHBOURS[at], dialect, each) for at, each in enumerate(shows)
+        ]
+
+    @property
+    def heartbeats(self) -> int:
+        """Those that all neighbours have answered."""
+        return sum(neighbour.heartbeats for neighbour in self.neighbours)
 
     async def start(self, absent: str = "") -> Running:
         """Start the peer, and wait until it listens. The neighbour `absent` does not run yet."""
+        await self.launch(absent)
+        await self.listening()
+        return self
+
+    async def launch(self, absent: str) -> None:
+        """Start the peer, without waiting for it."""
         lines = [str(len(self.neighbours))]
         for each in self.neighbours:
             if each.name == absent:
-                each.port = self._trial.port()
+                each.port = each.port or self._trial.port()
             else:
                 await self.join(each)
             lines.append(f"{each.name} {each.port}")
         config = self._trial.file("config_A.txt", "\n".join(lines))
         await self._trial.start(self._port, config=config)
+        self.is_started = True
+
+    async def listening(self) -> None:
+        """Wait until the peer listens."""
         await self._trial.listening(self._port)
-        return self
 
     async def join(self, neighbour: Neighbour) -> None:
-        """Let a neighbour listen."""
-        name = f"neighbour {neighbour.name}"
-        neighbour.port = (await self._trial.listen(name, neighbour.accept, neighbour.port)).port
+        """Let a neighbour listen, unless it does."""
+        if neighbour.listener is None:
+            name = f"neighbour {neighbour.name}"
+            neighbour.listener = await self._trial.listen(name, neighbour.accept, neighbour.port)
+            neighbour.port = neighbour.listener.port
 
     def another(self, name: str) -> Client:
         """A further client."""
@@ -225,27 +248,46 @@ class Running:
         """Whether the peer rewards a proof."""
         return (await self.client.ask(f"up|{proof}")).text.lower().startswith("reward")
 
+    async def last_proof(self, expected: int | None = None) -> int:
+        """The answer to `gp`. The `expected` number needs no time for further digits."""
+        said = await self.client.ask("gp")
+        if said.text != str(expected):
+            await self._trial.pause(DIGITS_SECONDS)
+        digits = said.text + "".join(map(str, (await self.client.link()).messages))
+        if (proof := number_in(digits)) is None:
+            raise Wrong("Your answer to `gp` is not a number. The task asks for the last proof.")
+        return proof
+
     async def chain(self, request: str = "pb") -> Chain:
         """The peer's chain."""
         said = await self.client.ask(request)
         for _ in range(HEARTBEATS_ASKED_MAX):
             if hides_chain(said):
                 said = await self.client.ask(request)
-        return Chain.of(said, request)
+        chain = Chain.of(said, request)
+        if request == "pb":
+            self.seen(chain)
+        return chain
 
     async def watch(
-        self, is_done: Callable[[Chain], object], seconds: float, *, mines: bool = False
+        self,
+        is_done: Callable[[Chain], object],
+        seconds: float,
+        *,
+        mines: bool = False,
+        wakes: Callable[[], object] = lambda: None,
     ) -> Chain:
         """The chain as soon as it `is_done`, or else after `seconds`.
 
-        If the checker `mines`, it offers the next proof before each look.
+        If the checker `mines`, it offers the next proof before each look. It looks at once if
+        `wakes` becomes true.
         """
         pause = waited = 0.0
         while not is_done(chain := await self.chain()) and waited < seconds:
             if mines:
-                await self.rewards(_next_proof(chain.blocks[-1].proof))
+                await self.rewards(valid_proof(chain.blocks[-1].proof))
             if pause:
-                await self._trial.wait(lambda: None, pause)
+                await self._trial.wait(wakes, pause)
             waited += pause
             pause = min(LOOK_SECONDS[0] + waited, LOOK_SECONDS[1])
         return chain
@@ -275,10 +317,10 @@ class Running:
 
         Raises `CannotTell` if its own chain is as long.
         """
-        wanted = [each.contents for each in longer.blocks]
+        wanted = longer.contents
 
         def has_it(chain: Chain) -> bool:
-            return [each.contents for each in chain.blocks[: len(wanted)]] == wanted
+            return chain.contents[: len(wanted)] == wanted
 
         chain = await self.watch_heartbeats(has_it)
         if not has_it(chain):
@@ -287,19 +329,18 @@ class Running:
             return has_it(chain)
         raise CannotTell("Your chain grows by itself, so no other chain is longer.")
 
-    async def grow(self, length: int, seen: Callable[[Chain], object] = lambda _: None) -> Chain:
-        """Let the peer make blocks until it has `length` of them. `seen` gets each chain.
+    async def grow(self, length: int) -> Chain:
+        """Let the peer make blocks until it has `length` of them.
 
         Raises `CannotTell` if it makes none.
         """
         chain, stalls, longest = await self.chain(), 0, 0
 
         def has_grown(now: Chain) -> bool:
-            seen(now)
             return len(now.blocks) > count and bool(now.holding(self.accepted))
 
         while (count := len(chain.blocks)) < length or not chain.holding(self.accepted):
-            await self.rewards(_next_proof(chain.blocks[-1].proof))
+            await self.rewards(valid_proof(chain.blocks[-1].proof))
             await self.submit()
             chain = await self.watch(has_grown, GROW_SECONDS, mines=True)
             is_longest = has_grown(chain) and len(chain.blocks) > longest

@@ -213,6 +213,11 @@ class Chain:
         return value
 
     @property
+    def contents(self) -> list[list[str]]:
+        """Those of each block."""
+        return [block.contents for block in self.blocks]
+
+    @property
     def pairs(self) -> list[tuple[int, int]]:
         """Each proof after the one that it should follow."""
         return list(pairwise(each.proof for each in self.blocks))

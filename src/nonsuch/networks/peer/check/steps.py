@@ -7,17 +7,20 @@ are not about neighbours the peer has none, so that a mistake with them gives on
 
 from __future__ import annotations
 
+import asyncio
 import contextlib
 import itertools
 import json
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 
-from nonsuch.checking import Advice, CannotTell, Role, Skipped, Trial, Wrong, step
+from nonsuch.checking import Advice, CannotTell, Role, Skipped, Trial, Wrong, history_step, step
 from nonsuch.checking.links import shown
 from nonsuch.networks.peer.block import BLOCK_TRANSACTIONS, CONTENT_CHARACTERS_MAX
-from nonsuch.networks.peer.check import blocks, forgeries, neighbours
-from nonsuch.networks.peer.check.forgeries import Forgery, false_proof
-from nonsuch.networks.peer.check.network import Running
+from nonsuch.networks.peer.check import blocks, neighbours
+from nonsuch.networks.peer.check.forgeries import Fault, Forgery, check_refused, false_proof, forged
+from nonsuch.networks.peer.check.histories import Event, draw, neighbour_count, possible
+from nonsuch.networks.peer.check.network import MINER_SECONDS, Running
+from nonsuch.networks.peer.check.player import Player, Tree, grown_tree
 from nonsuch.networks.peer.check.prompt import check_prompt
 from nonsuch.networks.peer.check.reading import (
     PICKLE_WRAPPER,
@@ -25,7 +28,6 @@ from nonsuch.networks.peer.check.reading import (
     Chain,
     Said,
     new_content,
-    number_in,
 )
 from nonsuch.networks.peer.dialects.mistakes import FORMULAS, proofs_with
 from nonsuch.networks.peer.dialects.pickle import PICKLE
@@ -34,8 +36,8 @@ from nonsuch.networks.peer.dialects.text import TEXT
 from nonsuch.networks.peer.original import genesis, next_proof, proves
 from nonsuch.work import presets
 
-MINER_SECONDS = 12.0
-"""Time for a block. The task's miner asks every second, but it may start late."""
+HISTORIES = 8
+"""They run side by side, since each waits for its heartbeats most of the time."""
 
 TIMESTAMP_SECONDS = 1.1
 """After this time, even a timestamp in whole seconds is another one."""
@@ -74,7 +76,8 @@ class Peer(Role):
     """A peer of COMP3221 that speaks text or pickle. The checker is all other nodes."""
 
     arguments = ("A", "{port}", "{config}")
-    together = 8
+    together = HISTORIES + 4
+    limits_computing = True
 
     def __init__(self) -> None:
         self._dialect = TEXT
@@ -83,12 +86,18 @@ class Peer(Role):
         self._faulty: set[str] = set()  # Rules that a step has found broken. One message is enough.
         self._first = Chain(())  # The answer of a new peer to `hb`.
         self._sample = Chain(())  # That of a peer with one more block.
+        self._tree: Tree | None = None
+        self._first_tree = asyncio.Lock()
+        self._has_grown = False
 
     async def _started(self, trial: Trial, *shows: Chain) -> Running:
         """A new peer. B `shows` the first chain, and C the last."""
+        return await self._peer(trial, shows).start()
+
+    def _peer(self, trial: Trial, shows: Sequence[Chain]) -> Running:
         if not shows and self._needs_neighbours:
             shows = (self._stock(),)
-        return await Running(trial, self._dialect, shows[:1] + shows[-1:]).start()
+        return Running(trial, self._dialect, [*shows[:1], *shows[-1:]])
 
     @contextlib.contextmanager
     def _judging(self, rule: str) -> Iterator[None]:
@@ -178,16 +187,16 @@ class Peer(Role):
         """Later steps go on unless the peer has a formula of its own."""
         peer = await self._started(trial)
         with self._judging("zeros"):
-            await _refusal(trial, peer, 0, "does not begin with 00")
-            false, said = await _refusal(trial, peer, 1, "begins with only one 0")
-        last = await _last_proof(trial, peer)
+            await _refusal(peer, 0, "does not begin with 00")
+            false, said = await _refusal(peer, 1, "begins with only one 0")
+        last = await peer.last_proof()
         right = next_proof(last)
         reward = await peer.client.ask(f"up|{right}")
         wording = Advice if "words" in self._faulty else Wrong
         if reward.text != said.text and not reward.text.startswith(("Reward", "No ")):
             text = "The task answers a valid proof with exactly `Reward`."
             raise wording(text, sent=f"up|{right}", came=str(reward), goes_on=True)
-        if is_refused := reward.text != "Reward" and await _last_proof(trial, peer) == last:
+        if is_refused := reward.text != "Reward" and await peer.last_proof() == last:
             await _check_formula(peer, last)
         if said.text != "No reward" and not (self._pickles and said.text == "No Reward"):
             kind = Advice if said.text == "No Reward" else wording
@@ -228,16 +237,16 @@ class Peer(Role):
         if not self._prints:
             raise Skipped("The step print must pass first.")
         peer = await self._started(trial)
-        await self._mined(trial, peer, "Five transactions")
+        await self._mined(peer, "Five transactions")
         if self._serves_several:  # All clients must share one chain.
             peer.client = peer.another("client 2")
-        chain = await self._mined(trial, peer, "The next five transactions")
+        chain = await self._mined(peer, "The next five transactions")
         with self._judging("fields"):
             blocks.check_fields(chain, peer.accepted)
         await _check_timestamps(trial, peer, chain)
         blocks.advise_on_hashes(chain)
 
-    async def _mined(self, trial: Trial, peer: Running, which: str) -> Chain:
+    async def _mined(self, peer: Running, which: str) -> Chain:
         """The chain after the peer's miner has put five more transactions into it."""
         count = len(peer.accepted) + BLOCK_TRANSACTIONS
         await peer.submit()
@@ -256,7 +265,7 @@ class Peer(Role):
             )
         # A block that comes before its proof is the subject of the step burst.
         blocks.check_proofs([(old, new) for old, new in chain.pairs if old != new], chain)
-        await _check_last_proof(trial, peer, chain)
+        await _check_last_proof(peer, chain)
         if not has_miner:
             raise Wrong(
                 f"{which} get into a block only after the checker has sent a proof. Your own miner"
@@ -357,8 +366,9 @@ class Peer(Role):
                 )
             longest = len(chain.blocks)
 
-        await peer.grow(len(self._sample.blocks) + 1, see)
-        await peer.watch_heartbeats(see)
+        peer.seen = see
+        await peer.grow(len(self._sample.blocks) + 1)
+        await peer.watch_heartbeats(lambda _: False)
         if "heartbeats" in self._faulty:
             return
         for name, shows in (("B", (self._sample, self._first)), ("C", (self._first, self._sample))):
@@ -377,30 +387,24 @@ class Peer(Role):
         text can be a new transaction.
         """
         short = self._sample
-        offers = [forgeries.with_false_proof(short, zeros=0 if "zeros" in self._faulty else 1)]
+        offers = [forged(short, Fault.NO_ZERO if "zeros" in self._faulty else Fault.ONE_ZERO)]
         if "fields" not in self._faulty:
-            offers.append(forgeries.with_false_link(short))
+            offers.append(forged(short, Fault.LINK))
         await self._offer(trial, Wrong, *offers)
         if "pool" in self._faulty:
             return
         long = await self._made(trial, len(short.blocks) + 1)
-        offers = [forgeries.with_earlier_false_proof(long)]
+        offers = [forged(long, Fault.NO_ZERO, len(long.blocks) - 1)]
         if "senders" not in self._faulty:
-            offers.append(forgeries.with_false_sender(long))
+            offers.append(forged(long, Fault.SENDER))
         await self._offer(trial, Wrong, *offers)
         if "fields" not in self._faulty:
-            unwise = forgeries.with_false_hash(long), forgeries.with_spent_transaction(long)
+            unwise = forged(long, Fault.HASH), forged(long, Fault.SPENT)
             await self._offer(trial, Advice, *unwise)
 
     async def _offer(self, trial: Trial, finding: type[Wrong | Advice], *offers: Forgery) -> None:
-        def see(chain: Chain) -> None:
-            for each in offers:
-                if each.is_in(chain):
-                    sent = f"a chain with {shown(each.block.fields)}"
-                    raise finding(f"You accept a neighbour's block {each.fault}", sent=sent)
-
         peer = await self._started(trial, *(each.chain for each in offers))
-        await peer.watch_heartbeats(see)
+        await peer.watch_heartbeats(lambda chain: check_refused(offers, chain, finding))
 
     @step("New transactions and blocks are broadcast, and accepted", shorter, advice=True)
     async def broadcast(self, trial: Trial) -> None:
@@ -466,6 +470,28 @@ class Peer(Role):
                 "`cc` stops your peer only if it is typed at its prompt.", sent="cc", came=""
             )
 
+    @history_step(
+        "In random histories, the peer has the longest valid chain",
+        burst,
+        draw=draw,
+        possible=possible,
+        count=HISTORIES,
+        weight=4,
+    )
+    async def histories(self, trial: Trial, history: Sequence[Event]) -> None:
+        """All histories share one tree. If the first fails to get it, each tries for itself."""
+        async with self._first_tree:
+            if not self._has_grown:
+                self._has_grown = True
+                await self._grown(trial)
+        tree = self._tree or await self._grown(trial)
+        peer = Running(trial, self._dialect, [tree.chain("X", 1)] * neighbour_count(history))
+        await Player(trial, peer, tree, has_clients=self._serves_several).play(history)
+
+    async def _grown(self, trial: Trial) -> Tree:
+        self._tree = await grown_tree(trial, lambda shows: self._peer(trial, shows))
+        return self._tree
+
     @step("The peer is idle after a client disconnects", speaks, advice=True)
     async def hang_up(self, trial: Trial) -> None:
         """Compares the processor time before and after."""
@@ -503,21 +529,12 @@ def _advise_on_wrapper(chain: Chain, request: str) -> None:
         )
 
 
-async def _last_proof(trial: Trial, peer: Running) -> int:
-    said = await peer.client.ask("gp")
-    await trial.pause(0.05)  # Nothing marks the end of a number.
-    digits = said.text + "".join(map(str, (await peer.client.link()).messages))
-    if (proof := number_in(digits)) is None:
-        raise Wrong("Your answer to `gp` is not a number. The task asks for the last proof.")
-    return proof
-
-
-async def _refusal(trial: Trial, peer: Running, zeros: int, fault: str) -> tuple[int, Said]:
+async def _refusal(peer: Running, zeros: int, fault: str) -> tuple[int, Said]:
     """Offer a false proof. Returns it and the answer; raises `Wrong` if that is a reward."""
-    last = await _last_proof(trial, peer)
+    last = await peer.last_proof()
     false = false_proof(last, zeros)
     said = await peer.client.ask(f"up|{false}")
-    if said.text.lower().startswith("reward") and not proves(await _last_proof(trial, peer), false):
+    if said.text.lower().startswith("reward") and not proves(await peer.last_proof(), false):
         text = f"You reward {false} after the proof {last}, but its hash {fault}."
         raise Wrong(text, sent=f"up|{false}", came=str(said), goes_on=True)
     return false, said
@@ -536,8 +553,8 @@ async def _check_formula(peer: Running, last: int) -> None:
         raise Wrong("You reward a proof only if its hash begins with 000. The task asks for 00.")
 
 
-async def _check_last_proof(trial: Trial, peer: Running, chain: Chain) -> None:
-    told, later = await _last_proof(trial, peer), await peer.chain()
+async def _check_last_proof(peer: Running, chain: Chain) -> None:
+    told, later = await peer.last_proof(), await peer.chain()
     if told not in {each.proof for each in (chain.blocks[-1], *later.blocks[len(chain.blocks) :])}:
         text = f"`gp` gives {told}, but your last block has the proof {chain.blocks[-1].proof}."
         raise Wrong(text, sent="gp", came=str(told), goes_on=True)

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import ast
 import contextlib
+import functools
 import io
 import itertools
 import json
@@ -29,6 +30,9 @@ LEVELS_MAX = 2 * NESTING_MAX
 
 OPCODES_MAX = 2**17
 """Opcodes of a pickle. Forty blocks have some 3,000."""
+
+PARSED_MAX = 16
+"""Texts whose values are kept. Each running peer shows the same chain many times."""
 
 LITERAL_CHARACTERS_MAX = 2**17
 """Python's parser needs hundreds of bytes for each character. Forty blocks have some 30,000."""
@@ -115,8 +119,9 @@ def _bounded(value: object) -> object:
     raise RemoteProtocolError("it is too large, or nested too deep")
 
 
+@functools.lru_cache(PARSED_MAX)
 def parsed(text: str) -> tuple[object, bool]:
-    """The value in a text, or None; and whether the text is JSON."""
+    """The value in a text, or None; and whether the text is JSON. Do not change the value."""
     errors = ValueError, TypeError, SyntaxError, RecursionError, MemoryError, RemoteProtocolError
     for read in (json.loads, value_of_text, _literal):
         with contextlib.suppress(*errors):

@@ -3,12 +3,24 @@
 from __future__ import annotations
 
 import contextlib
+from collections.abc import Sequence
 
-from nonsuch.checking import Advice, CannotTell, Role, Trial, Wrong, step
-from nonsuch.networks.pool.check.heartbeats import beats_of_search, check_beats, check_rest
+from nonsuch.checking import Advice, CannotTell, Role, Trial, Wrong, history_step, step
+from nonsuch.networks.pool.check import heartbeats
+from nonsuch.networks.pool.check.requests import (
+    DRAWS,
+    LONG_TEXT,
+    Endless,
+    Event,
+    Growing,
+    Request,
+    Rest,
+    Together,
+)
 from nonsuch.networks.pool.check.talk import TEXT, WINNER, Talk, called, hash_of, hashes
 from nonsuch.networks.pool.liteminer.gob import Kind, Message
 from nonsuch.networks.pool.mistakes import mistake_in_claim
+from nonsuch.system.clock import monotonic
 from nonsuch.work.presets import liteminer
 
 INTERVALS = (
@@ -45,18 +57,29 @@ EDGES = (
 LONG = "melon", range(125_000), 63746
 """A text, more nonces than a usual batch has, and their winner."""
 
-EXCESS_MAX = 100
-"""A miner that counts more hashes for each nonce of its interval has left the interval."""
+FIRST_SIZE, GROWTH_MAX, SIZES_MAX = 5_000, 30, 5
+"""The first of growing intervals, the largest factor from one to the next, and their number."""
+
+LONG_SECONDS, AIMED_SECONDS = 1.1, 1.5
+"""A search of the first length has a heartbeat. Growing intervals aim at the second."""
 
 REPEAT_SECONDS = 0.25
 """Time for a second answer. TCP may delay a short message by 0.2 s."""
+
+NO_ANSWER = "Your miner does not answer a MineRequest with a ProofOfWork."
+SECOND_ANSWER = (
+    "Your miner sends more than one ProofOfWork for a MineRequest. Send only one, after the whole"
+    " search."
+)
+OTHER_DATA = "The Data of your ProofOfWork is not that of the MineRequest. Send it back."
 
 
 class Miner(Role):
     """A miner of LiteMiner."""
 
     arguments = ("-c", "{address}")
-    together = 3
+    together = 7
+    limits_computing = True
 
     def __init__(self) -> None:
         self._results: list[Message] = []
@@ -81,8 +104,7 @@ class Miner(Role):
             texts = [{result.data for result in each} for each in replies]
             is_in_step = texts == [{text} for text, _ in INTERVALS]
             raise Wrong(
-                "Your miner sends more than one ProofOfWork for a MineRequest. Send only one,"
-                " after the whole search.",
+                SECOND_ANSWER,
                 came="\n".join(map(str, max(replies, key=len)[:2])),
                 goes_on=is_in_step and _show_hashing(self._results),
             )
@@ -93,19 +115,21 @@ class Miner(Role):
             )
         for (text, nonces), result in zip(INTERVALS, self._results, strict=True):
             if result.data != text:
-                raise Wrong(
-                    "The Data of your ProofOfWork is not that of the MineRequest. Send it back.",
-                    sent=_request(text, nonces),
-                    came=str(result),
-                    goes_on=True,
-                )
+                sent = str(Request(text, nonces).message)
+                raise Wrong(OTHER_DATA, sent=sent, came=str(result), goes_on=True)
 
     @step("The nonce has the lowest hash of the interval", answers, weight=3)
     async def lowest(self, _: Trial) -> None:
-        """Judge the results of `answers`."""
+        """Judge the results of `answers`. `edges` judges the first and last nonce."""
         for (text, nonces), result in zip(INTERVALS, self._results, strict=True):
-            if fault := _fault(text, nonces, result):
-                raise Wrong(fault, sent=_request(text, nonces), came=str(result))
+            request, inner = Request(text, nonces), hashes(text, nonces[1:-1])
+            fault = request.fault(result, _best(text, nonces[1:-1]))
+            if result.hash == hash_of(text, result.nonce) >= max(inner.values()):
+                fault = (
+                    "Your nonce has the highest hash of the interval. The task asks for the lowest."
+                )
+            if fault:
+                raise Wrong(fault, sent=str(request.message), came=str(result))
 
     @step("Every nonce from Lower to Upper - 1 counts", lowest, weight=2)
     async def edges(self, trial: Trial) -> None:
@@ -131,8 +155,24 @@ class Miner(Role):
         """A short search, a rest, and a search that no miner finishes."""
         pool = await _started(trial)
         await self._answer(trial, pool, *INTERVALS[0])
-        await check_rest(trial, pool)
-        check_beats(await beats_of_search(trial, pool))
+        await heartbeats.check_rest(trial, pool)
+        heartbeats.check_beats(await heartbeats.beats_of_search(trial, pool))
+
+    @history_step(
+        "All rules hold in random series of requests",
+        hello,
+        draw=DRAWS,
+        count=len(DRAWS),
+        weight=2,
+    )
+    async def histories(self, trial: Trial, events: Sequence[Event]) -> None:
+        """Other texts, numbers and sizes, after other requests, rests and long searches."""
+        player = Player(trial, await _started(trial))
+        for event in events:
+            await player.play(event)
+        if events and not isinstance(events[-1], Endless):
+            await trial.pause(REPEAT_SECONDS)
+            player.check_no_result()
 
     @step("Without a pool, it does not busy-wait", hello, advice=True)
     async def pool_gone(self, trial: Trial) -> None:
@@ -151,6 +191,65 @@ class Miner(Role):
         return await _result(trial, pool, text, nonces)
 
 
+class Player:
+    """The pool of a history. It judges each result when it comes."""
+
+    def __init__(self, trial: Trial, pool: Talk) -> None:
+        self._trial, self._pool = trial, pool
+        self._results: list[Message] = []
+        self._counts: list[int] = []
+
+    async def play(self, event: Event) -> None:
+        """Raises `Wrong` if the miner breaks a rule."""
+        trial, pool = self._trial, self._pool
+        self.check_no_result()
+        match event:
+            case Request():
+                await self._ask(event)
+            case Together(first, second):
+                await self._ask(first, second)
+            case Growing():
+                await self._grow(event)
+            case Rest(seconds):
+                await heartbeats.check_rest(trial, pool, seconds)
+            case Endless(seconds):
+                beats = await heartbeats.beats_of_search(trial, pool, seconds, len(self._results))
+                with contextlib.suppress(Advice):  # The step `heartbeat` gives it.
+                    heartbeats.check_beats(beats)
+
+    def check_no_result(self) -> None:
+        """No request is open."""
+        if result := self._pool.next(Kind.PROOF_OF_WORK):
+            raise Wrong(SECOND_ANSWER, came=str(result))
+
+    async def _ask(self, *requests: Request) -> None:
+        messages, waiting = [request.message for request in requests], [*requests]
+        await self._pool.send(self._trial, *messages, is_split=requests[0].is_split)
+        size = sum(len(request.nonces) for request in requests)
+        while waiting:
+            result, self._counts = await heartbeats.next_result(
+                self._trial, self._pool, size, NO_ANSWER, needs_beats=True
+            )
+            faults = {r: r.fault(result) for r in waiting if r.text == result.data}
+            request = min(faults, key=faults.__getitem__, default=waiting[0])
+            if fault := faults.get(request, OTHER_DATA):
+                if self._results[-1:] == [result] and request.text != LONG_TEXT:
+                    fault = f"Your ProofOfWork is that of the request before. {fault}"
+                raise Wrong(fault, sent=str(request.message), came=str(result))
+            waiting.remove(request)
+            self._results.append(result)
+
+    async def _grow(self, growing: Growing) -> None:
+        """The real time counts here, since the miner's timers also run on a busy machine."""
+        size = FIRST_SIZE
+        for _ in range(SIZES_MAX):
+            began = monotonic()
+            await self._ask(growing.request(size))
+            if (seconds := monotonic() - began) > LONG_SECONDS and self._counts:
+                return
+            size = round(size * min(max(AIMED_SECONDS / max(seconds, 0.001), 1), GROWTH_MAX))
+
+
 async def _started(trial: Trial) -> Talk:
     pool = await called(trial)
     if (first := pool.next()) and first.type != Kind.MINER_HELLO:
@@ -159,29 +258,9 @@ async def _started(trial: Trial) -> Talk:
 
 
 async def _result(trial: Trial, pool: Talk, text: str, nonces: range, missing: str = "") -> Message:
-    pool.say(Kind.MINE_REQUEST, text, lower=nonces.start, upper=nonces.stop)
-    missing = missing or "Your miner does not answer a MineRequest with a ProofOfWork."
-    counts: list[int] = []
-
-    def result() -> Message | None:
-        while message := pool.next(Kind.PROOF_OF_WORK, Kind.STATUS_UPDATE):
-            if message.type == Kind.PROOF_OF_WORK:
-                return message
-            counts.append(message.processed)
-        return None
-
-    try:
-        return await trial.expect(result, missing, searches=True)
-    except (Wrong, CannotTell):
-        if len(counts) < 2 or not trial.program.is_alive or pool.link.is_closed:
-            raise
-    # A difference, since some miners count from Lower, or from their first request.
-    if (hashed := counts[-1] - counts[1]) > EXCESS_MAX * len(nonces):
-        raise Wrong(
-            f"Your miner counts {hashed:,} hashes for an interval of {len(nonces):,} nonces, and"
-            " does not answer. Begin at Lower, and stop before Upper."
-        )
-    raise CannotTell(f"{missing} It still sends heartbeats, so it may only be slow.")
+    await pool.send(trial, Request(text, nonces).message)
+    result, _ = await heartbeats.next_result(trial, pool, len(nonces), missing or NO_ANSWER)
+    return result
 
 
 async def _all_results(
@@ -193,7 +272,7 @@ async def _all_results(
 
 
 def _best(text: str, nonces: range) -> int:
-    return min(nonces, key=hashes(text, nonces).__getitem__)
+    return Request(text, nonces).best
 
 
 def _show_hashing(results: list[Message]) -> bool:
@@ -210,27 +289,3 @@ def _show_hashing(results: list[Message]) -> bool:
             places.add(result.nonce - nonces.start)
     # An unknown hash function has its winners at different places, and finds them again.
     return len(places) > 1 and results[0].nonce == results[-1].nonce
-
-
-def _request(text: str, nonces: range) -> str:
-    return str(Message(Kind.MINE_REQUEST, text, nonces.start, nonces.stop))
-
-
-def _fault(text: str, nonces: range, result: Message) -> str:
-    """What is wrong with a result; empty if nothing is. `edges` judges the first and last nonce."""
-    if not nonces.start <= result.nonce <= nonces.stop:
-        return (
-            f"Your nonce {result.nonce} is outside the interval. Begin each search at Lower, forget"
-            " the best hash of earlier requests, and use numbers of 64 bits."
-        )
-    if result.hash != (right := hash_of(text, result.nonce)):
-        if mistake := mistake_in_claim(liteminer(text), result.nonce, result.hash):
-            return f"Your Hash matches your nonce only {mistake}"
-        return f"Your Hash is not that of your nonce {result.nonce}, which has the hash {right}."
-    inner = hashes(text, nonces[1:-1])
-    best = _best(text, nonces[1:-1])
-    if right >= max(inner.values()):
-        return "Your nonce has the highest hash of the interval. The task asks for the lowest."
-    if right > inner[best]:
-        return f"Your nonce does not have the lowest hash: {best} has the hash {inner[best]}."
-    return ""

@@ -1,13 +1,28 @@
-"""The role `pool`: the checker plays its client and its miners."""
+"""The role `pool`: the checker plays its clients and its miners."""
 
 from __future__ import annotations
 
-from nonsuch.checking import Advice, Role, Trial, Wrong, step
-from nonsuch.networks.pool.check.crew import FALSE_HASH, PAUSE_SECONDS, Crew, Fate, Job
-from nonsuch.networks.pool.check.talk import LAST, SILENCE_SECONDS, TEXT, WINNER, hash_of
-from nonsuch.networks.pool.liteminer.gob import Kind, Message
+from collections.abc import Sequence
 
-WIDE = 10**7
+from nonsuch.checking import Advice, Role, Trial, Wrong, history_step, step
+from nonsuch.networks.pool.check.crew import PAUSE_SECONDS, Crew
+from nonsuch.networks.pool.check.events import (
+    DRAWS,
+    End,
+    Event,
+    Fail,
+    Idle,
+    Join,
+    Slow,
+    Submit,
+)
+from nonsuch.networks.pool.check.shards import Job, Rule, fault_in_fields
+from nonsuch.networks.pool.check.talk import LAST, SILENCE_SECONDS, TEXT, WINNER
+from nonsuch.networks.pool.liteminer.gob import Message
+
+JOB = Job(TEXT, LAST)
+
+WIDE = Job(TEXT, 10**7)
 """Twice the jobs of the task's own competition, so every pool divides it."""
 
 
@@ -15,7 +30,8 @@ class Pool(Role):
     """A pool of LiteMiner."""
 
     arguments = ("-p", "{port}")
-    together = 4
+    together = 4 + len(DRAWS)  # The histories mostly wait.
+    limits_computing = True
 
     def __init__(self) -> None:
         self._has_fields = True
@@ -23,11 +39,11 @@ class Pool(Role):
     @step("The client gets the lowest hash of all results", weight=3)
     async def answer(self, trial: Trial) -> None:
         """The miner with the lowest hash is the last one to report."""
-        crew, job = await Crew(trial).start(), Job(TEXT, LAST, "is slow")
-        answer = await _solved(crew, job, "With two miners")
-        self._has_fields = not (fault := _fault_in_fields(job, answer))
+        rule = Rule("With two miners")
+        await Crew(trial, rule).play(Join(2), Submit(JOB), Slow(WINNER, PAUSE_SECONDS))
+        self._has_fields = not (fault := fault_in_fields(JOB, answer := rule.answers[-1]))
         if fault:
-            raise Wrong(fault, sent=_transaction(job), came=str(answer), goes_on=True)
+            raise Wrong(f"Your {fault}", sent=str(JOB), came=str(answer), goes_on=True)
 
     @step("Two miners get different parts of a large job", answer, weight=2)
     async def shares(self, trial: Trial) -> None:
@@ -37,135 +53,104 @@ class Pool(Role):
         except Wrong:
             one, other = await _first_requests(trial, 2.0)
         # A pool may give a small interval to two miners, to compare their results.
-        if min(one.upper, other.upper) - max(one.lower, other.lower) > WIDE // 4:
+        if min(one.upper, other.upper) - max(one.lower, other.lower) > WIDE.last // 4:
             raise Wrong(
                 "Both miners get the same nonces. The task divides the job among them.",
-                sent=str(Message(Kind.TRANSACTION, TEXT, upper=WIDE)),
+                sent=str(WIDE),
                 came=f"{one}\n{other}",
             )
 
     @step("The nonces end with N, which counts too", answer)
     async def last_nonce(self, trial: Trial) -> None:
         """First N + 1 has the lowest hash, and then N."""
-        crew = await Crew(trial).start()
-        await _solved(crew, Job(TEXT, WINNER - 1, beyond=1), f"With N = {WINNER - 1}")
-        job, when = Job(TEXT, WINNER), "If N has the lowest hash"
+        rule = Rule(f"With N = {WINNER - 1}", beyond=1)
+        await Crew(trial, rule).play(Join(2), Submit(Job(TEXT, WINNER - 1)))
+        job, rule = Job(TEXT, WINNER), Rule("If N has the lowest hash")
         try:
-            await _solved(await Crew(trial).start(), job, when)
+            await Crew(trial, rule).play(Join(2), Submit(job))
         except Wrong:
-            if not (ends := [each for each in job.requests if each.upper == WINNER]):
+            requests = (request for shards in rule.shards.values() for request in shards.requests)
+            if not (ends := [request for request in requests if request.upper == WINNER]):
                 raise
-            await _solved(await Crew(trial).start(), Job(TEXT, WINNER, hashes_upper=True), when)
+            await Crew(trial, Rule(rule.when, hashes_upper=True)).play(Join(2), Submit(job))
             raise Advice(
                 "Your last interval has Upper = N, so N counts only if a miner also hashes Upper."
                 " The course's miners stop before it: send Upper = N + 1.",
-                sent=_transaction(job),
+                sent=str(job),
                 came=str(ends[0]),
             ) from None
 
     @step("A job with N = 0 has the answer 0", last_nonce)
     async def zero(self, trial: Trial) -> None:
         """The only hash is above 2**63."""
-        await self._exact(await Crew(trial).start(), Job("cherry", 0), "With N = 0")
+        job, rule = Job("cherry", 0), Rule("With N = 0")
+        await Crew(trial, rule).play(Join(2), Submit(job))
+        self._check_fields(rule, job)
 
     @step("A second job gets its own answer", answer)
     async def second_job(self, trial: Trial) -> None:
         """The first job has the lower hash."""
-        crew = await Crew(trial).start()
-        await _solved(crew, Job(TEXT, LAST), "With two miners")
-        await trial.pause(PAUSE_SECONDS)
-        await self._exact(crew, Job("pear", LAST), "In a second job")
+        job, crew = Job("pear", LAST), Crew(trial, rule := Rule("With two miners"))
+        await crew.play(Join(2), Submit(JOB))
+        rule.when = "In a second job"
+        await crew.play(Idle(PAUSE_SECONDS), Submit(job))
+        self._check_fields(rule, job)
 
     @step("The work of a miner that disconnects is reassigned", answer, weight=2)
     async def crash(self, trial: Trial) -> None:
         """The miner with the lowest hash closes its connection."""
-        await _survived(trial, "leaves", "After a miner has left with its interval")
+        when = "After a miner has left with its interval"
+        await _survived(trial, when, Join(2), Submit(JOB), Fail(WINNER, End.CLOSES))
 
     @step("The work of a miner that is silent for 3 s is reassigned", crash, weight=2)
     async def hang(self, trial: Trial) -> None:
         """Its connection stays open."""
         when = f"After a miner with an interval was silent for {SILENCE_SECONDS:g} s"
-        await _survived(trial, "falls silent", when)
+        await _survived(trial, when, Join(2), Submit(JOB), Fail(WINNER, End.FALLS_SILENT))
 
     @step("A miner that joins during a job gets work", crash)
     async def newcomer(self, trial: Trial) -> None:
         """No other miner is left to do the work."""
         when = "After the only miner has left and a new one has joined"
-        await _survived(trial, "is replaced", when, miners=1)
+        await _survived(trial, when, Join(), Submit(JOB), Fail(WINNER, End.CLOSES), Join())
+
+    @history_step(
+        "In random histories, each job is finished and no honest miner is dropped",
+        draw=DRAWS,
+        count=len(DRAWS),
+        weight=3,
+    )
+    async def histories(self, trial: Trial, history: Sequence[Event]) -> None:
+        """They take longest, so they begin at once."""
+        await Crew(trial, Rule(is_strict=True, beyond=1)).play(*history)
 
     @step("A miner's invalid hash does not reach the client", crash, advice=True)
     async def liar(self, trial: Trial) -> None:
         """The task trusts its miners."""
-        crew = await Crew(trial).start()
-        await _solved(crew, Job(TEXT, LAST, "lies"), "After a miner has sent an invalid hash")
+        rule = Rule("After a miner has sent an invalid hash")
+        await Crew(trial, rule).play(Join(2), Submit(JOB), Fail(WINNER, End.LIES))
 
-    async def _exact(self, crew: Crew, job: Job, when: str) -> None:
-        """Also judge the other fields of the answer, unless `answer` has found fault with them."""
-        answer = await _solved(crew, job, when)
-        if self._has_fields and (fault := _fault_in_fields(job, answer)):
-            raise Wrong(f"{when}, y{fault[1:]}", sent=_transaction(job), came=str(answer))
+    def _check_fields(self, rule: Rule, job: Job) -> None:
+        """Judge the other fields of the answer, unless `answer` has found fault with them."""
+        if self._has_fields and (fault := fault_in_fields(job, answer := rule.answers[-1])):
+            raise Wrong(rule.sentence(fault), sent=str(job), came=str(answer))
 
 
-async def _first_requests(trial: Trial, pause: float) -> list[Message]:
-    crew = await Crew(trial).start(pause=pause)
+async def _first_requests(trial: Trial, pause_seconds: float) -> list[Message]:
+    crew = Crew(trial, Rule())
+    crew.pause_seconds = pause_seconds
+    await crew.play(Join(2))
     missing = "Your pool gives no work to one of two idle miners, while the other one mines."
-    if await crew.run(Job(TEXT, WIDE, only_hold=True), missing):
-        raise Wrong("Your pool answers a large job before any miner has reported a result.")
-    return list(crew.held.values())
+    return await crew.first_requests(WIDE, missing)
 
 
-async def _survived(trial: Trial, fate: Fate, when: str, miners: int = 2) -> None:
-    """The task does not say clearly that an idle miner may be silent."""
-    job = Job(TEXT, LAST, fate)
+async def _survived(trial: Trial, when: str, *history: Event) -> None:
+    """A pool that drops idle miners fails here too, but only `histories` takes points for that."""
     try:
-        await _solved(await Crew(trial).start(miners), job, when)
+        await Crew(trial, Rule(when)).play(*history)
     except Wrong:
-        await _solved(
-            await Crew(trial, always_beat=True).start(miners), Job(TEXT, LAST, fate), when
-        )
+        await Crew(trial, Rule(when), always_beat=True).play(*history)
         raise Advice(
             f"{when}, your pool finishes the job only if idle miners send StatusUpdate too. The"
             " course's miners send it only while they mine."
         ) from None
-
-
-async def _solved(crew: Crew, job: Job, when: str) -> Message:
-    """The answer to a job. Raises `Wrong` unless it has the right nonce."""
-    answer = await crew.run(job, f"{when}, your pool gives the client no answer.")
-    assert answer is not None
-    if answer.nonce != job.winner:
-        text = f"{when}, your pool answers {answer.nonce}, not {job.winner}."
-        cause = _cause(crew, job, answer)
-        raise Wrong(f"{text} {cause}", sent=_transaction(job), came=str(answer))
-    return answer
-
-
-def _cause(crew: Crew, job: Job, answer: Message) -> str:
-    if answer.hash == FALSE_HASH:
-        return "It trusts the miner's Hash: hash each reported nonce again."
-    if job.text != TEXT and answer.nonce == WINNER:
-        return "That was the answer to the first job: forget the lowest hash when a job begins."
-    if answer.nonce > job.last:
-        return "Your nonce is above N: end the last interval with Upper = N + 1."
-    if job.winner in job.searched:
-        return "A miner has reported a lower hash: keep the lowest of all results."
-    if any(job.winner in job.nonces(each) for each in job.requests):
-        if crew.held:
-            return "It answers while a miner still mines: wait for the result of every interval."
-        return "The interval with the lowest hash is lost: give it to another miner."
-    return (
-        f"No interval from Lower to Upper - 1 had {job.winner}: hand out all nonces from 0 to N"
-        " before you answer."
-    )
-
-
-def _fault_in_fields(job: Job, answer: Message) -> str:
-    if answer.data != job.text:
-        return f"Your answer has the right nonce, but its Data is not the job's text, {job.text!r}."
-    if answer.hash != (right := hash_of(job.text, job.winner)):
-        return f"Your answer has the right nonce, but its Hash is not that of the nonce, {right}."
-    return ""
-
-
-def _transaction(job: Job) -> str:
-    return str(Message(Kind.TRANSACTION, job.text, upper=job.last))

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import functools
+import itertools
 
 from nonsuch.checking import Link, Trial
 from nonsuch.networks.pool.liteminer.gob import Decoder, Encoder, Kind, Message
@@ -14,6 +15,9 @@ TEXT, WINNER, LAST = "grape", 8044, 20_000
 SILENCE_SECONDS = 3.0
 """The task's time after which a pool gives up a miner that has work and sends nothing."""
 
+PIECE_SECONDS = 0.02
+"""Time in which a waiting program reads a piece of a message."""
+
 
 class Talk:
     """One end of a connection. Make it before the first bytes come."""
@@ -21,12 +25,21 @@ class Talk:
     def __init__(self, link: Link) -> None:
         self.link = link
         self._encoder = Encoder()
-        link.reader = Decoder().feed
+        link.reader = link.reader or Decoder().feed
 
     def say(self, kind: Kind, data: str = "", **numbers: int) -> None:
         """Send a message."""
         message = Message(int(kind), data, **numbers)
         self.link.send(self._encoder.encode(message), message)
+
+    async def send(self, trial: Trial, *messages: Message, is_split: bool = False) -> None:
+        """Send messages at once; or in pieces, which end in the length, the middle and a number."""
+        data = b"".join(map(self._encoder.encode, messages))
+        cuts = (1, len(data) // 2, len(data) - 2) if is_split else ()
+        for start, stop in itertools.pairwise((0, *cuts)):
+            self.link.send(data[start:stop], f"bytes {start + 1} to {stop} of {len(data)}")
+            await trial.pause(PIECE_SECONDS)
+        self.link.send(data[max(cuts, default=0) :], " and ".join(map(str, messages)))
 
     def next(self, *kinds: Kind) -> Message | None:
         """Take the next message that has come; with `kinds`, skip those of other kinds."""

@@ -6,6 +6,7 @@ import json
 import math
 import re
 from collections.abc import Sequence
+from statistics import median
 from typing import NamedTuple
 
 from nonsuch.basics.numerals import real_numeral
@@ -27,6 +28,9 @@ CLOCK_SECONDS = 2.0
 
 TICKS_SECONDS = 0.032
 """Two ticks of the coarsest clock, that of Windows."""
+
+EARLY_SECONDS = 0.25
+"""Half of the shortest pause between two races in a row."""
 
 LONG_NONCE_MIN = 20_000
 """A search up to a smaller nonce may be too short for a program's clock."""
@@ -92,14 +96,20 @@ class _Times(NamedTuple):
 
 def as_json(value: object) -> str:
     """A part of a ledger, for people."""
-    return shown(json.dumps(value))
+    text = json.dumps(value, ensure_ascii=False)
+    return shown(text if text.isprintable() else json.dumps(value))
 
 
 def check_proofs(races: Sequence[Race], target: Target) -> None:
     """Judge all but the times. Without a sign of a search, no later step gives points."""
     for each in races:
-        if fault := _fault_in_fields(each) or _fault_in_hash(each.entry, target):
+        if fault := fault_in_proof(each.entry, each.text, target):
             raise each.wrong(fault, goes_on=_show_a_search(races))
+
+
+def fault_in_proof(entry: Fields, text: str, target: Target) -> str:
+    """What is wrong with the entry of this text, apart from its times; empty if nothing is."""
+    return _fault_in_fields(entry, text) or _fault_in_hash(entry, target)
 
 
 def check_difficulty(races: Sequence[Race], target: Target) -> None:
@@ -120,10 +130,15 @@ def check_times(races: Sequence[Race]) -> None:
         for key in ("start_time", "end_time"):
             _check_clock(races, key)
     # A single race is no evidence, since the system may set its clock at any time.
-    if not any(each.is_during_race for each in times):
+    if not any(timing.is_during_race for timing in times):
         raise races[0].wrong("Your start_time and end_time are not the time of day of the search.")
-    if any(each.span < 0 for each in times) and not any(each.span > 0 for each in times):
+    if any(timing.span < 0 for timing in times) and not any(timing.span > 0 for timing in times):
         raise races[0].wrong("Your end_time is before your start_time.")
+    if len(times) >= RACES and _start_early(times):
+        raise races[-1].wrong(
+            "Your start_time is earlier than the transaction. Read the clock when the search"
+            " begins, not before the node waits for a client."
+        )
     if false := _with_false_duration(times):
         raise false[0].race.wrong(
             f"Your time_taken is {false[0].taken:g}, and your end_time is {false[0].span:.6f} s"
@@ -158,11 +173,10 @@ def _has_nonce_with_zero(each: Race) -> bool:
     return puzzle.prove(nonce).hexdigest.startswith("0")
 
 
-def _fault_in_fields(each: Race) -> str:
-    entry = each.entry
+def _fault_in_fields(entry: Fields, text: str) -> str:
     if lacking := [key for key in Entry.__struct_fields__ if key not in entry]:
         return f"Your entry lacks {plural(len(lacking), 'key')} of the task: {', '.join(lacking)}."
-    if entry["transaction_data"] not in (each.text, f"{each.text}\n"):
+    if entry["transaction_data"] not in (text, f"{text}\n"):
         return "Your transaction_data is not the text. Decode what you read, and add nothing to it."
     if type(entry["node"]) not in (str, int) or entry["node"] == "":
         return f"Your node is {as_json(entry['node'])}. Write the winner's name, such as Node1."
@@ -233,17 +247,28 @@ def _times(each: Race) -> _Times:
     return _Times(each, start, end, _seconds(each, "time_taken"))
 
 
+def _start_early(times: list[_Times]) -> bool:
+    """An end_time is not later than its entry, which tells how far the program's clock is ahead."""
+    ahead = median(timing.end - timing.race.seconds for timing in times)
+    return median(timing.start for timing in times) < ahead - EARLY_SECONDS
+
+
 def _with_false_duration(times: list[_Times]) -> list[_Times]:
     """The races whose time_taken cannot be true. A pause beside the search may count or not."""
-    impossible = [each for each in times if not each.has_possible_duration]
+    impossible = [timing for timing in times if not timing.has_possible_duration]
     if 2 * len(impossible) > len(times):
         return impossible
-    counted = [each for each in times if each.is_long and each.nonce < COUNTED_NONCE_MAX]
+    in_milliseconds = [
+        timing for timing in times if 800 * timing.span < timing.taken < 1010 * timing.span
+    ]
+    if len(in_milliseconds) >= RACES - 1:
+        return in_milliseconds
+    counted = [timing for timing in times if timing.is_long and timing.nonce < COUNTED_NONCE_MAX]
     if len(counted) > 1 and all(0 < e.taken < e.nonce / HASHES_SECOND_MAX for e in counted):
         return counted
-    long = [each for each in times if each.is_long and each.taken > TICKS_SECONDS]
+    long = [timing for timing in times if timing.is_long and timing.taken > TICKS_SECONDS]
     if len(long) > 1 and all(each.span < each.taken / 100 for each in long):
         return long
-    is_unmeasured = len(times) >= RACES and len({each.taken % 1 for each in times}) == 1
-    clear = [each for each in times if each.is_long or each.taken > TICKS_SECONDS]
+    is_unmeasured = len(times) >= RACES and len({timing.taken % 1 for timing in times}) == 1
+    clear = [timing for timing in times if timing.is_long or timing.taken > TICKS_SECONDS]
     return [each for each in clear if is_unmeasured and abs(each.taken - each.span) > TICKS_SECONDS]

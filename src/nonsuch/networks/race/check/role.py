@@ -5,22 +5,19 @@ It only reads the ledger, which may have entries of earlier runs. So each transa
 
 from __future__ import annotations
 
-import asyncio
-import itertools
-import json
-import secrets
-import time
-from collections.abc import Iterable
+from collections.abc import Sequence
 
-import msgspec
-
-from nonsuch.checking import Advice, CannotTell, Link, Role, Trial, Wrong, step
-from nonsuch.checking.links import shown
-from nonsuch.checking.trial import IDLE_BYTES
-from nonsuch.errors import LocalError
+from nonsuch.checking import Advice, CannotTell, Role, Skipped, Trial, Wrong, history_step, step
+from nonsuch.networks.race.check.clients import (
+    LEDGER,
+    LOSERS_SECONDS,
+    MISSING,
+    Clients,
+    Invalid,
+    Player,
+)
 from nonsuch.networks.race.check.entries import (
     RACES,
-    Fields,
     Race,
     advise_on_form,
     as_json,
@@ -28,167 +25,25 @@ from nonsuch.networks.race.check.entries import (
     check_proofs,
     check_times,
 )
+from nonsuch.networks.race.check.histories import (
+    ALL_NODES,
+    NODES,
+    Event,
+    Misnamed,
+    Send,
+    draw,
+    new_texts,
+    possible,
+)
+from nonsuch.networks.race.check.texts import PREPARED_WORK_MAX, strict_text
 from nonsuch.networks.race.settings import RACE_PORT, RaceSettings
-from nonsuch.system.clock import monotonic
-from nonsuch.text.encodings import read_text
-from nonsuch.work.presets import race
-from nonsuch.work.target import TARGET_MAX, Target
-
-LEDGER = "ledger.json"
-NODES = 3
-
-CHECKED_BYTES_MAX = 2**24
-"""The largest ledger that a check reads: some 50,000 entries."""
-
-LOSERS_SECONDS = 3.0
-"""Time for the searches of the losers. A program with a loop that never sleeps is never calm."""
-
-REPLY_SECONDS = 1.5
-"""After this time a client ends its input. Some versions of nc do so, and others never."""
-
-NEAR_ZERO_BITS_MAX = 12
-
-EARLY_NONCES = range(8, 64)
-EARLY_WORK_MAX = 2**17
-"""The first text has a valid nonce among these, unless it takes too long to find such a text."""
-
-HASH_SECONDS_MAX = 10 / 30_000
-"""Processor time for each expected hash. At 30,000 hashes a second, one in 22,000 searches from a
-random nonce needs more. Python is about 20 times as fast."""
+from nonsuch.work.target import Target
 
 HEAD_STARTS_MAX = 4 * NODES
 """Races in which a second node may win, if the nodes pass each transaction on to each other."""
 
-
-class _Invalid(Wrong):
-    """The program has written an invalid ledger."""
-
-
-class _Ledger:
-    """The file as it was last read. If its `text` is invalid, `fault` says why."""
-
-    def __init__(self, trial: Trial) -> None:
-        self._path = trial.folder / LEDGER
-        self.text = self.fault = ""
-        self.entries: list[Fields] = []
-
-    def read(self) -> bool:
-        """Read it again. False if it is invalid, which it also is while a program writes it."""
-        try:
-            text = read_text(self._path, CHECKED_BYTES_MAX) if self._path.is_file() else ""
-            if text != self.text or self.fault:
-                self.text, self.fault = text, ""
-                self.entries = msgspec.convert(json.loads(text.strip() or "[]"), list[Fields])
-        except (LocalError, ValueError, RecursionError, msgspec.ValidationError) as error:
-            self.fault = "nested too deeply" if isinstance(error, RecursionError) else str(error)
-        return not self.fault
-
-    def winners(self, text: str) -> list[Fields]:
-        """The entries that have this text under any key; none while the file is invalid."""
-        entries = self.entries if self.read() else []
-        return [
-            entry
-            for entry in entries
-            if any(isinstance(each, str) and text in each for each in entry.values())
-        ]
-
-
-class _Clients:
-    """The clients of a program that was just started.
-
-    `earlier` are the entries before that, and `links` the connections that have sent the last text.
-    """
-
-    def __init__(self, trial: Trial) -> None:
-        self._trial = trial
-        self.ledger = _Ledger(trial)
-        if not self.ledger.read():
-            raise CannotTell(
-                f"The {LEDGER} of an earlier run is invalid ({self.ledger.fault}), and your program"
-                " might replace it. Repair the file or move it away, and check again."
-            )
-        self.earlier = self.ledger.entries
-        self._port = trial.port()
-        self.links: list[Link] = []
-
-    @classmethod
-    async def of(cls, trial: Trial) -> _Clients:
-        """Start the program, and wait until all its nodes listen."""
-        self = cls(trial)
-        await trial.start(self._port)
-        for node in range(NODES):
-            await trial.listening(self._port + node)
-        return self
-
-    async def send(self, data: bytes, nodes: Iterable[int] = range(NODES)) -> None:
-        """Send a line to these nodes at once, as `echo` and `nc` do."""
-        links = [await self._trial.connect(f"client {n + 1}", self._port + n) for n in nodes]
-        for link in links:
-            link.send(data + b"\n")
-        await self._trial.wait(lambda: all(each.is_closed for each in links), REPLY_SECONDS)
-        self.links = links
-        for link in links:
-            # If the program has closed first, a second end would block its port for a minute.
-            if not link.is_closed:
-                link.end_input()
-
-    async def race(self, text: str, missing: str, nodes: Iterable[int] = range(NODES)) -> Race:
-        """Send a text to these nodes at once, and wait until the race is over."""
-        ledger, sent_at, began = self.ledger, time.time(), monotonic()
-        await self.send(text.encode(), nodes)
-        try:
-            await self._trial.expect(lambda: ledger.winners(text), missing, searches=True)
-            seconds = monotonic() - began
-            await self._trial.calms(LOSERS_SECONDS)
-            entries = await self._trial.expect(lambda: ledger.winners(text), missing)
-            return Race(text, entries, sent_at, seconds)
-        except Wrong:
-            if ledger.fault:
-                raise _Invalid(
-                    f"Your {LEDGER} is not one JSON array of objects ({ledger.fault}). Read the"
-                    " array, append the entry, and write the whole array.",
-                    came=shown(ledger.text.encode()),
-                ) from None
-            raise
-
-    async def first_race(self) -> Race:
-        """A race that is short even for a slow program, so that an endless search is wrong."""
-        program, target = self._trial.program, self._trial.target
-        if target.work > EARLY_WORK_MAX:
-            return await self.race(_transaction(target), _MISSING)
-        text, nonce = await asyncio.to_thread(_early_transaction, target)
-        was_calm = await self._trial.calms(LOSERS_SECONDS)
-        clock, cpu_seconds = program.clock, program.cpu_seconds
-        try:
-            return await self.race(text, _MISSING)
-        except CannotTell:
-            used = program.cpu_seconds - cpu_seconds
-            enough = max(1, (program.clock - clock) / 2, target.work * HASH_SECONDS_MAX)
-            # The time may also go into a loop that only waits, or into printing each hash.
-            if used < enough or not was_calm or program.output_bytes > IDLE_BYTES:
-                raise
-        raise Wrong(
-            f"Your program computes for {used:.0f} s and writes no entry, but the nonce {nonce} is"
-            " already valid. Hash a new nonce in each round, and stop at the first valid hash."
-        )
-
-    async def head_start(self, node: int) -> tuple[Race, Wrong | CannotTell | None]:
-        """A race that one node begins alone, and the finding if it writes no entry alone."""
-        text, failure = _transaction(self._trial.target), None
-        missing = (
-            f"Node {node + 1} writes no entry if it gets a transaction first, but another node"
-            " does. Each node must search, and be able to win."
-        )
-        try:
-            await self.race(text, missing, [node])
-        except (Wrong, CannotTell) as finding:
-            failure, finding.sent = finding, rf"{text}\n, to port {self._port + node}"
-        await self.send(text.encode(), (each for each in range(NODES) if each != node))
-        await self._trial.calms(LOSERS_SECONDS)
-        return await self.race(text, _MISSING, ()), failure
-
-
-_MISSING = f"No entry with the transaction appears in {LEDGER}, in the folder of the check."
+SLOW_EVENTS_MAX = 8
+"""The length of a history if the target is hard, or if each race must wait for the one before."""
 
 
 class RaceRole(Role):
@@ -198,22 +53,25 @@ class RaceRole(Role):
     ports = NODES
     usual_target = RaceSettings().target
     hardest_target = Target.from_zero_bits(24)
+    limits_computing = True
 
     def __init__(self) -> None:
         self._races: list[Race] = []
-        self._invalid: _Invalid | None = None
+        self._invalid: Invalid | None = None
         self._has_proofs = self._keeps_all = False
+        self._head_starts: list[tuple[Race, Wrong | CannotTell | None]] = []
+        self._breaking_history: Sequence[Event] = ()
 
     @step("A transaction gets an entry with a valid hash and correct times", weight=3)
     async def ledger(self, trial: Trial) -> None:
         """`again` judges a later race without an entry, and `late_node` the number of entries."""
         clients, self._races = await self._started(trial), []
         try:
-            self._races.append(await clients.first_race())
+            self._races.append(await clients.short_race(MISSING))
             while len(self._races) < RACES:
-                self._races.append(await clients.race(_transaction(trial.target), _MISSING))
+                self._races.append(await clients.race(strict_text(trial.target), MISSING))
         except (Wrong, CannotTell) as finding:
-            self._invalid = finding if isinstance(finding, _Invalid) else None
+            self._invalid = finding if isinstance(finding, Invalid) else None
             if not self._races:
                 raise
         self._keeps_all = sum(each.text in clients.ledger.text for each in self._races) == RACES
@@ -232,11 +90,11 @@ class RaceRole(Role):
     async def again(self, trial: Trial) -> None:
         """The task does not say whether a ledger outlives its program."""
         clients = await self._started(trial)
-        texts = [_transaction(trial.target) for _ in range(2 if self._keeps_all else RACES)]
-        for number, text in enumerate(texts, 1):
+        texts = []
+        for number in range(1, (2 if self._keeps_all else RACES) + 1):
             missing = f"Transaction {number} gets no entry. Each transaction begins a new race."
-            await clients.race(text, missing)
-            if not all(each in clients.ledger.text for each in texts[:number]):
+            texts.append((await clients.short_race(missing)).text)
+            if not all(text in clients.ledger.text for text in texts):
                 raise Wrong(
                     f"Entry {number} has replaced an earlier one. Append to the ledger.",
                     came=as_json(clients.ledger.entries),
@@ -254,10 +112,11 @@ class RaceRole(Role):
         """Each node gets a text before the others. It wins, or all nodes wait for each other."""
         for each in self._races:
             _check_one(each, "to all nodes at once")
-        clients = await _Clients.of(trial)
-        races, failures = [], []
+        clients = await Clients.of(trial)
+        races, failures, self._head_starts = [], [], []
         for number in range(HEAD_STARTS_MAX):
             late, failure = await clients.head_start(number % NODES)
+            self._head_starts.append((late, failure))
             _check_one(late, "to one node before the others")
             if len(self._races) < RACES:  # It takes only a few transactions, which `again` names.
                 return
@@ -275,14 +134,41 @@ class RaceRole(Role):
         if self._has_proofs:
             check_proofs(races, trial.target)
 
+    @history_step(
+        "Each of many overlapping transactions gets one right entry",
+        ledger,
+        draw=draw,
+        possible=possible,
+        count=1,
+        weight=2,
+    )
+    async def histories(self, trial: Trial, events: Sequence[Event]) -> None:
+        """The check never repairs a ledger, so no history can follow one that has broken it."""
+        if self._invalid and events != self._breaking_history:
+            raise Skipped(_BROKEN)
+        check_proofs(self._races, trial.target)  # If they fail, the history would fail too.
+        clients = await self._started(trial)
+        try:
+            try:
+                await self._play(trial, clients, events)
+            except Misnamed:
+                if not await self._passes_on(clients):
+                    raise
+                await self._play(trial, clients, events)  # Now the names are not judged.
+        except Invalid as finding:
+            self._invalid, self._breaking_history = finding, events
+            raise
+
     @step("Bytes that are not UTF-8 do not crash a node", again, advice=True)
     async def garbage(self, trial: Trial) -> None:
         """All nodes get them, since one that survives would hide the others."""
-        clients = await _Clients.of(trial)
-        await clients.send(b"caf\xe9")
+        if self._invalid:
+            raise Skipped(_BROKEN)
+        clients = await Clients.of(trial)
+        await clients.send([(node, b"caf\xe9\n") for node in ALL_NODES])
         await trial.calms(LOSERS_SECONDS)
         try:
-            await clients.race(_transaction(trial.target), _MISSING)
+            await clients.short_race(MISSING)
         except Wrong:
             raise Wrong(
                 "After bytes that are not UTF-8, your nodes accept no more transactions. Catch the"
@@ -290,37 +176,44 @@ class RaceRole(Role):
                 sent=r"caf\xe9\n, and then a transaction",
             ) from None
 
-    async def _started(self, trial: Trial) -> _Clients:
-        if self._invalid:  # The program itself has left that file, in the step `ledger`.
+    async def _play(self, trial: Trial, clients: Clients, events: Sequence[Event]) -> None:
+        while len(self._head_starts) < NODES:  # `--only` has left out the step `late_node`.
+            self._head_starts.append(await clients.head_start(len(self._head_starts)))
+        nodes_wait = all(failure for _, failure in self._head_starts)
+        if nodes_wait or trial.target.work > PREPARED_WORK_MAX:
+            events = events[:SLOW_EVENTS_MAX]
+        texts = await new_texts(events, trial.target)
+        player = Player(trial, clients, texts, () if nodes_wait else self._names())
+        if nodes_wait:
+            for transaction in texts:
+                await player.play([Send(transaction)])
+        else:
+            await player.play(events)
+
+    def _names(self) -> list[object]:
+        """The name of each node; none unless each has won all its head starts under one name."""
+        winners = [ended.entry.get("node") for ended, _ in self._head_starts]
+        names = winners[:NODES]
+        is_regular = all(name == names[number % NODES] for number, name in enumerate(winners))
+        return names if is_regular and len({*map(str, names)}) == NODES else []
+
+    async def _passes_on(self, clients: Clients) -> bool:
+        """Whether nodes also win transactions that only another node has received."""
+        while self._names() and len(self._head_starts) < HEAD_STARTS_MAX:
+            self._head_starts.append(await clients.head_start(len(self._head_starts) % NODES))
+        return not self._names()
+
+    async def _started(self, trial: Trial) -> Clients:
+        if self._invalid:  # The program itself has left that file, in an earlier step.
             raise self._invalid
-        return await _Clients.of(trial)
+        return await Clients.of(trial)
 
     def _has_one_name(self, races: list[Race]) -> bool:
         names = {str(each.entry.get("node")) for each in (*self._races, *races)}
         return self._has_proofs and len(names) == 1
 
 
-def _new_text() -> str:
-    return f"Alice pays Bob {secrets.randbelow(10**12)} coins"
-
-
-def _early_transaction(target: Target) -> tuple[str, int]:
-    """A new text, and its valid nonce among `EARLY_NONCES`."""
-    while True:
-        puzzle = race(text := _new_text())
-        ranks = puzzle.ranks(puzzle.digests(EARLY_NONCES))
-        if target.admits(lowest := min(ranks)):
-            return text, EARLY_NONCES[ranks.index(lowest)]
-
-
-def _transaction(target: Target) -> str:
-    """A new text, with which a search for too few zeros cannot meet the target by luck."""
-    near = max(min(16 * target.value, TARGET_MAX), TARGET_MAX >> NEAR_ZERO_BITS_MAX)
-    while True:
-        text = _new_text()
-        ranks = (each.rank for each in map(race(text).prove, itertools.count()))
-        if target.work == 1 or not target.admits(next(filter(Target(near).admits, ranks))):
-            return text
+_BROKEN = f"Your program has left an invalid {LEDGER}."
 
 
 def _check_one(ended: Race, how: str) -> None:

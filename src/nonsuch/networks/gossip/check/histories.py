@@ -1,0 +1,152 @@
+"""The events of a gossip history, and how a seed chooses them.
+
+The miner's own blocks make its chain grow at an unknown speed, so events give lengths relative to
+that chain. Each `Look` costs the miner a block. Therefore several branches come before it, and each
+would be the longest for a miner with a certain mistake.
+"""
+
+from __future__ import annotations
+
+import enum
+from collections.abc import Sequence
+from dataclasses import dataclass
+from random import Random
+from typing import TypeAlias
+
+from nonsuch.networks.gossip.check.forest import BRANCHES
+from nonsuch.text.words import plural
+
+VALID, OTHER_GENESIS, FLAWED, FALSE_GENESIS = "ABCD", "E", "FGH", "H"
+
+LEAD_LONG = 10
+"""A miner that reads once a second does not overtake this lead, unless its target is too easy."""
+
+TURNS_MAX = 5
+
+
+class Order(enum.Enum):
+    """How the new blocks of a branch come."""
+
+    FORWARD = ""
+    TWICE = " Its last blocks come twice."
+    BACKWARD = " Its blocks come in reverse order."
+    MIXED = " Its blocks come in a mixed order."
+    GAP = " One of its blocks is lost."
+
+
+@dataclass(frozen=True)
+class Sender:
+    """One peer sends all events: a miner with a socket for each peer would mix two senders."""
+
+    def __str__(self) -> str:
+        return "The blocks come from peer 2, whose JSON may have another order and no spaces."
+
+
+@dataclass(frozen=True)
+class FalseStart:
+    """Only this block may come before the genesis block."""
+
+    def __str__(self) -> str:
+        return f"A peer sends {FALSE_GENESIS}0, a genesis block without proof of work."
+
+
+@dataclass(frozen=True)
+class Grows:
+    """A branch becomes `lead` blocks longer than the chain. The last `forged` ones have no work."""
+
+    branch: str
+    lead: int
+    order: Order = Order.FORWARD
+    forged: int = 0
+
+    def __str__(self) -> str:
+        base, first, flaw = BRANCHES[self.branch]
+        origin = f"forks after {base}{first - 1}" if base else "begins at the genesis block"
+        origin = origin if first else "has another genesis block"
+        origin += "" if flaw is None else f"; {self.branch}{flaw} has no proof of work"
+        blocks, word = plural(abs(self.lead), "block"), "longer" if self.lead > 0 else "shorter"
+        length = f"{blocks} {word} than" if self.lead else "as long as"
+        forged = f" It ends with {plural(self.forged, 'block')} without proof of work."
+        return (
+            f"A peer sends branch {self.branch} ({origin}), {length} the chain."
+            f"{forged * bool(self.forged)}{self.order.value}"
+        )
+
+
+@dataclass(frozen=True)
+class Extends:
+    """A branch on a block that the miner has found."""
+
+    def __str__(self) -> str:
+        return "A peer mines branch X on a block of your miner, 2 blocks longer than the chain."
+
+
+class Repeats(enum.Enum):
+    """Blocks that the miner knows."""
+
+    GENESIS = "the genesis block"
+    OLD = "some earlier blocks"
+    OWN = "your miner's first blocks"
+
+    def __str__(self) -> str:
+        return f"A peer repeats {self.value}."
+
+
+@dataclass(frozen=True)
+class Look:
+    """The events between two looks reach the miner at once."""
+
+    def __str__(self) -> str:
+        return "The check waits for your miner's next block."
+
+
+Event: TypeAlias = Sender | FalseStart | Grows | Extends | Repeats | Look
+
+
+def draw(random: Random) -> list[Event]:
+    """Rounds in which the chain may change, and then blocks come that must not change it."""
+    changes: list[list[Event]] = []
+    extends, names = random.random() < 0.5, random.sample(VALID, 2)
+    if extends:
+        changes.append([Extends(), Grows(random.choice(names), -1)])
+    changes.append(_overtaking(random, names, random.randint(LEAD_LONG, LEAD_LONG + 4)))
+    changes.append([Grows(random.choice(names), 0)])
+    random.shuffle(changes)
+    decoys = random.sample(_decoys(random, names), 6) + random.sample(_decoys(random, names), 3)
+    early: list[Event] = [Sender(), FalseStart(), decoys.pop(), Grows(OTHER_GENESIS, 3)]
+    events = [event for event in early if random.random() < 0.5]
+    for change in (_overtaking(random, names, random.randint(3, 12)), *changes):
+        events += [*change, decoys.pop(0), decoys.pop(0), random.choice([*Repeats]), Look()]
+    return events
+
+
+def _overtaking(random: Random, pair: Sequence[str], lead: int) -> list[Event]:
+    """Two branches overtake each other. A miner that misses a turn takes the last, shorter one."""
+    names = random.sample(pair, 2)
+    events: list[Event] = []
+    for turn in range(random.randint(1, TURNS_MAX)):
+        name, length = names[turn % 2], 2 if turn else lead
+        if random.random() < 0.25:  # A miner that drops these orphans gets them again.
+            events.append(Grows(name, length, random.choice((Order.BACKWARD, Order.MIXED))))
+        order = random.choice((Order.FORWARD, Order.FORWARD, Order.FORWARD, Order.TWICE))
+        events.append(Grows(name, length, order))
+    return [*events, Grows(names[(turn + 1) % 2], -1)]
+
+
+def _decoys(random: Random, valid: Sequence[str]) -> list[Grows]:
+    """Branches that the miner must not follow."""
+
+    def longer(names: Sequence[str], *orders: Order, is_forged: bool = False) -> Grows:
+        lead = random.randint(3, 6)
+        forged = lead + random.randint(0, 2) if is_forged else 0
+        return Grows(random.choice(names), lead, random.choice(orders), forged)
+
+    in_order, late = (Order.FORWARD, Order.TWICE), (Order.BACKWARD, Order.MIXED)
+    return [
+        longer(FLAWED, *in_order),
+        longer(FLAWED, Order.FORWARD, *late),
+        longer(valid, *in_order, is_forged=True),
+        longer(valid, *late, is_forged=True),
+        longer(valid, Order.GAP),
+        Grows(OTHER_GENESIS, random.choice((-3, -2))),
+    ]

@@ -1,0 +1,346 @@
+"""Random histories of a race, and their rule.
+
+Each transaction gets one entry, from a node that has received it, and the ledger keeps the entry.
+"""
+
+from __future__ import annotations
+
+import json
+from collections import Counter, defaultdict
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, replace
+from random import Random
+
+from nonsuch.checking import Wrong
+from nonsuch.networks.race.check.entries import Fields, as_json, fault_in_proof
+from nonsuch.networks.race.check.texts import (
+    NUMBER,
+    PREPARED_WORK_MAX,
+    USUAL_FORM,
+    new_text,
+    quick_text,
+    slow_text,
+)
+from nonsuch.work.target import Target
+
+NODES = 3
+ALL_NODES = tuple(range(NODES))
+
+FORMS = (
+    "Zoë pays Jürgen # €",
+    "李明 pays Дмитрий # 🙂",
+    'Bob\'s note says "pay #" in C:\\new\\table',
+    "bob  pays\tCarol   # coins in Berlin",
+    "  Erin pays Frank # coins \r",
+    "00#",
+    '{"from": "Alice", "to": ["Bob"], "amount": #}',
+    "100% of # to <Bob> & %s; a|b, $c/d: 1.5.",
+)
+
+FILLER = "Alice pays Bob 5 coins, " * 40
+LONG_FORM = f"{FILLER}and the fee is #"
+"""It fits into the 1,024 bytes that programs of the lab read."""
+
+NONCES = (0, 0, 0, 1, 9, 10, 47)
+"""Few, so that different transactions have the same nonce."""
+
+BURSTS = 4
+"""Moments in which all nodes write. Each is a chance to see that the ledger has no lock."""
+
+CALLERS_MAX = 2
+"""Clients of a node at one moment. With `listen(1)`, it serves one and lets one wait."""
+
+SHOWN_CHARACTERS_MAX = 60
+
+
+@dataclass(frozen=True)
+class Transaction:
+    """A text of this `form`, with this first valid `nonce`. Without one, its search is long.
+
+    With an `original`, it is the text of that transaction with an `ending`, or else in capitals.
+    """
+
+    number: int
+    form: str = USUAL_FORM
+    nonce: int | None = None
+    original: Transaction | None = None
+    ending: str = ""
+
+    def __str__(self) -> str:
+        if self.original:
+            change = f'and then "{self.ending}"' if self.ending else "in capitals"
+            return f"transaction {self.number} (the text of {self.original.number} {change})"
+        text = json.dumps(self.form, ensure_ascii=False).replace(NUMBER, "…")
+        if len(text) > SHOWN_CHARACTERS_MAX:
+            text = f"about {len(self.form)} characters"
+        search = "a long search" if self.nonce is None else f"nonce {self.nonce}"
+        return f"transaction {self.number} ({text}, {search})"
+
+
+@dataclass(frozen=True)
+class Send:
+    """A transaction for some nodes. If it `joins` the event before it, both happen at once."""
+
+    transaction: Transaction
+    nodes: tuple[int, ...] = ALL_NODES
+    joins: bool = False
+    line_end: bytes = b"\n"
+
+    def __str__(self) -> str:
+        subject = "At the same moment, a client" if self.joins else "A client"
+        how = "" if self.line_end else ", without a line feed"
+        return f"{subject} sends {self.transaction} to {_named(self.nodes)}{how}."
+
+
+@dataclass(frozen=True)
+class Repeat:
+    """A transaction that all nodes have had. The task leaves open if it gets a second entry."""
+
+    transaction: Transaction
+
+    def __str__(self) -> str:
+        return f"Later, a client sends transaction {self.transaction.number} to all nodes again."
+
+
+@dataclass(frozen=True)
+class Wait:
+    """Without it, the next event does not wait for the searches."""
+
+    def __str__(self) -> str:
+        return "The clients wait until each transaction has an entry."
+
+
+Event = Send | Repeat | Wait
+
+
+def _named(nodes: Sequence[int]) -> str:
+    return "all nodes" if len(nodes) == NODES else " and ".join(f"node {n + 1}" for n in nodes)
+
+
+def draw(random: Random) -> list[Event]:
+    """Each history has all forms of text, and all kinds of overlap."""
+    return [*_Drawing(random).events()]
+
+
+def possible(events: Sequence[Event]) -> list[Event]:
+    """Drop a repetition unless all nodes have had its text, and limit the clients of a moment."""
+    receipts: Counter[Transaction] = Counter()
+    kept: list[Event] = []
+    callers: list[int] = []
+    for event in events:
+        if isinstance(event, Send):
+            receipts[event.transaction] += len(event.nodes)
+            has_room = all(callers.count(node) < CALLERS_MAX for node in event.nodes)
+            joins = event.joins and bool(callers) and has_room
+            callers = [*callers * joins, *event.nodes]
+            kept.append(replace(event, joins=joins))
+        elif isinstance(event, Wait) or receipts[event.transaction] == NODES:
+            callers = []
+            kept.append(event)
+    return kept
+
+
+class _Drawing:
+    """A history is a row of short episodes. In the end, each node has had each quick search."""
+
+    def __init__(self, random: Random) -> None:
+        self._random = random
+        self._forms = random.sample(FORMS, len(FORMS))
+        self._lacking: dict[Transaction, list[int]] = {}
+
+    def events(self) -> Iterator[Event]:
+        random = self._random
+        episodes = [self._plain, self._overtaking, self._similar, self._long, self._same_hash]
+        episodes += [self._burst] * BURSTS
+        for episode in random.sample(episodes, len(episodes)):
+            earlier = [transaction for transaction, nodes in self._lacking.items() if nodes]
+            yield from episode()
+            if earlier:
+                yield self._send(random.choice(earlier))
+        quick = [transaction for transaction in self._lacking if transaction.nonce is not None]
+        for number, transaction in enumerate(filter(self._lacking.get, quick)):
+            yield self._send(transaction, NODES, joins=number % 3 > 0)
+        yield Repeat(random.choice(quick))
+        yield self._send(self._new(), NODES)
+
+    def _plain(self) -> Iterator[Event]:
+        yield self._send(first := self._new(), 1)
+        yield Wait()
+        yield self._send(first, 1)
+        yield replace(self._send(self._new(), NODES), line_end=b"")
+
+    def _overtaking(self) -> Iterator[Event]:
+        """A node gets further transactions while it searches, and so does an idle node."""
+        slow, rival = self._add(), self._new()
+        self._lacking[rival] = [*self._lacking[slow]]
+        yield self._send(slow, self._random.randint(1, 2))
+        yield self._send(rival, 1, joins=True)
+        yield self._send(self._new(), NODES)
+        yield Wait()
+
+    def _burst(self) -> Iterator[Event]:
+        """All nodes write to the ledger at once."""
+        nonce, line = self._random.choice(NONCES), self._random.sample(ALL_NODES, NODES)
+        for number in ALL_NODES:
+            transaction = self._add(self._form(), nonce)
+            self._lacking[transaction] = line[number:] + line[:number]
+            yield self._send(transaction, 1, joins=number > 0)
+        yield Wait()
+
+    def _similar(self) -> Iterator[Event]:
+        """One text is the beginning of an earlier one, and of a later one."""
+        short = self._add(nonce=0)
+        longer = [self._add(original=short, ending=ending) for ending in (" and a tip", "!")]
+        for transaction in (longer[0], short, longer[1], self._add(original=short)):
+            yield self._send(transaction, 1)
+            yield Wait()
+
+    def _long(self) -> Iterator[Event]:
+        for _ in range(2):
+            yield self._send(self._add(LONG_FORM, self._random.choice(NONCES)))
+
+    def _same_hash(self) -> Iterator[Event]:
+        """The text "Invoice 1" with the nonce 47 has the hash of "Invoice 14" with 7."""
+        short = self._add("Invoice #", 47)
+        for transaction in self._random.sample([short, self._add(original=short, ending="4")], 2):
+            yield self._send(transaction)
+
+    def _form(self) -> str:
+        return self._forms.pop() if self._forms else USUAL_FORM
+
+    def _new(self) -> Transaction:
+        return self._add(self._form(), self._random.choice(NONCES))
+
+    def _add(
+        self,
+        form: str = USUAL_FORM,
+        nonce: int | None = None,
+        original: Transaction | None = None,
+        ending: str = "",
+    ) -> Transaction:
+        transaction = Transaction(len(self._lacking) + 1, form, nonce, original, ending)
+        self._lacking[transaction] = self._random.sample(ALL_NODES, NODES)
+        return transaction
+
+    def _send(self, transaction: Transaction, count: int = 0, *, joins: bool = False) -> Send:
+        """Send it to this many further nodes, or to a random number."""
+        nodes, count = self._lacking[transaction], count or self._random.randint(1, NODES)
+        self._lacking[transaction] = nodes[count:]
+        return Send(transaction, tuple(nodes[:count]), joins)
+
+
+async def new_texts(events: Sequence[Event], target: Target) -> dict[Transaction, str]:
+    """The text of each transaction, for one run of a history."""
+    sent = dict.fromkeys(event.transaction for event in events if isinstance(event, Send))
+    originals = {transaction.original or transaction for transaction in sent}
+    texts = {original: await _new_text(original, target) for original in originals}
+    for transaction in sent:
+        if transaction.original:
+            text = texts[transaction.original]
+            texts[transaction] = text + transaction.ending if transaction.ending else text.upper()
+    return {transaction: texts[transaction] for transaction in sent}
+
+
+async def _new_text(transaction: Transaction, target: Target) -> str:
+    if target.work > PREPARED_WORK_MAX:
+        return new_text(transaction.form)
+    if transaction.nonce is None:
+        return await slow_text(transaction.form, target)
+    return await quick_text(transaction.form, transaction.nonce, target)
+
+
+class Misnamed(Wrong):
+    """An entry names a node to which no client has sent the transaction."""
+
+
+class Rule:
+    """What the ledger must have. `names` are those of the nodes, if they are known.
+
+    The player notes the `receivers` of each transaction. `winners` are the entries when first seen.
+    """
+
+    def __init__(
+        self, texts: Mapping[Transaction, str], names: Sequence[object], target: Target
+    ) -> None:
+        self._texts, self._names, self._target = texts, names, target
+        self.receivers: dict[Transaction, list[int]] = defaultdict(list)
+        self.winners: dict[Transaction, Fields] = {}
+        self._final: set[Transaction] = set()
+        self._kept: Counter[str] = Counter()
+
+    def lacking(self, sent: Iterable[Transaction], ledger: Sequence[Fields]) -> list[Transaction]:
+        """The transactions that have no entry."""
+        texts = {*map(_text_of, ledger)}
+        return [transaction for transaction in sent if self._text(transaction) not in texts]
+
+    def missing(self, ledger: Sequence[Fields], earlier: Sequence[Fields], silence: Wrong) -> Wrong:
+        """The finding if the ledger lacks an entry for good. It began with the `earlier` ones."""
+        if lost := self.lacking(self.winners, ledger):
+            return self._wrong(lost[0], "had an entry, but it is gone. Keep all entries.", [])
+        transaction = self.lacking(self.receivers, ledger)[0]
+        known = {*map(_text_of, earlier), *map(self._text, self._texts)}
+        if changed := [entry for entry in ledger if _text_of(entry) not in known]:
+            fault = "has no entry with its exact text. Remove only the white space around a text."
+            return self._wrong(transaction, fault, changed)
+        hint = "Each text needs its own entry, also if other nodes search or write at that time."
+        return Wrong(f"{silence} {hint}", sent=self._sent(transaction), came="nothing")
+
+    def judge(self, ledger: Sequence[Fields]) -> None:
+        """Raise `Wrong` unless this ledger, which has each transaction, follows the rule."""
+        for transaction in self.receivers:
+            text = self._text(transaction)
+            self._judge_entries(transaction, [entry for entry in ledger if _text_of(entry) == text])
+        texts = Counter(map(_text_of, ledger))
+        if lost := self._kept - texts:
+            raise Wrong(
+                "Your program removes an earlier entry while it runs. Keep all entries.",
+                came=f"a ledger without {_shown(next(iter(lost)))}",
+            )
+        self._kept = texts
+
+    def _judge_entries(self, transaction: Transaction, entries: list[Fields]) -> None:
+        receivers = self.receivers[transaction]
+        if len(entries) > max(map(receivers.count, receivers)):
+            fault = (
+                f"has {len(entries)} entries. Only the first node wins, so note for each"
+                " transaction whether it has a winner, also after other transactions."
+            )
+            raise self._wrong(transaction, fault, entries)
+        for entry in entries:
+            if fault := fault_in_proof(entry, str(entry["transaction_data"]), self._target):
+                raise self._wrong(transaction, f"has a wrong entry. {fault}", [entry])
+        winner = self.winners.setdefault(transaction, entries[0])
+        if len(receivers) == 1:  # Else a node that has finished earlier may still replace it.
+            self._final.add(transaction)
+        if transaction in self._final and winner not in entries:
+            fault = "has a new entry in place of its first one. Keep the entry of the first node."
+            raise self._wrong(transaction, fault, [winner, *entries])
+        if self._names and winner["node"] not in [self._names[node] for node in receivers]:
+            raise Misnamed(
+                f"Transaction {transaction.number} was sent to {_named(sorted({*receivers}))}, but"
+                f" its entry names {as_json(winner['node'])}. Name the node that found the nonce.",
+                sent=self._sent(transaction),
+                came=_shown(winner),
+            )
+
+    def _wrong(self, transaction: Transaction, fault: str, entries: list[Fields]) -> Wrong:
+        came = _shown(entries) if entries else "nothing"
+        text = f"Transaction {transaction.number} {fault}"
+        return Wrong(text, sent=self._sent(transaction), came=came)
+
+    def _sent(self, transaction: Transaction) -> str:
+        return _shown(self._texts[transaction])
+
+    def _text(self, transaction: Transaction) -> str:
+        return self._texts[transaction].strip()
+
+
+def _shown(value: object) -> str:
+    """The filler of a long text would hide the rest of an entry."""
+    return as_json(json.loads(json.dumps(value).replace(FILLER, f"({len(FILLER)} characters) ")))
+
+
+def _text_of(entry: Fields) -> str:
+    """A program may keep the white space around a text."""
+    text = entry.get("transaction_data")
+    return text.strip() if isinstance(text, str) else f"{text}, which is no text"

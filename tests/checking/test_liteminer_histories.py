@@ -1,0 +1,107 @@
+"""The histories of the roles miner and client find what the fixed steps miss."""
+
+import asyncio
+
+import pytest
+
+from nonsuch.checking import histories
+from nonsuch.networks.pool.check import jobs, requests
+from nonsuch.networks.pool.check.client import USUAL_JOB, Client
+from nonsuch.networks.pool.check.jobs import Job, Reply, Wording
+from nonsuch.networks.pool.check.miner import Miner
+from nonsuch.networks.pool.check.requests import LONG_TEXT, LONG_WINNER, Request, Together
+from nonsuch.networks.pool.check.talk import hash_of
+from tests.checking.checks import CROWD, all_checked, assert_named, checked, python
+
+MINERS = {
+    "reverses": None,
+    "gap": "which is Lower + 4096",
+    "forgets": "does not have the lowest hash",
+    "drops-second": "does not answer a MineRequest",
+    "tires": " StatusUpdate ",  # A long search misses it, or else an endless one.
+}
+
+CLIENTS = {
+    "retries": None,
+    "logs": None,
+    "buffers": None,
+    "mines": "does not print the nonce",
+    "takes-busy": "the pool has sent no ProofOfWork",
+    "greets-once": "not ClientHello",
+    "first-nonce": "does not print the nonce",
+}
+
+
+def usual(role):
+    step = role.histories.histories
+    return [step.of_seed(histories.FIRST_SEED + number) for number in range(step.count)]
+
+
+@CROWD
+@pytest.mark.timeout(300)
+async def test_the_histories_name_each_mistake_and_allow_each_habit(monkeypatch):
+    monkeypatch.setattr(histories, "SHRINK_SECONDS", 0)
+
+    async def assert_found(role, texts, patience):
+        commands = {habit: python("liteminer.py", role, habit) for habit in texts}
+        reports = await all_checked(role, commands, 3, only=("histories",), patience=patience)
+        assert_named(reports, {h: t and ("wrong", "histories", t) for h, t in texts.items()})
+
+    await asyncio.gather(assert_found("miner", MINERS, 0.3), assert_found("client", CLIENTS, 0.5))
+
+
+async def test_an_endless_loop_without_a_heartbeat_is_wrong_in_any_step():
+    command = python("liteminer.py", "miner", "loops")
+    report = await checked("miner", command, only=("edges",), patience=0.1)
+    assert_named({0: report}, {0: ("wrong", "edges", "Look for an endless loop")})
+
+
+def test_the_usual_histories_of_a_miner_have_each_kind_of_request():
+    events = [event for history in usual(Miner) for event in history]
+    asked = [event for event in events if isinstance(event, Request)]
+    asked += [r for pair in events if isinstance(pair, Together) for r in (pair.first, pair.second)]
+    assert {type(event) for event in events} == set(requests.Event.__args__)
+    assert {request.text for request in asked} >= {"", *requests.TEXTS}
+    places = {request.best - request.nonces.start for request in asked}
+    assert places >= {0, *requests.BATCH_ENDS}
+    assert any(request.nonces.start == 0 for request in asked)
+    assert {request.best for request in asked} >= set(requests.ROUND_NONCES)
+    assert any(request.is_split for request in asked)
+
+
+def test_the_prepared_nonce_of_long_intervals_has_the_lowest_hash_of_hundreds_of_millions():
+    assert hash_of(LONG_TEXT, LONG_WINNER) < 2**64 // 200_000_000
+
+
+def test_a_client_that_ends_after_one_reply_meets_each_kind_of_reply_and_job():
+    firsts = [history[:2] for history in usual(Client)]
+    assert {reply for _, reply in firsts} == set(Reply)
+    answered = sorted(job.nonce for job, reply in firsts if reply.is_answer)
+    assert answered[0] == 0
+    assert answered[-1] > 2**63
+    assert not all(job.text.isascii() for job, _ in firsts)
+    assert any(len(job.text) > 127 for job, _ in firsts)
+
+
+def test_a_shorter_history_has_a_reply_only_for_an_open_job():
+    first, second = Job("a", 0, 0), Job("b", 0, 0)
+    events = Reply.ANSWER, first, Reply.BUSY, second, Reply.ANSWER, Reply.ERROR, second
+    assert jobs.possible(events) == [first, Reply.BUSY, Reply.ANSWER, second]
+
+
+@pytest.mark.parametrize(
+    ("answer", "after_refusal", "count"),
+    [
+        ("> Nonce: 8,044\n> ", "> Nonce: 0\n> ", 1),
+        ("grape 8044 104717876787657 in 0.02 s", "0 0 in 0.01 s", 1),
+        ("12:00:01 grape: 8044", "12:00:02 No miners connected: 0", 1),
+        ("8044", "busy\n0", 1),
+        ("Nonce: 8044", "Nonce: None", 0),
+        ("grape 8044", "attempt 0", 0),
+        ("type 3, nonce 8044", "type 7, nonce 0", 0),
+        ("read 8044\nthe answer is 8044", "read 0\nthe pool is busy", 0),
+        ("N is\n20000\nthe nonce is\n8044", "N is\n122\nthe pool is busy", 0),
+    ],
+)
+def test_only_the_clients_own_words_for_an_answer_count_as_one(answer, after_refusal, count):
+    assert Wording(answer, USUAL_JOB).count(after_refusal, ["pear"]) == count
