@@ -41,8 +41,8 @@ async def answering(answer: Callable[[str, str], bytes]) -> AsyncIterator[str]:
     """The URL of a server whose answers `answer` makes, from the login and the method."""
 
     async def serve(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        writer.write(answer(*await asked(reader)))
-        writer.close()
+        with contextlib.closing(writer), contextlib.suppress(EOFError, ConnectionError):
+            writer.write(answer(*await asked(reader)))
 
     server = await asyncio.start_server(serve, "127.0.0.1", 0)
     async with server:

@@ -1,6 +1,7 @@
 """A real node over JSON-RPC: its answers, and every way in which it can fail."""
 
 import asyncio
+import contextlib
 import itertools
 import json
 import re
@@ -156,6 +157,15 @@ async def test_a_node_that_leaves_bitcoin_is_told() -> None:
         assert not await node.other_work()  # A node without this method is older than that change.
         with pytest.raises(NodeUnusable):
             await node.other_work()
+
+
+async def test_the_prepared_node_closes_a_call_without_a_request() -> None:
+    """A pool that stops can leave one. Its socket would fail a later test with a warning."""
+    async with answering(lambda *_: result(CHAIN)) as url:
+        reader, writer = await asyncio.open_connection(*url.removeprefix("http://").split(":"))
+        with contextlib.closing(writer):
+            writer.write_eof()
+            assert await asyncio.wait_for(reader.read(), 10) == b""
 
 
 async def test_a_node_that_hangs_is_told(monkeypatch: pytest.MonkeyPatch) -> None:
