@@ -93,10 +93,16 @@ def test_hints_begin_with_the_alias_of_the_store(tmp_path: Path, monkeypatch) ->
     assert program() == "python dev.py run"
 
 
-def test_hints_begin_with_py_if_it_has_started_python(tmp_path: Path) -> None:
+@pytest.mark.parametrize(
+    "prelude",
+    ["", "import os, psutil; psutil.pids = lambda: [os.getpid()]"],
+    ids=["any process id", "the lowest process id"],
+)
+def test_hints_begin_with_py_if_it_has_started_python(tmp_path: Path, prelude: str) -> None:
     """A copy of cmd with the name py.exe is the parent, as the launcher is."""
     shutil.copyfile(os.environ["COMSPEC"], tmp_path / "py.exe")
-    (tmp_path / "dev.py").write_text("from nonsuch.text.program import *; print(program())")
+    script = f"{prelude}\nfrom nonsuch.text.program import *; print(program())"
+    (tmp_path / "dev.py").write_text(script)
     (tmp_path / "3.bat").write_text(f'@"{sys.executable}" %*')
     typed = quoting.join_posix([sys.executable, "dev.py", "run"])
     printed = subprocess.check_output(

@@ -176,12 +176,13 @@ def _launcher(others: Sequence[str]) -> list[str]:
     import psutil
 
     with suppress(psutil.Error, OSError, ValueError):
-        process: psutil.Process | None = psutil.Process()
+        process = psutil.Process()
         for _ in range(LAUNCHERS_MAX if others else 0):
-            if process := process and process.parent():
-                name, *typed = process.cmdline()
-                if bare_name(name).lower() == "py":
-                    return ["py", *typed[: typed.index(others[0])]]
+            # `parent()` gives None for the lowest process id, which Wine reuses for any program.
+            process = psutil.Process(process.ppid())
+            name, *typed = process.cmdline()
+            if bare_name(name).lower() == "py":
+                return ["py", *typed[: typed.index(others[0])]]
     return []
 
 
