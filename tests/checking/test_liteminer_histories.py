@@ -10,7 +10,7 @@ from nonsuch.networks.pool.check.client import USUAL_JOB, Client
 from nonsuch.networks.pool.check.jobs import Job, Reply, Wording
 from nonsuch.networks.pool.check.miner import Miner
 from nonsuch.networks.pool.check.requests import LONG_TEXT, LONG_WINNER, Request, Together
-from nonsuch.networks.pool.check.talk import hash_of
+from nonsuch.networks.pool.check.talk import hash_of, hashes
 from tests.checking.checks import CROWD, all_checked, assert_named, checked, python
 
 MINERS = {
@@ -71,6 +71,26 @@ def test_the_usual_histories_of_a_miner_have_each_kind_of_request():
 
 def test_the_prepared_nonce_of_long_intervals_has_the_lowest_hash_of_hundreds_of_millions():
     assert hash_of(LONG_TEXT, LONG_WINNER) < 2**64 // 200_000_000
+
+
+def test_the_known_winner_of_the_shorter_interval_has_its_lowest_hash():
+    nonces = min(requests.KNOWN_WINNERS, key=len)
+    lowest = min(nonces, key=lambda nonce: hash_of(LONG_TEXT, nonce))
+    assert lowest == requests.KNOWN_WINNERS[nonces]
+
+
+@pytest.mark.parametrize("seed", range(10))
+def test_the_checker_searches_only_short_intervals_in_its_event_loop(seed, monkeypatch):
+    """A search of 100,000 nonces held up the whole check on a busy machine."""
+
+    def short_hashes(text, nonces):
+        assert len(nonces) <= 5000
+        return hashes(text, nonces)
+
+    monkeypatch.setattr(requests, "hashes", short_hashes)
+    for event in Miner.histories.histories.of_seed(seed):
+        if isinstance(event, Request):
+            assert event.best in event.nonces
 
 
 def test_a_client_that_ends_after_one_reply_meets_each_kind_of_reply_and_job():

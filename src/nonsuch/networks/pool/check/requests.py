@@ -13,7 +13,11 @@ from nonsuch.networks.pool.mistakes import mistake_in_claim
 from nonsuch.work.presets import liteminer
 
 LONG_TEXT, LONG_WINNER, LONG_STOP = "plum", 118_743_241, 600_000_000
-"""A text, and its nonce with the lowest hash below `LONG_STOP`. The checker need not search it."""
+"""A text, and its nonce with the lowest hash below `LONG_STOP`."""
+
+KNOWN_WINNERS = {range(LONG_STOP): LONG_WINNER, range(118_600_000, LONG_WINNER): 118_741_246}
+"""Intervals of `LONG_TEXT`, and their nonces with the lowest hash. A long search would block the
+checker's event loop, and on a busy machine the step would then give no verdict."""
 
 TEXTS = (
     *("grape", "007", " ", "a  b", "\tfig ", "two\nlines\n", "%s {0} \\n \"a\" 'b'"),
@@ -67,8 +71,10 @@ class Request:
     @property
     def best(self) -> int:
         """The nonce with the lowest hash."""
-        if self.text == LONG_TEXT and LONG_WINNER in self.nonces:
-            return LONG_WINNER
+        if self.text == LONG_TEXT:
+            for known, winner in KNOWN_WINNERS.items():
+                if winner in self.nonces and self.nonces[0] in known and self.nonces[-1] in known:
+                    return winner
         return min(self.nonces, key=hashes(self.text, self.nonces).__getitem__)
 
     def fault(self, result: Message, rival: int | None = None) -> str:
