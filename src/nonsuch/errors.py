@@ -43,7 +43,14 @@ class KernelUnavailable(LocalError):
 
 
 class NoProof(LocalError):
-    """The whole range was searched, and no nonce meets the target."""
+    """The whole range was searched, and no nonce meets the target.
+
+    >>> try:
+    ...     nonsuch.solve("hello", zeros=4, upto=999)
+    ... except nonsuch.NoProof:
+    ...     print("search a longer range")
+    search a longer range
+    """
 
 
 class PoolError(LocalError):

@@ -132,6 +132,12 @@ def solve(
 
     Raises `NoProof` if no nonce of the range meets the target, and `LocalError` for an invalid
     argument.
+
+    >>> proof = nonsuch.solve("hello", zeros=4)
+    >>> proof.nonce, proof.hexdigest[:8]
+    (60067, '0000e49e')
+    >>> nonsuch.solve("hello", upto=999).nonce
+    227
     """
     deadline, wanted = deadline_after(timeout), 1 if count is None else _count(count)
     subject, template = _read(subject, template, file, is_hex=hex, is_binary=binary)
@@ -201,6 +207,10 @@ async def solve_async(
     """`nonsuch.solve`, awaited. Cancelling the task stops the search.
 
     A function for `progress` is called in the event loop.
+
+    >>> import asyncio
+    >>> asyncio.run(nonsuch.solve_async("hello", zeros=4)).nonce
+    60067
     """
     from nonsuch.live.solving import awaited
 

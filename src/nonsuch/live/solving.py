@@ -45,6 +45,10 @@ async def search_async(
 
     `progress` is True for a bar, or a plain function, which is called in the event loop. What it
     raises ends the search, and is passed on.
+
+    >>> import asyncio
+    >>> asyncio.run(nonsuch.search_async("hello", range(1000), nonsuch.Lowest())).proof.nonce
+    227
     """
 
     def work(report: Watching, halt: Halt) -> Outcome:
@@ -128,6 +132,11 @@ async def first_async(
     threads: int | None = None,
     progress: Callable[[Progress], None] | bool | None = None,
 ) -> Proof | None:
-    """`nonsuch.first`, awaited: the first nonce in [start, stop) that the target admits."""
+    """`nonsuch.first`, awaited: the first nonce in [start, stop) that the target admits.
+
+    >>> import asyncio
+    >>> asyncio.run(nonsuch.first_async("hello", nonsuch.Target.from_zero_digits(4))).nonce
+    60067
+    """
     question = first_question(subject_of(subject, preset, hash), target, start, stop)
     return await awaited(functools.partial(first_proof, question, threads), progress, Halt())

@@ -25,6 +25,10 @@ class Outcome:
     reached its goal. `shares` are those that `Shares` asks for, ascending; if the search was
     stopped, they lie in `covered` too. `ended_early` is true if the proof ended the search, so that
     nonces after it do not count.
+
+    >>> outcome = nonsuch.search("hello", range(1000), nonsuch.Lowest())
+    >>> outcome.proof.nonce, outcome.covered.total, outcome.stopped
+    (227, 1000, False)
     """
 
     proof: Proof | None

@@ -17,7 +17,13 @@ from nonsuch.work.puzzle import Proof
 
 
 class Halt:
-    """A flag that stops a search. Any thread or signal handler may set it; it then stays true."""
+    """A flag that stops a search. Any thread or signal handler may set it; it then stays true.
+
+    >>> halt = nonsuch.Halt()
+    >>> halt.set()
+    >>> nonsuch.search("hello", range(10**12), nonsuch.Lowest(), halt=halt).stopped
+    True
+    """
 
     def __init__(self, parent: Halt | None = None) -> None:
         self._word = array("I", [0])
@@ -70,4 +76,11 @@ class SearchStopped(NonsuchError):
 
 
 class SearchTimeout(SearchStopped, TimeoutError):
-    """The `timeout` of `solve` has passed before it had the answer."""
+    """The `timeout` of `solve` has passed before it had the answer.
+
+    >>> try:
+    ...     nonsuch.solve("hello", zeros=20, timeout=0.1)
+    ... except nonsuch.SearchTimeout as stopped:
+    ...     print(stopped.proofs)
+    []
+    """

@@ -22,6 +22,11 @@ class Progress:
     """The state of a search: nonces hashed, their total, the seconds so far, and the best proof.
 
     All nonces before `next_nonce` are searched. A pool does not report that number.
+
+    >>> reports = []
+    >>> proof = nonsuch.solve("hello", upto=999_999, progress=reports.append)
+    >>> reports[-1].hashes, reports[-1].total
+    (1000000, 1000000)
     """
 
     hashes: int

@@ -33,6 +33,9 @@ def first(
     The bar of `progress=True` fills with the expected work, `target.work`; a search may need more.
 
     Raises `LocalError` for a range that does not fit the nonce field.
+
+    >>> nonsuch.first("hello", nonsuch.Target.from_zero_digits(4)).nonce
+    60067
     """
     question = first_question(subject_of(subject, preset, hash), target, start, stop)
     return first_proof(question, threads, progress)
@@ -51,6 +54,10 @@ def proofs(
     """All proofs in [start, stop), in ascending order of their nonces; the arguments of `first`.
 
     It searches only while the caller waits for the next proof, so a loop may end at any time.
+
+    >>> target = nonsuch.Target.from_zero_digits(2)
+    >>> [proof.nonce for proof in nonsuch.proofs("hello", target, stop=2000)]
+    [227, 1216, 1377]
     """
     question = first_question(subject_of(subject, preset, hash), target, start, stop)
     return Solver(Series(question), Workers(threads)).proofs()
@@ -67,6 +74,10 @@ def stamp(
 
     `resource` may also be a stamp without a counter, such as `1:22::anna@example.org:a=1::`; an
     empty date and an empty random field are filled in. Raises `LocalError` for an invalid one.
+
+    >>> version, bits, date, resource, *rest = nonsuch.stamp("anna@example.org", 12).split(":")
+    >>> bits, resource
+    ('12', 'anna@example.org')
     """
     subject = begun(Subject.of(resource, "hashcash"))
     target = None if zero_bits is None else Target.from_zero_bits(zero_bits)

@@ -13,7 +13,12 @@ from nonsuch.work.target import Target, check_target
 
 @dataclass(frozen=True, slots=True)
 class First:
-    """Find the first nonce, from the start of the range, whose rank the target admits."""
+    """Find the first nonce, from the start of the range, whose rank the target admits.
+
+    >>> goal = nonsuch.First(nonsuch.Target.from_zero_digits(4))
+    >>> nonsuch.search("hello", range(100_000), goal).proof.nonce
+    60067
+    """
 
     target: Target
 
@@ -23,7 +28,11 @@ class First:
 
 @dataclass(frozen=True, slots=True)
 class Lowest:
-    """Find the nonce with the smallest rank in the range; the smallest such nonce on a tie."""
+    """Find the nonce with the smallest rank in the range; the smallest such nonce on a tie.
+
+    >>> nonsuch.search("hello", range(1000), nonsuch.Lowest()).proof.hexdigest[:8]
+    '001b9254'
+    """
 
 
 @dataclass(frozen=True, slots=True)
@@ -33,6 +42,10 @@ class Shares:
     Choose a limit that few nonces meet, since all of them are kept. With `until` None the
     whole range is searched. The first nonce that `until` admits is found whether or not it meets
     `limit` too.
+
+    >>> goal = nonsuch.Shares(nonsuch.Target.from_zero_digits(2))
+    >>> nonsuch.search("hello", range(2000), goal).shares
+    (227, 1216, 1377)
     """
 
     limit: Target

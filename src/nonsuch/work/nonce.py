@@ -129,7 +129,11 @@ def text_count(classes: Sequence[bytes]) -> int:
 @added_field("width")
 @dataclass(frozen=True)  # Without slots: the oldest pickle protocols then find the default.
 class Decimal:
-    """ASCII decimal digits, at least `width` (1 to 64): nonce 7 is `b"7"`, or `b"007"` with 3."""
+    """ASCII decimal digits, at least `width` (1 to 64): nonce 7 is `b"7"`, or `b"007"` with 3.
+
+    >>> nonsuch.Puzzle("block ", nonsuch.Decimal(3)).preimage(7)
+    b'block 007'
+    """
 
     width: int = 1
 
@@ -168,6 +172,9 @@ class Hex:
     """Exactly `width` (1 to 64) hex digits: with width 4, nonce 255 is `b"00ff"`.
 
     Without a width, a nonce has no leading zeros. With `upper`, the letters are A to F.
+
+    >>> nonsuch.Puzzle("block ", nonsuch.Hex(4)).preimage(255)
+    b'block 00ff'
     """
 
     width: int | None = None
@@ -213,6 +220,9 @@ class Alphabet:
 
     `characters` is ASCII text or any bytes, 2 to 256 different ones. Nonce n is entry n of
     `itertools.product(characters, repeat=length)`: `Alphabet("ab", 1, 2)` counts a, b, aa, ab …
+
+    >>> [nonsuch.Alphabet("ab", 1, 2).encode(nonce) for nonce in range(4)]
+    [b'a', b'b', b'aa', b'ab']
     """
 
     characters: bytes
@@ -276,6 +286,10 @@ class Mask:
 
     A class is ASCII text or any bytes, 1 to 256 different ones. Nonce n is entry n of
     `itertools.product(*classes)`: `Mask(["ab", "01"])` counts a0, a1, b0, b1.
+
+    >>> puzzle = nonsuch.Puzzle("pin ", nonsuch.Mask(["ab", "01"]))
+    >>> [puzzle.preimage(nonce) for nonce in range(4)]
+    [b'pin a0', b'pin a1', b'pin b0', b'pin b1']
     """
 
     classes: tuple[bytes, ...]
@@ -415,7 +429,11 @@ def _check_width(encoding: object, name: str, what: str, unit: str) -> None:
 
 @dataclass(frozen=True, slots=True)
 class Raw:
-    """An unsigned integer of `size` bytes (1 to 8), `order` "big" or "little" endian."""
+    r"""An unsigned integer of `size` bytes (1 to 8), `order` "big" or "little" endian.
+
+    >>> nonsuch.Raw(4, "little").encode(1)
+    b'\x01\x00\x00\x00'
+    """
 
     size: int
     order: Literal["big", "little"]
@@ -455,6 +473,9 @@ class SquareDifference:
     The rule of COMP3221's peer network. It commits to nothing but the previous proof, so the proofs
     run in a short cycle whatever the blocks hold (5, 33, 155 … and back to 100): a chain under this
     rule can be rewritten free of charge. It is here to interoperate, and to show why.
+
+    >>> nonsuch.SquareDifference(100).encode(5)
+    b'-9975'
     """
 
     previous: int

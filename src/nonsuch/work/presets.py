@@ -19,6 +19,11 @@ that its network asks for. Text is taken as UTF-8. Sources: LiteMiner (a course 
 COM-402 homework 9 (gossip), COMP3221 (peer), Bitcoin's protocol documentation ("Block Headers"),
 NIP-01 and NIP-13 (nostr), problem set 2 of MAS.S62 (namechain), the manual of hashcash 1.22, and
 Litecoin Core's tests of scrypt.
+
+>>> nonsuch.presets.liteminer("hello").preimage(7)
+b'hello 7'
+>>> nonsuch.PRESETS["race"].summary
+'transaction then decimal nonce; four zero digits'
 """
 
 from __future__ import annotations

@@ -33,6 +33,11 @@ class RangeSet:
 
     Every method that takes a range takes `start, stop` and raises `ValueError` if start is above
     stop. An empty range (start equal to stop) adds and removes nothing, has no gaps, is covered.
+
+    >>> free = nonsuch.RangeSet([range(100)])
+    >>> free.remove(10, 20)
+    >>> list(free), free.total
+    ([range(0, 10), range(20, 100)], 90)
     """
 
     __slots__ = ("_starts", "_stops")

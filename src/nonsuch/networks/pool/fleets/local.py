@@ -84,6 +84,10 @@ class LocalPool(Client):
     With `dashboard=True` or a port, it serves a dashboard with controls: see `dashboard`.
 
     Returns when all miners have joined. Raises `LocalError` if a process cannot start.
+
+    >>> with nonsuch.LocalPool(miners=2) as pool:
+    ...     pool.submit("hello", zeros=4).result().nonce
+    60067
     """
 
     def __init__(

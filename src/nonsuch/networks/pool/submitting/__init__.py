@@ -65,6 +65,10 @@ def submit(
     an id of your own, `job`, goes on: the same call fetches its answer later.
 
     Raises `LocalError` for an invalid job, and a `PoolError` if the pool gives no valid answer.
+
+    >>> with nonsuch.LocalPool(1) as pool:
+    ...     nonsuch.submit(pool.address, "hello", upto=999).nonce
+    227
     """
     check_progress(progress)
     return run_beside(
@@ -99,7 +103,13 @@ async def submit_async(
     job: str | None = None,
     progress: Callable[[Progress], None] | bool | None = None,
 ) -> Proof | None:
-    """`nonsuch.submit`, awaited. Cancelling the task withdraws a job without an id of your own."""
+    """`nonsuch.submit`, awaited. Cancelling the task withdraws a job without an id of your own.
+
+    >>> import asyncio
+    >>> with nonsuch.LocalPool(1) as pool:
+    ...     asyncio.run(nonsuch.submit_async(pool.address, "hello", upto=999)).nonce
+    227
+    """
     check_progress(progress)
     session = Session(pool, token, tls, Patience(FIRST_CONTACT_SECONDS, math.inf))
     question = _question(subject_of(subject, preset, hash), target, start, upto)
@@ -178,7 +188,13 @@ def submit_proofs(
     token: str = "",
     tls: bool | ssl.SSLContext = False,
 ) -> Iterator[Proof]:
-    """`nonsuch.proofs` at a pool, with the arguments of `submit`. Each proof is one job."""
+    """`nonsuch.proofs` at a pool, with the arguments of `submit`. Each proof is one job.
+
+    >>> target = nonsuch.Target.from_zero_digits(2)
+    >>> with nonsuch.LocalPool(1) as pool:
+    ...     next(nonsuch.submit_proofs(pool.address, "hello", target)).nonce
+    227
+    """
     stop = None if upto is None else stop_after(upto)
     _, puzzle, target, nonces = first_question(
         subject_of(subject, preset, hash), target, start, stop

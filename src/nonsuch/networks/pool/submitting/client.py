@@ -61,6 +61,10 @@ class Client:
     When the client closes, also at the end of the program, it cancels its open jobs, except the
     detached ones. If the program is killed, all jobs that the pool has accepted go on: `jobs` lists
     them, and `job` gets their answers. Any thread may use a client.
+
+    >>> with nonsuch.LocalPool(1) as pool, nonsuch.Client(pool.address) as client:
+    ...     client.submit("hello", zeros=4).result().nonce
+    60067
     """
 
     def __init__(

@@ -66,6 +66,11 @@ class Job(Future[T]):
 
     Its result is a `Proof`, or a list of them if it was submitted with `count`. Callbacks run in a
     thread of the client, and must not wait for the result of a job.
+
+    >>> with nonsuch.LocalPool(1) as pool:
+    ...     job = pool.submit("hello", upto=999)
+    ...     job.result(timeout=60).nonce, job.done()
+    (227, True)
     """
 
     def __init__(self, session: Requester, ticket: Ticket) -> None:
