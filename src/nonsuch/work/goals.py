@@ -58,3 +58,4 @@ class Shares:
 
 
 Goal = First | Lowest | Shares
+"""What `search` is asked for: `First`, `Lowest` or `Shares`."""

@@ -553,6 +553,7 @@ Written = Decimal | Hex | Alphabet | Mask
 
 Positional = Written | Raw
 NonceEncoding = Decimal | Hex | Alphabet | Mask | Raw | SquareDifference | Versions
+"""How a puzzle writes its nonce, such as `Decimal`, `Hex` or `Raw`."""
 
 _CLASSES = frozenset(NonceEncoding.__args__)
 _BUILT_IN = frozenset(kind.encode for kind in _CLASSES)

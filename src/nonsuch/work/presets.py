@@ -324,3 +324,4 @@ _ALL = (
 )
 
 PRESETS: Mapping[str, Preset] = MappingProxyType({preset.name: preset for preset in _ALL})
+"""All presets, by the name that `preset=` and `--preset` take."""
