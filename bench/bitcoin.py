@@ -51,7 +51,7 @@ from nonsuch.live.run import open_files_max
 from nonsuch.live.tcp import Address
 from nonsuch.networks.bitcoin.base58 import to_base58check
 from nonsuch.networks.bitcoin.bitcoind.embedded import EmbeddedNode
-from nonsuch.networks.bitcoin.bitcoind.server import COOKIE_USER, RpcServer
+from nonsuch.networks.bitcoin.bitcoind.rpc_server import COOKIE_USER, RpcServer
 from nonsuch.networks.bitcoin.difficulty import bdiff_target
 from nonsuch.networks.bitcoin.messages import (
     Authorize,

@@ -39,9 +39,9 @@ from nonsuch.search.backends import (
     host_processor,
 )
 from nonsuch.search.cache import CACHE_VARIABLE
-from nonsuch.search.generators import native
-from nonsuch.search.generators.frame import FUNCTION_NAME, Job, job_address
+from nonsuch.search.generators import jit
 from nonsuch.search.generators.layout import Field
+from nonsuch.search.generators.scan_loop import FUNCTION_NAME, Job, job_address
 from nonsuch.search.generators.shaext import shaext_module
 from nonsuch.search.generators.trace import Layout
 from nonsuch.search.measure import CASES, Case, hashlib_loop, midstate_loop, search_rate
@@ -136,7 +136,7 @@ def machine() -> Iterator[str]:
     yield f"- hardware: {hardware()}"
     yield f"- Python: {python_build()}; {ssl.OPENSSL_VERSION} (hashlib)"
     try:
-        yield f"- {native.compiler_version()}"
+        yield f"- {jit.compiler_version()}"
     except KernelUnavailable:
         yield "- no llvmlite"
     yield f"- command: `{' '.join(['python3 dev.py bench', *sys.argv[1:]])}`"
@@ -347,7 +347,7 @@ def bound_cycles(backend: Backend, layout: Layout) -> float:
 
 def rnds2_cycles() -> int:
     """Of this processor."""
-    model = native.host_model()
+    model = jit.host_model()
     return next(cycles for name, cycles in RNDS2_CYCLES.items() if model.startswith(name))
 
 
@@ -355,7 +355,7 @@ def vector_ports(group: str) -> int:
     """Vector instructions a cycle: two of 512 bits; narrower, four on AMD's Zen, three on Intel."""
     if group == "avx512":
         return 2
-    return 4 if native.host_model().startswith("znver") else 3
+    return 4 if jit.host_model().startswith("znver") else 3
 
 
 CLOCK_STEPS = 64
@@ -388,7 +388,7 @@ def clock_rate() -> float:
         "ret i32 %r",
         "}",
     ]
-    scan = native.compile_module("\n".join(lines), host_processor())
+    scan = jit.compile_module("\n".join(lines), host_processor())
     job = Job(row_stop=CLOCK_ROUNDS)
     times = []
     for _ in range(5):
@@ -431,12 +431,12 @@ def compile_cell(layout: Layout, backend: Backend, present: bool) -> str:
     """The median of three compilations without a cache, and of loading."""
     architecture = processors.architecture()
     if not present:
-        target = native.Processor("skylake-avx512", "+sha")
+        target = jit.Processor("skylake-avx512", "+sha")
         module = backend.module(layout, architecture)
-        return f"{cpu_seconds(lambda: native.emit_object(module, target)):.2f}"
+        return f"{cpu_seconds(lambda: jit.emit_object(module, target)):.2f}"
 
     def build() -> None:
-        native.compile_module(backend.module(layout, architecture), host_processor())
+        jit.compile_module(backend.module(layout, architecture), host_processor())
 
     kept = os.environ.get(CACHE_VARIABLE, "")
     with tempfile.TemporaryDirectory() as folder:

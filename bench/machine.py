@@ -12,7 +12,7 @@ import sysconfig
 from pathlib import Path
 
 from nonsuch import KernelUnavailable
-from nonsuch.search.generators import native
+from nonsuch.search.generators import jit
 
 
 def hardware() -> str:
@@ -26,13 +26,13 @@ def hardware() -> str:
 def described() -> str:
     """The processor, Python and LLVM in a few words, for the documentation."""
     processor = hardware().partition(", processors")[0]
-    return f"{processor} (Python {platform.python_version()}, {native.compiler_version()})"
+    return f"{processor} (Python {platform.python_version()}, {jit.compiler_version()})"
 
 
 def _model() -> str:
     """LLVM's name for the processor: virtual machines give many generations the same name."""
     try:
-        return native.host_model()
+        return jit.host_model()
     except KernelUnavailable:
         return "unknown"
 

@@ -28,7 +28,7 @@ from nonsuch import Target
 from nonsuch.checking import histories
 from nonsuch.checking.program import swept
 from nonsuch.checking.results import Result, Verdict
-from nonsuch.checking.running import Order, check
+from nonsuch.checking.runner import Order, check
 from nonsuch.cli.commands.check import role_named
 
 OUTCOMES = ("crashes", "wrong", "unseen", "harmless", "false alarm")

@@ -32,7 +32,7 @@ from logs import wait_for_port
 from nonsuch import Client, Lowest, Puzzle, presets, search
 from nonsuch.live.journal import Journal
 from nonsuch.networks.pool import messages, records
-from nonsuch.networks.pool.server.evidence import quota_for
+from nonsuch.networks.pool.server.result_validation import quota_for
 from nonsuch.networks.pool.wire import PoolWire
 from nonsuch.work.shares import check_shares
 

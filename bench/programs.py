@@ -22,7 +22,7 @@ from contextlib import AbstractContextManager
 import psutil
 
 from nonsuch.search.backends import host_processor
-from nonsuch.search.generators import native
+from nonsuch.search.generators import jit
 
 Rate = Callable[[], float]
 """Runs for a moment, and returns the hashes for each second of processor time."""
@@ -159,7 +159,7 @@ def xkcp(library: str, _: str, features: Features) -> AbstractContextManager[Rat
     else:
         raise ProgramFailed(f"{library} has no parallel permutation for these features")
     kind = ctypes.CFUNCTYPE(None, ctypes.c_void_p, ctypes.c_void_p, ctypes.c_uint64)
-    repeat = native.compile_functions(REPEAT, host_processor(), {"repeat": kind})["repeat"]
+    repeat = jit.compile_functions(REPEAT, host_processor(), {"repeat": kind})["repeat"]
     states = (ctypes.c_uint64 * (KECCAK_WORDS * lanes)).from_buffer(mmap.mmap(-1, mmap.PAGESIZE))
     repeat(permute, states, 1)
     if states[:lanes] != lanes * [KECCAK_OF_ZEROS]:

@@ -28,7 +28,7 @@ import nonsuch
 from nonsuch import Puzzle, Shares, Target, presets
 from nonsuch.search.backends import compiled, first_kernel
 from nonsuch.search.cache import CACHE_VARIABLE
-from nonsuch.search.generators.general import GeneralCode
+from nonsuch.search.generators.generic_kernel import GeneralCode
 from nonsuch.search.generators.hashes import ALGORITHMS, DOUBLE
 from nonsuch.search.generators.layout import Field
 from nonsuch.search.generators.scrypt import ScryptCode

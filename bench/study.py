@@ -16,9 +16,9 @@ import sys
 from collections.abc import Callable
 from pathlib import Path
 
-from nonsuch.study import engine, judge
+from nonsuch.study import fast_engine, world_engine
+from nonsuch.study.block_schedule import finds
 from nonsuch.study.network import Network
-from nonsuch.study.plan import finds
 from nonsuch.study.strategies import Selfish
 
 INTERVAL = 600.0
@@ -28,7 +28,7 @@ LINE = "  {:58}{:>20}   {}"
 def spread(nodes: int, blocks: int) -> None:
     """A drawn network, and for each block the time at which the last node has it."""
     network = Network.random(1, nodes, 8, 0.01, 0.1)
-    history = engine.play(finds(1, blocks, INTERVAL, [1.0] * nodes), network)
+    history = fast_engine.play(finds(1, blocks, INTERVAL, [1.0] * nodes), network)
     last = [max(network.row(finder)) for finder in history.finder[1:]]
     assert len(history.best()) > 0.95 * blocks
     assert max(last) < math.inf
@@ -38,7 +38,7 @@ def attacker() -> None:
     """A million blocks, a third of them found by a selfish miner."""
     network = Network.with_gamma(100, 0.5, 1e-4)
     weights = [1 / 3, *[2 / 300] * 100]
-    history = engine.play(finds(1, 1_000_000, INTERVAL, weights), network, {0: Selfish()})
+    history = fast_engine.play(finds(1, 1_000_000, INTERVAL, weights), network, {0: Selfish()})
     best = history.best()
     assert sum(history.finder[block] == 0 for block in best) > len(best) / 3
 
@@ -46,7 +46,7 @@ def attacker() -> None:
 def world() -> None:
     """The product's own gossip miners, with sealed proofs."""
     network = Network.random(1, 600, 8, 0.01, 0.1)
-    history = judge.play(finds(1, 1000, INTERVAL, [1.0] * 600), network)
+    history = world_engine.play(finds(1, 1000, INTERVAL, [1.0] * 600), network)
     assert len(history) == 1001
 
 

@@ -26,7 +26,7 @@ import msgspec
 from nonsuch.live.driver import Node
 from nonsuch.live.tcp import Address, Listener
 from nonsuch.networks.pool import messages
-from nonsuch.networks.pool.web.mining import PoolMining
+from nonsuch.networks.pool.web.browser_miners import PoolMining
 from nonsuch.networks.pool.wire import PoolWire
 from nonsuch.node import Effect, Event, Received, Send
 from nonsuch.search.searcher import search

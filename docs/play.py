@@ -27,7 +27,7 @@ from typing import get_args
 import nonsuch
 from nonsuch import registry
 from nonsuch.node import Effect, Event
-from nonsuch.play.contents import is_shipped, menu
+from nonsuch.play.manifest import is_shipped, menu
 from nonsuch.search.generators.javascript import block_source
 
 # A wheel with compiled code works only with a Pyodide of the same Python and platform. So change

@@ -25,9 +25,9 @@ from playwright.async_api import Browser, async_playwright
 
 from nonsuch.live.driver import Node
 from nonsuch.live.tcp import Address
-from nonsuch.networks.contest.lines import PlayerWire
 from nonsuch.networks.contest.player import ContestPlayer
-from nonsuch.text.program import PROGRAM_VARIABLE
+from nonsuch.networks.contest.wire import PlayerWire
+from nonsuch.text.program_name import PROGRAM_VARIABLE
 
 PICTURES = Path(__file__).parent / "pictures"
 WIDTH, HEIGHT = 1366, 768

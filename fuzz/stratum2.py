@@ -22,7 +22,7 @@ from fuzz.mutation import mutate, run
 from nonsuch.errors import RemoteProtocolError
 from nonsuch.networks.bitcoin.miner.link import Login
 from nonsuch.networks.bitcoin.miner.miner import Miner
-from nonsuch.networks.bitcoin.node import NewTemplate
+from nonsuch.networks.bitcoin.node_messages import NewTemplate
 from nonsuch.networks.bitcoin.pool.pool import Pool
 from nonsuch.networks.bitcoin.pool.settings import PoolSettings
 from nonsuch.networks.bitcoin.scenarios.node import SimulatedNode

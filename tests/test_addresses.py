@@ -10,10 +10,10 @@ import pytest
 from nonsuch.cli.commands import run
 from nonsuch.errors import LocalError
 from nonsuch.live import httpclient
-from nonsuch.live.sockets.connecting import resolved
 from nonsuch.live.sockets.interfaces import look_up
-from nonsuch.networks.bitcoin.bitcoind import rpc
-from nonsuch.networks.bitcoin.bitcoind.rpc import RpcNode
+from nonsuch.live.sockets.outgoing import resolved
+from nonsuch.networks.bitcoin.bitcoind import rpc_client
+from nonsuch.networks.bitcoin.bitcoind.rpc_client import RpcNode
 from nonsuch.text.addresses import checked_host, is_number, own_host, read_place, read_url
 
 NUMBERS = [
@@ -135,7 +135,7 @@ def test_the_password_of_a_bare_port_goes_to_this_machine(monkeypatch: pytest.Mo
         raise OSError("not in a test")
 
     monkeypatch.setattr(httpclient, "connected", connected)
-    with pytest.raises(rpc.NodeUnusable):
+    with pytest.raises(rpc_client.NodeUnusable):
         asyncio.run(RpcNode("http://anna:secret@8332").open())
     assert called == [("127.0.0.1", 8332)]
 

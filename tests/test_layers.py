@@ -18,7 +18,7 @@ from pathlib import Path
 
 import pytest
 
-from nonsuch.play.contents import is_shipped
+from nonsuch.play.manifest import is_shipped
 
 PACKAGE = Path(__file__).parents[1] / "src" / "nonsuch"
 
@@ -39,28 +39,34 @@ MAY_IMPORT = {
     "node": {"work", "errors"},
     "effects": {"node"},
     "tally": {"reporting", "node"},
-    "search": {"system", "text", "basics", "work", "errors"},
+    "class_lists": {"text", "basics", "errors"},
+    "subprocesses": {"system", "errors"},
+    "search": {"subprocesses", "system", "text", "basics", "work", "errors"},
     "chain": {"reporting", "basics", "work", "errors"},
-    "core": {"chain", "reporting", "node", "errors"},
+    "core": {"basics", "reporting", "node", "errors"},
     "networks": {
         *("registry", "core", "settings", "reporting", "chain", "node"),
-        *("protocols", "text", "basics", "work", "errors"),
+        *("protocols", "class_lists", "text", "basics", "work", "errors"),
     },
     "sim": {"effects", "tally", "node", "protocols", "basics", "work", "errors"},
     "scenarios": {"sim", "networks", "core", "reporting", "node", "protocols", "work", "errors"},
     "study": {
         *("scenarios", "sim", "networks", "node", "text", "basics", "version", "work", "errors"),
-        "search",  # only its count of processors, and the start of workers
+        "search",  # only its count of processors
+        "subprocesses",
         "chain",  # the rules for the difficulty
         "system",
     },
-    "live": {"search", "system", "effects", "tally", "node", "protocols", "text", "work", "errors"},
+    "live": {
+        *("search", "subprocesses", "system", "effects", "tally", "node"),
+        *("protocols", "text", "work", "errors"),
+    },
     "drivers": {
         *("networks", "live", "search", "system", "reporting", "node"),
         *("protocols", "text", "work", "errors"),
     },
     "checking": {
-        *("networks", "live", "search", "system", "chain", "node"),
+        *("networks", "live", "search", "subprocesses", "system", "class_lists", "chain", "node"),
         *("protocols", "text", "basics", "work", "errors"),
     },
     FACADE: {"drivers", "live", "search", "version", "work", "errors"},  # drivers and live lazily
@@ -195,7 +201,7 @@ def test_every_arrow_of_the_package_points_down(path: Path) -> None:
 
 INSIDES = {
     "coincurve": "noise.py",
-    "typer": "parameters.py",
+    "typer": "typer_commands.py",
     "uvicorn": "httpserver.py",
 }
 """Packages whose modules we import though they are not documented, and the file that does it."""
@@ -273,7 +279,7 @@ def test_a_tab_imports_only_what_it_has() -> None:
     story = """
 import sys
 before = set(sys.modules)
-from nonsuch.play.contents import menu
+from nonsuch.play.manifest import menu
 menu()
 print(*sys.modules.keys() - before)
 """
@@ -315,7 +321,7 @@ print(*sys.modules.keys() - before)
         ("nonsuch.networks.race.node", "from .ledgers import entries", "may not import drivers"),
         ("nonsuch.networks.race.plan", "import nonsuch.web.rows", "scenarios may not import web"),
         ("nonsuch.networks.race.client", "import asyncio", "a core leaves"),
-        ("nonsuch.study.engine", "from .cli import tables", "study may not import cli"),
+        ("nonsuch.study.fast_engine", "from .cli import tables", "study may not import cli"),
         ("nonsuch.cli.options", "import nonsuch.networks.pool.wire", "through the registry"),
         ("nonsuch.play.tab", "import nonsuch.live.tcp", "play may not import live"),
         ("nonsuch.play.tab", "import nonsuch.networks.pool.pool", "through the registry"),
@@ -332,7 +338,7 @@ print(*sys.modules.keys() - before)
         ("nonsuch.chain.block", "from time import monotonic", "a core leaves"),
         ("nonsuch.networks.pool.pool", "import socket", "a core leaves"),
         ("nonsuch.cli.commands.bench", "from llvmlite import ir", "only nonsuch.search"),
-        ("nonsuch.live.searching", "import wgpu", "only nonsuch.search"),
+        ("nonsuch.live.search_effects", "import wgpu", "only nonsuch.search"),
         ("nonsuch.cli", "import nonsuch.nowhere.thing", "may not import nowhere"),
         ("nonsuch.nowhere.thing", "", "no rule for the area 'nowhere'"),
     ],

@@ -12,7 +12,7 @@ import pytest
 from typer.main import get_command
 
 from nonsuch.cli.commands import app
-from nonsuch.text.program import (
+from nonsuch.text.program_name import (
     PROGRAM_VARIABLE,
     as_typed,
     program,

@@ -18,8 +18,8 @@ from nonsuch.networks.race.messages import ACCEPTED
 from nonsuch.networks.race.messages import Hello as NodeHello
 from nonsuch.networks.race.wire import KeeperWire
 from nonsuch.node import Connected, Send, Started
-from nonsuch.protocols import services
-from nonsuch.protocols.services import Service
+from nonsuch.protocols import service_detection
+from nonsuch.protocols.service_detection import Service
 
 EARLIER = b"\x00\x00\x00>\x92\xa7refused\xd93no message: Expected `bytes`, got `str` - at `$[2]`"
 """What a peer of an earlier version says to a pool's client."""
@@ -31,27 +31,30 @@ CLIENT_HELLO = b"\x16\x03\x01\x02\x00\x01\x00\x01\xfc\x03\x03"
 @pytest.mark.parametrize(
     ("beginning", "found"),
     [
-        (b"HTTP/1.0 404 File not found\r\nServer: SimpleHTTP/0.6 Python/3.11.7", services.WEB),
-        (b'<!DOCTYPE HTML>\n<html lang="en">\n    <head>', services.WEB),
-        (b"\x15\x03\x03\x00\x02\x02\x46", services.TLS),
-        (services.TLS_ALERT, services.TLS),
+        (
+            b"HTTP/1.0 404 File not found\r\nServer: SimpleHTTP/0.6 Python/3.11.7",
+            service_detection.WEB,
+        ),
+        (b'<!DOCTYPE HTML>\n<html lang="en">\n    <head>', service_detection.WEB),
+        (b"\x15\x03\x03\x00\x02\x02\x46", service_detection.TLS),
+        (service_detection.TLS_ALERT, service_detection.TLS),
         (b"SSH-2.0-OpenSSH_9.6\r\n", Service("an SSH server")),
-        (b"_\xff\x81\x03\x01\x01\x07Message\x01\xff\x82\x00", services.LITEMINER),
-        (ACCEPTED.encode(), services.RACE_NODE),
-        (b"A transaction is text in UTF-8; byte 4 is not.", services.RACE_NODE),
-        (EARLIER, services.OTHER),
+        (b"_\xff\x81\x03\x01\x01\x07Message\x01\xff\x82\x00", service_detection.LITEMINER),
+        (ACCEPTED.encode(), service_detection.RACE_NODE),
+        (b"A transaction is text in UTF-8; byte 4 is not.", service_detection.RACE_NODE),
+        (EARLIER, service_detection.OTHER),
         (b"", None),
         (b"220 mail.example ESMTP", None),
     ],
 )
 def test_a_service_is_known_by_its_first_bytes(beginning: bytes, found: Service | None) -> None:
-    assert services.recognised(beginning) == found
+    assert service_detection.recognised(beginning) == found
 
 
 def test_a_ledger_server_keeps_the_sign_that_earlier_releases_know() -> None:
     sign = "a keeper of a race listens here: why"
-    assert services.refusal(services.KEEPER, b"\x00", "why") == sign
-    assert services.recognised(sign.encode()) == services.KEEPER
+    assert service_detection.refusal(service_detection.KEEPER, b"\x00", "why") == sign
+    assert service_detection.recognised(sign.encode()) == service_detection.KEEPER
 
 
 def test_a_coordinator_is_known_by_its_header() -> None:
@@ -59,12 +62,14 @@ def test_a_coordinator_is_known_by_its_header() -> None:
     core.handle(Started(), 0.0)
     effects = core.handle(Connected(1, "agent:1"), 1.0)
     (header,) = [each.message for each in effects if isinstance(each, Send)]
-    assert services.recognised(HeaderWire().encode(header)) == services.COORDINATOR
+    assert (
+        service_detection.recognised(HeaderWire().encode(header)) == service_detection.COORDINATOR
+    )
 
 
 @pytest.mark.parametrize("said", [Welcome(1.0, "pool"), Refused("a token"), Report(b"{}")])
 def test_what_a_pool_says_to_its_own_clients_is_no_sign_of_another_service(said: object) -> None:
-    assert services.recognised(PoolWire(accepts_puzzles=False).encode(said)) is None
+    assert service_detection.recognised(PoolWire(accepts_puzzles=False).encode(said)) is None
 
 
 @pytest.mark.parametrize(
@@ -72,7 +77,7 @@ def test_what_a_pool_says_to_its_own_clients_is_no_sign_of_another_service(said:
     [
         PeerWire(dialled=True).encode(PeerHello("client")),
         KeeperWire(dialled=True).encode(NodeHello("node", 4)),
-        services.QUESTION,
+        service_detection.QUESTION,
         CLIENT_HELLO,
     ],
     ids=["peer", "node of a race", "browser", "TLS"],
@@ -81,25 +86,30 @@ def test_a_stranger_is_told_which_service_turns_it_away(beginning: bytes) -> Non
     wire = PoolWire(accepts_puzzles=False)
     with pytest.raises(RemoteProtocolError) as caught:
         wire.feed(beginning)
-    reason = services.refusal(services.POOL, beginning, str(caught.value))
-    assert services.recognised(wire.encode(Refused(reason))) == services.POOL
+    reason = service_detection.refusal(service_detection.POOL, beginning, str(caught.value))
+    assert service_detection.recognised(wire.encode(Refused(reason))) == service_detection.POOL
 
 
 def test_only_a_browser_is_answered_as_a_browser() -> None:
-    answer = services.web_answer(b"GET / HTTP/1.1\r\nHost: here\r\n", "a pool listens here: no")
+    answer = service_detection.web_answer(
+        b"GET / HTTP/1.1\r\nHost: here\r\n", "a pool listens here: no"
+    )
     assert answer.startswith(b"HTTP/1.0 400 ")
     assert answer.endswith(b"\r\n\r\na pool listens here: no\n")
-    assert services.recognised(answer) == services.POOL
-    assert services.web_answer(b"GET it, please\n", "no") == b""
+    assert service_detection.recognised(answer) == service_detection.POOL
+    assert service_detection.web_answer(b"GET it, please\n", "no") == b""
 
 
 def test_a_person_reads_what_is_there_and_what_to_do() -> None:
-    wrong = services.wrong_service
-    assert wrong("host:8000", services.WEB, services.POOL) == (
+    wrong = service_detection.wrong_service
+    assert wrong("host:8000", service_detection.WEB, service_detection.POOL) == (
         "host:8000 is a web server; a pool listens on 7270"
     )
-    assert wrong("host:1", services.POOL, services.PEER) == "host:1 is a pool, not a peer"
-    assert "connect with --tls" in wrong("host:1", services.TLS, services.POOL)
-    assert wrong("host:1", services.TLS, services.COORDINATOR) == (
+    assert (
+        wrong("host:1", service_detection.POOL, service_detection.PEER)
+        == "host:1 is a pool, not a peer"
+    )
+    assert "connect with --tls" in wrong("host:1", service_detection.TLS, service_detection.POOL)
+    assert wrong("host:1", service_detection.TLS, service_detection.COORDINATOR) == (
         "host:1 is a server that speaks TLS; a coordinator listens on 3000"
     )

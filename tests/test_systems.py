@@ -22,7 +22,7 @@ FORBIDDEN = {
     "clock.py": r"time\.(monotonic|thread_time)(_ns)?",
     "locks.py or files.py": r"os\.(rename|replace|pread|pwrite|fsync)|\.rename\(.*\)"
     r"|\.replace\([\w.]*(path|place|file|folder|target)\)",
-    "privacy.py": r"os\.(f?chmod|f?chown|gete?uid|umask)|\.chmod\(.*\)",
+    "permissions.py": r"os\.(f?chmod|f?chown|gete?uid|umask)|\.chmod\(.*\)",
     "signals.py": r"signal\.(pthread_\w+|SIG(?!INT$|TERM$|_)\w+)",
     "processes.py": r"os\.(kill|killpg|fork|register_at_fork|getsid|setsid)"
     r"|subprocess\.(run|call|check_\w+)|\.(Popen|ProcessPoolExecutor)\(.*\)"

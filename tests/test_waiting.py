@@ -10,9 +10,9 @@ import pytest
 
 from nonsuch.networks.pool.client import request_of
 from nonsuch.networks.pool.submitting.job import Job, Ticket
-from nonsuch.search.asking import question_from
-from nonsuch.search.engines.loop import run_beside
-from nonsuch.system import waiting
+from nonsuch.search.arguments import question_from
+from nonsuch.search.engines.background_loop import run_beside
+from nonsuch.system import interruptible_waits
 
 STEPS = range(60)
 """More calls and returns than one short wait has."""
@@ -22,7 +22,7 @@ COMPLETE_SECONDS = 30
 
 @pytest.fixture(autouse=True)
 def short_waits(monkeypatch):
-    monkeypatch.setattr(waiting, "LOOK_SECONDS", 0.001)
+    monkeypatch.setattr(interruptible_waits, "LOOK_SECONDS", 0.001)
 
 
 @contextlib.contextmanager
@@ -77,13 +77,13 @@ class System(threading.local):
 def test_a_future_gets_its_result_after_ctrl_c_on_windows(monkeypatch):
     windows = System()
     windows.platform = "win32"
-    monkeypatch.setattr(waiting, "sys", windows)
+    monkeypatch.setattr(interruptible_waits, "sys", windows)
     for step in STEPS:
         future = Future()
         with ctrl_c(step):
-            waiting.result_of(future)
+            interruptible_waits.result_of(future)
         assert returns(future.set_result, "answer"), step
-        assert waiting.result_of(future, 0) == "answer"
+        assert interruptible_waits.result_of(future, 0) == "answer"
 
 
 def test_a_loop_beside_the_program_ends_after_ctrl_c():

@@ -43,9 +43,9 @@ from nonsuch.errors import (
 from nonsuch.version import __version__ as __version__
 
 if TYPE_CHECKING:
-    from nonsuch.fleets.stepped import Simulation
-    from nonsuch.live.solving import first_async, search_async
-    from nonsuch.networks.pool.fleets.local import LocalPool
+    from nonsuch.fleets.notebook import Simulation
+    from nonsuch.live.async_search import first_async, search_async
+    from nonsuch.networks.pool.fleets.local_pool import LocalPool
     from nonsuch.networks.pool.submitting import submit, submit_async, submit_proofs
     from nonsuch.networks.pool.submitting.client import Client
     from nonsuch.networks.pool.submitting.job import Job
@@ -53,7 +53,7 @@ if TYPE_CHECKING:
     from nonsuch.search.halt import Halt, SearchStopped, SearchTimeout
     from nonsuch.search.progress import Progress
     from nonsuch.search.searcher import search
-    from nonsuch.search.solve import first, proofs, stamp
+    from nonsuch.search.shortcuts import first, proofs, stamp
     from nonsuch.solving import solve, solve_async
     from nonsuch.work import presets
     from nonsuch.work.goals import First, Goal, Lowest, Shares
@@ -132,7 +132,7 @@ _LATER = {
     "Halt": "nonsuch.search.halt",
     "Hex": "nonsuch.work.nonce",
     "Job": "nonsuch.networks.pool.submitting.job",
-    "LocalPool": "nonsuch.networks.pool.fleets.local",
+    "LocalPool": "nonsuch.networks.pool.fleets.local_pool",
     "Lowest": "nonsuch.work.goals",
     "Mask": "nonsuch.work.nonce",
     "NonceEncoding": "nonsuch.work.nonce",
@@ -146,18 +146,18 @@ _LATER = {
     "SearchStopped": "nonsuch.search.halt",
     "SearchTimeout": "nonsuch.search.halt",
     "Shares": "nonsuch.work.goals",
-    "Simulation": "nonsuch.fleets.stepped",
+    "Simulation": "nonsuch.fleets.notebook",
     "SquareDifference": "nonsuch.work.nonce",
     "Target": "nonsuch.work.target",
-    "first": "nonsuch.search.solve",
-    "first_async": "nonsuch.live.solving",
+    "first": "nonsuch.search.shortcuts",
+    "first_async": "nonsuch.live.async_search",
     "presets": "nonsuch.work.presets",
-    "proofs": "nonsuch.search.solve",
+    "proofs": "nonsuch.search.shortcuts",
     "search": "nonsuch.search.searcher",
-    "search_async": "nonsuch.live.solving",
+    "search_async": "nonsuch.live.async_search",
     "solve": "nonsuch.solving",
     "solve_async": "nonsuch.solving",
-    "stamp": "nonsuch.search.solve",
+    "stamp": "nonsuch.search.shortcuts",
     "submit": "nonsuch.networks.pool.submitting",
     "submit_async": "nonsuch.networks.pool.submitting",
     "submit_proofs": "nonsuch.networks.pool.submitting",

@@ -32,7 +32,7 @@ from typing import Generic, TypeVar
 import msgspec
 
 from nonsuch import node
-from nonsuch.chain.budget import ErrorBudget
+from nonsuch.basics.token_buckets import ErrorBudget
 from nonsuch.errors import RemoteError, RemoteProtocolError
 from nonsuch.reporting import Fact
 

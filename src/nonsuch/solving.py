@@ -14,10 +14,10 @@ from functools import partial
 from typing import TYPE_CHECKING, Protocol, TypeAlias, Unpack, overload
 
 from nonsuch.errors import LocalError, NoProof, as_arguments, shown, whole_number
-from nonsuch.search.asking import OptionsBesideUpto, QuestionOptions, question_from
+from nonsuch.search.arguments import OptionsBesideUpto, QuestionOptions, question_from
 from nonsuch.search.halt import Halt, SearchStopped, SearchTimeout
 from nonsuch.search.progress import Progress, search_observer
-from nonsuch.search.series import Series
+from nonsuch.search.proof_series import Series
 from nonsuch.search.solver import Solver, Workers, deadline_after, easy_answer, opened_workers
 from nonsuch.work.hashes import OwnFunction
 from nonsuch.work.puzzle import Proof, Puzzle, as_bytes
@@ -29,8 +29,8 @@ if TYPE_CHECKING:
     from concurrent.futures import Executor
     from pathlib import Path
 
+    from nonsuch.search.checkpointing import Saver
     from nonsuch.search.engines.engine import PieceEngine
-    from nonsuch.search.saving import Saver
 
 Given: TypeAlias = Puzzle | bytes | str | None
 Watching: TypeAlias = Callable[[Progress], None] | bool | None
@@ -212,7 +212,7 @@ async def solve_async(
     >>> asyncio.run(nonsuch.solve_async("hello", zeros=4)).nonce
     60067
     """
-    from nonsuch.live.solving import awaited
+    from nonsuch.live.async_search import awaited
 
     def work(progress: Watching, halt: Halt) -> Proof | list[Proof]:
         given: SolveOptions = {**options, "progress": progress, "halt": halt}
@@ -233,9 +233,9 @@ def _at_pool(
     progress: Watching,
     is_due: Callable[[], bool] | None,
 ) -> list[Proof]:
-    from nonsuch.live.solving import Due, check_progress, until_due
+    from nonsuch.live.async_search import Due, check_progress, until_due
     from nonsuch.networks.pool.submitting import search_series
-    from nonsuch.search.engines.loop import run_beside
+    from nonsuch.search.engines.background_loop import run_beside
 
     check_progress(progress)
     _, puzzle, target, _ = series.question
@@ -280,7 +280,7 @@ def _read(
     """The subject and the template. As for the command, the template "-" is the file's text."""
     if file is None and not is_hex:
         return subject, template
-    from nonsuch.search.messages import MESSAGE_BYTES_MAX, hex_message, text_message
+    from nonsuch.search.message_input import MESSAGE_BYTES_MAX, hex_message, text_message
     from nonsuch.text.encodings import decode_text, read_bytes
 
     if is_hex and (is_binary or template is not None):
@@ -346,7 +346,7 @@ def _workers(
 
 def _saver(file: File, question: Question, count: int, subject: Given) -> tuple[Saver, Series]:
     from nonsuch.live.checkpoints import Checkpoint, key_of
-    from nonsuch.search.saving import Saver
+    from nonsuch.search.checkpointing import Saver
 
     key = key_of(question, count, as_bytes(subject) if question.subject.is_stamp else b"")
     checkpoint = Checkpoint(_path(file, "checkpoint"), question, key)

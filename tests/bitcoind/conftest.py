@@ -2,9 +2,9 @@
 
 import pytest
 
-from nonsuch.networks.bitcoin.bitcoind import rpc
+from nonsuch.networks.bitcoin.bitcoind import rpc_client
 
 
 @pytest.fixture(autouse=True)
 def _patient(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(rpc, "CONNECT_SECONDS", 60.0)
+    monkeypatch.setattr(rpc_client, "CONNECT_SECONDS", 60.0)

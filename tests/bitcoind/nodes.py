@@ -6,8 +6,8 @@ import json
 from collections.abc import AsyncIterator, Callable
 
 from nonsuch.networks.bitcoin.bitcoind.embedded import EmbeddedNode
-from nonsuch.networks.bitcoin.bitcoind.rpc import RpcNode
-from nonsuch.networks.bitcoin.bitcoind.server import COOKIE_USER, RpcServer
+from nonsuch.networks.bitcoin.bitcoind.rpc_client import RpcNode
+from nonsuch.networks.bitcoin.bitcoind.rpc_server import COOKIE_USER, RpcServer
 from tests.ports import free_port
 
 PASSWORD = "secret"

@@ -17,9 +17,9 @@ from nonsuch.errors import LocalError
 from nonsuch.networks.bitcoin.bitcoind import regtest
 from nonsuch.networks.bitcoin.bitcoind.embedded import EmbeddedNode
 from nonsuch.networks.bitcoin.bitcoind.interface import NodeUnusable
-from nonsuch.networks.bitcoin.bitcoind.methods import Methods, RpcError
-from nonsuch.networks.bitcoin.bitcoind.payments import ANYONE
-from nonsuch.networks.bitcoin.bitcoind.server import RpcServer, write_cookie
+from nonsuch.networks.bitcoin.bitcoind.random_payments import ANYONE
+from nonsuch.networks.bitcoin.bitcoind.rpc_methods import Methods, RpcError
+from nonsuch.networks.bitcoin.bitcoind.rpc_server import RpcServer, write_cookie
 from nonsuch.networks.bitcoin.coinbase import height_push
 from nonsuch.networks.bitcoin.template import Template, read_template
 from tests.bitcoind.nodes import served

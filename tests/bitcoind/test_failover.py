@@ -10,10 +10,10 @@ import pytest
 
 from nonsuch.live.driver import Node
 from nonsuch.live.tcp import Listener
-from nonsuch.networks.bitcoin.bitcoind.following import follow
+from nonsuch.networks.bitcoin.bitcoind.fallback import SparedNode
+from nonsuch.networks.bitcoin.bitcoind.follower import follow
 from nonsuch.networks.bitcoin.bitcoind.interface import NodeUnusable
-from nonsuch.networks.bitcoin.bitcoind.rpc import STUCK_SECONDS, RpcNode
-from nonsuch.networks.bitcoin.bitcoind.spares import SparedNode
+from nonsuch.networks.bitcoin.bitcoind.rpc_client import STUCK_SECONDS, RpcNode
 from nonsuch.networks.bitcoin.pool import facts
 from nonsuch.networks.bitcoin.pool.pool import Pool
 from nonsuch.networks.bitcoin.pool.settings import PoolSettings

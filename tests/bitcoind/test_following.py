@@ -12,13 +12,13 @@ pytest.importorskip(
 )
 
 from nonsuch.networks.bitcoin.bitcoind.embedded import EmbeddedNode
-from nonsuch.networks.bitcoin.bitcoind.following import follow
+from nonsuch.networks.bitcoin.bitcoind.follower import follow
 from nonsuch.networks.bitcoin.bitcoind.interface import METHODS, BitcoinNode, NodeUnusable, Verdict
-from nonsuch.networks.bitcoin.bitcoind.methods import Methods
-from nonsuch.networks.bitcoin.bitcoind.payments import ANYONE
+from nonsuch.networks.bitcoin.bitcoind.random_payments import ANYONE
 from nonsuch.networks.bitcoin.bitcoind.readiness import check_node
-from nonsuch.networks.bitcoin.bitcoind.server import RpcServer
-from nonsuch.networks.bitcoin.node import (
+from nonsuch.networks.bitcoin.bitcoind.rpc_methods import Methods
+from nonsuch.networks.bitcoin.bitcoind.rpc_server import RpcServer
+from nonsuch.networks.bitcoin.node_messages import (
     BlockAsked,
     BlockJudged,
     ChainAsked,

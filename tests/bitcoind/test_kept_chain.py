@@ -23,12 +23,12 @@ import pbk
 
 from nonsuch.errors import LocalError
 from nonsuch.networks.bitcoin.bitcoind import consensus
+from nonsuch.networks.bitcoin.bitcoind.block_store import MAGIC
 from nonsuch.networks.bitcoin.bitcoind.embedded import EmbeddedNode
 from nonsuch.networks.bitcoin.bitcoind.interface import NodeUnusable
-from nonsuch.networks.bitcoin.bitcoind.kept import MAGIC
-from nonsuch.networks.bitcoin.bitcoind.methods import Methods, RpcError
-from nonsuch.networks.bitcoin.bitcoind.payments import ANYONE
+from nonsuch.networks.bitcoin.bitcoind.random_payments import ANYONE
 from nonsuch.networks.bitcoin.bitcoind.regtest import Regtest
+from nonsuch.networks.bitcoin.bitcoind.rpc_methods import Methods, RpcError
 from tests.live.disks import FullDisk
 
 Usage = namedtuple("Usage", "free")

@@ -14,7 +14,7 @@ pytest.importorskip(
     "pbk", reason="py-bitcoinkernel has no wheel for this Python", exc_type=ImportError
 )
 
-from nonsuch.networks.bitcoin.bitcoind.rpc import RpcNode
+from nonsuch.networks.bitcoin.bitcoind.rpc_client import RpcNode
 from tests import controls
 
 COMMAND = """

@@ -13,9 +13,9 @@ import pytest
 from msgspec import Raw
 
 from nonsuch.errors import LocalError
-from nonsuch.networks.bitcoin.bitcoind import rpc
+from nonsuch.networks.bitcoin.bitcoind import rpc_client
 from nonsuch.networks.bitcoin.bitcoind.interface import NodeUnusable, NodeWrong, Verdict
-from nonsuch.networks.bitcoin.bitcoind.rpc import RpcNode
+from nonsuch.networks.bitcoin.bitcoind.rpc_client import RpcNode
 from nonsuch.networks.bitcoin.block import hash_text
 from nonsuch.networks.bitcoin.template import read_template
 from nonsuch.work.puzzle import sha256d
@@ -131,7 +131,7 @@ async def test_a_node_that_cannot_wait_is_asked_for_its_best_block(
 
 
 async def test_a_wait_whose_answer_is_lost_ends(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(rpc, "LATE_SECONDS", 0.01)
+    monkeypatch.setattr(rpc_client, "LATE_SECONDS", 0.01)
     hanging = asyncio.Event()
 
     async def call(self: RpcNode, method: str, *_params: object) -> Raw:
@@ -169,7 +169,7 @@ async def test_the_prepared_node_closes_a_call_without_a_request() -> None:
 
 
 async def test_a_node_that_hangs_is_told(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(rpc, "ANSWER_SECONDS", 0.01)
+    monkeypatch.setattr(rpc_client, "ANSWER_SECONDS", 0.01)
     kept: list[asyncio.StreamWriter] = []
     silent = await asyncio.start_server(lambda _reader, writer: kept.append(writer), "127.0.0.1", 0)
     async with silent:
@@ -184,7 +184,7 @@ async def test_a_node_that_hangs_is_told(monkeypatch: pytest.MonkeyPatch) -> Non
 async def test_a_block_is_sent_again_if_the_node_does_not_answer(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    monkeypatch.setattr(rpc, "RESEND_SECONDS", itertools.repeat(0.1))
+    monkeypatch.setattr(rpc_client, "RESEND_SECONDS", itertools.repeat(0.1))
     lost: list[asyncio.StreamWriter] = []
 
     async def serve(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
@@ -204,7 +204,7 @@ async def test_a_block_is_sent_again_if_the_node_does_not_answer(
 async def test_a_node_that_stops_reading_delays_no_other_try(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    monkeypatch.setattr(rpc, "ANSWER_SECONDS", 0.01)
+    monkeypatch.setattr(rpc_client, "ANSWER_SECONDS", 0.01)
     with socket.create_server(("127.0.0.1", 0)) as silent:
         node = RpcNode(f"127.0.0.1:{silent.getsockname()[1]}")
         with pytest.raises(NodeUnusable, match="has not answered"):
@@ -270,7 +270,7 @@ async def test_a_chain_without_blocks_cannot_be_reorganised() -> None:
 
 
 async def test_an_answer_has_a_limit(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(rpc, "ANSWER_BYTES_MAX", 1000)
+    monkeypatch.setattr(rpc_client, "ANSWER_BYTES_MAX", 1000)
     async with answering(lambda *_: result("a" * 1000)) as url:
         with pytest.raises(NodeUnusable, match="more than 1000 bytes"):
             await RpcNode.connect(url)

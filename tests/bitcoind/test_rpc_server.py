@@ -5,8 +5,8 @@ import asyncio
 import pytest
 
 from nonsuch.live import httpserver
-from nonsuch.networks.bitcoin.bitcoind import server as server_module
-from nonsuch.networks.bitcoin.bitcoind.server import RpcServer
+from nonsuch.networks.bitcoin.bitcoind import rpc_server as server_module
+from nonsuch.networks.bitcoin.bitcoind.rpc_server import RpcServer
 from tests.bitcoind.nodes import served
 
 LOGIN = "Authorization: Basic X19jb29raWVfXzpzZWNyZXQ="

@@ -18,10 +18,10 @@ pytest.importorskip(
 
 from nonsuch.errors import LocalError
 from nonsuch.networks.bitcoin.address import output_script
-from nonsuch.networks.bitcoin.bitcoind import mempool, rehearsal
+from nonsuch.networks.bitcoin.bitcoind import dry_run, mempool
 from nonsuch.networks.bitcoin.bitcoind.embedded import EmbeddedNode
-from nonsuch.networks.bitcoin.bitcoind.methods import Methods, RpcError
-from nonsuch.networks.bitcoin.bitcoind.payments import ANYONE
+from nonsuch.networks.bitcoin.bitcoind.random_payments import ANYONE
+from nonsuch.networks.bitcoin.bitcoind.rpc_methods import Methods, RpcError
 from nonsuch.networks.bitcoin.bitcoind.templates import Builder
 from nonsuch.networks.bitcoin.bitcoind.transactions import InvalidTransaction, read_transaction
 from nonsuch.work.puzzle import sha256d
@@ -228,7 +228,7 @@ async def test_a_proposal_is_judged_after_the_chain_has_become_shorter(
     monkeypatch: pytest.MonkeyPatch, empty_max: int
 ) -> None:
     """The copy for proposals has a longer branch then, or is made anew."""
-    monkeypatch.setattr(rehearsal, "EMPTY_MAX", empty_max)
+    monkeypatch.setattr(dry_run, "EMPTY_MAX", empty_max)
     node = EmbeddedNode()
     hashes = await node.generate(5, ANYONE)
     assert node.rehearse(node.build((), ANYONE)) is None

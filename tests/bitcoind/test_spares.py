@@ -7,9 +7,9 @@ import gc
 
 import pytest
 
-from nonsuch.networks.bitcoin.bitcoind import spares
+from nonsuch.networks.bitcoin.bitcoind import fallback
+from nonsuch.networks.bitcoin.bitcoind.fallback import SparedNode
 from nonsuch.networks.bitcoin.bitcoind.interface import NodeUnusable, NodeWrong, Verdict
-from nonsuch.networks.bitcoin.bitcoind.spares import SparedNode
 from nonsuch.networks.bitcoin.pool.facts import NodeChanged, SpareFailed
 from nonsuch.networks.bitcoin.template import Template
 from tests.networks.bitcoin.answers import template
@@ -76,7 +76,7 @@ async def test_the_second_node_takes_over_at_once_and_gives_back() -> None:
 async def test_a_stuck_node_is_left_for_a_spare_that_stays_ahead(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    monkeypatch.setattr(spares, "SECOND_LOOK_SECONDS", 0)
+    monkeypatch.setattr(fallback, "SECOND_LOOK_SECONDS", 0)
     pair = Pair(height=7)
     old = await pair.both.template()
     await pair.both.check()
@@ -100,7 +100,7 @@ async def test_a_spare_that_is_ahead_for_a_moment_is_not_used(
     pair = Pair(height=6)
 
     async def meanwhile(seconds: float) -> None:
-        assert seconds == spares.SECOND_LOOK_SECONDS
+        assert seconds == fallback.SECOND_LOOK_SECONDS
         pair.first.height, pair.second.height = heights
         await pair.both.template()
 
@@ -121,7 +121,7 @@ async def test_a_chain_with_more_blocks_and_less_work_is_not_ahead() -> None:
 
 
 async def test_a_node_that_hangs_is_left(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(spares, "PATIENCE_SECONDS", 0.01)
+    monkeypatch.setattr(fallback, "PATIENCE_SECONDS", 0.01)
     pair = Pair()
     found = await pair.both.template()
     pair.first.hangs = True
@@ -140,7 +140,7 @@ async def test_a_node_that_is_behind_or_on_another_chain_does_not_take_over() ->
 
 
 async def test_the_pool_begins_with_the_node_that_answers(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(spares, "PATIENCE_SECONDS", 0.01)
+    monkeypatch.setattr(fallback, "PATIENCE_SECONDS", 0.01)
     pair = Pair()
     pair.first.hangs = True
     await pair.both.open()

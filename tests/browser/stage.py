@@ -17,7 +17,7 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 
 from nonsuch import registry
-from nonsuch.web.guard import POLICY
+from nonsuch.web.access_control import POLICY
 from nonsuch.web.static import PAGE, TYPES, File, Page
 
 __all__ = ["PAGE", "Rows", "Stage", "on_stage", "patient_gpu"]

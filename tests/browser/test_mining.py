@@ -14,8 +14,8 @@ from playwright.sync_api import Browser, BrowserContext, Page, expect
 
 from nonsuch import Puzzle, solve
 from nonsuch.networks.pool import facts
-from nonsuch.networks.pool.web.mining import PoolMining
-from nonsuch.web.access import Access
+from nonsuch.networks.pool.web.browser_miners import PoolMining
+from nonsuch.web.access_settings import Access
 from nonsuch.web.api import Dashboard
 from nonsuch.web.feed import Feed
 from nonsuch.web.fleet import Fleet

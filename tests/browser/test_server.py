@@ -11,7 +11,7 @@ from pathlib import Path
 from playwright.sync_api import Browser, Page, expect
 
 from nonsuch.networks.pool import facts
-from nonsuch.web.access import Access
+from nonsuch.web.access_settings import Access
 from nonsuch.web.api import Dashboard
 from nonsuch.web.feed import Feed
 from nonsuch.web.fleet import Fleet, ProcessKilled, ProcessReady, ProcessStarted

@@ -5,7 +5,13 @@ from __future__ import annotations
 from hypothesis import given
 from hypothesis import strategies as st
 
-from nonsuch.chain.budget import REPORTS_BURST, TOLD_AGAIN_SECONDS, Budget, ErrorBudget, Reports
+from nonsuch.basics.token_buckets import (
+    REPORTS_BURST,
+    TOLD_AGAIN_SECONDS,
+    Budget,
+    ErrorBudget,
+    Reports,
+)
 
 
 def test_a_budget_is_full_at_first_and_fills_again() -> None:

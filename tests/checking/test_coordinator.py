@@ -7,14 +7,22 @@ import pytest
 
 from nonsuch import Target
 from nonsuch.checking import Role, histories, step
-from nonsuch.checking.running import Order, check
-from nonsuch.networks.coordinator.check import coordinator, events, offers
+from nonsuch.checking.runner import Order, check
+from nonsuch.networks.coordinator.check import agent_histories, coordinator, coordinator_histories
 from nonsuch.networks.coordinator.check.coordinator import CoordinatorRole
-from nonsuch.networks.coordinator.check.events import Joins, Leaves, Lie, Lies, Solves, Waits, Way
-from nonsuch.networks.coordinator.check.player import Player
-from nonsuch.networks.coordinator.check.rule import misses_a_header
+from nonsuch.networks.coordinator.check.coordinator_histories import (
+    Joins,
+    Leaves,
+    Lie,
+    Lies,
+    Solves,
+    Waits,
+    Way,
+)
+from nonsuch.networks.coordinator.check.history_player import Player
+from nonsuch.networks.coordinator.check.model import misses_a_header
 from nonsuch.networks.coordinator.header import STOCK_TARGET
-from nonsuch.search.solve import first
+from nonsuch.search.shortcuts import first
 from tests.checking.checks import CROWD, NONSUCH, all_checked, assert_named, checked, python, told
 from tests.ports import free_port
 
@@ -130,9 +138,9 @@ async def test_a_winner_that_then_lies_may_be_disconnected():
 
 @pytest.mark.parametrize("seed", range(1, 30))
 def test_the_opening_for_a_coordinator_has_each_kind_of_event(seed):
-    history = events.draw(Random(seed))
+    history = coordinator_histories.draw(Random(seed))
     assert CoordinatorRole.histories.histories.of_seed(seed) == tuple(history)
-    opening = events.first_rounds(history, events.OPENING_ROUNDS)
+    opening = coordinator_histories.first_rounds(history, coordinator_histories.OPENING_ROUNDS)
     assert opening.count(Waits()) == 4, "with the task's 15 s, a fifth header comes after 68 s"
     assert {event.way for event in opening if isinstance(event, Leaves)} == set(Way)
     lies = {event.lie for event in opening if isinstance(event, Lies)}
@@ -142,16 +150,21 @@ def test_the_opening_for_a_coordinator_has_each_kind_of_event(seed):
 
 
 def test_later_rounds_have_rivals_and_many_winners():
-    solves = [e for seed in (1, 2, 3) for e in events.draw(Random(seed)) if isinstance(e, Solves)]
+    solves = [
+        e
+        for seed in (1, 2, 3)
+        for e in coordinator_histories.draw(Random(seed))
+        if isinstance(e, Solves)
+    ]
     assert any(event.rival and event.cuts for event in solves)
-    assert {event.start for event in solves} == set(events.STARTS)
+    assert {event.start for event in solves} == set(coordinator_histories.STARTS)
     assert len({event.agent for event in solves}) > 5
 
 
 def test_an_agent_must_have_joined_and_a_late_solution_needs_a_block():
-    joins, late = events.Joins(1), Lies(1, Lie.LATE)
+    joins, late = coordinator_histories.Joins(1), Lies(1, Lie.LATE)
     history = [Solves(1), joins, late, Solves(1, rival=2), Solves(1), Solves(1), Waits(), late]
-    assert events.possible(history) == [joins, Solves(1), Waits(), late]
+    assert coordinator_histories.possible(history) == [joins, Solves(1), Waits(), late]
 
 
 def test_a_missing_header_differs_from_a_timer_for_each_agent():
@@ -160,8 +173,8 @@ def test_a_missing_header_differs_from_a_timer_for_each_agent():
 
 
 def test_the_history_for_an_agent_has_each_header_and_one_comes_during_a_long_search():
-    history = offers.draw(Random(histories.FIRST_SEED))
-    assert {kind for offer in history for kind in offer.kinds} == set(offers.Kind)
+    history = agent_histories.draw(Random(histories.FIRST_SEED))
+    assert {kind for offer in history for kind in offer.kinds} == set(agent_histories.Kind)
     (offer,) = (offer for offer in history if offer.cuts == (108,))
     header = offer.headers(None, STOCK_TARGET)[0]
     assert first(header.puzzle, STOCK_TARGET, threads=1).nonce > 4 * STOCK_TARGET.work

@@ -12,8 +12,8 @@ from contextlib import closing
 
 import pytest
 
-from nonsuch.checking.marking import copies
-from nonsuch.checking.marking.readers import Unreadable
+from nonsuch.checking.marking import safe_copy
+from nonsuch.checking.marking.archives import Unreadable
 from nonsuch.system.files import remove_foreign_folder
 from tests.checking.course_systems import zipped
 from tests.checking.test_downloads import MINER, chosen, handed_in, in_copies
@@ -73,7 +73,9 @@ def refusal(folder, data):
     tracemalloc.start()
     try:
         with pytest.raises(Unreadable) as refused:
-            copies.Copier(copies.Limits(files=100, mebibytes=8)).unpack(archive, folder / "out")
+            safe_copy.Copier(safe_copy.Limits(files=100, mebibytes=8)).unpack(
+                archive, folder / "out"
+            )
         return refused, tracemalloc.get_traced_memory()[1]
     finally:
         tracemalloc.stop()
@@ -100,7 +102,7 @@ def test_rare_methods_of_zip_give_the_right_file(tmp_path, method):
     with zipfile.ZipFile(tmp_path / "a.zip", "w", method) as archive:
         archive.writestr("a" * 50, content)
         archive.writestr("b" * 50, content)
-    copies.Copier(copies.SUBMISSION_MAX).unpack(tmp_path / "a.zip", tmp_path / "out")
+    safe_copy.Copier(safe_copy.SUBMISSION_MAX).unpack(tmp_path / "a.zip", tmp_path / "out")
     assert [each.read_bytes() for each in (tmp_path / "out").iterdir()] == [content] * 2
 
 
@@ -112,12 +114,12 @@ def test_usual_long_names_are_unpacked(tmp_path, compression, form):
         for name in names:
             (info := tarfile.TarInfo(name)).size = 513
             archive.addfile(info, io.BytesIO(b"1" * 513))
-    copies.Copier(copies.SUBMISSION_MAX).unpack(tmp_path / "a", tmp_path / "out")
+    safe_copy.Copier(safe_copy.SUBMISSION_MAX).unpack(tmp_path / "a", tmp_path / "out")
     assert [(tmp_path / "out" / name).read_bytes() for name in names] == [b"1" * 513] * 2
 
 
 def test_an_error_without_a_text_still_gives_a_reason(tmp_path):
-    with pytest.raises(Unreadable, match=r"\(MemoryError\)"), copies.as_copy_errors(tmp_path):
+    with pytest.raises(Unreadable, match=r"\(MemoryError\)"), safe_copy.as_copy_errors(tmp_path):
         raise MemoryError
 
 
@@ -128,8 +130,8 @@ def test_folders_that_an_archive_does_not_list_count_too(tmp_path):
 
 @pytest.fixture
 def _small_class(monkeypatch):
-    monkeypatch.setattr(copies, "CLASS_MAX", copies.Limits(files=500, mebibytes=4))
-    monkeypatch.setattr(copies, "SUBMISSION_MAX", copies.Limits(files=50, mebibytes=1))
+    monkeypatch.setattr(safe_copy, "CLASS_MAX", safe_copy.Limits(files=500, mebibytes=4))
+    monkeypatch.setattr(safe_copy, "SUBMISSION_MAX", safe_copy.Limits(files=50, mebibytes=1))
 
 
 def size_of(folder):

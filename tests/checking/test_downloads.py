@@ -11,9 +11,9 @@ from importlib import resources
 import pytest
 
 from nonsuch import LocalError
-from nonsuch.checking.marking import copies
+from nonsuch.checking.marking import safe_copy
 from nonsuch.checking.marking.download import opened
-from nonsuch.checking.marking.folders import submissions_in
+from nonsuch.checking.marking.submissions import submissions_in
 from nonsuch.checking.marking.workspace import Workspace
 from tests.checking.course_systems import zipped
 
@@ -158,12 +158,12 @@ def test_an_archive_writes_nothing_outside_its_folder(tmp_path):
     (inner := tmp_path / "1" / "2").mkdir(parents=True)
     for name, data in {"zip": zipped(files), "tar": tarred({"link": "..", **files})}.items():
         (archive := tmp_path / "archive").write_bytes(data)
-        copies.Copier(copies.SUBMISSION_MAX).unpack(archive, inner / name)
+        safe_copy.Copier(safe_copy.SUBMISSION_MAX).unpack(archive, inner / name)
         assert sum(each.is_file() for each in (inner / name).rglob("*")) == len(names)
 
 
 def test_an_archive_beyond_a_limit_costs_only_its_own_mark(tmp_path, monkeypatch):
-    monkeypatch.setattr(copies, "SUBMISSION_MAX", copies.Limits(files=20, mebibytes=1))
+    monkeypatch.setattr(safe_copy, "SUBMISSION_MAX", safe_copy.Limits(files=20, mebibytes=1))
     nested = zipped({MINER: b"1"})
     for _ in range(3):
         nested = zipped({"n.zip": nested})

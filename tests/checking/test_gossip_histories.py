@@ -6,7 +6,6 @@ import pytest
 
 from nonsuch import Target
 from nonsuch.checking import histories
-from nonsuch.networks.gossip.check.forest import BRANCHES, chain_of
 from nonsuch.networks.gossip.check.histories import (
     Extends,
     FalseStart,
@@ -16,7 +15,8 @@ from nonsuch.networks.gossip.check.histories import (
     Sender,
 )
 from nonsuch.networks.gossip.check.model import Fault, Tree
-from nonsuch.networks.gossip.check.prepared import block_of
+from nonsuch.networks.gossip.check.prepared_blocks import block_of
+from nonsuch.networks.gossip.check.prepared_tree import BRANCHES, chain_of
 from nonsuch.networks.gossip.check.role import GossipMiner
 from tests.checking.checks import CROWD, all_checked, assert_named, checked, python
 

@@ -1,10 +1,10 @@
 """Random histories: their seeds, the shortest one that fails, and their points."""
 
 from nonsuch.checking import Role, Wrong, history_step, step
-from nonsuch.checking.graders import gradescope_of
-from nonsuch.checking.page import page_of
+from nonsuch.checking.grader_reports import gradescope_of
+from nonsuch.checking.html_report import page_of
 from nonsuch.checking.results import details
-from nonsuch.checking.running import Order, check
+from nonsuch.checking.runner import Order, check
 from tests.checking.checks import assert_named, python
 from tests.checking.echoes import Echo
 

@@ -6,8 +6,8 @@ import sys
 import psutil
 import pytest
 
-from nonsuch.checking.limits import MIB
-from nonsuch.checking.running import Order, check
+from nonsuch.checking.resource_limits import MIB
+from nonsuch.checking.runner import Order, check
 from tests.checking.checks import PROGRAMS, assert_named
 from tests.checking.echoes import Echo
 from tests.checking.test_class import COMMAND, checker, hand_in, table

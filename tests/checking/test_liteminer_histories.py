@@ -5,12 +5,12 @@ import asyncio
 import pytest
 
 from nonsuch.checking import histories
-from nonsuch.networks.pool.check import jobs, requests
+from nonsuch.networks.pool.check import client_histories, miner_histories
 from nonsuch.networks.pool.check.client import USUAL_JOB, Client
-from nonsuch.networks.pool.check.jobs import Job, Reply, Wording
+from nonsuch.networks.pool.check.client_histories import Job, Reply, Wording
+from nonsuch.networks.pool.check.connection import hash_of, hashes
 from nonsuch.networks.pool.check.miner import Miner
-from nonsuch.networks.pool.check.requests import LONG_TEXT, LONG_WINNER, Request, Together
-from nonsuch.networks.pool.check.talk import hash_of, hashes
+from nonsuch.networks.pool.check.miner_histories import LONG_TEXT, LONG_WINNER, Request, Together
 from tests.checking.checks import CROWD, all_checked, assert_named, checked, python
 
 MINERS = {
@@ -60,12 +60,12 @@ def test_the_usual_histories_of_a_miner_have_each_kind_of_request():
     events = [event for history in usual(Miner) for event in history]
     asked = [event for event in events if isinstance(event, Request)]
     asked += [r for pair in events if isinstance(pair, Together) for r in (pair.first, pair.second)]
-    assert {type(event) for event in events} == set(requests.Event.__args__)
-    assert {request.text for request in asked} >= {"", *requests.TEXTS}
+    assert {type(event) for event in events} == set(miner_histories.Event.__args__)
+    assert {request.text for request in asked} >= {"", *miner_histories.TEXTS}
     places = {request.best - request.nonces.start for request in asked}
-    assert places >= {0, *requests.BATCH_ENDS}
+    assert places >= {0, *miner_histories.BATCH_ENDS}
     assert any(request.nonces.start == 0 for request in asked)
-    assert {request.best for request in asked} >= set(requests.ROUND_NONCES)
+    assert {request.best for request in asked} >= set(miner_histories.ROUND_NONCES)
     assert any(request.is_split for request in asked)
 
 
@@ -74,9 +74,9 @@ def test_the_prepared_nonce_of_long_intervals_has_the_lowest_hash_of_hundreds_of
 
 
 def test_the_known_winner_of_the_shorter_interval_has_its_lowest_hash():
-    nonces = min(requests.KNOWN_WINNERS, key=len)
+    nonces = min(miner_histories.KNOWN_WINNERS, key=len)
     lowest = min(nonces, key=lambda nonce: hash_of(LONG_TEXT, nonce))
-    assert lowest == requests.KNOWN_WINNERS[nonces]
+    assert lowest == miner_histories.KNOWN_WINNERS[nonces]
 
 
 @pytest.mark.parametrize("seed", range(10))
@@ -87,7 +87,7 @@ def test_the_checker_searches_only_short_intervals_in_its_event_loop(seed, monke
         assert len(nonces) <= 5000
         return hashes(text, nonces)
 
-    monkeypatch.setattr(requests, "hashes", short_hashes)
+    monkeypatch.setattr(miner_histories, "hashes", short_hashes)
     for event in Miner.histories.histories.of_seed(seed):
         if isinstance(event, Request):
             assert event.best in event.nonces
@@ -106,7 +106,7 @@ def test_a_client_that_ends_after_one_reply_meets_each_kind_of_reply_and_job():
 def test_a_shorter_history_has_a_reply_only_for_an_open_job():
     first, second = Job("a", 0, 0), Job("b", 0, 0)
     events = Reply.ANSWER, first, Reply.BUSY, second, Reply.ANSWER, Reply.ERROR, second
-    assert jobs.possible(events) == [first, Reply.BUSY, Reply.ANSWER, second]
+    assert client_histories.possible(events) == [first, Reply.BUSY, Reply.ANSWER, second]
 
 
 @pytest.mark.parametrize(

@@ -16,8 +16,8 @@ from pathlib import Path
 import pytest
 
 from nonsuch.checking import Wrong
-from nonsuch.networks.peer.check import blocks
-from nonsuch.networks.peer.check.reading import Block, Chain, Messages, Said
+from nonsuch.networks.peer.check import block_rules
+from nonsuch.networks.peer.check.answer_parser import Block, Chain, Messages, Said
 from nonsuch.networks.peer.check.steps import Peer
 from tests.checking.checks import CROWD, NONSUCH, checked, python, told
 from tests.needs import IPV6
@@ -245,10 +245,10 @@ def test_no_call_in_an_answer_is_run(tmp_path):
 def test_the_hashes_of_published_peers_are_computed_again():
     recorded = json.loads((Path(__file__).parents[1] / "data" / "peer_published.json").read_bytes())
     (said,) = Messages().feed(bytes.fromhex(recorded["pickle hb"]))
-    blocks.check_fields(Chain.of(said, "hb"), set())
-    blocks.advise_on_hashes(Chain.of(said, "hb"))
+    block_rules.check_fields(Chain.of(said, "hb"), set())
+    block_rules.advise_on_hashes(Chain.of(said, "hb"))
     with pytest.raises(Wrong, match="computed without `proof`"):  # Its source confirms that.
-        blocks.check_fields(Chain.of(Said(recorded["text pb"]), "pb"), set())
+        block_rules.check_fields(Chain.of(Said(recorded["text pb"]), "pb"), set())
 
 
 @pytest.mark.parametrize(
@@ -270,6 +270,6 @@ def test_each_field_of_a_block_needs_substance(change, words):
     same = {"timestamp": 1.5, "transaction": ["tx|abcd1234|a"], "proof": 33}
     parent = Block({"index": 2, "previousHash": "a" * 64, "currentHash": "b" * 64, **same})
     block = parent.changed(index=3, previousHash="b" * 64, currentHash="c" * 64)
-    blocks.check_fields(Chain((parent, block)), set())
+    block_rules.check_fields(Chain((parent, block)), set())
     with pytest.raises(Wrong, match=words):
-        blocks.check_fields(Chain((parent, block.changed(**change))), {"pay000000000000"})
+        block_rules.check_fields(Chain((parent, block.changed(**change))), {"pay000000000000"})

@@ -8,8 +8,9 @@ from itertools import pairwise
 import pytest
 
 from nonsuch.checking import Wrong, histories
-from nonsuch.checking.running import Order, check
-from nonsuch.networks.peer.check import blocks, player
+from nonsuch.checking.runner import Order, check
+from nonsuch.networks.peer.check import block_rules, history_player
+from nonsuch.networks.peer.check.answer_parser import Block, Chain, new_content
 from nonsuch.networks.peer.check.forgeries import Fault, forged
 from nonsuch.networks.peer.check.histories import (
     BRANCH_BLOCKS,
@@ -26,7 +27,6 @@ from nonsuch.networks.peer.check.histories import (
     possible,
 )
 from nonsuch.networks.peer.check.model import Model
-from nonsuch.networks.peer.check.reading import Block, Chain, new_content
 from nonsuch.networks.peer.check.steps import HISTORIES, Peer
 from nonsuch.networks.peer.original import next_proof, proves
 from tests.checking.checks import CROWD, assert_named, python, told
@@ -96,8 +96,8 @@ def test_a_forgery_has_one_false_block_and_valid_children(fault):
     assert chain.blocks[1] == false != FOUR.blocks[1]
     for parent, block in pairwise(chain.blocks[1:]):
         assert proves(parent.proof, block.proof)
-        assert blocks.is_linked(parent, block)
-        assert blocks.is_hashed(block)
+        assert block_rules.is_linked(parent, block)
+        assert block_rules.is_hashed(block)
 
 
 @pytest.mark.parametrize(
@@ -167,7 +167,7 @@ def played(habits, history):
 async def test_a_short_history_finds_each_mistake(monkeypatch):
     monkeypatch.setattr(histories, "SHRINK_SECONDS", 0)
     monkeypatch.setattr(histories, "REPLAYS_MAX", 0)
-    monkeypatch.setattr(player, "BRANCH_BLOCKS", 5)
+    monkeypatch.setattr(history_player, "BRANCH_BLOCKS", 5)
     reports = await asyncio.gather(*(played(name, case[0]) for name, case in MISTAKES.items()))
     found = {name: ("wrong", "histories", words) for name, (_, words) in MISTAKES.items()}
     assert_named(dict(zip(MISTAKES, reports, strict=True)), found)

@@ -7,10 +7,10 @@ import pytest
 
 from nonsuch import solve
 from nonsuch.checking import Trial, Wrong, histories
-from nonsuch.networks.pool.check import events
+from nonsuch.networks.pool.check import pool_histories
+from nonsuch.networks.pool.check.connection import LAST, TEXT, WINNER, hash_of
 from nonsuch.networks.pool.check.pool import Pool
-from nonsuch.networks.pool.check.shards import LARGE_WINNERS, Job, Rule
-from nonsuch.networks.pool.check.talk import LAST, TEXT, WINNER, hash_of
+from nonsuch.networks.pool.check.shard_coverage import LARGE_WINNERS, Job, Rule
 from nonsuch.networks.pool.liteminer.gob import Kind, Message
 from nonsuch.work.presets import liteminer
 from tests.checking.checks import all_checked, assert_named, checked, python
@@ -35,7 +35,7 @@ POOLS = {
     "trusts": ("advice", "liar", "It trusts the miner's Hash"),
 }
 
-SEEDS = range(1, len(events.DRAWS) + 1)
+SEEDS = range(1, len(pool_histories.DRAWS) + 1)
 
 MISTAKES = {
     "resumes": (3, "is lost: give all of it to another miner"),
@@ -77,31 +77,38 @@ async def test_histories_pass_correct_pools_and_name_the_other_mistakes(monkeypa
 def test_the_default_histories_have_each_event_and_the_important_pairs():
     drawn = [Pool.histories.histories.of_seed(seed) for seed in SEEDS]
     every = [event for history in drawn for event in history]
-    assert {type(event) for event in every} == set(events.Event.__args__)
-    failures = [event for event in every if isinstance(event, events.Fail)]
-    assert {failure.end for failure in failures} == set(events.End) - {events.End.LIES}
-    ways = {(failure.end is events.End.FALLS_SILENT, failure.beats > 0) for failure in failures}
+    assert {type(event) for event in every} == set(pool_histories.Event.__args__)
+    failures = [event for event in every if isinstance(event, pool_histories.Fail)]
+    assert {failure.end for failure in failures} == set(pool_histories.End) - {
+        pool_histories.End.LIES
+    }
+    ways = {
+        (failure.end is pool_histories.End.FALLS_SILENT, failure.beats > 0) for failure in failures
+    }
     assert len(ways) == 4
     twice = {
-        (first.end is events.End.FALLS_SILENT, second.end is events.End.FALLS_SILENT)
+        (
+            first.end is pool_histories.End.FALLS_SILENT,
+            second.end is pool_histories.End.FALLS_SILENT,
+        )
         for first, second in itertools.pairwise(every)
         if first in failures and second in failures and first.nonce == second.nonce
     }
     assert twice >= {(False, False), (False, True), (True, True)}
-    leaves = {event.end for event in every if isinstance(event, events.Leave)}
-    assert leaves == {events.End.CLOSES, events.End.RESETS}
-    submits = [event for event in every if isinstance(event, events.Submit)]
-    assert {submit.sender for submit in submits} == set(events.Sender)
+    leaves = {event.end for event in every if isinstance(event, pool_histories.Leave)}
+    assert leaves == {pool_histories.End.CLOSES, pool_histories.End.RESETS}
+    submits = [event for event in every if isinstance(event, pool_histories.Submit)]
+    assert {submit.sender for submit in submits} == set(pool_histories.Sender)
     assert {submit.job.text[:1] for submit in submits} >= {" ", "G", "l"}
     assert len({submit.job for submit in submits if submit.job.is_large}) >= 3
     assert {type(event) for event in every if getattr(event, "in_pieces", False)} == {
-        events.Join,
-        events.Submit,
+        pool_histories.Join,
+        pool_histories.Submit,
     }
 
 
 def test_the_prepared_jobs_have_the_winners_that_the_histories_need():
-    *ends, beyond, before = events.EDGE_JOBS
+    *ends, beyond, before = pool_histories.EDGE_JOBS
     assert [job.winner for job in ends] == [job.last for job in ends]
     assert beyond.last + 1 == WINNER == before.winner == before.last - 1
     for (text, last), winner in LARGE_WINNERS.items():

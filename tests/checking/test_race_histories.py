@@ -9,7 +9,7 @@ from dataclasses import replace
 import pytest
 
 from nonsuch.checking import histories
-from nonsuch.checking.running import Order, check
+from nonsuch.checking.runner import Order, check
 from nonsuch.networks.race.check.histories import (
     FORMS,
     LONG_FORM,

@@ -5,7 +5,7 @@ import json
 import junitparser
 import pytest
 
-from nonsuch.checking.graders import gradescope_of, junit_of
+from nonsuch.checking.grader_reports import gradescope_of, junit_of
 from tests.checking.checks import NASTY, every_verdict
 
 

@@ -15,7 +15,7 @@ import pytest
 
 from nonsuch import LocalError, Target, registry
 from nonsuch.checking import Advice, Role, Wrong, step
-from nonsuch.checking.running import Order, check
+from nonsuch.checking.runner import Order, check
 from nonsuch.checking.trial import Setup, Trial
 from nonsuch.cli.commands.check import role_named
 from tests.checking.checks import CROWD, assert_named, python
@@ -103,7 +103,9 @@ async def test_a_program_that_has_ended_is_calm_also_on_a_busy_machine(monkeypat
     times = psutil.cpu_times
     monkeypatch.setattr(psutil, "cpu_times", lambda: times()._replace(idle=0))
     if sys.platform == "linux":  # Only other systems must guess whether a program wants to run.
-        monkeypatch.setattr("nonsuch.system.activity.sys", SimpleNamespace(platform="darwin"))
+        monkeypatch.setattr(
+            "nonsuch.system.process_activity.sys", SimpleNamespace(platform="darwin")
+        )
     assert verdicts(await check(order("crashes", role=Ending))) == [("calms", "right", 1)]
 
 

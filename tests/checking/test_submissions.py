@@ -5,11 +5,11 @@ from pathlib import Path
 
 import pytest
 
+from nonsuch.checking.marking.authors import Owners
 from nonsuch.checking.marking.download import opened
-from nonsuch.checking.marking.folders import Submission, submissions_in
-from nonsuch.checking.marking.labels import label_of
-from nonsuch.checking.marking.owners import Owners
-from nonsuch.text.lists.reading import read_list
+from nonsuch.checking.marking.submission_names import label_of
+from nonsuch.checking.marking.submissions import Submission, submissions_in
+from nonsuch.class_lists.class_list import read_list
 from tests.checking.course_systems import (
     ENGLISH,
     GERMAN,

@@ -11,7 +11,7 @@ import pytest
 
 from nonsuch import LocalError
 from nonsuch.errors import RemoteProtocolError
-from nonsuch.networks.bitcoin.cli.key import KeyMade, KeyNotKept, Versions
+from nonsuch.networks.bitcoin.cli.stratum2_key import KeyMade, KeyNotKept, Versions
 from tests.cli.conftest import run_here
 
 pytest.importorskip("coincurve", reason="needs the extra stratum2", exc_type=ImportError)

@@ -6,7 +6,7 @@ import pytest
 
 from nonsuch import LocalError
 from nonsuch.cli.serving import journal_path
-from nonsuch.networks.bitcoin.cli.access import nodes_at
+from nonsuch.networks.bitcoin.cli.node_access import nodes_at
 from nonsuch.networks.bitcoin.cli.pool import journal_names
 
 

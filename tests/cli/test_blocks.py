@@ -9,7 +9,7 @@ import pytest
 
 import nonsuch
 from nonsuch import presets
-from nonsuch.work.causes import cause_of_hash, cause_of_work
+from nonsuch.work.proof_diagnosis import cause_of_hash, cause_of_work
 from nonsuch.work.questions import Subject
 
 DATA = json.loads((Path(__file__).parents[1] / "data" / "block_outputs.json").read_text())

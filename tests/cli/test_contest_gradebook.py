@@ -12,8 +12,8 @@ import re
 
 import pytest
 
-from nonsuch.networks.contest.cli.folder import MarksFiles
 from nonsuch.networks.contest.cli.lists.people import read_people
+from nonsuch.networks.contest.cli.marks_files import MarksFiles
 from nonsuch.networks.contest.controls import NewRound
 from nonsuch.networks.contest.marks import FAST
 from tests.networks.contest.room import Room

@@ -12,16 +12,23 @@ import pytest
 
 from nonsuch.live.journal import Journal
 from nonsuch.networks.contest import facts
-from nonsuch.networks.contest.cli.audit import read_task
-from nonsuch.networks.contest.cli.folder import MarksFiles
-from nonsuch.networks.contest.cli.marks import CHAIN, GRADEBOOK, JOURNAL, POINTS, SCORES, tables_of
+from nonsuch.networks.contest.cli.file_audit import read_task
+from nonsuch.networks.contest.cli.marks_files import MarksFiles
+from nonsuch.networks.contest.cli.marks_tables import (
+    CHAIN,
+    GRADEBOOK,
+    JOURNAL,
+    POINTS,
+    SCORES,
+    tables_of,
+)
 from nonsuch.networks.contest.controls import Finish, NewRound
 from nonsuch.networks.contest.marks import FAST, Results
-from nonsuch.networks.contest.matching import Person
 from nonsuch.networks.contest.namechain import NameChainWire
 from nonsuch.networks.contest.records import decode_record, encode_record
+from nonsuch.networks.contest.student_matching import Person
 from nonsuch.node import Persist
-from nonsuch.text.tables import as_text, from_text
+from nonsuch.text.csv_files import as_text, from_text
 from tests.networks.bench import Disk
 from tests.networks.contest.room import EASY, Room, found
 

@@ -11,16 +11,16 @@ import typer
 from typer.core import TyperGroup
 from typer.main import get_command
 
-from nonsuch.cli import joining
+from nonsuch.cli import join_instructions
 from nonsuch.cli.commands import app
 from nonsuch.cli.dashboards import Dashboards
-from nonsuch.cli.parameters import running
-from nonsuch.cli.values import completed
+from nonsuch.cli.parameter_types import completed
+from nonsuch.cli.typer_commands import running
 from nonsuch.live.tcp import Address
-from nonsuch.networks.pool.web.mining import PoolMining
+from nonsuch.networks.pool.web.browser_miners import PoolMining
 from nonsuch.networks.pool.wire import PoolWire
 from nonsuch.system import quoting
-from nonsuch.web.access import Access
+from nonsuch.web.access_settings import Access
 from nonsuch.web.feed import Feed
 from nonsuch.web.fleet import Fleet
 from nonsuch.web.mining import Mining
@@ -103,9 +103,9 @@ def test_the_command_that_lets_others_in_has_all_options_of_this_one(
     context = found.make_context(name, completed(arguments), parent=above)
     opened = f"nonsuch {name} {quoting.join(shlex.split(command))} --host 0.0.0.0"
     if name == "up" or "--token-file" in typed:
-        assert joining.opened(context, makes_token=name == "up") == opened
+        assert join_instructions.opened(context, makes_token=name == "up") == opened
     else:
-        line = joining.opened(context, makes_token=False)
+        line = join_instructions.opened(context, makes_token=False)
         assert line == f"nonsuch token pool.token\n{opened} --token-file pool.token"
 
 

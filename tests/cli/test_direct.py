@@ -10,9 +10,9 @@ from hypothesis import strategies as st
 
 from nonsuch import LocalError
 from nonsuch.cli.commands.solve import solve
-from nonsuch.cli.direct import direct_call
+from nonsuch.cli.fast_parser import direct_call
 from nonsuch.cli.options import is_typed
-from nonsuch.cli.parameters import command_of
+from nonsuch.cli.typer_commands import command_of
 
 DEFAULTS = {
     name: parameter.default for name, parameter in inspect.signature(solve).parameters.items()

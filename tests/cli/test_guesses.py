@@ -11,7 +11,7 @@ import pytest
 
 import nonsuch
 from nonsuch.networks.pool.web.actions import _remark
-from nonsuch.search import asking
+from nonsuch.search import arguments
 
 ANNA = "block {nonce} of Anna"
 
@@ -103,7 +103,7 @@ def test_a_template_and_other_braces_get_no_warning(run) -> None:
 def test_python_and_the_dashboard_name_the_template_too(monkeypatch) -> None:
     for subject in (ANNA, nonsuch.Puzzle(ANNA)):
         warnings = []
-        monkeypatch.setattr(asking, "_warn", warnings.append)
+        monkeypatch.setattr(arguments, "_warn", warnings.append)
         assert nonsuch.solve(subject, zeros=1).puzzle == nonsuch.Puzzle(ANNA)
         assert "template=" in warnings[0]
     assert "--template" in _remark(ANNA)

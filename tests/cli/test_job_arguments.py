@@ -6,8 +6,8 @@ import pytest
 
 from nonsuch import LocalError
 from nonsuch.cli.inputs import MessageMissing
-from nonsuch.networks.pool.cli import arguments
-from nonsuch.networks.pool.cli.arguments import split_jobs, split_submit
+from nonsuch.networks.pool.cli import address_argument
+from nonsuch.networks.pool.cli.address_argument import split_jobs, split_submit
 from nonsuch.networks.pool.cli.options import LOCAL_POOL
 
 ID, SHORT_ID = "0123456789abcdef", "1a2b3c4d"
@@ -30,7 +30,7 @@ def looked_up(monkeypatch):
         names.append(name)
         return ["192.0.2.7"] * (name == "ad123456")
 
-    monkeypatch.setattr(arguments, "resolved", resolved)
+    monkeypatch.setattr(address_argument, "resolved", resolved)
     return names
 
 
@@ -88,8 +88,8 @@ def test_a_message_goes_to_the_local_pool(looked_up, capsys):
 
 def test_submit_says_that_it_waits_for_a_pipe_that_stays_open(monkeypatch):
     notes, noted = [], threading.Event()
-    monkeypatch.setattr(arguments, "INPUT_SECONDS", 0.0)
-    monkeypatch.setattr(arguments, "note", lambda text: (notes.append(text), noted.set()))
+    monkeypatch.setattr(address_argument, "INPUT_SECONDS", 0.0)
+    monkeypatch.setattr(address_argument, "note", lambda text: (notes.append(text), noted.set()))
     split_submit("hello", None, lambda _: noted.wait(30), has_source=False)
     assert notes[0].startswith("waiting for a message on standard input")
     assert f"submit {LOCAL_POOL} hello" in notes[0]
@@ -97,6 +97,9 @@ def test_submit_says_that_it_waits_for_a_pipe_that_stays_open(monkeypatch):
 
 @pytest.mark.parametrize(("pool", "is_explained"), [("mine", True), ("ad123456", False)])
 def test_a_name_of_no_host_may_be_a_job(pool, is_explained):
-    with pytest.raises(LocalError) as raised, arguments.unknown_host_explained(pool, "a job"):
-        raise arguments.PoolUnavailable("cannot reach it")
+    with (
+        pytest.raises(LocalError) as raised,
+        address_argument.unknown_host_explained(pool, "a job"),
+    ):
+        raise address_argument.PoolUnavailable("cannot reach it")
     assert ("if it is a job, type an address" in str(raised.value)) == is_explained

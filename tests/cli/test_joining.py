@@ -12,7 +12,7 @@ from typer.core import TyperGroup
 from typer.main import get_command
 
 from nonsuch.cli.commands import app
-from nonsuch.cli.joining import invitation
+from nonsuch.cli.join_instructions import invitation
 from nonsuch.live.sockets.interfaces import Own
 from nonsuch.protocols.tokens import key_of
 

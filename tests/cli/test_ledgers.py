@@ -22,9 +22,10 @@ from nonsuch.errors import LocalError
 from nonsuch.live.driver import Node
 from nonsuch.live.journal import Journal
 from nonsuch.networks.race import facts
-from nonsuch.networks.race import serving as desk
-from nonsuch.networks.race.cli.owner import LedgerOwner, LedgerUnusable
+from nonsuch.networks.race import ledger_requests as desk
+from nonsuch.networks.race.cli.ledger_owner import LedgerOwner, LedgerUnusable
 from nonsuch.networks.race.ledger import Entry
+from nonsuch.networks.race.ledger_requests import Overfull
 from nonsuch.networks.race.ledgers import ledger_file as ledgers
 from nonsuch.networks.race.ledgers import open_ledger
 from nonsuch.networks.race.messages import (
@@ -42,7 +43,6 @@ from nonsuch.networks.race.messages import (
 )
 from nonsuch.networks.race.node import RaceNode
 from nonsuch.networks.race.records import decode_record, encode_record
-from nonsuch.networks.race.serving import Overfull
 from nonsuch.networks.race.settings import RaceSettings
 from nonsuch.node import Connected, Effect, Event, Received
 from nonsuch.system.locks import try_lock
@@ -151,7 +151,7 @@ async def test_a_watching_node_hears_that_it_has_lost_although_the_file_was_not_
 async def test_a_ledger_server_hears_that_its_file_is_usable_again_although_no_question_waits(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("nonsuch.networks.race.cli.owner.AGAIN_SECONDS", 0.01)
+    monkeypatch.setattr("nonsuch.networks.race.cli.ledger_owner.AGAIN_SECONDS", 0.01)
     file = tmp_path / "ledger.json"
     owner = LedgerOwner(str(file), Log(), tells_core=True)
     file.write_text("[{")

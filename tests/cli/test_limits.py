@@ -17,7 +17,7 @@ from nonsuch import LocalError, presets
 from nonsuch.cli import commands
 from nonsuch.networks.race.ledgers import json_file, sqlite_file
 from nonsuch.web.recording import read_recording
-from nonsuch.work import json_text
+from nonsuch.work import json_messages
 from tests.cli.test_student_workbooks import CLASS, changed, workbook
 
 MODULE = "tests.cli.test_limits"
@@ -186,8 +186,8 @@ def test_a_recording_of_empty_lines_ends(tmp_path):
 
 
 def test_signs_in_a_text_are_not_values(monkeypatch):
-    monkeypatch.setattr(json_text, "VALUES_MAX", 10)
-    monkeypatch.setattr(json_text, "CONTAINERS_MAX", 10)
+    monkeypatch.setattr(json_messages, "VALUES_MAX", 10)
+    monkeypatch.setattr(json_messages, "CONTAINERS_MAX", 10)
     event = {"pubkey": "a" * 64, "created_at": 1, "kind": 1, "content": '\\",[{' * 50_000 + "\\"}
     assert presets.nostr(json.dumps(event)) == presets.nostr(event)
     with pytest.raises(LocalError, match="more than 10 lists"):

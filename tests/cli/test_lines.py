@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from nonsuch import LocalError
-from nonsuch.cli.lines import LINE_BYTES_MAX, read_lines
+from nonsuch.cli.input_lines import LINE_BYTES_MAX, read_lines
 
 
 async def all_lines(descriptor: int) -> list[bytes]:

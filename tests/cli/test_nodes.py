@@ -10,7 +10,7 @@ import pytest
 
 from nonsuch.cli.access import Place
 from nonsuch.networks.bitcoin.cli import miner as bitcoinminer
-from nonsuch.networks.bitcoin.miner.tally import MinerStatistics
+from nonsuch.networks.bitcoin.miner.share_counts import MinerStatistics
 from nonsuch.networks.coordinator import cli as coordinator
 from nonsuch.networks.coordinator.facts import BlockAccepted
 from nonsuch.networks.coordinator.statistics import CoordinatorStatistics, SessionStatistics

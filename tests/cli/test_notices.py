@@ -9,10 +9,10 @@ import socket
 import pytest
 
 from nonsuch import LocalError
-from nonsuch.networks.bitcoin.cli import notifying
-from nonsuch.networks.bitcoin.cli.access import NodeAwaited
-from nonsuch.networks.bitcoin.cli.notices import HELD_SECONDS, Notices
-from nonsuch.networks.bitcoin.cli.notifying import NoticeFailed, Notifying
+from nonsuch.networks.bitcoin.cli import notifications
+from nonsuch.networks.bitcoin.cli.node_access import NodeAwaited
+from nonsuch.networks.bitcoin.cli.notification_texts import HELD_SECONDS, Notices
+from nonsuch.networks.bitcoin.cli.notifications import NoticeFailed, Notifying
 from nonsuch.networks.bitcoin.pool import facts
 from tests.live.services import Telegram, served
 from tests.processes.conftest import EVENT_SECONDS
@@ -149,7 +149,7 @@ def test_an_address_may_stand_in_the_environment(monkeypatch: pytest.MonkeyPatch
 
 
 async def test_news_arrive_although_the_pool_stops_at_once(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(notifying, "STOP_SECONDS", EVENT_SECONDS)
+    monkeypatch.setattr(notifications, "STOP_SECONDS", EVENT_SECONDS)
     chat = Telegram()
     with served(chat) as here:
         told = Notifying([f"{here}/bot123456:ABC-DEF1234/sendMessage?chat_id=1"], None, print)
@@ -166,7 +166,7 @@ async def test_news_arrive_although_the_pool_stops_at_once(monkeypatch: pytest.M
 async def test_a_receiver_that_hangs_delays_the_end_only_shortly(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    monkeypatch.setattr(notifying, "STOP_SECONDS", 0.01)
+    monkeypatch.setattr(notifications, "STOP_SECONDS", 0.01)
     log: list[object] = []
     with socket.create_server(("127.0.0.1", 0)) as silent:
         url = f"http://127.0.0.1:{silent.getsockname()[1]}"

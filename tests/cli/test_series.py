@@ -10,9 +10,9 @@ import pytest
 
 import nonsuch
 from nonsuch import Outcome, RangeSet, Shares, Target
-from nonsuch.cli.answers import Answer, Source
-from nonsuch.cli.puzzles import Task, Wanted
-from nonsuch.search.series import Series
+from nonsuch.cli.answer_output import Answer, Source
+from nonsuch.cli.puzzle_options import Task, Wanted
+from nonsuch.search.proof_series import Series
 from nonsuch.work.questions import Subject
 
 

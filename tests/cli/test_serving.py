@@ -9,7 +9,7 @@ import pytest
 
 from nonsuch import LocalError
 from nonsuch.cli.serving import Service, serve_metrics
-from nonsuch.networks.race.keeper import Keeper
+from nonsuch.networks.race.ledger_server import Keeper
 from nonsuch.networks.race.settings import KeeperSettings
 
 TURNS = 20

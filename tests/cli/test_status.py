@@ -14,14 +14,14 @@ from nonsuch.cli.access import Place
 from nonsuch.networks.pool.cli import pool, status
 from nonsuch.networks.pool.cli.job_table import table_lines, waiting_lines
 from nonsuch.networks.pool.cli.progress import _describe_job
-from nonsuch.networks.pool.cli.reports import Report, read_page
+from nonsuch.networks.pool.cli.report_pages import Report, read_page
 from nonsuch.networks.pool.facts import Progressed
 from nonsuch.networks.pool.messages import Capacity, Hello
 from nonsuch.networks.pool.pool import Pool
 from nonsuch.networks.pool.settings import PoolSettings
 from nonsuch.networks.pool.statistics import JobStatistics, PoolStatistics
 from nonsuch.node import Connected, Received, Started
-from nonsuch.text.words import format_age
+from nonsuch.text.formatting import format_age
 from tests.networks.pool.table import Table
 
 PLACE = Place("127.0.0.1", 7000)

@@ -13,10 +13,10 @@ from pathlib import Path
 import pytest
 
 from nonsuch import LocalError
+from nonsuch.class_lists.identity import Identity
 from nonsuch.networks.contest.cli.students import Chosen, facts_of, read_people
-from nonsuch.text import tables
-from nonsuch.text.lists.identity import Identity
-from nonsuch.text.tables import as_text, from_text, read_table, table_bytes
+from nonsuch.text import csv_files
+from nonsuch.text.csv_files import as_text, from_text, read_table, table_bytes
 from tests.cli.test_students import kept, written
 
 LISTS = Path(__file__).parents[1] / "data" / "lists"
@@ -374,12 +374,12 @@ HOSTILE = [
 ]
 
 
-@pytest.mark.parametrize("separator", tables.SEPARATORS)
+@pytest.mark.parametrize("separator", csv_files.SEPARATORS)
 def test_no_cell_is_a_formula_at_any_separator_and_reading_gives_it_back(tmp_path, separator):
     content = table_bytes(separator, [["name", "more"], *([each, each] for each in HOSTILE)])
     text = content.decode("utf-16" if separator == "\t" else "utf-8-sig")
     assert not set(text) & set("\x1b\u202e\u200f")
-    for other in tables.SEPARATORS:
+    for other in csv_files.SEPARATORS:
         for row in csv.reader(io.StringIO(text), delimiter=other):
             assert not any(cell.lstrip(' \t"\u200b').startswith(tuple("=＝+-@")) for cell in row)
     rows = read_table(written(tmp_path, content), ["name", "more"]).rows

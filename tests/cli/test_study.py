@@ -19,8 +19,8 @@ from nonsuch.study import Ratio, Run, verify
 from nonsuch.study.cli.arguments import planned, split
 from nonsuch.study.cli.study import _kept
 from nonsuch.study.experiments import EXPERIMENTS
-from nonsuch.study.finding import built_in
-from nonsuch.study.jobs import Task, TimedRun
+from nonsuch.study.loading import built_in
+from nonsuch.study.runs import Task, TimedRun
 from nonsuch.study.web.fleet import command_of
 from tests import controls
 from tests.live.disks import no_room, on_sync

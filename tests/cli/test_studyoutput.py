@@ -15,11 +15,11 @@ import pytest
 
 from nonsuch import __version__, study
 from nonsuch.study.cli import output as studyoutput
-from nonsuch.study.code import code_hash
-from nonsuch.study.finding import find
+from nonsuch.study.code_hash import code_hash
+from nonsuch.study.loading import find
 from nonsuch.study.reports.latex import tex_text
 from nonsuch.system import quoting
-from nonsuch.text.rows import Table
+from nonsuch.text.tables import Table
 from tests.cli.test_study import COIN
 
 QUICK = "--precision", "0.05", "--processes", "1"

@@ -24,8 +24,8 @@ from nonsuch.cli.facts import Listening
 from nonsuch.cli.logs import fact_logger
 from nonsuch.networks.bitcoin.pool import facts as bitcoin
 from nonsuch.networks.pool.cli import submit
-from nonsuch.networks.pool.cli.asking import Asked
 from nonsuch.networks.pool.cli.progress import _describe_job, format_miners, format_silence
+from nonsuch.networks.pool.cli.requests import Asked
 from nonsuch.networks.pool.client import Client, request_of
 from nonsuch.networks.pool.facts import (
     BestImproved,
@@ -39,10 +39,10 @@ from nonsuch.networks.pool.facts import (
 from nonsuch.networks.pool.messages import Hello, Watch
 from nonsuch.search.progress import describe_search
 from nonsuch.system import quoting
-from nonsuch.text import words
-from nonsuch.text.bars import command_bar
-from nonsuch.text.rows import aligned
+from nonsuch.text import formatting
+from nonsuch.text.progress_bars import command_bar
 from nonsuch.text.streams import Stream
+from nonsuch.text.tables import aligned
 from nonsuch.work.questions import Subject
 from tests.rates import RATES
 
@@ -225,11 +225,11 @@ def test_escaped_characters_leave_json_valid(monkeypatch: pytest.MonkeyPatch) ->
     ],
 )
 def test_a_duration_has_no_sixty_seconds(seconds: float, text: str) -> None:
-    assert words.format_duration(seconds) == text
+    assert formatting.format_duration(seconds) == text
 
 
 def test_rates_read_as_on_the_page() -> None:
-    assert {rate: words.format_rate(rate) for rate in RATES} == RATES
+    assert {rate: formatting.format_rate(rate) for rate in RATES} == RATES
 
 
 def test_a_narrow_terminal_shows_what_matters_first(monkeypatch: pytest.MonkeyPatch) -> None:

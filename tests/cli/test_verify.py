@@ -15,7 +15,7 @@ import msgspec
 import pytest
 
 from nonsuch import Target
-from nonsuch.work.causes import cause_of_hash, cause_of_work
+from nonsuch.work.proof_diagnosis import cause_of_hash, cause_of_work
 from nonsuch.work.questions import Subject
 from tests.needs import lacks
 

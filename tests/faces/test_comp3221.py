@@ -12,7 +12,7 @@ import pytest
 
 from nonsuch.errors import LocalError
 from nonsuch.faces.comp3221 import Blockchain
-from nonsuch.networks.peer.dialects.records import chain_of_text
+from nonsuch.networks.peer.dialects.plain_blocks import chain_of_text
 from nonsuch.networks.peer.original_chain import OriginalChain
 
 PUBLISHED = json.loads(

@@ -13,7 +13,7 @@ import pytest
 from nonsuch.errors import LocalError
 from nonsuch.fleets import processes
 from nonsuch.fleets.localhost import LocalHost
-from nonsuch.live.children import Child, Children
+from nonsuch.live.child_processes import Child, Children
 from nonsuch.networks.race.messages import ACCEPTED
 from tests.parts import processes_of
 from tests.ports import free_port

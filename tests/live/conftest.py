@@ -12,8 +12,8 @@ from pathlib import Path
 import pytest
 
 from nonsuch.live import driver, tcp, udp
-from nonsuch.live.sockets import dialling, listening
-from nonsuch.system.loops import new_loop
+from nonsuch.live.sockets import listeners, service_calls
+from nonsuch.system.event_loop import new_loop
 from tests.live.datagrams import LINUX
 from tests.live.nodes import LONG_SECONDS, Watched
 
@@ -48,12 +48,12 @@ def pytest_asyncio_loop_factories(
 
 
 PATIENT = (
-    (dialling, "ANSWER_SECONDS"),
-    (dialling, "DIAL_SECONDS"),
-    (dialling, "PROBE_SECONDS"),
-    (dialling, "SILENT_SECONDS"),
+    (service_calls, "ANSWER_SECONDS"),
+    (service_calls, "DIAL_SECONDS"),
+    (service_calls, "PROBE_SECONDS"),
+    (service_calls, "SILENT_SECONDS"),
     (driver, "STOP_SECONDS"),
-    (listening, "DIAL_SECONDS"),
+    (listeners, "DIAL_SECONDS"),
     (tcp, "HANG_UP_SECONDS"),
 )
 """Limits for peers. Here they share a process with nodes, and a busy machine may stop it."""

@@ -12,10 +12,10 @@ from typing import Any
 import pytest
 
 from nonsuch.errors import LocalError
-from nonsuch.live.databases import put_aside
 from nonsuch.live.journal import backups
 from nonsuch.live.journal import file as journalfile
 from nonsuch.live.journal.backups import back_up, restore
+from nonsuch.live.sqlite_files import put_aside
 from tests.live.test_databases import commit, contents, killed, opened
 
 

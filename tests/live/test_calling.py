@@ -17,8 +17,8 @@ import pytest
 from nonsuch.errors import LocalError
 from nonsuch.live import tcp
 from nonsuch.live.driver import Node
-from nonsuch.live.sockets import connecting, connections, dialling
-from nonsuch.live.sockets.connecting import Address, Found, connected
+from nonsuch.live.sockets import connections, outgoing, service_calls
+from nonsuch.live.sockets.outgoing import Address, Found, connected
 from nonsuch.live.tcp import Network
 from nonsuch.networks.coordinator.wire import HeaderWire
 from nonsuch.networks.pool.messages import Hello, Welcome
@@ -131,7 +131,7 @@ async def test_an_address_that_does_not_answer_is_tried_again_until_it_does(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     """The system itself would repeat its packets after ever longer pauses."""
-    monkeypatch.setattr(connecting, "AGAIN_SECONDS", 0.05)
+    monkeypatch.setattr(outgoing, "AGAIN_SECONDS", 0.05)
     before = len(asyncio.all_tasks())
     with deaf_socket() as deaf:
         deaf.setblocking(False)
@@ -174,7 +174,7 @@ async def failed(port: int, tls: ssl.SSLContext | None = None) -> str:
 async def test_a_machine_that_does_not_answer_may_have_a_firewall(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    monkeypatch.setattr(dialling, "DIAL_SECONDS", 0.1)
+    monkeypatch.setattr(service_calls, "DIAL_SECONDS", 0.1)
     async with deaf_address() as (host, port):
         why = await failed(port)
     assert why.startswith(f"no answer from {host}:{port}: check that the node runs")
@@ -204,7 +204,7 @@ async def test_a_server_that_never_ends_its_handshake_has_no_firewall(
         limits[-1].reschedule(0.0)  # The handshake has begun, and its time is over.
         await reader.read()
 
-    monkeypatch.setattr(dialling, "timeout", timeout)
+    monkeypatch.setattr(service_calls, "timeout", timeout)
     async with serving(serve) as port:
         why = await failed(port, ssl.create_default_context())
     assert why == f"cannot reach {HOST}:{port}: it does not finish the TLS handshake"
@@ -261,7 +261,7 @@ async def test_a_server_that_waits_for_other_words_is_asked(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     """Python's own web server waits for the end of a line, and an agent says nothing at all."""
-    monkeypatch.setattr(dialling, "SILENT_SECONDS", 0.01)
+    monkeypatch.setattr(service_calls, "SILENT_SECONDS", 0.01)
     async with serving(saying(WEB_PAGE, behind=b"HTTP/1.0\r\n\r\n")) as port:
         for wire in (pool_wire, HeaderWire):
             node = Node(Greeter(), dial=Address(HOST, port, wire))

@@ -15,8 +15,8 @@ from nonsuch.live.checkpoints import Checkpoint, read_search
 from nonsuch.live.journal import Journal
 from nonsuch.live.journal.file import write
 from nonsuch.live.journal.lines import Entry
-from nonsuch.search import saving, searcher
-from nonsuch.search.engines import pieces, spread
+from nonsuch.search import checkpointing, searcher
+from nonsuch.search.engines import distributed_search, pieces
 from tests.cli.conftest import run_here
 
 DATA = Path(__file__).parents[1] / "data" / "journals"
@@ -25,12 +25,12 @@ DATA = Path(__file__).parents[1] / "data" / "journals"
 @pytest.fixture(autouse=True)
 def _frequent(monkeypatch):
     """Many reports and saves, also in a search of some milliseconds."""
-    monkeypatch.setattr(saving, "SAVE_SECONDS", 0)
-    monkeypatch.setattr(saving, "RUN_NONCES_MAX", 7)
+    monkeypatch.setattr(checkpointing, "SAVE_SECONDS", 0)
+    monkeypatch.setattr(checkpointing, "RUN_NONCES_MAX", 7)
     monkeypatch.setattr(searcher, "STRIPE_SECONDS", 0.001)
     monkeypatch.setattr(pieces, "FIRST_NONCES", 5000)
     monkeypatch.setattr(pieces, "PIECE_SECONDS", 0.001)
-    for module in (searcher, spread):
+    for module in (searcher, distributed_search):
         monkeypatch.setattr(module, "PROGRESS_SECONDS", 0.001)
 
 
@@ -107,14 +107,14 @@ def test_a_stop_while_the_saved_proofs_are_read_loses_nothing(file):
 
 @pytest.mark.parametrize("step", ["add", "_pack"])
 def test_ctrl_c_in_the_middle_of_a_step_loses_no_proof(file, monkeypatch, step):
-    calls, real = itertools.count(), getattr(saving.Saver, step)
+    calls, real = itertools.count(), getattr(checkpointing.Saver, step)
 
     def interrupted(*arguments):
         if next(calls) == 9:
             raise KeyboardInterrupt
         real(*arguments)
 
-    monkeypatch.setattr(saving.Saver, step, interrupted)
+    monkeypatch.setattr(checkpointing.Saver, step, interrupted)
     with pytest.raises(KeyboardInterrupt):
         nonsuch.solve("x", zeros=1, count=500, checkpoint=file)
     assert read_search(file).position.found
@@ -238,7 +238,9 @@ def test_the_stored_file_continues_in_python_and_in_the_command(file):
 def test_a_stop_at_the_last_saved_proof_keeps_the_nonces_behind_it(file, monkeypatch):
     shutil.copy(STORED, file)
     halt, proofs, saved = Halt(), itertools.count(1), read_search(STORED).position
-    monkeypatch.setattr(saving.Saver, "add", lambda *_: next(proofs) < saved.found or halt.set())
+    monkeypatch.setattr(
+        checkpointing.Saver, "add", lambda *_: next(proofs) < saved.found or halt.set()
+    )
     with pytest.raises(SearchStopped):
         nonsuch.solve(**ASKED, checkpoint=file, halt=halt)
     assert read_search(file).position == saved

@@ -19,8 +19,8 @@ from typing import Any
 import pytest
 
 from nonsuch.errors import LocalError
-from nonsuch.live import children
-from nonsuch.live.children import LINE_BYTES_MAX, Child, Children
+from nonsuch.live import child_processes
+from nonsuch.live.child_processes import LINE_BYTES_MAX, Child, Children
 
 pytestmark = pytest.mark.posix  # tests/windows/test_children.py has the same for Windows.
 
@@ -265,7 +265,7 @@ async def test_the_frozen_end_as_others_do() -> None:
 
 
 async def test_what_a_child_leaves_behind_goes_with_it(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(children, "OUTPUT_SECONDS", 0.1)
+    monkeypatch.setattr(child_processes, "OUTPUT_SECONDS", 0.1)
     code = (
         "import subprocess\nprint(subprocess.Popen(['sleep', '1000']).pid)\nprint('ready')\nexit(3)"
     )
@@ -338,7 +338,7 @@ async def test_a_child_that_ends_while_it_is_started_is_reported_once(
 
 
 async def test_there_is_a_bound_on_children(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(children, "CHILDREN_MAX", 2)
+    monkeypatch.setattr(child_processes, "CHILDREN_MAX", 2)
     async with family() as one:
         await one.start("a", WAITING)
         await one.start("b", WAITING)
@@ -376,9 +376,11 @@ async def test_a_start_that_is_given_up_leaves_no_child() -> None:
 
 PARENT_OF_FOUR = """
 import asyncio, sys
-from nonsuch.live.children import Child, Children
+from nonsuch.live.child_processes import Child, Children
 
-waiting = "from nonsuch.live.children import end_with_parent; import signal; end_with_parent();"
+waiting = (
+    "from nonsuch.live.child_processes import end_with_parent; import signal; end_with_parent();"
+)
 stubborn = waiting + "signal.signal(signal.SIGTERM, signal.SIG_IGN);"
 pool = ("pool", "--port", "0", "--journal", "off", "--json")
 python = (sys.executable,)
@@ -439,7 +441,7 @@ def test_no_child_outlives_a_parent_that_is_killed(name: str, in_container: bool
 def test_a_node_that_is_nobodys_child_does_not_mind() -> None:
     code = """
 import os, sys
-from nonsuch.live.children import PARENT_VARIABLE, end_with_parent
+from nonsuch.live.child_processes import PARENT_VARIABLE, end_with_parent
 for value in sys.argv[1:]:
     os.environ[PARENT_VARIABLE] = value
     end_with_parent()

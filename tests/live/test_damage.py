@@ -10,10 +10,10 @@ import pytest
 
 from nonsuch import presets
 from nonsuch.errors import LocalError
-from nonsuch.live.databases import log_of
 from nonsuch.live.journal import Journal, JournalDamaged, lines
 from nonsuch.live.journal import file as journalfile
 from nonsuch.live.journal.backups import back_up, mend
+from nonsuch.live.sqlite_files import log_of
 from nonsuch.networks.pool.messages import PuzzleForm
 from nonsuch.networks.pool.records import (
     JobClosed,

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from nonsuch.live import databases
+from nonsuch.live import sqlite_files
 from nonsuch.live.journal import Journal, JournalUsed
 from nonsuch.networks.race.ledgers.entries import Entry
 from nonsuch.networks.race.ledgers.sqlite_file import SqliteLedger
@@ -115,7 +115,7 @@ def test_a_log_that_sqlite_would_delete_is_kept(tmp_path: Path) -> None:
 def test_a_log_that_has_not_begun_stays_with_its_ledger(tmp_path: Path) -> None:
     path = tmp_path / "ledger"
     put(path, {"number": 1})
-    databases.HERE.discard(path)  # As in a new process.
+    sqlite_files.HERE.discard(path)  # As in a new process.
     path.with_name("ledger-journal").write_bytes(bytes(512))
     assert entries_of(path) == [{"number": 1}]
     assert not path.with_name("ledger.old-1-journal").exists()

@@ -9,7 +9,7 @@ import threading
 
 import pytest
 
-from nonsuch.live.disk import DiskThread
+from nonsuch.live.disk_thread import DiskThread
 from tests.live.nodes import LONG_SECONDS, nothing_left
 
 
@@ -32,7 +32,7 @@ async def test_the_thread_goes_on_after_a_call_that_fails_and_one_that_is_cancel
 def test_a_program_that_leaves_its_loop_without_close_still_ends() -> None:
     program = """
 import asyncio
-from nonsuch.live.disk import DiskThread
+from nonsuch.live.disk_thread import DiskThread
 async def main():
     await DiskThread(asyncio.get_running_loop()).run(int)
 asyncio.run(main())

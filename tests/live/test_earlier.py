@@ -14,9 +14,9 @@ import pytest
 
 from nonsuch.errors import LocalError
 from nonsuch.live import journal as journals
-from nonsuch.live.databases import log_of
 from nonsuch.live.journal import Journal, JournalDamaged, JournalUsed, sqlite_format
 from nonsuch.live.journal.backups import back_up, mend, restore
+from nonsuch.live.sqlite_files import log_of
 from nonsuch.networks.pool.records import Life, decode_record, encode_record
 from nonsuch.node import Persist
 

@@ -9,10 +9,10 @@ from pathlib import Path
 
 import pytest
 
+from nonsuch.system import durable_files
 from nonsuch.system import files as system_files
-from nonsuch.system import storing
+from nonsuch.system.durable_files import write_common, write_private
 from nonsuch.system.files import sync, sync_folder
-from nonsuch.system.storing import write_common, write_private
 from tests.live.disks import IS_ROOT, no_room, on_sync
 
 
@@ -133,7 +133,7 @@ def test_a_link_stays_and_a_new_file_has_the_usual_mode(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize(
     ("place", "name", "why"),
-    [(storing, "create", errno.EACCES), (os, "chmod", errno.ENOTSUP)],
+    [(durable_files, "create", errno.EACCES), (os, "chmod", errno.ENOTSUP)],
     ids=["folder", "mode"],
 )
 def test_a_file_that_cannot_be_replaced_is_written_itself(
@@ -156,7 +156,10 @@ def test_a_file_that_cannot_be_replaced_is_written_itself(
 
 def test_of_two_processes_that_make_one_file_the_first_wins(tmp_path: Path) -> None:
     file = tmp_path / "key"
-    assert [storing.write_private_once(file, data) for data in (b"one", b"two")] == [True, False]
+    assert [durable_files.write_private_once(file, data) for data in (b"one", b"two")] == [
+        True,
+        False,
+    ]
     assert (file.read_bytes(), list(tmp_path.iterdir())) == (b"one", [file])
 
 
@@ -166,5 +169,5 @@ def test_a_file_is_made_without_hard_links(tmp_path: Path, monkeypatch: pytest.M
 
     monkeypatch.setattr(os, "link", refuse)
     file = tmp_path / "key"
-    assert storing.write_private_once(file, b"one")
+    assert durable_files.write_private_once(file, b"one")
     assert (file.read_bytes(), list(tmp_path.iterdir())) == (b"one", [file])

@@ -11,8 +11,8 @@ from pathlib import Path
 import pytest
 
 from nonsuch.errors import LocalError
-from nonsuch.live import folders
-from nonsuch.live.folders import LOCK, kept_folder, remove_abandoned, temporary_folder
+from nonsuch.live import data_folders
+from nonsuch.live.data_folders import LOCK, kept_folder, remove_abandoned, temporary_folder
 
 
 @pytest.fixture
@@ -42,7 +42,7 @@ def test_a_folder_that_may_be_used_or_is_not_ours_stays(
     abandoned: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     with monkeypatch.context() as patched:
-        patched.setattr(folders, "try_lock", no_locks)
+        patched.setattr(data_folders, "try_lock", no_locks)
         remove_abandoned(abandoned.parent)
     with monkeypatch.context() as patched:
         patched.setattr(os, "getuid", lambda: 12345)
@@ -72,7 +72,7 @@ def test_a_folder_that_cannot_be_used_is_refused(tmp_path: Path) -> None:
 def test_a_fork_that_exits_does_not_remove_the_folder_of_its_parent(tmp_path):
     story = """
 import os, pathlib, sys
-from nonsuch.live.folders import temporary_folder
+from nonsuch.live.data_folders import temporary_folder
 with temporary_folder(pathlib.Path()) as folder:
     if not os.fork():
         sys.exit()

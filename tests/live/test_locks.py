@@ -28,7 +28,7 @@ ledger_file.LOCK_SECONDS = 0.1
 sqlite_file.SqliteLedger(path).locked().__enter__()
 """,
     "folder": """
-from nonsuch.live.folders import kept_folder
+from nonsuch.live.data_folders import kept_folder
 kept_folder(path).__enter__()
 """,
 }

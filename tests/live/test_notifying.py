@@ -7,7 +7,14 @@ import math
 
 import pytest
 
-from nonsuch.live.notifying import TOLD_TO_WAIT_MAX, TRIES_MAX, WAITING_MAX, Answer, Outbox, Sender
+from nonsuch.live.notifications import (
+    TOLD_TO_WAIT_MAX,
+    TRIES_MAX,
+    WAITING_MAX,
+    Answer,
+    Outbox,
+    Sender,
+)
 
 
 def test_a_text_is_tried_again_after_longer_pauses_and_then_left_out() -> None:

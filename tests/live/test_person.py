@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from nonsuch.live.person import own_person
+from nonsuch.live.user_identity import own_person
 
 
 def test_a_person_has_one_text_that_others_cannot_read(

@@ -15,7 +15,7 @@ import pytest
 
 from nonsuch.cli.serving import serve_metrics
 from nonsuch.live.driver import Node
-from nonsuch.live.sockets.listening import when_free
+from nonsuch.live.sockets.listeners import when_free
 from nonsuch.live.tcp import Listener
 from tests.live.nodes import HOST, LONG_SECONDS, Lines, Scripted
 from tests.ports import free_port

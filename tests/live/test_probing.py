@@ -8,8 +8,8 @@ from contextlib import asynccontextmanager
 
 import pytest
 
-from nonsuch.live.sockets import dialling
-from nonsuch.live.sockets.connecting import Address
+from nonsuch.live.sockets import service_calls
+from nonsuch.live.sockets.outgoing import Address
 from nonsuch.live.tcp import Network
 from nonsuch.networks.pool.messages import Hello
 from nonsuch.node import Connected, Disconnected, Event
@@ -104,7 +104,7 @@ async def test_no_other_answer_gets_the_token(answer: bytes, why: str) -> None:
 
 
 async def test_silence_never_gets_the_token(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(dialling, "PROBE_SECONDS", 0.3)
+    monkeypatch.setattr(service_calls, "PROBE_SECONDS", 0.3)
     async with visited(SILENCE) as visit:
         assert "it is silent, so the token was not sent" in await visit.failures.get()
         assert await visit.heard.get() == PROBE

@@ -13,8 +13,8 @@ import pytest
 
 from nonsuch.errors import LocalError
 from nonsuch.live.httpclient import Reply
-from nonsuch.live.notifying import TEXT_CHARACTERS_MAX, Answer, Outbox
-from nonsuch.live.receivers import CommandReceiver, WebReceiver, answer_of
+from nonsuch.live.notification_targets import CommandReceiver, WebReceiver, answer_of
+from nonsuch.live.notifications import TEXT_CHARACTERS_MAX, Answer, Outbox
 from tests.live.services import Chat, Discord, Ntfy, Telegram, served
 from tests.ports import free_port
 

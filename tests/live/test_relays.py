@@ -13,8 +13,8 @@ from collections.abc import AsyncIterator
 
 import pytest
 
-from nonsuch.live.sockets import relays as relays_module
-from nonsuch.live.sockets.relays import Relays
+from nonsuch.live.sockets import proxies as relays_module
+from nonsuch.live.sockets.proxies import Relays
 from nonsuch.system.sockets import held_port
 
 SECONDS = 20.0

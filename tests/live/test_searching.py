@@ -9,8 +9,8 @@ import threading
 import pytest
 
 from nonsuch.errors import LocalError
-from nonsuch.live import searching
-from nonsuch.live.searching import Searches
+from nonsuch.live import search_effects
+from nonsuch.live.search_effects import Searches
 from nonsuch.node import Advanced, Search, Searched
 from nonsuch.search.engines.local import SEARCHES_MAX
 from nonsuch.search.halt import Halt
@@ -97,7 +97,7 @@ async def test_searches_wait_for_a_thread_in_their_order_and_one_may_be_cancelle
 async def test_a_core_may_want_so_many_searches_and_no_more(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    monkeypatch.setattr(searching, "WANTED_MAX", WANTED)
+    monkeypatch.setattr(search_effects, "WANTED_MAX", WANTED)
     desk = Desk()
     for task in range(WANTED):
         desk.searches.start(Search(task, PUZZLE, ENDLESS, NONE_AS_LOW))

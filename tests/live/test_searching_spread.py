@@ -9,12 +9,12 @@ from collections.abc import AsyncIterator
 import pytest
 
 from nonsuch.errors import LocalError
-from nonsuch.live import searching
-from nonsuch.live.searching import Searches
+from nonsuch.live import search_effects
+from nonsuch.live.search_effects import Searches
 from nonsuch.node import Advanced, Event, Search, Searched
 from nonsuch.search.engines.engine import Engine, PieceEngine
+from nonsuch.search.engines.factory import open_engine
 from nonsuch.search.engines.local import ProcessEngine, ThreadEngine
-from nonsuch.search.engines.opening import open_engine
 from nonsuch.search.searcher import search
 from nonsuch.work import presets
 from nonsuch.work.goals import First, Lowest, Shares
@@ -99,7 +99,7 @@ async def test_shares_end_with_the_one_that_ends_the_search(desk: Desk) -> None:
 async def test_a_core_hears_how_far_a_search_is_and_nothing_more_once_it_is_cancelled(
     desk: Desk, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(searching, "ADVANCED_SECONDS", 0.01)
+    monkeypatch.setattr(search_effects, "ADVANCED_SECONDS", 0.01)
     desk.searches.start(Search(1, PUZZLE, ENDLESS, NONE_AS_LOW))
     await desk.until(advanced=2)
     hashes = [event.hashes for event in desk.advanced]
@@ -116,7 +116,7 @@ async def test_a_core_hears_how_far_a_search_is_and_nothing_more_once_it_is_canc
 async def test_a_core_may_want_so_many_and_no_more_and_closing_ends_them_all(
     desk: Desk, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(searching, "WANTED_MAX", WANTED)
+    monkeypatch.setattr(search_effects, "WANTED_MAX", WANTED)
     for task in range(WANTED):
         desk.searches.start(Search(task, PUZZLE, ENDLESS, NONE_AS_LOW))
     with pytest.raises(LocalError, match=f"want {WANTED} searches at once"):
@@ -130,7 +130,7 @@ async def test_a_core_may_want_so_many_and_no_more_and_closing_ends_them_all(
 async def test_an_engine_that_is_gone_is_the_end_of_the_node(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    monkeypatch.setattr(searching, "ADVANCED_SECONDS", 0.01)
+    monkeypatch.setattr(search_effects, "ADVANCED_SECONDS", 0.01)
     engine = ProcessEngine(1)
     desk = Desk(engine)
     desk.searches.start(Search(1, PUZZLE, ENDLESS, NONE_AS_LOW))

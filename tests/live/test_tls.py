@@ -20,10 +20,10 @@ import pytest
 from nonsuch.errors import LocalError
 from nonsuch.live import tcp
 from nonsuch.live.driver import Node
-from nonsuch.live.sockets import listening
+from nonsuch.live.sockets import listeners
 from nonsuch.live.tcp import Address, Connection
 from nonsuch.networks.bitcoin.bitcoind.interface import NodeWrong
-from nonsuch.networks.bitcoin.bitcoind.rpc import RpcNode
+from nonsuch.networks.bitcoin.bitcoind.rpc_client import RpcNode
 from nonsuch.node import (
     Close,
     Connected,
@@ -36,7 +36,7 @@ from nonsuch.node import (
     Send,
     Started,
 )
-from nonsuch.protocols.services import TLS_ALERT
+from nonsuch.protocols.service_detection import TLS_ALERT
 from tests.live.nodes import (
     HOST,
     LONG_SECONDS,
@@ -312,8 +312,8 @@ SOME = 3
 
 @pytest.fixture
 def few_handshakes(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(listening, "HANDSHAKES_MAX", SOME)
-    monkeypatch.setattr(listening, "HANDSHAKE_SECONDS", 60.0)
+    monkeypatch.setattr(listeners, "HANDSHAKES_MAX", SOME)
+    monkeypatch.setattr(listeners, "HANDSHAKE_SECONDS", 60.0)
 
 
 @pytest.mark.usefixtures("few_handshakes")
@@ -344,7 +344,7 @@ async def test_a_connection_above_the_limit_of_handshakes_is_closed_at_once(
 async def test_a_handshake_that_is_too_slow_makes_room_for_a_new_one(
     certificate: tuple[Path, Path], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(listening, "HANDSHAKE_SECONDS", 0.0)
+    monkeypatch.setattr(listeners, "HANDSHAKE_SECONDS", 0.0)
     core, tls = Scripted(echo), client_side(certificate)
     async with nothing_left(), running(node_of(core, tls=server_side(certificate))) as node:
         with Silent(node, SOME) as silent:
@@ -359,7 +359,7 @@ async def test_a_handshake_that_is_too_slow_makes_room_for_a_new_one(
 async def test_unfinished_handshakes_make_room_in_time(
     certificate: tuple[Path, Path], monkeypatch: pytest.MonkeyPatch, words: bytes
 ) -> None:
-    monkeypatch.setattr(listening, "DIAL_SECONDS", 0.5)
+    monkeypatch.setattr(listeners, "DIAL_SECONDS", 0.5)
     core, tls = Scripted(echo), client_side(certificate)
     async with nothing_left(), running(node_of(core, tls=server_side(certificate))) as node:
         with Silent(node, SOME) as silent:

@@ -7,8 +7,8 @@ import asyncio
 import sys
 
 from nonsuch.checking import Role, step
-from nonsuch.checking.crowd import crowd
-from nonsuch.checking.running import Order, check
+from nonsuch.checking.runner import Order, check
+from nonsuch.checking.shared_resources import crowd
 
 PROGRAM = """
 import socket, sys

@@ -9,8 +9,8 @@ from functools import partial
 
 import pytest
 
-from nonsuch.checking.running import Order, check
-from nonsuch.system import waiting
+from nonsuch.checking.runner import Order, check
+from nonsuch.system import interruptible_waits
 from nonsuch.system.clock import Stopwatch
 from nonsuch.system.timers import Timer, timeout
 from tests.checking.checks import python
@@ -22,15 +22,15 @@ HOUR = 3600.0
 OWN_WAITS = {
     "system/timers.py": "the timers themselves",
     "checking/program.py": "the last output of a killed program",
-    "live/notifying.py": "the time of the next message",
-    "live/solving.py": "the time between two reports",
-    "live/sockets/connecting.py": "the time between two attempts",
+    "live/notifications.py": "the time of the next message",
+    "live/async_search.py": "the time between two reports",
+    "live/sockets/outgoing.py": "the time between two attempts",
     "live/udp.py": "the time between two look-ups",
     "networks/bitcoin/bitcoind/embedded.py": "the length of a long poll",
-    "networks/bitcoin/cli/notifying.py": "the time of the next message",
+    "networks/bitcoin/cli/notifications.py": "the time of the next message",
     "networks/pool/submitting/__init__.py": "the time between two reports",
     "networks/pool/submitting/session.py": "the wait after Ctrl-C",
-    "networks/race/cli/owner.py": "the time between two looks at the ledger",
+    "networks/race/cli/ledger_owner.py": "the time between two looks at the ledger",
     "web/mining/tabs.py": "the time between two attempts",
     "web/timeline.py": "the time of the next event",
 }
@@ -98,8 +98,8 @@ def test_a_thread_gets_a_result_after_a_pause(monkeypatch):
         return now
 
     answer = threading.Timer(0.01, future.set_result, ["answer"])
-    monkeypatch.setattr(waiting, "Stopwatch", partial(Stopwatch, clock=clock))
-    assert waiting.result_of(future, 60) == "answer"
+    monkeypatch.setattr(interruptible_waits, "Stopwatch", partial(Stopwatch, clock=clock))
+    assert interruptible_waits.result_of(future, 60) == "answer"
     answer.join()
 
 

@@ -14,10 +14,10 @@ import pytest
 
 from nonsuch import Target
 from nonsuch.fleets.localhost import LocalHost
-from nonsuch.live.sockets.listening import opened
+from nonsuch.live.sockets.listeners import opened
 from nonsuch.system import sockets
-from nonsuch.system.activity import Activity
-from nonsuch.text.program import PROGRAM_VARIABLE, program, program_elsewhere
+from nonsuch.system.process_activity import Activity
+from nonsuch.text.program_name import PROGRAM_VARIABLE, program, program_elsewhere
 from nonsuch.web.listener import listen
 from tests.needs import IPV6
 from tests.ports import free_port

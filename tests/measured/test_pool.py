@@ -12,8 +12,8 @@ from nonsuch.networks.pool.facts import Progressed, progress_of
 from nonsuch.networks.pool.messages import Answer, Lease, Result, Status, Submit
 from nonsuch.networks.pool.statistics import PoolStatistics
 from nonsuch.networks.pool.web.job import JOB_RATE_SECONDS
+from nonsuch.networks.pool.web.job_text import state_of
 from nonsuch.networks.pool.web.picture import RATE_SHARDS
-from nonsuch.networks.pool.web.words import state_of
 from nonsuch.web.observations import observed_fact
 from nonsuch.work.ranges import RangeSet
 from tests.measured.outside import Compared, Outside, roughly, soon

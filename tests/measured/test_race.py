@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from nonsuch.networks.race.keeper import KeeperStatistics
+from nonsuch.networks.race.ledger_server import KeeperStatistics
 from nonsuch.networks.race.messages import Claim, Fragment, Lost, Won
 from nonsuch.networks.race.node import RaceStatistics
 from nonsuch.tally import REPORT_SECONDS

@@ -10,10 +10,10 @@ from nonsuch.networks.pool import messages as pool_messages
 from nonsuch.networks.pool.pool import Pool
 from nonsuch.networks.pool.settings import PoolSettings
 from nonsuch.networks.race import messages as race_messages
-from nonsuch.networks.race.keeper import Keeper
+from nonsuch.networks.race.ledger_server import Keeper
 from nonsuch.networks.race.settings import KeeperSettings
 from nonsuch.node import Close, Connected, Received, Send, Started, Tick
-from nonsuch.protocols.probes import Plaintext, Probe
+from nonsuch.protocols.tls_probe import Plaintext, Probe
 
 SERVERS = {
     "pool": (lambda: Pool(PoolSettings(), random.Random(1)), pool_messages.Hello("client")),

@@ -6,7 +6,7 @@ import re
 import psutil
 
 from nonsuch.study import run
-from nonsuch.study.finding import find
+from nonsuch.study.loading import find
 
 ATTACK = """
 import functools, os

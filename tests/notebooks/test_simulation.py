@@ -16,11 +16,11 @@ from hypothesis import strategies as st
 
 import nonsuch
 from nonsuch import LocalError, Simulation, registry
-from nonsuch.fleets import stepped
+from nonsuch.fleets import notebook
 from nonsuch.study import theory
 from nonsuch.system.signals import handle
 from nonsuch.web.pictures import chain
-from nonsuch.web.pictures.tree import BOX_HEIGHT, BOX_WIDTH, tree_svg
+from nonsuch.web.pictures.tree_svg import BOX_HEIGHT, BOX_WIDTH, tree_svg
 from nonsuch.web.rows import Block, Node
 
 
@@ -287,7 +287,7 @@ def test_a_copy_and_a_number_as_the_name_are_refused_in_words(forked):
 
 
 def test_rows_that_were_dropped_are_not_dropped_in_silence(monkeypatch):
-    monkeypatch.setattr(stepped, "FACTS_MAX", 5)
+    monkeypatch.setattr(notebook, "FACTS_MAX", 5)
     monkeypatch.setattr(chain, "BLOCKS_MAX", 2)
     network = Simulation("peer", nodes=2)
     network.run(60)

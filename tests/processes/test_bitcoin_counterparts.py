@@ -19,7 +19,7 @@ import platformdirs
 import pytest
 
 from nonsuch.networks.bitcoin.bitcoind.readiness import Readiness, check_node
-from nonsuch.networks.bitcoin.bitcoind.rpc import RpcNode
+from nonsuch.networks.bitcoin.bitcoind.rpc_client import RpcNode
 from tests.ports import free_port
 from tests.processes.conftest import EVENT_SECONDS, Network
 

@@ -38,7 +38,7 @@ class Letters:
 SEARCH = """
 import nonsuch
 from nonsuch.search.engines.engine import Piece, perform
-from nonsuch.search.engines.opening import open_engine
+from nonsuch.search.engines.factory import open_engine
 from puzzles import Letters
 
 if __name__ == "__main__":

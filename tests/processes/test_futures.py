@@ -10,7 +10,7 @@ import pytest
 
 import nonsuch
 from nonsuch import Client, LocalError, Puzzle, Target
-from nonsuch.networks.pool import tracker
+from nonsuch.networks.pool import job_tracker
 from nonsuch.networks.pool.submitting import session
 from nonsuch.protocols.tokens import key_of
 from tests.cli.conftest import run_here
@@ -139,7 +139,7 @@ def test_with_a_key_a_client_cannot_cancel_the_job_of_another_person(
         Client(network.address)
     with Client(network.address, token=key_of("secret")) as anna:
         job = anna.submit("hello", upto=ENDLESS, detach=True)
-        monkeypatch.setattr("nonsuch.live.person.state_folder", lambda: tmp_path / "ben")
+        monkeypatch.setattr("nonsuch.live.user_identity.state_folder", lambda: tmp_path / "ben")
         with Client(network.address, token=key_of("secret")) as ben:
             assert not ben.jobs()[0].mine
             for action in (ben.job(job.id).cancel, ben.job(job.id).pause):
@@ -168,7 +168,7 @@ def test_a_client_that_closes_waits_until_slow_withdrawals_are_done(
     network, client, monkeypatch, caplog
 ):
     with monkeypatch.context() as patched:
-        patched.setattr(tracker, "WORDS_MAX", 40)  # 200 requests then take four seconds.
+        patched.setattr(job_tracker, "WORDS_MAX", 40)  # 200 requests then take four seconds.
         with Client(network.address) as leaving:
             leaving.map([f"{number}" for number in range(100)], upto=ENDLESS)
             until(client.jobs)

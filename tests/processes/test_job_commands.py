@@ -8,7 +8,7 @@ import pytest
 
 import nonsuch
 from nonsuch import Target
-from nonsuch.networks.pool.cli import arguments, jobs, submit
+from nonsuch.networks.pool.cli import address_argument, job_commands, submit
 from tests.cli.conftest import run_here
 
 ENDLESS = ("--zeros", "15", "--detach")
@@ -35,7 +35,7 @@ main(sys.argv[4:])
 
 @pytest.fixture(autouse=True)
 def _local_pool(network, monkeypatch):
-    monkeypatch.setattr(arguments, "LOCAL_POOL", network.address)
+    monkeypatch.setattr(address_argument, "LOCAL_POOL", network.address)
 
 
 def detached(message, *options, **variables):
@@ -90,7 +90,7 @@ def test_pause_returns_when_all_jobs_are_at_rest_and_resume_sets_a_priority(netw
     own = [detached("job 0", *ENDLESS, "--priority", "2"), detached("job 1")]
     miner.wait_for("worked")
     miner.freeze()
-    ask_many = jobs.ask_many
+    ask_many = job_commands.ask_many
 
     def end_shards_in_the_wait(*arguments, stays):
         if stays:
@@ -98,7 +98,7 @@ def test_pause_returns_when_all_jobs_are_at_rest_and_resume_sets_a_priority(netw
             miner.kill()
         return ask_many(*arguments, stays=stays)
 
-    monkeypatch.setattr(jobs, "ask_many", end_shards_in_the_wait)
+    monkeypatch.setattr(job_commands, "ask_many", end_shards_in_the_wait)
     done = run_here("pause", *own)
     assert done.output.splitlines() == [f"paused {own[1]}", f"paused {own[0]}, priority 2"]
     assert [job["leases"] for job in listed().values()] == [0, 0]
@@ -112,7 +112,7 @@ def test_pause_returns_when_all_jobs_are_at_rest_and_resume_sets_a_priority(netw
 def test_a_job_that_finishes_meanwhile_is_no_failure_of_all(network, monkeypatch):
     pool = network.pool()
     short, endless = detached("short", "--upto", "9999", "--detach"), detached("endless")
-    ask_many = jobs.ask_many
+    ask_many = job_commands.ask_many
 
     def finish_one_first(*arguments, stays):
         network.miner()
@@ -120,7 +120,7 @@ def test_a_job_that_finishes_meanwhile_is_no_failure_of_all(network, monkeypatch
         return ask_many(*arguments, stays=stays)
 
     with monkeypatch.context() as patch:
-        patch.setattr(jobs, "ask_many", finish_one_first)
+        patch.setattr(job_commands, "ask_many", finish_one_first)
         assert run_here("cancel", "--all")[:2] == (0, f"finished {short}\nwithdrawn {endless}\n")
     late = run_here("cancel", short)
     assert (late.code, "this job is already done" in late.errors) == (2, True)

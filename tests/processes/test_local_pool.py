@@ -21,9 +21,9 @@ import pytest
 
 import nonsuch
 from nonsuch import LocalError, LocalPool, PoolRefused, PoolUnavailable
-from nonsuch.live import children
-from nonsuch.networks.pool.fleets import local, nodes, supervised
-from nonsuch.networks.pool.fleets.supervised import Supervised
+from nonsuch.live import child_processes
+from nonsuch.networks.pool.fleets import local_pool, local_processes, node_process
+from nonsuch.networks.pool.fleets.local_processes import Supervised
 from nonsuch.system import fork_server
 from nonsuch.work.shares import hashed_extremes
 from tests import controls
@@ -130,7 +130,7 @@ def test_a_pool_without_miners_keeps_its_job_until_one_is_added():
 @pytest.mark.parametrize("dashboard", [False, 0])
 def test_miners_can_be_added_for_ever_in_place_of_dead_ones(monkeypatch, dashboard):
     monkeypatch.setattr(Supervised, "nodes_max", 2)
-    monkeypatch.setattr(children, "CHILDREN_MAX", 3)
+    monkeypatch.setattr(child_processes, "CHILDREN_MAX", 3)
     with LocalPool(miners=2, dashboard=dashboard) as pool:
         with pytest.raises(LocalError, match="the limit of 2 nodes is reached"):
             pool.add_miner()
@@ -265,8 +265,8 @@ def test_a_pool_that_dies_is_restarted_and_continues_from_its_journal(caplog):
 
 
 def test_jobs_fail_if_the_pool_keeps_dying(monkeypatch, caplog):
-    monkeypatch.setattr(supervised, "RESTARTS_MAX", 1)
-    monkeypatch.setattr(supervised, "RESTARTS_SECONDS", 10**6)
+    monkeypatch.setattr(local_processes, "RESTARTS_MAX", 1)
+    monkeypatch.setattr(local_processes, "RESTARTS_SECONDS", 10**6)
     with LocalPool(miners=0, timeout=5) as pool:
         controls.kill(pool.pid)
         wait_until(lambda: "the pool was restarted" in caplog.text)
@@ -307,7 +307,7 @@ def test_a_miner_that_never_joins_is_killed(tmp_path, monkeypatch):
     (tmp_path / "stuck.py").write_text("import threading\nthreading.Event().wait()\n")
     monkeypatch.syspath_prepend(tmp_path)
     with LocalPool(miners=0, engine="stuck:engine") as pool:
-        monkeypatch.setattr(supervised, "START_SECONDS", 0.2)
+        monkeypatch.setattr(local_processes, "START_SECONDS", 0.2)
         with pytest.raises(LocalError, match=r"miner-1 cannot start: it has not joined .* 0\.2 s"):
             pool.add_miner()
         assert states(pool) == {"miner-1": "dead"}
@@ -366,11 +366,11 @@ def test_the_defaults_use_each_processor_once(monkeypatch, processors, options, 
     def refuse(count, _host, search, **_):
         raise NotStartedError(count, search)
 
-    monkeypatch.setattr(local, "default_threads", lambda: processors)
-    monkeypatch.setattr(local, "Supervised", refuse)
+    monkeypatch.setattr(local_pool, "default_threads", lambda: processors)
+    monkeypatch.setattr(local_pool, "Supervised", refuse)
     with pytest.raises(NotStartedError) as raised:
         LocalPool(**options)
-    assert raised.value.args == (miners, nodes.Search(*given))
+    assert raised.value.args == (miners, node_process.Search(*given))
 
 
 def test_without_a_dashboard_the_nodes_write_nothing_for_a_job(monkeypatch):
@@ -387,12 +387,12 @@ def test_the_pool_loads_generated_code_for_a_long_job_and_not_for_many_short_one
         return "generated"
 
     monkeypatch.setattr(import_module("nonsuch.search.rehash"), "best_rehash", lambda: generated)
-    monkeypatch.setattr(nodes, "start_if_allowed", threading.Thread.run)
-    rehash, long = nodes.DeferredRehash(), nonsuch.Puzzle(b"long")
-    for number in range(2 * nodes.CODE_WORTH_RESULTS):
+    monkeypatch.setattr(node_process, "start_if_allowed", threading.Thread.run)
+    rehash, long = node_process.DeferredRehash(), nonsuch.Puzzle(b"long")
+    for number in range(2 * node_process.CODE_WORTH_RESULTS):
         rehash(nonsuch.Puzzle(b"short %d" % number), [1, 2])
     assert rehash(long, [1, 2]) == hashed_extremes(long, [1, 2])
-    for _ in range(nodes.CODE_WORTH_RESULTS):
+    for _ in range(node_process.CODE_WORTH_RESULTS):
         rehash(long, [1, 2])
     assert rehash(long, [1, 2]) == "generated"
 

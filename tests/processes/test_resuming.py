@@ -13,7 +13,7 @@ import pytest
 import nonsuch
 from nonsuch.cli.commands import solve
 from nonsuch.live.checkpoints import read_search
-from nonsuch.search import saving
+from nonsuch.search import checkpointing
 from nonsuch.system import quoting
 from tests.cli.conftest import run_here
 from tests.controls import kill_all
@@ -243,14 +243,14 @@ def test_checkpoint_names_the_file_or_turns_it_off(tmp_path, searches, monkeypat
     seen = []
     proofs = nonsuch.solve("hello", zeros=5, count=60, checkpoint=file, progress=seen.append)
     assert (len(proofs), seen[0].next_nonce > 1000, file.exists()) == (60, True, False)
-    monkeypatch.setattr(saving, "SAVE_SECONDS", 0)
+    monkeypatch.setattr(checkpointing, "SAVE_SECONDS", 0)
     answer_of("solve", "x", "--zeros", "3", "--checkpoint", "off")
     assert not (tmp_path / "state").exists()
 
 
 @pytest.mark.quick
 def test_a_short_search_makes_no_file_and_no_folder(tmp_path, monkeypatch):
-    monkeypatch.setattr(saving, "SAVE_SECONDS", 300)
+    monkeypatch.setattr(checkpointing, "SAVE_SECONDS", 300)
     answer_of("solve", "x", "--zeros", "3")
     assert not (tmp_path / "state").exists()
 
@@ -262,8 +262,8 @@ def test_ctrl_c_twice_at_once_still_gives_the_report(monkeypatch):
         signal.raise_signal(signal.SIGINT)
         signal.raise_signal(signal.SIGINT)
 
-    monkeypatch.setattr(saving.Saver, "save_if_due", interrupt_twice)
-    monkeypatch.setattr(saving, "SHORT_SECONDS", 300)
+    monkeypatch.setattr(checkpointing.Saver, "save_if_due", interrupt_twice)
+    monkeypatch.setattr(checkpointing, "SHORT_SECONDS", 300)
     monkeypatch.setattr(solve, "ECHO_SECONDS", 300)
     done = run_here("solve", "x", "--zeros", "30")
     assert (done.code, done.facts["covered"][:5]) == (130, "0 to ")

@@ -1,4 +1,4 @@
-"""Attacks on the rule that a branch may be accepted without its beginning (`gaps.py`).
+"""Attacks on the rule that a branch may be accepted without its beginning (`missed_blocks.py`).
 
 An attacker with 30% of the hash rate tries to put more than its share into the chain of honest
 miners. `share` measures how much it gets, with the rule and without it.
@@ -16,9 +16,9 @@ import random
 from collections.abc import Sequence
 from functools import partial
 
-from nonsuch.networks.gossip.gaps import ADOPTED_SECONDS
 from nonsuch.networks.gossip.messages import ROOT, Block
 from nonsuch.networks.gossip.miner import Miner
+from nonsuch.networks.gossip.missed_blocks import ADOPTED_SECONDS
 from nonsuch.networks.gossip.plan import PLAN
 from nonsuch.networks.gossip.scenarios.cheats import Follower, mine
 from nonsuch.networks.gossip.settings import GossipSettings

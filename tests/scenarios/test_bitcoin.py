@@ -11,7 +11,7 @@ import pytest
 from nonsuch.networks.bitcoin.block import Job
 from nonsuch.networks.bitcoin.coinbase import Coinbase
 from nonsuch.networks.bitcoin.difficulty import REGTEST_BITS
-from nonsuch.networks.bitcoin.node import FoundBlock
+from nonsuch.networks.bitcoin.node_messages import FoundBlock
 from nonsuch.networks.bitcoin.scenarios.bitcoin import Broken, Play, Story
 from nonsuch.networks.bitcoin.scenarios.miners import WorkLog
 from nonsuch.networks.bitcoin.scenarios.node import SimulatedNode

@@ -8,9 +8,9 @@ from nonsuch.cli.commands.simulate import scenario
 from nonsuch.networks.bitcoin.pool.pool import Pool
 from nonsuch.networks.bitcoin.scenarios.node import Follower
 from nonsuch.networks.contest.contest import Contest
-from nonsuch.networks.gossip.gaps import Gaps
-from nonsuch.networks.gossip.published import MixedRelay
-from nonsuch.networks.gossip.relay import Relay
+from nonsuch.networks.gossip.missed_blocks import Gaps
+from nonsuch.networks.gossip.propagation import Relay
+from nonsuch.networks.gossip.third_party import MixedRelay
 from nonsuch.networks.peer.dialects.peer import DialectPeer
 from nonsuch.networks.peer.mining import Mining
 from nonsuch.networks.peer.peer import Peer

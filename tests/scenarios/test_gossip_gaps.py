@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from nonsuch.networks.gossip.scenarios.gaps import FIRST_BLOCKS, GAPS, SPEEDS, Play
+from nonsuch.networks.gossip.scenarios.missed_blocks import FIRST_BLOCKS, GAPS, SPEEDS, Play
 
 
 @pytest.mark.parametrize("gap", GAPS)

@@ -7,7 +7,7 @@ import functools
 import pytest
 
 from nonsuch.networks.gossip.scenarios.mixed import Play, Story
-from nonsuch.scenarios.shares import Share, is_likely
+from nonsuch.scenarios.block_shares import Share, is_likely
 from tests.scenarios.gossip_attacks import ATTACKER_SHARE, ATTACKS, share
 
 SEEDS = (0, 1, 2, 3, 4, 5, 76, 10111, 20016)

@@ -8,13 +8,13 @@ import pytest
 
 from nonsuch.chain.tree import Reorged
 from nonsuch.networks.peer.block import Block
-from nonsuch.networks.peer.clocks import Clocks
-from nonsuch.networks.peer.commands import Commands
+from nonsuch.networks.peer.client_requests import Commands
+from nonsuch.networks.peer.clock_skew import Clocks
 from nonsuch.networks.peer.ledger import Ledger
-from nonsuch.networks.peer.links import State
 from nonsuch.networks.peer.messages import SubmitTransaction
 from nonsuch.networks.peer.scenarios.cheats import CHEATS
 from nonsuch.networks.peer.scenarios.peer import Broken, Play
+from nonsuch.networks.peer.shared_state import State
 from nonsuch.networks.peer.sync import Sync
 from tests.scenarios.histories import hashes_elsewhere
 

@@ -14,7 +14,7 @@ from nonsuch.networks.peer.dialects.messages import Transaction, Verdict
 from nonsuch.networks.peer.dialects.peer import DialectPeer
 from nonsuch.networks.peer.dialects.proofs import Proofs
 from nonsuch.networks.peer.scenarios.mixed import WIRES, Broken, Play, chances
-from nonsuch.networks.peer.scenarios.published import (
+from nonsuch.networks.peer.scenarios.third_party_models import (
     PROGRAMS,
     PublishedClient,
     PublishedMiner,
@@ -23,8 +23,8 @@ from nonsuch.networks.peer.scenarios.published import (
 )
 from nonsuch.networks.peer.settings import PeerSettings
 from nonsuch.node import LOCAL, Received
+from nonsuch.scenarios.block_shares import Share, is_likely
 from nonsuch.scenarios.cores import Plain
-from nonsuch.scenarios.shares import Share, is_likely
 from nonsuch.sim.network import LAN
 from nonsuch.sim.world import World
 

@@ -23,9 +23,9 @@ from nonsuch.networks.pool.records import JobOpened
 from nonsuch.networks.pool.scenarios import pool as scenario
 from nonsuch.networks.pool.scenarios.cheats import CHEATS, Cheat
 from nonsuch.networks.pool.scenarios.pool import Broken, Play, Story
-from nonsuch.networks.pool.server import evidence, trust
-from nonsuch.networks.pool.server.dispatch import Dispatcher
-from nonsuch.networks.pool.server.profiles import MinerRecord
+from nonsuch.networks.pool.server import audit_policy, result_validation
+from nonsuch.networks.pool.server.job_queue import Dispatcher
+from nonsuch.networks.pool.server.miner_record import MinerRecord
 from nonsuch.networks.pool.settings import PoolSettings
 from nonsuch.node import LOCAL, Capacity, Core, Effect, Event, Received, Search
 from nonsuch.sim.network import HOSTILE, LAN, PERFECT, Conditions
@@ -288,8 +288,8 @@ def test_a_pool_without_audits_is_found_by_an_answer(
     first = 72  # Few seeds notice it, and none before.
     for seed in range(first, first + 3):
         Play(seed).run()
-    monkeypatch.setattr(trust.Trust, "_audit_is_due", lambda *_: False)
-    monkeypatch.setattr(evidence, "shares_least", lambda _: 0)
+    monkeypatch.setattr(audit_policy.Trust, "_audit_is_due", lambda *_: False)
+    monkeypatch.setattr(result_validation, "shares_least", lambda _: 0)
     error = _first_failure(monkeypatch, Pool, first)
     assert isinstance(error, Broken)
     assert ", but the answer is " in str(error)

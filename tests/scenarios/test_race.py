@@ -7,15 +7,15 @@ import functools
 import pytest
 from msgspec.structs import replace
 
-from nonsuch.networks.race.keeper import Keeper
 from nonsuch.networks.race.ledger import Ledger
+from nonsuch.networks.race.ledger_position import History, LedgerIndex
+from nonsuch.networks.race.ledger_requests import Watches
+from nonsuch.networks.race.ledger_server import Keeper
 from nonsuch.networks.race.messages import Claim, Enter, Lost, Question, Won
 from nonsuch.networks.race.node import RaceNode
-from nonsuch.networks.race.places import History, LedgerIndex
 from nonsuch.networks.race.races import Races
 from nonsuch.networks.race.scenarios.cheats import CHEATS
 from nonsuch.networks.race.scenarios.race import Broken, Play
-from nonsuch.networks.race.serving import Watches
 from tests.scenarios.histories import hashes_elsewhere
 
 SEEDS = 60

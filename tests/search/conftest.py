@@ -9,8 +9,9 @@ from collections.abc import Iterator
 import pytest
 
 from nonsuch.errors import KernelUnavailable
-from nonsuch.search import backends, gpus, workers
+from nonsuch.search import backends, gpus
 from nonsuch.search.gpu import process as gpuprocess
+from nonsuch.subprocesses import worker
 from tests.threads import finish_loading
 
 
@@ -35,7 +36,7 @@ def _patient_gpus(monkeypatch: pytest.MonkeyPatch) -> None:
     """On a busy machine, a software GPU that works may be silent for longer than one that hangs."""
     monkeypatch.setattr(gpuprocess, "ANSWER_SECONDS_MAX", 100.0)
     monkeypatch.setattr(gpuprocess, "END_SECONDS", 60.0)
-    monkeypatch.setattr(workers, "END_SECONDS", 60.0)
+    monkeypatch.setattr(worker, "END_SECONDS", 60.0)
     monkeypatch.setattr(gpus, "LIST_SECONDS_MAX", 100.0)
 
 

@@ -1,8 +1,8 @@
 """Code for other kinds of machines than this one, to be inspected, or run in an emulator."""
 
-from nonsuch.search.generators import native
+from nonsuch.search.generators import jit
 
-LINUX = native.OPTIONS | {"reloc": "pic", "codemodel": "small"}
+LINUX = jit.OPTIONS | {"reloc": "pic", "codemodel": "small"}
 """The options on Linux, also if the tests run on Windows."""
 
 
@@ -19,7 +19,7 @@ def cross_assembly(ir, triple, processor):
 
 
 def _abroad(ir, triple, processor):
-    module = native.parse(ir)  # Or raise `KernelUnavailable` if there is no LLVM.
+    module = jit.parse(ir)  # Or raise `KernelUnavailable` if there is no LLVM.
     from llvmlite import binding
 
     binding.initialize_all_targets()

@@ -15,7 +15,7 @@ from pathlib import Path
 import pytest
 
 from nonsuch.errors import KernelUnavailable
-from nonsuch.search.generators import native
+from nonsuch.search.generators import jit
 from tests.search.crossing import cross_compile
 
 SOURCES = Path(__file__).with_name("emulated")
@@ -32,7 +32,7 @@ EMULATION_SECONDS = 110
 def needs(*tools: str) -> pytest.MarkDecorator:
     missing = [tool for tool in tools if shutil.which(tool) is None]
     try:
-        native.compiler_version()
+        jit.compiler_version()
     except KernelUnavailable as reason:
         missing.append(str(reason))
     return pytest.mark.skipif(bool(missing), reason=f"missing: {', '.join(missing)}")
@@ -91,7 +91,7 @@ class Machine:
 class Arm64(Machine):
     architecture = "aarch64"
     triple = "aarch64-unknown-linux-gnu"
-    processor = native.Processor("cortex-a72", "+neon,+sha2")
+    processor = jit.Processor("cortex-a72", "+neon,+sha2")
     groups = "sha", "neon"
     needed = needs("qemu-aarch64", "aarch64-linux-gnu-gcc")
 
@@ -106,7 +106,7 @@ class Arm64(Machine):
 class Avx512(Machine):
     architecture = "x86_64"
     triple = "x86_64-unknown-linux-gnu"
-    processor = native.Processor("skylake-avx512", "")
+    processor = jit.Processor("skylake-avx512", "")
     groups = ("avx512",)
     needed = needs("bochs", "nasm", "gcc", "ld", "objcopy")
 

@@ -6,11 +6,11 @@ import pytest
 
 from nonsuch import Decimal, First, Halt, Hex, Lowest, Puzzle, Raw, Shares, Target
 from nonsuch.search.backends import available_backends, first_kernel
+from nonsuch.search.code_loader import general_code
 from nonsuch.search.generators import layout
-from nonsuch.search.generators.extremes import ExtremesCode
 from nonsuch.search.generators.hashes import ALGORITHMS
 from nonsuch.search.generators.layout import Field, nonces_of
-from nonsuch.search.ready import general_code
+from nonsuch.search.generators.rehash_kernel import ExtremesCode
 from nonsuch.search.scanners import GeneralScanner, KernelScanner
 from nonsuch.search.searcher import Searcher
 from nonsuch.work.shares import hashed_extremes

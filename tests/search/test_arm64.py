@@ -8,7 +8,7 @@ from types import SimpleNamespace
 import pytest
 
 from nonsuch.search import backends
-from nonsuch.search.generators import native
+from nonsuch.search.generators import jit
 from nonsuch.search.generators.hashes import ALGORITHMS
 from nonsuch.system import processors
 from tests.search.crossing import cross_assembly
@@ -28,14 +28,14 @@ def arm64_linux(monkeypatch: pytest.MonkeyPatch):
     from llvmlite import binding
 
     def become(model: str, first: int, second: int = 0) -> None:
-        native.compiler_version()
+        jit.compiler_version()
         kernel = SimpleNamespace(getauxval=lambda kind: {16: first, 26: second}[kind])
         library = SimpleNamespace(CDLL=lambda _: kernel, c_ulong=ctypes.c_ulong)
         monkeypatch.setattr(processors, "ctypes", library)
         monkeypatch.setattr(processors, "sys", SimpleNamespace(platform="linux", maxsize=2**63))
         monkeypatch.setattr(processors, "architecture", lambda: "aarch64")
-        monkeypatch.setattr(native, "host_model", lambda: model)
-        monkeypatch.setattr(native, "host_features", native.host_features.__wrapped__)
+        monkeypatch.setattr(jit, "host_model", lambda: model)
+        monkeypatch.setattr(jit, "host_features", jit.host_features.__wrapped__)
         # llvmlite 0.45 to 0.47 name what /proc/cpuinfo lists, and nothing as absent.
         listed = ["neon", "sha2", *["sve2"] * bool(second)]
         monkeypatch.setattr(binding, "get_host_cpu_features", lambda: dict.fromkeys(listed, True))

@@ -4,7 +4,7 @@ import numpy as np
 import pytest
 
 from nonsuch import LocalError, Puzzle, Target
-from nonsuch.search.asking import question_from
+from nonsuch.search.arguments import question_from
 
 FIVE = Target.from_zero_digits(5)
 ONE = Target.from_difficulty(1)

@@ -14,7 +14,7 @@ import pytest
 
 from nonsuch import solve
 from nonsuch.errors import KernelUnavailable, LocalError
-from nonsuch.search import backends, ready
+from nonsuch.search import backends, code_loader
 from nonsuch.search.backends import (
     BACKENDS,
     FEATURES_VARIABLE,
@@ -26,7 +26,7 @@ from nonsuch.search.backends import (
     host_processor,
 )
 from nonsuch.search.cache import CACHE_VARIABLE, cache_folder, read_cache, write_cache
-from nonsuch.search.generators import native
+from nonsuch.search.generators import jit
 from nonsuch.search.generators.lanes import lanes_module
 from nonsuch.search.generators.shaext import shaext_module
 from nonsuch.search.generators.trace import Layout
@@ -126,7 +126,7 @@ def test_a_clock_that_moves_in_steps_does_not_mislead_the_calibration(
     monkeypatch.setattr(backends, "thread_ns", lambda: now - now % step)
     monkeypatch.setattr(time, "perf_counter_ns", lambda: 0 if is_stuck else now)
     candidates = [each for each in BACKENDS["x86_64"] if each.name in nanoseconds]
-    measured = backends._measure(candidates, HEADER, native.Processor("", ""))
+    measured = backends._measure(candidates, HEADER, jit.Processor("", ""))
     assert hashes < 60_000_000
     if not is_stuck:
         assert measured.rates == pytest.approx({"sha-2": 25e6, "avx2-8": 100e6})
@@ -149,7 +149,7 @@ def test_a_hopeless_back_end_is_only_probed(monkeypatch: pytest.MonkeyPatch) -> 
     monkeypatch.setattr(backends, "compiled", lambda _, each, __: each.name)
     monkeypatch.setattr(backends, "_time", seconds)
     candidates = [each for each in BACKENDS["x86_64"] if each.name in rates]
-    measured = backends._measure(candidates, HEADER, native.Processor("", ""))
+    measured = backends._measure(candidates, HEADER, jit.Processor("", ""))
     assert measured.rates == pytest.approx(rates)
     assert rows["sha+avx2"] == 3
     assert min(rows["sha-3"], rows["avx2-8"]) > 200
@@ -172,9 +172,9 @@ def test_only_a_long_search_calibrates_and_later_ones_use_the_result(monkeypatch
         finish_loading()
         return loader.get(TEXT).backend.name
 
-    loader = ready._Kernels()
+    loader = code_loader._Kernels()
     assert [chosen(loader, n) for n in (10**9, 3 * 10**7, 10**9)] == [guess, guess, other]
-    assert chosen(ready._Kernels(), 10**6) == other
+    assert chosen(code_loader._Kernels(), 10**6) == other
 
 
 @pytest.mark.parametrize(
@@ -189,7 +189,7 @@ def test_the_fastest_wins_and_the_assembly_loop_a_close_result(assembly: float, 
 @pytest.mark.parametrize("layout", [TEXT, HEADER])
 def test_arm64_code_compiles_to_its_sha_and_neon_instructions(layout: Layout) -> None:
     """Compiled, not run: there is no such processor here."""
-    processor = native.Processor("cortex-a72", "+neon,+sha2")
+    processor = jit.Processor("cortex-a72", "+neon,+sha2")
     for backend in (each for each in BACKENDS["aarch64"] if each.fits(layout)):
         module = backend.module(layout, "aarch64")
         if (layout, backend.group) == (TEXT, "sha"):  # The same code, compiled once more.
@@ -210,7 +210,7 @@ def test_arm64_code_compiles_to_its_sha_and_neon_instructions(layout: Layout) ->
 def test_avx512_code_uses_rotations_and_ternary_logic(layout: Layout, ways: int) -> None:
     """512-bit registers, `vprord` and `vpternlogd`; nothing left as shift-and-or."""
     module = lanes_module(layout, 16, ways, ternary=True)
-    processor = native.Processor("skylake-avx512", "")
+    processor = jit.Processor("skylake-avx512", "")
     assembly = cross_assembly(module, "x86_64-unknown-linux-gnu", processor)
     assert assembly.count("vpternlogd") > 300 * ways
     assert assembly.count("vprord") > 500 * ways
@@ -227,7 +227,7 @@ def virtual_machine(monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
         name: has and not name.startswith(("avx512", "bmi2"))
         for name, has in binding.get_host_cpu_features().items()
     }
-    known = (native.host_model, native.host_features)
+    known = (jit.host_model, jit.host_features)
     with monkeypatch.context() as patch:
         patch.setattr(binding, "get_host_cpu_name", lambda: "znver4")
         patch.setattr(binding, "get_host_cpu_features", lambda: shown)
@@ -259,12 +259,12 @@ def test_code_for_a_machine_is_not_loaded_where_features_are_hidden(
     """A home folder may be shared, and a virtual machine may move."""
     monkeypatch.setenv(CACHE_VARIABLE, str(tmp_path))
     module = lanes_module(TEXT, 4, 1, ternary=False)
-    earlier = native.Processor("znver4", host_processor().features.partition(",-")[0])
-    native.compile_module(module, earlier)
+    earlier = jit.Processor("znver4", host_processor().features.partition(",-")[0])
+    jit.compile_module(module, earlier)
     request.getfixturevalue("virtual_machine")
-    native.compile_module(module, host_processor())
+    jit.compile_module(module, host_processor())
     assert len(list(tmp_path.iterdir())) == 2
-    native.compile_module(module, host_processor())
+    jit.compile_module(module, host_processor())
     assert len(list(tmp_path.iterdir())) == 2
 
 

@@ -7,9 +7,9 @@ import pytest
 
 import nonsuch
 from nonsuch import First, Halt, Hex, Lowest, Puzzle, Shares, Target, presets
-from nonsuch.search import brief
-from nonsuch.search.brief import NONCES_MAX, brief_outcome
+from nonsuch.search import tiny_search
 from nonsuch.search.searcher import Searcher
+from nonsuch.search.tiny_search import NONCES_MAX, brief_outcome
 
 EASY = First(Target.from_zero_bits(8))
 ALL = range(2**64)
@@ -19,8 +19,8 @@ ALL = range(2**64)
 def _new_process(monkeypatch):
     """A search that imports the `Searcher` gets the module that the other tests have."""
     module, modules = Searcher.__module__, {*sys.modules}
-    monkeypatch.setattr(brief, "sys", type("Sys", (), {"modules": modules - {module}}))
-    monkeypatch.setattr(brief, "_nonces_left", NONCES_MAX)
+    monkeypatch.setattr(tiny_search, "sys", type("Sys", (), {"modules": modules - {module}}))
+    monkeypatch.setattr(tiny_search, "_nonces_left", NONCES_MAX)
 
 
 @pytest.mark.parametrize(
@@ -54,17 +54,17 @@ def test_a_process_with_many_searches_goes_over_to_generated_code():
 
 
 def test_a_searcher_finds_the_proof_that_an_unlucky_search_has_not_reached(monkeypatch):
-    monkeypatch.setattr(brief, "_nonces_left", 200)
-    monkeypatch.setattr(brief, "WORK_FACTOR", 0)
+    monkeypatch.setattr(tiny_search, "_nonces_left", 200)
+    monkeypatch.setattr(tiny_search, "WORK_FACTOR", 0)
     assert nonsuch.solve("hello", zeros=2).nonce == 227
-    assert brief._nonces_left == 0
+    assert tiny_search._nonces_left == 0
 
 
 def test_a_tiny_search_reports_its_end_and_obeys_a_halt():
     reports, halt = [], Halt()
     proof = nonsuch.solve("hello", zeros=2, progress=reports.append)
     assert [(now.hashes, now.best, now.next_nonce) for now in reports] == [(228, proof, 227)]
-    assert brief._nonces_left < NONCES_MAX
+    assert tiny_search._nonces_left < NONCES_MAX
     halt.set()
     with pytest.raises(nonsuch.SearchStopped):
         nonsuch.solve("hello", zeros=2, halt=halt)

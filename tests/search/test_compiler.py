@@ -12,13 +12,13 @@ import pytest
 from nonsuch import Puzzle
 from nonsuch.search import backends
 from nonsuch.search.cache import CACHE_VARIABLE
-from nonsuch.search.generators import native
+from nonsuch.search.code_loader import general_code
+from nonsuch.search.generators import jit
 from nonsuch.search.generators.hashes import ALGORITHMS
 from nonsuch.search.generators.layout import Field
 from nonsuch.search.halt import Halt
-from nonsuch.search.ready import general_code
 from nonsuch.search.scanners import GeneralScanner
-from nonsuch.search.sharehash import ShareHasher, share_module
+from nonsuch.search.share_hash import ShareHasher, share_module
 from tests.search.test_algorithms import OTHERS, expected, found
 from tests.search.test_backends import HEADER, needs_compiler, run_python
 from tests.search.test_sharehash import GENESIS_COINBASE, GENESIS_HASH, GENESIS_HEADER
@@ -51,9 +51,9 @@ def test_llvm_accepts_the_code_for_other_processors(architecture):
             )
             is_possible = backend.fits(layout) or not backend.is_sliced
             if layout.algorithm.bits == backend.bits and is_possible:
-                native.parse(backend.module(layout, architecture))
+                jit.parse(backend.module(layout, architecture))
     for has_sha in (True, False):
-        native.parse(share_module(architecture, has_sha=has_sha))
+        jit.parse(share_module(architecture, has_sha=has_sha))
 
 
 @pytest.mark.slow

@@ -26,14 +26,14 @@ from nonsuch import (
     search,
     solve,
 )
-from nonsuch.search import easy, searcher
+from nonsuch.search import easy_target, searcher
 from nonsuch.search.backends import NO_FEATURES
-from nonsuch.search.generators import columns
-from nonsuch.search.generators.general import WIDE_NONCES_MIN
+from nonsuch.search.code_loader import CODE_WORTH_NONCES, CodeLoader, general_code, kernels
+from nonsuch.search.generators import word_tables
+from nonsuch.search.generators.generic_kernel import WIDE_NONCES_MIN
 from nonsuch.search.generators.hashes import algorithm_of
 from nonsuch.search.generators.hashes.sha256 import SHA256
 from nonsuch.search.generators.layout import Field, word_of
-from nonsuch.search.ready import CODE_WORTH_NONCES, CodeLoader, general_code, kernels
 from nonsuch.search.scanners import KernelScanner
 from nonsuch.work import hashes
 from tests.search.test_backends import needs_compiler
@@ -112,7 +112,7 @@ def test_a_search_ends_with_its_range(searchers):
 
 @pytest.mark.usefixtures("_loaded")
 def test_a_searcher_finds_the_proof_of_an_unlucky_text(monkeypatch, searchers):
-    monkeypatch.setattr(easy, "WORK_FACTOR", 1)
+    monkeypatch.setattr(easy_target, "WORK_FACTOR", 1)
     target = Target.from_zero_bits(8)
     puzzles = (Puzzle(f"unlucky {number}") for number in range(99))
     puzzle = next(puzzle for puzzle in puzzles if by_loop(puzzle, target).nonce >= target.work)
@@ -152,7 +152,9 @@ def test_an_easy_search_still_reports_halts_and_refuses():
 
 def test_many_easy_puzzles_get_generated_code_once_it_pays(monkeypatch):
     loaded, hashed = [], 0
-    monkeypatch.setattr(easy, "general_code", CodeLoader(loaded.append, CODE_WORTH_NONCES // 100))
+    monkeypatch.setattr(
+        easy_target, "general_code", CodeLoader(loaded.append, CODE_WORTH_NONCES // 100)
+    )
     while hashed < CODE_WORTH_NONCES // 100:
         assert not loaded
         hashed += first(f"text {hashed}", SIX_BITS).nonce + 1
@@ -210,11 +212,11 @@ def test_derived_tables_are_kept_as_long_as_their_bytes_fit(monkeypatch):
     def table(length):
         return Field(Puzzle(bytes(length), hash="sha1"), 9).kernel_tables(ternary=False)[1]
 
-    monkeypatch.setattr(columns, "_derived", {})
+    monkeypatch.setattr(word_tables, "_derived", {})
     tables = [*map(table, range(10))]
     assert all(table(length) is kept for length, kept in enumerate(tables))
     room = 3 * ctypes.sizeof(tables[-1])
-    monkeypatch.setattr(columns, "DERIVED_KEPT_BYTES_MAX", room)
+    monkeypatch.setattr(word_tables, "DERIVED_KEPT_BYTES_MAX", room)
     assert table(10) is table(10)
     assert table(9) is tables[9]
-    assert sum(map(ctypes.sizeof, columns._derived.values())) <= room
+    assert sum(map(ctypes.sizeof, word_tables._derived.values())) <= room

@@ -12,12 +12,12 @@ import pytest
 
 from nonsuch import Alphabet, Hex, Puzzle, Raw, presets
 from nonsuch.search.backends import BACKENDS, Backend
-from nonsuch.search.generators.frame import FUNCTION_NAME, Job
-from nonsuch.search.generators.general import general_module, wide_module
+from nonsuch.search.code_loader import after_prefix
+from nonsuch.search.generators.generic_kernel import general_module, wide_module
 from nonsuch.search.generators.layout import Field, offset_of, word_of
-from nonsuch.search.generators.plan import Plans, packed
+from nonsuch.search.generators.message_plan import Plans, packed
+from nonsuch.search.generators.scan_loop import FUNCTION_NAME, Job
 from nonsuch.search.generators.scrypt import Run, blocks_size, scrypt_module, style_for, tables_size
-from nonsuch.search.ready import after_prefix
 from tests.search.edges import NAMES, algorithm_named, edges, present
 from tests.search.emulators import MACHINES, MEMORY, Arm64, Avx512, Machine
 from tests.search.test_algorithms import word_at

@@ -18,12 +18,12 @@ import pytest
 
 import nonsuch
 from nonsuch import First, Halt, LocalError, Lowest, Puzzle, Raw, Shares, Target, search
-from nonsuch.search import hashers as module
-from nonsuch.search import machine, notices
+from nonsuch.search import hash_workers as module
+from nonsuch.search import machine, once_log
 from nonsuch.search.generators import hashes
-from nonsuch.search.hashers import hashers
+from nonsuch.search.hash_workers import hashers
 from nonsuch.search.searcher import Searcher
-from nonsuch.search.stock import Stock
+from nonsuch.search.semaphore import Stock
 
 SCRYPT = "scrypt:n=1024,r=1"
 SCRYPT_BYTES = Puzzle(hash=SCRYPT).function.memory
@@ -214,7 +214,7 @@ def _no_hashers(monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
     """Only a search without generated code starts them."""
     monkeypatch.setattr(hashes, "ALGORITHMS", {})
     hashers.close()
-    notices.given.clear()
+    once_log.given.clear()
     yield
     hashers.close()
 
@@ -286,7 +286,7 @@ def test_a_search_goes_on_alone_if_no_process_starts(
 PROGRAM = """
 import os
 import nonsuch
-from nonsuch.search.hashers import hashers
+from nonsuch.search.hash_workers import hashers
 
 os.environ["NONSUCH_CPU_FEATURES"] = "none"
 

@@ -35,15 +35,15 @@ from nonsuch import (
 )
 from nonsuch.cli.commands import run
 from nonsuch.errors import KernelUnavailable
-from nonsuch.search import notices
-from nonsuch.search.engines.opening import chosen_gpus, open_engine
+from nonsuch.search import once_log
+from nonsuch.search.code_loader import CodeLoader
+from nonsuch.search.engines.factory import chosen_gpus, open_engine
 from nonsuch.search.generators.layout import Field, nonces_of
 from nonsuch.search.gpu import process as gpuprocess
 from nonsuch.search.gpu import webgpu
-from nonsuch.search.gpu.jobs import JobSize
+from nonsuch.search.gpu.buffers import JobSize
 from nonsuch.search.gpu.process import DriverFailed
 from nonsuch.search.gpus import Gpu, Gpus, GpuScanner, choose, chosen_adapters, gpus_of
-from nonsuch.search.ready import CodeLoader
 from nonsuch.search.searcher import Searcher, search
 from nonsuch.work.goals import Goal
 from tests.needs import lacks
@@ -186,7 +186,7 @@ def test_a_short_search_is_over_before_a_gpu_has_code(capsys: pytest.CaptureFixt
 def test_gpus_alone_say_that_processors_search_another_function(
     gpu: Gpu, caplog: pytest.LogCaptureFixture
 ) -> None:
-    notices.given.clear()
+    once_log.given.clear()
     gpus: Gpus = CodeLoader(lambda _key: (gpu,))
     searcher = Searcher(Puzzle("a", hash="sha512"), range(100), Lowest(), threads=0, gpus=gpus)
     assert not searcher.run().stopped
@@ -371,7 +371,7 @@ def test_a_halt_does_not_wait_for_a_frozen_gpu(gpu: Gpu, monkeypatch: pytest.Mon
 HANGS = """
 import os, threading
 from nonsuch.search.gpus import Gpu, Gpus, GpuFailed
-from nonsuch.search.ready import CodeLoader
+from nonsuch.search.code_loader import CodeLoader
 class Hangs:
     def __init__(self):
         self.began = threading.Event()

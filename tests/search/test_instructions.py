@@ -6,10 +6,10 @@ import pytest
 
 from nonsuch import Decimal, Puzzle, Raw
 from nonsuch.search.backends import available_backends
-from nonsuch.search.generators import native
+from nonsuch.search.code_loader import general_code
+from nonsuch.search.generators import jit
 from nonsuch.search.generators.lanes import lanes_module
 from nonsuch.search.generators.layout import Field
-from nonsuch.search.ready import general_code
 from tests.search.crossing import cross_assembly
 from tests.search.test_algorithms import expected, found
 from tests.search.test_backends import needs_compiler
@@ -22,7 +22,7 @@ pytestmark = needs_compiler
 def test_a_round_of_sha2_copies_no_register_for_ternary_logic(name, lanes):
     """With the textbook's order of operations, each round has two copies."""
     module = lanes_module(Field(Puzzle(bytes(21), hash=name), 9).layout, lanes, 1, ternary=True)
-    processor = native.Processor("skylake-avx512", "")
+    processor = jit.Processor("skylake-avx512", "")
     assembly = cross_assembly(module, "x86_64-unknown-linux-gnu", processor)
     assert "vpternlog" in assembly
     assert len(re.findall(r"vmov\w+\s+%zmm\d+, %zmm\d+", assembly)) < 48

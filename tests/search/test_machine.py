@@ -20,7 +20,7 @@ from nonsuch.search.engines.local import ProcessEngine, ThreadSearches
 from nonsuch.search.halt import Halt
 from nonsuch.search.machine import default_threads, refusal
 from nonsuch.search.searcher import Searcher
-from nonsuch.system.limits import memory_limit, processor_quota
+from nonsuch.system.resource_limits import memory_limit, processor_quota
 from nonsuch.work.goals import First, Lowest
 from nonsuch.work.target import Target
 

@@ -5,7 +5,7 @@ import threading
 import pytest
 
 from nonsuch.errors import KernelUnavailable, LocalError
-from nonsuch.search.ready import CODE_WORTH_NONCES, CodeLoader
+from nonsuch.search.code_loader import CODE_WORTH_NONCES, CodeLoader
 from tests.threads import finish_loading
 
 

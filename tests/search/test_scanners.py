@@ -9,10 +9,10 @@ from hypothesis import strategies as st
 
 from nonsuch.errors import KernelUnavailable
 from nonsuch.search.backends import NO_FEATURES, available_backends, compiled, host_processor
+from nonsuch.search.code_loader import general_code
 from nonsuch.search.generators.hashes.sha256 import SHA256
 from nonsuch.search.generators.layout import Field, nonces_of
 from nonsuch.search.halt import Halt
-from nonsuch.search.ready import general_code
 from nonsuch.search.scanners import (
     NO_LIMIT,
     GeneralScanner,

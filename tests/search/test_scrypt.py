@@ -15,12 +15,12 @@ import pytest
 
 from nonsuch import Alphabet, First, Halt, Hex, Lowest, Mask, Puzzle, Raw, Shares, Target, search
 from nonsuch.errors import KernelUnavailable
-from nonsuch.search import choice, machine, notices, searcher
-from nonsuch.search.generators import batches, romix, scrypt
+from nonsuch.search import machine, once_log, scanner_choice, searcher
+from nonsuch.search.code_loader import CodeLoader
+from nonsuch.search.generators import romix, scrypt, scrypt_loop
+from nonsuch.search.generators.jit import calls_observed
 from nonsuch.search.generators.layout import word_of
-from nonsuch.search.generators.native import calls_observed
 from nonsuch.search.generators.scrypt import ScryptCode, tables_size
-from nonsuch.search.ready import CodeLoader
 from nonsuch.search.scrypt import (
     NONCE_BYTES_MAX,
     ScryptScanner,
@@ -28,7 +28,7 @@ from nonsuch.search.scrypt import (
     scrypt_code,
     tables_for,
 )
-from nonsuch.system.pages import Pages
+from nonsuch.system.memory_pages import Pages
 from nonsuch.work.hashes import hash_function
 from tests.threads import finish_loading
 
@@ -135,7 +135,7 @@ def test_wrong_code_is_not_used(monkeypatch):
 
 @pytest.mark.usefixtures("code")
 def test_code_that_misses_candidates_is_not_used(monkeypatch):
-    monkeypatch.setattr(batches, "_BYTE_VALUES", 255)
+    monkeypatch.setattr(scrypt_loop, "_BYTE_VALUES", 255)
     with pytest.raises(KernelUnavailable, match="does not hash as hashlib"):
         ScryptCode()
 
@@ -228,7 +228,7 @@ def test_litecoins_first_block_is_found_with_one_hash_by_hashlib(checked):
 def test_only_a_long_search_gets_the_code_and_does_not_wait_for_it(monkeypatch):
     asked, searched, halt = threading.Event(), threading.Event(), Halt()
     loader = CodeLoader(lambda _: (asked.set(), searched.wait(60)))
-    monkeypatch.setattr(choice, "scrypt_code", loader)
+    monkeypatch.setattr(scanner_choice, "scrypt_code", loader)
     search(USUAL, range(20), Lowest())
     assert not loader.is_loading
     search(USUAL, range(10**9), Lowest(), halt=halt, progress=lambda now: now.hashes and halt.set())
@@ -314,6 +314,6 @@ def test_all_searches_together_keep_to_the_memory_and_free_it(monkeypatch):
 
 def test_hashlib_goes_on_if_the_system_refuses_the_tables(monkeypatch, checked, caplog):
     monkeypatch.setattr(machine, "Pages", lambda _: Pages(2**62))
-    notices.given.clear()
+    once_log.given.clear()
     assert search(USUAL, range(20), NO_SHARES, threads=1).hashes == len(checked) == 20
     assert "the system does not give 2 MiB" in caplog.text

@@ -28,10 +28,10 @@ from nonsuch import (
     search,
     solve,
 )
-from nonsuch.search import choice, notices
+from nonsuch.search import once_log, scanner_choice
 from nonsuch.search.backends import NO_FEATURES
-from nonsuch.search.choice import SHORT_NONCES
 from nonsuch.search.generators import layout
+from nonsuch.search.scanner_choice import SHORT_NONCES
 from nonsuch.search.searcher import Searcher
 from nonsuch.work.goals import Goal
 from tests.search.conftest import VECTORS
@@ -334,7 +334,7 @@ class Interrupted(Exception):
 
 
 def test_a_processor_gets_at_most_32_threads_of_a_named_function(monkeypatch) -> None:
-    monkeypatch.setattr(choice, "default_threads", lambda: 2)
+    monkeypatch.setattr(scanner_choice, "default_threads", lambda: 2)
     for function, threads in (("sha256", 64), (lambda _data: bytes(32), 1000)):
         puzzle = Puzzle(b"x", hash=function)
         assert Searcher(puzzle, range(2000), Lowest(), threads=1000).threads == threads
@@ -356,7 +356,7 @@ def test_progress_is_reported_while_threads_start_slowly(monkeypatch) -> None:
             halt.set()
 
     monkeypatch.setattr(module, "start_if_allowed", start_slowly)
-    monkeypatch.setattr(choice.Choice, "threads_now", lambda *_: 6)
+    monkeypatch.setattr(scanner_choice.Choice, "threads_now", lambda *_: 6)
     search(presets.plain(b"x"), range(2**64), Lowest(), threads=6, progress=report, halt=halt)
     assert reports[0] < reports[-1] == 6
 
@@ -424,7 +424,7 @@ def test_without_features_the_fallback_says_so(
 ) -> None:
     monkeypatch.setenv("NONSUCH_CPU_FEATURES", NO_FEATURES)
     with caplog.at_level(logging.WARNING, "nonsuch"):
-        notices.given.clear()
+        once_log.given.clear()
         Searcher(presets.plain(b"x"), range(2**30), Lowest(), threads=4)
     assert "searching with hashlib, which is slower" in caplog.text
 

@@ -10,9 +10,9 @@ import pytest
 from nonsuch.networks.bitcoin.merkle import merkle_root
 from nonsuch.networks.bitcoin.stratum import BRANCHES_MAX
 from nonsuch.search import backends
-from nonsuch.search.generators import native
+from nonsuch.search.generators import jit
 from nonsuch.search.generators.hashes.sha256 import SHA256
-from nonsuch.search.sharehash import ShareHasher, generated_hash, share_module
+from nonsuch.search.share_hash import ShareHasher, generated_hash, share_module
 from nonsuch.work.puzzle import sha256d
 from tests.search.conftest import LEVELS
 from tests.search.crossing import cross_compile
@@ -68,7 +68,7 @@ def test_hashlib_is_left_only_if_no_code_can_be_generated(level):
 @needs("qemu-aarch64", "aarch64-linux-gnu-gcc")
 @pytest.mark.parametrize("has_sha", [True, False])
 def test_the_code_for_arm64_gives_the_same_hashes(tmp_path, has_sha):
-    processor = native.Processor("cortex-a72", "+neon,+sha2" if has_sha else "+neon,-sha2")
+    processor = jit.Processor("cortex-a72", "+neon,+sha2" if has_sha else "+neon,-sha2")
     module = share_module("aarch64", has_sha=has_sha)
     code, program = tmp_path / "code.o", tmp_path / "program"
     code.write_bytes(cross_compile(module, "aarch64-unknown-linux-gnu", processor))

@@ -6,7 +6,7 @@ import pytest
 
 from nonsuch import Puzzle, Raw, presets
 from nonsuch.search.backends import Kernel, compiled, host_processor
-from nonsuch.search.generators import native, streams
+from nonsuch.search.generators import jit, sha_assembly
 from nonsuch.search.generators.layout import Field, word_of
 from nonsuch.search.generators.trace import Layout
 from nonsuch.search.halt import Halt
@@ -84,8 +84,8 @@ def test_the_compared_word_is_exact_in_every_lane(stream_backend, puzzle, width,
 def test_three_registers_are_enough_for_the_vectors(stream_backend):
     """Nearly every value then waits in memory, and its slot is used again at once."""
     field = Field(HEADER, 4)
-    scan = native.compile_module(
-        streams.streams_module(field.layout, 6, is_avx512=False), host_processor()
+    scan = jit.compile_module(
+        sha_assembly.streams_module(field.layout, 6, is_avx512=False), host_processor()
     )
     assert_exact(KernelScanner(field, Halt(), Kernel(stream_backend, scan)), HEADER, range(300))
 
@@ -93,7 +93,7 @@ def test_three_registers_are_enough_for_the_vectors(stream_backend):
 @pytest.mark.parametrize("is_avx512", [False, True])
 def test_the_loop_spends_one_sha_instruction_on_two_varying_rounds(is_avx512):
     for layout, count in ((Layout(1, (6,), False, False), 29), (Field(HEADER, 4).layout, 31 + 31)):
-        module = streams.streams_module(layout, 4, is_avx512=is_avx512)
+        module = sha_assembly.streams_module(layout, 4, is_avx512=is_avx512)
         assert module.count("sha256rnds2") == 8 * count
         assert "sha256msg" not in module
         assert ("vprord" in module) == is_avx512
@@ -110,6 +110,6 @@ def test_the_loop_spends_one_sha_instruction_on_two_varying_rounds(is_avx512):
 def test_the_loop_needs_no_more_than_the_oldest_such_processors_have(triple, model, is_avx512):
     """Assembled, not run. LLVM would end the process at an instruction that the model lacks."""
     pytest.importorskip("llvmlite")
-    module = streams.streams_module(Field(HEADER, 4).layout, 4, is_avx512=is_avx512)
-    native.compiler_version()  # This prepares the assembler.
-    assert len(cross_compile(module, triple, native.Processor(model, ""))) > 10_000
+    module = sha_assembly.streams_module(Field(HEADER, 4).layout, 4, is_avx512=is_avx512)
+    jit.compiler_version()  # This prepares the assembler.
+    assert len(cross_compile(module, triple, jit.Processor(model, ""))) > 10_000

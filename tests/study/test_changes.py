@@ -16,10 +16,10 @@ import cloudpickle
 import pytest
 
 from nonsuch import LocalError, study
-from nonsuch.study import changes
-from nonsuch.study.changes import Member, changes_to, state_of, watch
+from nonsuch.study import code_changes
+from nonsuch.study.code_changes import Member, changes_to, state_of, watch
 from nonsuch.study.experiments import selfish
-from nonsuch.study.finding import find
+from nonsuch.study.loading import find
 
 
 @pytest.fixture
@@ -110,7 +110,7 @@ def test_a_function_that_a_reload_has_left_is_only_watched(module_of):
 
 
 def test_data_that_is_too_large_to_compare_counts_as_changed(module_of, monkeypatch):
-    monkeypatch.setattr(changes, "PARTS_MAX", 50)
+    monkeypatch.setattr(code_changes, "PARTS_MAX", 50)
     module_of("settings", "TABLE = list(range(100))")
     with monkeypatch.context() as worker:
         worker.setattr("os.getpid", lambda: 0)

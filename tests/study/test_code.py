@@ -7,8 +7,8 @@ import shutil
 import subprocess
 import sys
 
-from nonsuch.study.code import PACKAGE, code_hash
-from nonsuch.study.finding import find
+from nonsuch.study.code_hash import PACKAGE, code_hash
+from nonsuch.study.loading import find
 
 ATTACK = """
 from nonsuch.study import Strategy
@@ -21,7 +21,7 @@ PARTIAL = """
 import functools, os, sys
 sys.path.append(os.path.abspath("env"))
 from mine import Mine
-from nonsuch.study.code import code_hash
+from nonsuch.study.code_hash import code_hash
 from nonsuch.study.experiments.selfish import SelfishMining
 print(code_hash(SelfishMining(functools.partial(Mine))))
 """

@@ -6,7 +6,7 @@ from collections import Counter
 
 import pytest
 
-from nonsuch.study import judge, run, theory
+from nonsuch.study import run, theory, world_engine
 from nonsuch.study.blocks import Blocks
 from nonsuch.study.experiments.depth import Depth, reorganisations
 from nonsuch.study.experiments.played import play
@@ -54,7 +54,7 @@ def test_races_among_few_miners_are_as_deep_as_theory_says(depth):
 def test_both_engines_give_the_same_reorganisations():
     point = usual(Depth(), attacker=0.45, gamma=0.5, miners=4)
     fast = Counter(reorganisations(play(Depth().setup(point), 3, 400)))
-    assert fast == Counter(reorganisations(play(Depth().setup(point), 3, 400, judge.play)))
+    assert fast == Counter(reorganisations(play(Depth().setup(point), 3, 400, world_engine.play)))
     assert max(fast) > 2
 
 

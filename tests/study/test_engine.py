@@ -8,10 +8,10 @@ import pytest
 
 from nonsuch import LocalError
 from nonsuch.sim.sealed import Fault
+from nonsuch.study.block_schedule import finds
 from nonsuch.study.blocks import Blocks
-from nonsuch.study.engine import play
+from nonsuch.study.fast_engine import play
 from nonsuch.study.network import Network
-from nonsuch.study.plan import finds
 from nonsuch.study.strategies import DoubleSpend, Selfish, Strategy, Stubborn
 from tests.threads import traced_memory
 

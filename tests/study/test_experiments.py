@@ -7,15 +7,15 @@ from importlib import import_module
 import pytest
 
 from nonsuch.errors import LocalError
-from nonsuch.study import engine, judge, run
+from nonsuch.study import fast_engine, run, world_engine
 from nonsuch.study.experiment import Experiment, Point, Theory
 from nonsuch.study.experiments import EXPERIMENTS
 from nonsuch.study.experiments.played import Played, play
 from nonsuch.study.experiments.selfish import SelfishMining
+from nonsuch.study.parameter_values import points_of
 from nonsuch.study.statistics import distance, estimate
 from nonsuch.study.strategies import Selfish, Strategy
 from nonsuch.study.table import best_estimate
-from nonsuch.study.values import points_of
 
 RUNS = 4
 Z_MAX = 4
@@ -137,7 +137,8 @@ def test_an_attacker_that_follows_the_rules_is_paid_for_what_it_finds():
 def test_the_products_own_miners_play_the_same_run(experiment, chosen):
     point = usual(experiment, **chosen)
     fast, judged = (
-        play(experiment.setup(point), 7, 300, each) for each in (engine.play, judge.play)
+        play(experiment.setup(point), 7, 300, each)
+        for each in (fast_engine.play, world_engine.play)
     )
     assert list(fast.parent) == list(judged.parent)
     assert max(fast.height) < 300, "some blocks were stale"

@@ -9,9 +9,9 @@ import pytest
 
 from nonsuch import LocalError
 from nonsuch.study.experiments.selfish import SelfishMining
-from nonsuch.study.files import read_statement
-from nonsuch.study.finding import find
-from nonsuch.study.values import points_of
+from nonsuch.study.loading import find
+from nonsuch.study.parameter_values import points_of
+from nonsuch.study.toml_files import read_statement
 
 STATED = """\
 experiment = "coin.py:Coin"   # beside this file

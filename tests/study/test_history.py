@@ -5,12 +5,12 @@ from __future__ import annotations
 import pytest
 
 from nonsuch import LocalError
+from nonsuch.study.block_history import play_history, why_no_history
 from nonsuch.study.experiments.doublespend import DoubleSpending
 from nonsuch.study.experiments.played import play
 from nonsuch.study.experiments.selfish import SelfishMining
-from nonsuch.study.finding import built_in
-from nonsuch.study.history import play_history, why_no_history
-from nonsuch.study.values import Given, points_of
+from nonsuch.study.loading import built_in
+from nonsuch.study.parameter_values import Given, points_of
 from tests.study.coin import Coin
 
 

@@ -14,12 +14,12 @@ from nonsuch.networks.gossip.settings import GossipSettings
 from nonsuch.node import Tick
 from nonsuch.sim.sealed import SealedWorld
 from nonsuch.sim.world import Ranks, World
-from nonsuch.study import engine, judge
-from nonsuch.study.judge import Fault
-from nonsuch.study.miner import StrategicMiner
+from nonsuch.study import fast_engine, world_engine
+from nonsuch.study.block_schedule import finds
 from nonsuch.study.network import Network
-from nonsuch.study.plan import finds
+from nonsuch.study.strategic_miner import StrategicMiner
 from nonsuch.study.strategies import DoubleSpend, Selfish, Strategy, Stubborn
+from nonsuch.study.world_engine import Fault
 from nonsuch.work.target import Target
 from tests.threads import traced_memory
 
@@ -34,7 +34,9 @@ STRATEGIES: dict[str, Callable[[], Strategy]] = {
 def differ(plan, network, strategies=dict) -> bool:
     """Whether the two engines give other parents. `strategies()` makes new ones."""
     plan = list(plan)
-    fast, judged = (each(plan, network, strategies()) for each in (engine.play, judge.play))
+    fast, judged = (
+        each(plan, network, strategies()) for each in (fast_engine.play, world_engine.play)
+    )
     assert len(fast.best()) < len(plan), "without a fork there is nothing to compare"
     return (fast.finder, fast.parent) != (judged.finder, judged.parent)
 
@@ -91,7 +93,7 @@ def test_a_victim_that_hears_only_the_attacker_works_for_it_in_both_engines() ->
     assert not differ(plan, network, lambda: {0: Isolating(2, 10), Isolating.victim: Strategy()})
 
 
-@pytest.mark.parametrize("play", [engine.play, judge.play])
+@pytest.mark.parametrize("play", [fast_engine.play, world_engine.play])
 def test_without_any_honest_node_there_is_a_best_chain_too(play) -> None:
     plan = list(finds(1, 50, 1.0, [1.0, 1.0]))
     for network in (Network.complete(2, 1e-6), Network.from_links(2, {(0, 1): 1e-6})):
@@ -108,9 +110,11 @@ def test_without_faults_no_timer_wakes_a_miner_between_two_blocks() -> None:
                 ticks.append(now)
             return super().handle(event, now)
 
-    settings = GossipSettings(target=judge.ANY_HASH, echo_seconds=judge.NEVER_SECONDS, uniform=True)
+    settings = GossipSettings(
+        target=world_engine.ANY_HASH, echo_seconds=world_engine.NEVER_SECONDS, uniform=True
+    )
     world = SealedWorld(
-        lambda _: Watched(settings), [[(1, 0.1)], [(0, 0.1)]], records=(judge.GENESIS,)
+        lambda _: Watched(settings), [[(1, 0.1)], [(0, 0.1)]], records=(world_engine.GENESIS,)
     )
     for hour in (1, 2, 3):
         world.find(0, 3600.0 * hour)
@@ -121,7 +125,7 @@ def test_without_faults_no_timer_wakes_a_miner_between_two_blocks() -> None:
 def test_a_shipped_miner_takes_few_bytes_for_a_block() -> None:
     nodes, count = 10, 200
     with traced_memory() as taken:
-        judge.play(finds(1, count, 600.0, [1.0] * nodes), Network.complete(nodes, 0.1))
+        world_engine.play(finds(1, count, 600.0, [1.0] * nodes), Network.complete(nodes, 0.1))
         _, most = taken()
     assert most / nodes / count < 400, "about 320"
 
@@ -132,7 +136,7 @@ def test_a_shipped_miner_takes_few_bytes_for_a_block() -> None:
 def test_while_two_halves_do_not_reach_each_other_one_of_them_works_in_vain() -> None:
     plan, network = list(finds(1, 300, 2.0, [1.0] * 12)), Network.random(1, 12, 6, 0.01, 0.1)
     half = Fault(100.0, 300.0, frozenset(range(6)))
-    blocks = judge.play(plan, network, faults=[half])
+    blocks = world_engine.play(plan, network, faults=[half])
     apart = [sum(100 < at <= 300 and (node < 6) == side for at, node in plan) for side in (0, 1)]
     stale = len(plan) - len(blocks.best())
     assert min(apart) <= stale <= min(apart) + 12, "some are stale because both find one"
@@ -141,14 +145,14 @@ def test_while_two_halves_do_not_reach_each_other_one_of_them_works_in_vain() ->
 def test_a_node_that_was_down_catches_up_and_lost_messages_are_made_good() -> None:
     plan, network = list(finds(3, 200, 5.0, [1.0] * 8)), Network.random(3, 8, 4, 0.01, 0.1)
     down = Fault(200.0, 600.0, frozenset({2}), down=True)
-    blocks = judge.play(plan, network, faults=[down], loss=0.2)
+    blocks = world_engine.play(plan, network, faults=[down], loss=0.2)
     late = [block for block in blocks.best() if blocks.finder[block] == 2]
     assert any(blocks.found[block] > 600 for block in late)
     assert not any(200 < blocks.found[block] < 600 for block in late)
     assert len(blocks.best()) > 0.9 * (len(blocks) - 1)
 
 
-@pytest.mark.parametrize("play", [engine.play, judge.play])
+@pytest.mark.parametrize("play", [fast_engine.play, world_engine.play])
 def test_a_strategy_with_a_wrong_block_is_told_so(play) -> None:
     class Confused(Strategy):
         def heard(self, block: int) -> None:
@@ -166,10 +170,10 @@ def test_a_strategy_that_sends_a_block_that_does_not_exist_is_told_so(block) -> 
             self.view.send([block])
 
     with pytest.raises(LocalError, match=f"node 0 uses block {block}, which that node does not"):
-        engine.play([(1.0, 0)], Network.complete(2, 0.1), {0: Confused()})
+        fast_engine.play([(1.0, 0)], Network.complete(2, 0.1), {0: Confused()})
 
 
-@pytest.mark.parametrize("play", [engine.play, judge.play])
+@pytest.mark.parametrize("play", [fast_engine.play, world_engine.play])
 def test_a_strategy_that_sends_blocks_to_a_stranger_is_told_so(play) -> None:
     class Misled(Strategy):
         def found(self, block: int) -> None:
@@ -180,7 +184,7 @@ def test_a_strategy_that_sends_blocks_to_a_stranger_is_told_so(play) -> None:
         play([(1.0, 0)], ring, {0: Misled()})
 
 
-@pytest.mark.parametrize("play", [engine.play, judge.play])
+@pytest.mark.parametrize("play", [fast_engine.play, world_engine.play])
 def test_a_node_that_does_not_exist_is_refused(play) -> None:
     two = Network.complete(2, 0.1)
     with pytest.raises(LocalError, match="node 5 finds a block"):
@@ -194,12 +198,12 @@ def test_a_node_that_does_not_exist_is_refused(play) -> None:
 def test_an_impossible_fault_is_refused() -> None:
     network = Network.complete(2, 0.1)
     with pytest.raises(LocalError, match="loss is 1"):
-        judge.play([], network, loss=1.0)
+        world_engine.play([], network, loss=1.0)
     down = Fault(1.0, 2.0, frozenset({0}), down=True)
     with pytest.raises(LocalError, match="it would forget its plans"):
-        judge.play([], network, {0: Selfish()}, faults=[down])
+        world_engine.play([], network, {0: Selfish()}, faults=[down])
     with pytest.raises(LocalError, match="does not fit"):
-        judge.play([], network, faults=[Fault(5.0, 1.0, frozenset({0}))])
+        world_engine.play([], network, faults=[Fault(5.0, 1.0, frozenset({0}))])
 
 
 def test_the_same_strategy_drives_a_miner_with_real_hashes_and_datagrams() -> None:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from nonsuch import LocalError
-from nonsuch.study.plan import finds, stream
+from nonsuch.study.block_schedule import finds, stream
 
 
 def test_blocks_come_at_the_interval_and_to_miners_by_their_hash_rates() -> None:

@@ -12,7 +12,7 @@ from nonsuch import LocalError
 from nonsuch.study import Measure, Point, Theory
 from nonsuch.study.plots.graph import across_of
 from nonsuch.study.plots.scales import labels, scale_for
-from nonsuch.study.running import run
+from nonsuch.study.runner import run
 from tests.study.coin import Coin
 
 SVG = "{http://www.w3.org/2000/svg}"

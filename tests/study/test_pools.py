@@ -7,7 +7,7 @@ import pytest
 from nonsuch.errors import LocalError
 from nonsuch.study import run
 from nonsuch.study.experiments.pools import Pools
-from nonsuch.study.values import Given, points_of
+from nonsuch.study.parameter_values import Given, points_of
 
 
 def points(**values):

@@ -15,13 +15,13 @@ import pytest
 import nonsuch.study
 from nonsuch import LocalError, __version__
 from nonsuch.study import Experiment, Measure, Parameter, Point, Ratio, Run
-from nonsuch.study.code import code_hash
-from nonsuch.study.finding import find
-from nonsuch.study.jobs import Here, Job, Task, TimedRun
-from nonsuch.study.keeping import Kept, kept_path
-from nonsuch.study.running import FIRST_RUNS, Study, play
+from nonsuch.study.checkpoint import Kept, kept_path
+from nonsuch.study.code_hash import code_hash
+from nonsuch.study.loading import find
+from nonsuch.study.parameter_values import points_of
+from nonsuch.study.runner import FIRST_RUNS, Study, play
+from nonsuch.study.runs import Here, Job, Task, TimedRun
 from nonsuch.study.table import csv_text
-from nonsuch.study.values import points_of
 from tests.controls import python_path
 from tests.study.coin import Coin
 

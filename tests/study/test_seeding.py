@@ -7,9 +7,9 @@ import sys
 import pytest
 
 from nonsuch import study
+from nonsuch.study.block_history import play_history
 from nonsuch.study.experiments.selfish import SelfishMining
-from nonsuch.study.history import play_history
-from nonsuch.study.values import points_of
+from nonsuch.study.parameter_values import points_of
 
 SCRIPT = """
 import sys

@@ -8,7 +8,7 @@ import pytest
 
 from nonsuch import LocalError
 from nonsuch.study import Parameter
-from nonsuch.study.values import Given, points_of, values_of
+from nonsuch.study.parameter_values import Given, points_of, values_of
 from tests.study.coin import Coin
 
 SHARE = Parameter("attacker", "", 0.3, "share", 0, 0.5)

@@ -5,9 +5,9 @@ from __future__ import annotations
 import pytest
 
 from nonsuch.study import Point, Ratio, Run, Theory
-from nonsuch.study.finding import built_in
+from nonsuch.study.loading import built_in
+from nonsuch.study.parameter_values import Given, points_of
 from nonsuch.study.table import Result, entries_of
-from nonsuch.study.values import Given, points_of
 from nonsuch.study.verify import CHECKS, Agreement, is_wrong
 
 

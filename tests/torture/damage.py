@@ -21,7 +21,7 @@ from unittest import mock
 from nonsuch.errors import LocalError
 from nonsuch.fleets.localhost import KEPT, LocalHost
 from nonsuch.live.journal import Journal
-from nonsuch.networks.bitcoin.bitcoind.kept import CHAIN, LOCK, KeptBlocks
+from nonsuch.networks.bitcoin.bitcoind.block_store import CHAIN, LOCK, KeptBlocks
 from nonsuch.networks.pool.messages import PuzzleForm
 from nonsuch.networks.pool.records import JobOpened, ShardDone, decode_record, encode_record
 from nonsuch.networks.race.cli.ledger import _read as read_ledger
@@ -30,8 +30,8 @@ from nonsuch.networks.race.ledgers import open_ledger
 from nonsuch.node import Persist
 from nonsuch.search import cache
 from nonsuch.study import Ratio, Run
-from nonsuch.study.jobs import Job, Task, TimedRun
-from nonsuch.study.keeping import Kept
+from nonsuch.study.checkpoint import Kept
+from nonsuch.study.runs import Job, Task, TimedRun
 from nonsuch.web.observations import Observation
 from nonsuch.web.recording import Recorder, read_recording
 from nonsuch.work import presets

@@ -16,7 +16,7 @@ from itertools import pairwise
 from pathlib import Path
 
 from nonsuch.live.journal import Journal
-from nonsuch.networks.bitcoin.bitcoind.kept import POOL_JOURNAL, KeptBlocks
+from nonsuch.networks.bitcoin.bitcoind.block_store import POOL_JOURNAL, KeptBlocks
 from nonsuch.networks.bitcoin.block import HEADER_BYTES, hash_text
 from nonsuch.networks.bitcoin.pool.records import BlockKept, decode_record, encode_record
 from nonsuch.search.backends import FEATURES_VARIABLE, NO_FEATURES

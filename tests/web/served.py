@@ -11,7 +11,7 @@ from typing import NamedTuple
 
 import msgspec
 
-from nonsuch.web.access import Access
+from nonsuch.web.access_settings import Access
 from nonsuch.web.api import Dashboard
 from nonsuch.web.feed import Client, Feed
 from nonsuch.web.fleet import Fleet, UnknownNode

@@ -8,7 +8,7 @@ import pytest
 
 from nonsuch.networks.bitcoin.bitcoind.facts import BlockRefused
 from nonsuch.networks.bitcoin.miner import facts as miner_facts
-from nonsuch.networks.bitcoin.node import BlockJudged, NodeTold
+from nonsuch.networks.bitcoin.node_messages import BlockJudged, NodeTold
 from nonsuch.networks.bitcoin.pool import facts
 from nonsuch.networks.bitcoin.pool.pool import DESCRIBED_MAX
 from nonsuch.networks.bitcoin.pool.settings import PoolSettings

@@ -14,11 +14,11 @@ from nonsuch.live.driver import Node
 from nonsuch.live.tcp import Address, Listener
 from nonsuch.networks.contest.contest import Contest
 from nonsuch.networks.contest.facts import BlockAccepted
-from nonsuch.networks.contest.lines import LineWire, PlayerWire
-from nonsuch.networks.contest.matching import Person
 from nonsuch.networks.contest.settings import ContestSettings
-from nonsuch.networks.contest.web.mining import ContestMining
-from nonsuch.web.access import Access
+from nonsuch.networks.contest.student_matching import Person
+from nonsuch.networks.contest.web.browser_miners import ContestMining
+from nonsuch.networks.contest.wire import LineWire, PlayerWire
+from nonsuch.web.access_settings import Access
 from nonsuch.work.presets import plain
 from tests.web.mined import HAPPENS_SECONDS, HOST, MiningPage, candidates
 from tests.web.served import Stage, served

@@ -10,15 +10,15 @@ from msgspec.structs import replace
 from nonsuch import Simulation
 from nonsuch.networks.contest import controls, facts
 from nonsuch.networks.contest.contest import Contest
-from nonsuch.networks.contest.matching import Person
 from nonsuch.networks.contest.settings import ContestSettings
 from nonsuch.networks.contest.statistics import ContestStatistics
-from nonsuch.networks.contest.web.directing import control_of, reports_of
+from nonsuch.networks.contest.student_matching import Person
+from nonsuch.networks.contest.web.lecturer_controls import control_of, reports_of
 from nonsuch.node import LOCAL, Received, Started
 from nonsuch.study.theory import selfish
+from nonsuch.web.node_reports import BlockSeen, ChainSeen
 from nonsuch.web.observations import Observation, observed_fact
 from nonsuch.web.picture import Picture
-from nonsuch.web.reports import BlockSeen, ChainSeen
 from nonsuch.web.rows import About
 from tests.networks.contest.room import Room
 

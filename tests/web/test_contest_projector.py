@@ -9,8 +9,8 @@ import msgspec
 import pytest
 
 from nonsuch.networks.contest import controls, facts
-from nonsuch.networks.contest.matching import Person
-from nonsuch.networks.contest.web.directing import reports_of
+from nonsuch.networks.contest.student_matching import Person
+from nonsuch.networks.contest.web.lecturer_controls import reports_of
 from nonsuch.networks.contest.web.projector import public_facts, short_names
 from nonsuch.web.observations import observed_fact
 from nonsuch.web.picture import Picture

@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from nonsuch.text.program import PROGRAM_VARIABLE
-from nonsuch.web.access import Access
+from nonsuch.text.program_name import PROGRAM_VARIABLE
+from nonsuch.web.access_settings import Access
 from nonsuch.web.static import PAGE
 from tests.web.served import served
 

@@ -11,8 +11,8 @@ import pytest
 
 from nonsuch import solve
 from nonsuch.networks.pool import facts
-from nonsuch.networks.pool.web.mining import PoolMining
-from nonsuch.web.access import Access
+from nonsuch.networks.pool.web.browser_miners import PoolMining
+from nonsuch.web.access_settings import Access
 from nonsuch.web.feed import Feed
 from nonsuch.web.mining import tabs
 from nonsuch.web.picture import Picture

@@ -8,8 +8,8 @@ from concurrent.futures import Future, ThreadPoolExecutor
 import pytest
 
 from nonsuch.errors import LocalError, RemoteProtocolError
+from nonsuch.search.engines.distributed_search import Spreader
 from nonsuch.search.engines.engine import Answer, Piece, perform
-from nonsuch.search.engines.spread import Spreader
 from nonsuch.search.searcher import search
 from nonsuch.search.webassembly import NONCES_MAX
 from nonsuch.web.mining.engine import TabEngine

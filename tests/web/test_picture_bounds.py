@@ -14,7 +14,7 @@ from hypothesis import strategies as st
 
 from nonsuch.networks.gossip import facts as gossip
 from nonsuch.networks.pool import facts as pool
-from nonsuch.networks.pool.web.spans import SPANS_MAX
+from nonsuch.networks.pool.web.shard_map import SPANS_MAX
 from nonsuch.web.observations import Observation, observed_fact
 from nonsuch.web.picture import Changes, Picture
 from nonsuch.web.pictures import chain

@@ -9,7 +9,7 @@ import msgspec
 import pytest
 
 from nonsuch import Simulation
-from nonsuch.basics.intervals import wilson
+from nonsuch.basics.confidence_intervals import wilson
 from nonsuch.networks.coordinator import facts as coordinator
 from nonsuch.networks.coordinator.web import rows as coordinator_rows
 from nonsuch.networks.gossip import facts as gossip
@@ -24,7 +24,7 @@ from nonsuch.networks.race.ledger import Entry
 from nonsuch.networks.race.web import rows as race_rows
 from nonsuch.networks.race.web.picture import LANES_MAX
 from nonsuch.node import Connected, Effect, Emit, Event, Received, Send, Started
-from nonsuch.web import fleet, reports, rows
+from nonsuch.web import fleet, node_reports, rows
 from nonsuch.web.observations import Observation, observed_fact
 from nonsuch.web.picture import Picture
 from nonsuch.web.pictures import chain
@@ -908,11 +908,11 @@ def test_miners_that_left_make_room_and_do_not_fill_the_page() -> None:
 def test_a_node_shows_the_neighbours_that_it_knows() -> None:
     story = reported("peer", "A", "peer")
     nodes = (
-        reports.NodeSeen("B", "peer", "10.0.0.2:6000", tip="b1", height=1),
-        reports.NodeSeen("", "peer", "10.0.0.3:6000", heard=False),
-        reports.NodeSeen("A", "peer", "10.0.0.4:6000"),
+        node_reports.NodeSeen("B", "peer", "10.0.0.2:6000", tip="b1", height=1),
+        node_reports.NodeSeen("", "peer", "10.0.0.3:6000", heard=False),
+        node_reports.NodeSeen("A", "peer", "10.0.0.4:6000"),
     )
-    story.tells("A", reports.NodesSeen.by(nodes))
+    story.tells("A", node_reports.NodesSeen.by(nodes))
     states = {name: (row.state, row.height) for name, row in story.nodes.items()}
     assert states == {
         "A": ("up", None),
@@ -921,8 +921,8 @@ def test_a_node_shows_the_neighbours_that_it_knows() -> None:
         "A (2)": ("up", None),
     }
     # A neighbour says its name when it is reached; another one leaves.
-    known = reports.NodeSeen("C", "peer", "10.0.0.3:6000")
-    story.tells("A", reports.NodesSeen.by((known,)))
+    known = node_reports.NodeSeen("C", "peer", "10.0.0.3:6000")
+    story.tells("A", node_reports.NodesSeen.by((known,)))
     assert (story.nodes["B"].state, story.nodes["B"].tip) == ("left", None)
     assert list(story.nodes) == ["A", "B", "A (2)", "C"]
 
@@ -933,8 +933,8 @@ def test_a_student_whose_node_is_started_again_has_one_row(network: str, role: s
     story = reported(network, "lecturer", role)
 
     def seen(*nodes: tuple[str, str]) -> dict[str, str]:
-        described = (reports.NodeSeen(name, role, address) for name, address in nodes)
-        story.tells("lecturer", reports.NodesSeen.by(described))
+        described = (node_reports.NodeSeen(name, role, address) for name, address in nodes)
+        story.tells("lecturer", node_reports.NodesSeen.by(described))
         return {name: row.state for name, row in story.nodes.items() if name != "lecturer"}
 
     anna, other = ("anna", "10.0.0.2:40001"), ("anna", "10.0.0.3:40002")
@@ -949,12 +949,12 @@ def test_an_agent_that_comes_back_has_one_row_with_all_that_it_did() -> None:
     for port in (40001, 40002):
         agent = f"10.0.0.2:{port}"
         story.tells("coordinator", coordinator.AgentJoined(agent, 1))
-        node = reports.NodeSeen("10.0.0.2", "agent", agent)
-        story.tells("coordinator", reports.NodesSeen.by((node,)))
+        node = node_reports.NodeSeen("10.0.0.2", "agent", agent)
+        story.tells("coordinator", node_reports.NodesSeen.by((node,)))
         block = coordinator.BlockAccepted(f"{port:x}", port, 7, agent, 1.0)
         story.tells("coordinator", block)
         story.tells("coordinator", coordinator.AgentLeft(agent, "it hung up", 0))
-        story.tells("coordinator", reports.NodesSeen.by(()))
+        story.tells("coordinator", node_reports.NodesSeen.by(()))
     agents = story.table("agents", coordinator_rows.Agent)
     assert {name: row.accepted for name, row in agents.items()} == {"10.0.0.2": 2}
     assert story.nodes["10.0.0.2"].state == "left"

@@ -10,7 +10,7 @@ from nonsuch.networks.gossip import facts as gossip
 from nonsuch.web import fleet
 from nonsuch.web.observations import observed_fact
 from nonsuch.web.picture import Picture
-from nonsuch.web.pictures.sentences import (
+from nonsuch.web.pictures.event_sentences import (
     CAUSES_MAX,
     MEMBERS_MAX,
     PAUSE_SECONDS,

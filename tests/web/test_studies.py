@@ -9,8 +9,8 @@ import pytest
 
 from nonsuch import LocalError
 from nonsuch.study.experiments.selfish import SelfishMining
-from nonsuch.study.jobs import Job
-from nonsuch.study.values import Given, points_of
+from nonsuch.study.parameter_values import Given, points_of
+from nonsuch.study.runs import Job
 from nonsuch.study.web.fleet import StudyFleet
 from nonsuch.study.web.plot import StudyPlot
 from tests.study.coin import Coin

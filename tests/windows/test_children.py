@@ -8,8 +8,8 @@ import sys
 import psutil
 import pytest
 
-from nonsuch.live.children import LINE_BYTES_MAX, Child
-from nonsuch.system.loops import run_in_loop
+from nonsuch.live.child_processes import LINE_BYTES_MAX, Child
+from nonsuch.system.event_loop import run_in_loop
 from tests.live.test_children import LONG_SECONDS, PYTHON, Family, wait_until
 from tests.windows import consoles
 
@@ -29,7 +29,7 @@ print("signal", int(run_until_signal(work)))
 
 PARENT = f"""
 import asyncio, sys
-from nonsuch.live.children import Child, Children
+from nonsuch.live.child_processes import Child, Children
 from nonsuch.live.run import run_until_signal
 async def work():
     numbers = asyncio.Queue()

@@ -23,7 +23,7 @@ STREAMS = "import sys; from nonsuch.system.console import *; prepare_streams()\n
 # The program types into its own console, as a keyboard does, and prints the lines that it reads.
 TYPING = r"""
 import asyncio, ctypes, msvcrt, struct
-from nonsuch.cli.lines import read_lines
+from nonsuch.cli.input_lines import read_lines
 keyboard = open("CONIN$", "r+b", buffering=0)
 def press(text):
     keys = [(1, down, 1, 13 * (c == "\r"), 0, ord(c), 0) for c in text for down in (1, 0)]

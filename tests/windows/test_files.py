@@ -15,22 +15,27 @@ import pytest
 from nonsuch.cli.access import read_token
 from nonsuch.cli.commands import submissions
 from nonsuch.errors import LocalError
-from nonsuch.live.folders import LOCK, kept_folder, remove_abandoned, temporary_folder
+from nonsuch.live.data_folders import LOCK, kept_folder, remove_abandoned, temporary_folder
 from nonsuch.live.journal import Journal, JournalUsed
 from nonsuch.live.journal import file as journalfile
 from nonsuch.live.journal.backups import back_up, mend, restore
-from nonsuch.networks.bitcoin.bitcoind.kept import KeptBlocks
+from nonsuch.networks.bitcoin.bitcoind.block_store import KeptBlocks
 from nonsuch.networks.contest.cli.check import check
-from nonsuch.networks.contest.cli.folder import MarksFiles
-from nonsuch.networks.contest.cli.marks import CHAIN, SCORES
-from nonsuch.networks.contest.matching import Person
+from nonsuch.networks.contest.cli.marks_files import MarksFiles
+from nonsuch.networks.contest.cli.marks_tables import CHAIN, SCORES
+from nonsuch.networks.contest.student_matching import Person
 from nonsuch.networks.race.ledgers import open_ledger
 from nonsuch.node import Persist
 from nonsuch.search.cache import CACHE_VARIABLE, read_cache, write_cache
 from nonsuch.system import access_lists, files
+from nonsuch.system.durable_files import (
+    write_common,
+    write_private,
+    write_private_once,
+    write_result,
+)
 from nonsuch.system.locks import lock_bytes
-from nonsuch.system.privacy import private_folder
-from nonsuch.system.storing import write_common, write_private, write_private_once, write_result
+from nonsuch.system.permissions import private_folder
 from tests.cli.test_contest_marks import journal_of
 from tests.live.disks import is_private
 from tests.networks.contest.room import Room
@@ -256,7 +261,7 @@ def test_a_temporary_folder_goes_after_a_scanner_or_with_the_next_one(tmp_path, 
 
 KILLED = """
 import sys, pathlib
-from nonsuch.live.folders import temporary_folder
+from nonsuch.live.data_folders import temporary_folder
 from nonsuch.live.journal import Journal
 from nonsuch.node import Persist
 with temporary_folder(pathlib.Path(sys.argv[1]).parent) as folder:

@@ -15,7 +15,7 @@ import pytest
 
 from nonsuch import Puzzle, Shares, Target, presets
 from nonsuch.search import backends
-from nonsuch.search.generators import native
+from nonsuch.search.generators import jit
 from nonsuch.search.generators.layout import Field
 from nonsuch.search.halt import Halt
 from nonsuch.search.measure import Case, code_name
@@ -63,7 +63,7 @@ def test_a_scan_finds_the_right_nonce_and_keeps_the_registers_of_its_caller(name
         pytest.skip(f"this processor cannot run {name}")
     processor = backends.host_processor()
     prototype = ctypes.CFUNCTYPE(ctypes.c_int32, *[ctypes.c_void_p] * 3)
-    call = native.compile_functions(caller(), processor, {"call": prototype})["call"]
+    call = jit.compile_functions(caller(), processor, {"call": prototype})["call"]
     field = Field(presets.bitcoin(bytes(range(76))), 4)
     scan = backends.compiled(field.layout, backend, processor)
 

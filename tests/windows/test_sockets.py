@@ -13,8 +13,8 @@ import pytest
 from nonsuch.live import udp
 from nonsuch.live.driver import Node
 from nonsuch.live.run import run
-from nonsuch.live.sockets import connecting
-from nonsuch.live.sockets.relays import Relays
+from nonsuch.live.sockets import outgoing
+from nonsuch.live.sockets.proxies import Relays
 from nonsuch.live.tcp import Listener
 from nonsuch.networks.pool.messages import Beat, Hello, Welcome
 from nonsuch.networks.pool.pool import Pool
@@ -22,7 +22,7 @@ from nonsuch.networks.pool.settings import PoolSettings
 from nonsuch.networks.pool.wire import PoolWire
 from nonsuch.system import sockets
 from nonsuch.system.clock import monotonic
-from nonsuch.system.loops import run_in_loop
+from nonsuch.system.event_loop import run_in_loop
 from nonsuch.web.listener import listen
 from tests.live.datagrams import Words
 from tests.ports import free_port
@@ -140,16 +140,16 @@ async def test_a_call_to_all_addresses_reaches_this_machine(monkeypatch):
     model.no_calls_to_zeros(monkeypatch)
     with socket.create_server((HOST, 0)) as server:
         port = server.getsockname()[1]
-        with await connecting.connected("0.0.0.0", port, connecting.resolved) as raw:
+        with await outgoing.connected("0.0.0.0", port, outgoing.resolved) as raw:
             assert raw.getpeername() == (HOST, port)
 
 
 async def test_a_slow_refusal_is_told_as_a_refusal(monkeypatch):
-    monkeypatch.setattr(connecting, "AGAIN_SECONDS", 0.05)
-    monkeypatch.setattr(connecting, "ATTEMPTS_MAX", 10**6)  # A call ends before this limit.
+    monkeypatch.setattr(outgoing, "AGAIN_SECONDS", 0.05)
+    monkeypatch.setattr(outgoing, "ATTEMPTS_MAX", 10**6)  # A call ends before this limit.
     model.slow_refusals(monkeypatch, 0.05)
     with pytest.raises(ConnectionRefusedError):
-        await asyncio.wait_for(connecting.connected(HOST, 1, connecting.resolved), 20)
+        await asyncio.wait_for(outgoing.connected(HOST, 1, outgoing.resolved), 20)
 
 
 @WINDOWS

@@ -16,8 +16,8 @@ from concurrent.futures import Future
 import psutil
 import pytest
 
-from nonsuch.search.workerpool import WorkerPool
-from nonsuch.system.waiting import result_of
+from nonsuch.subprocesses.executor import WorkerPool
+from nonsuch.system.interruptible_waits import result_of
 from tests import controls
 from tests.windows import consoles
 
@@ -118,7 +118,7 @@ def test_no_worker_outlives_a_killed_command(name: str) -> None:
 
 WAITS = """
 import asyncio, nonsuch
-from nonsuch.search.engines.loop import Loop
+from nonsuch.search.engines.background_loop import Loop
 
 def say(*_):
     print(flush=True)

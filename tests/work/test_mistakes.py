@@ -8,7 +8,7 @@ import pytest
 
 from nonsuch import Puzzle, Target
 from nonsuch.work import presets
-from nonsuch.work.mistakes import Attempt, mistake_in_hash, mistake_in_work
+from nonsuch.work.miner_mistakes import Attempt, mistake_in_hash, mistake_in_work
 
 TARGET = Target.from_zero_bits(8)
 PARENT = sha256(b"parent").digest()

@@ -16,7 +16,7 @@ import pytest
 
 import nonsuch
 from nonsuch import Hex, LocalError, Lowest, Proof, Puzzle, RangeSet, Raw, Target, presets, study
-from nonsuch.chain.budget import Budget
+from nonsuch.basics.token_buckets import Budget
 from nonsuch.chain.index import CandidateIndex
 from nonsuch.chain.mempool import Mempool
 from nonsuch.chain.retarget import Asert, Periodic

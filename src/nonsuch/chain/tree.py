@@ -32,7 +32,7 @@ from typing import Generic, NamedTuple, TypeAlias, TypeVar
 
 import msgspec
 
-from nonsuch.basics.recent import Recent
+from nonsuch.basics.bounded_dict import Recent
 from nonsuch.chain.block import Block
 from nonsuch.chain.orphans import ORPHAN_LIMITS, OrphanLimits, OrphanPool
 from nonsuch.chain.validation import InvalidBlock

@@ -9,8 +9,8 @@ from collections import deque
 from collections.abc import Callable, Iterable, Iterator
 from typing import cast
 
-from nonsuch.checking.crowd import crowd
 from nonsuch.checking.results import PROGRAM, CannotTell, Message, Wrong
+from nonsuch.checking.shared_resources import crowd
 from nonsuch.errors import RemoteProtocolError
 from nonsuch.system.clock import monotonic
 from nonsuch.system.sockets import reset_at_close

@@ -1,7 +1,7 @@
 """The checked program: its processes, the end of its output, and its own clock.
 
 **Its clock** stands still while the program waits for a processor, and while the checker does. So a
-time limit means the same on a busy machine. `system/activity.py` finds its processes, and tells
+time limit means the same on a busy machine. `system/process_activity.py` finds its processes, and tells
 whether they wait.
 
 If the checker itself is killed, `main` ends these processes, which have the variable NONSUCH_CHECK;
@@ -24,12 +24,12 @@ from typing import cast
 
 import psutil
 
-from nonsuch.checking.limits import Limits
 from nonsuch.checking.links import Log
-from nonsuch.live.children import OUTPUT_VARIABLES
-from nonsuch.search.interpreters import command_of, environment
-from nonsuch.system.activity import GONE, Activity, addresses_of, kill, variable_of, wakeups
+from nonsuch.checking.resource_limits import Limits
+from nonsuch.live.child_processes import OUTPUT_VARIABLES
+from nonsuch.subprocesses.interpreters import command_of, environment
 from nonsuch.system.clock import monotonic
+from nonsuch.system.process_activity import GONE, Activity, addresses_of, kill, variable_of, wakeups
 from nonsuch.system.processes import Group, take_children_along
 from nonsuch.system.programs import startable
 

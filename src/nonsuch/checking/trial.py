@@ -14,12 +14,12 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import TypeVar
 
-from nonsuch.checking.crowd import crowd
-from nonsuch.checking.limits import Limits
 from nonsuch.checking.links import Datagrams, Entrance, Link, Listener, Log, Reader, unreachable
 from nonsuch.checking.program import Program
+from nonsuch.checking.resource_limits import Limits
 from nonsuch.checking.results import PROGRAM, CannotTell, Wrong
-from nonsuch.live.folders import temporary_folder
+from nonsuch.checking.shared_resources import crowd
+from nonsuch.live.data_folders import temporary_folder
 from nonsuch.system.sockets import REUSE, bound, taken_advice, taken_among
 from nonsuch.work.target import Target
 

@@ -15,16 +15,16 @@ from nonsuch.cli.terminal import errors, printable
 from nonsuch.errors import check_text, os_errors_told
 from nonsuch.live.sockets.interfaces import Resolve, own_name_advice, resolved
 from nonsuch.live.tcp import Address, Wire, reason_of
-from nonsuch.protocols import services
+from nonsuch.protocols import service_detection
 from nonsuch.protocols.tokens import TOKEN_VARIABLE as TOKEN_VARIABLE
 from nonsuch.protocols.tokens import bare
 from nonsuch.system import quoting
-from nonsuch.system.privacy import hiding_commands
-from nonsuch.system.storing import first_bytes
+from nonsuch.system.durable_files import first_bytes
+from nonsuch.system.permissions import hiding_commands
 from nonsuch.text.addresses import MINING_PAGE, THIS_MACHINE, Place, is_loopback, read_place
 from nonsuch.text.encodings import decode_text, saved_here
 
-POOL_PORT = services.POOL.port
+POOL_PORT = service_detection.POOL.port
 """The default port of a pool."""
 
 

@@ -15,20 +15,20 @@ import msgspec
 from nonsuch import registry
 from nonsuch.cli import options
 from nonsuch.cli.access import parse_address
-from nonsuch.cli.joining import address_remarks, opened
+from nonsuch.cli.join_instructions import address_remarks, opened
 from nonsuch.cli.logs import add_nonce_text
 from nonsuch.cli.options import flag, option
-from nonsuch.cli.parameters import running
 from nonsuch.cli.terminal import errors, output, print_json, printable
+from nonsuch.cli.typer_commands import running
 from nonsuch.live.sockets.interfaces import own_addresses, own_name_advice
 from nonsuch.text.addresses import ANY_ADDRESS, Place, is_loopback
-from nonsuch.web.access import CONTROL, DASHBOARD_PORT, Access
+from nonsuch.web.access_settings import CONTROL, DASHBOARD_PORT, Access
 from nonsuch.web.listener import listen
 
 if TYPE_CHECKING:
+    from nonsuch.web.device_link import Invitation
     from nonsuch.web.feed import Feed
     from nonsuch.web.fleet import Fleet
-    from nonsuch.web.linking import Invitation
     from nonsuch.web.mining import Mining
     from nonsuch.web.observations import Observation
     from nonsuch.web.server import Serving
@@ -212,7 +212,7 @@ class Dashboards:
 
     def _invitation(self, served: Serving, page: str) -> Invitation:
         """The invitation to the page of this name."""
-        from nonsuch.web.linking import link_to
+        from nonsuch.web.device_link import link_to
 
         context = running.get(None)
         if not is_loopback(self._access.host) or self._access.names or context is None:

@@ -3,7 +3,7 @@
 Typer takes the flag from the name of the parameter. An option here names its flag only if it has a
 short form, or if Typer would add a second flag such as `--no-json`.
 
-This file does not import Typer, so that `solve` can start without it (`direct.py`).
+This file does not import Typer, so that `solve` can start without it (`fast_parser.py`).
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Annotated, NamedTuple, Protocol, TypeVar, cast
 
 from nonsuch import LocalError
 from nonsuch.text.addresses import PORT_MAX, checked_host
-from nonsuch.text.program import option_of, program
+from nonsuch.text.program_name import option_of, program
 from nonsuch.work.presets import PRESETS
 
 if TYPE_CHECKING:

@@ -19,29 +19,29 @@ from typing import TYPE_CHECKING, Protocol, TypeVar
 
 from nonsuch.cli.access import parse_address
 from nonsuch.cli.facts import ConnectionsLimited, Listening, MetricsServed, Stopped
-from nonsuch.cli.joining import invite
+from nonsuch.cli.join_instructions import invite
 from nonsuch.cli.logs import Logger, fact_logger
 from nonsuch.cli.terminal import is_shown_live, live_line
 from nonsuch.errors import LocalError
 from nonsuch.live.driver import Node
 from nonsuch.live.journal import Journal, JournalUsed, JournalWithoutLocks
 from nonsuch.live.run import run
-from nonsuch.live.searching import Searching as Searching
-from nonsuch.live.searching import tell_capacity as tell_capacity
+from nonsuch.live.search_effects import Searching as Searching
+from nonsuch.live.search_effects import tell_capacity as tell_capacity
 from nonsuch.live.tcp import Address, Listener, reason_of
 from nonsuch.live.udp import Datagrams
 from nonsuch.node import LOCAL, Clock, Core, Received
 from nonsuch.reporting import Measured
 from nonsuch.search.engines.engine import Engine
-from nonsuch.search.engines.opening import open_engine
+from nonsuch.search.engines.factory import open_engine
 from nonsuch.system.clock import monotonic
+from nonsuch.system.durable_files import state_folder
 from nonsuch.system.open_files import files_advice, open_files_max
-from nonsuch.system.storing import state_folder
 from nonsuch.tally import COUNT_VARIABLE
 from nonsuch.text.addresses import Place
 
 if TYPE_CHECKING:
-    from nonsuch.cli.watching import Watching
+    from nonsuch.cli.node_dashboard import Watching
 
 NAME_CHARACTERS_MAX = 64
 

@@ -19,7 +19,7 @@ from nonsuch.networks.peer import original
 from nonsuch.networks.peer.block import BLOCK_TRANSACTIONS
 from nonsuch.networks.peer.dialects.messages import Entry
 from nonsuch.networks.peer.dialects.pickle import PICKLE
-from nonsuch.networks.peer.dialects.records import plain
+from nonsuch.networks.peer.dialects.plain_blocks import plain
 from nonsuch.networks.peer.original import is_transaction
 
 __all__ = ["Block", "Blockchain"]

@@ -11,7 +11,7 @@ import sys
 import msgspec
 
 from nonsuch import registry
-from nonsuch.fleets.output import write_fact
+from nonsuch.fleets.node_log import write_fact
 from nonsuch.fleets.processes import Order, ProcessFleet
 from nonsuch.live.run import run
 

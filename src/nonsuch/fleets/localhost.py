@@ -14,14 +14,14 @@ from zlib import crc32
 
 import msgspec
 
-from nonsuch.basics.recent import Recent
+from nonsuch.basics.bounded_dict import Recent
 from nonsuch.errors import KernelUnavailable, LocalError, os_errors_told
 from nonsuch.fleets.message_counts import Passed
-from nonsuch.live.sockets.relays import Relays
+from nonsuch.live.sockets.proxies import Relays
 from nonsuch.search.machine import default_threads
+from nonsuch.system.durable_files import first_bytes, write_common, write_private
 from nonsuch.system.open_files import OPEN_FILES_MODEST, open_files_max
 from nonsuch.system.sockets import held_port, reserved
-from nonsuch.system.storing import first_bytes, write_common, write_private
 from nonsuch.text.addresses import PORT_MAX
 from nonsuch.web.fleet import Unsupported
 from nonsuch.work.target import Target

@@ -21,19 +21,19 @@ import msgspec
 
 from nonsuch import registry
 from nonsuch.errors import LocalError
-from nonsuch.fleets.controlled import Controlled, Meanwhile, refusals_ignored
+from nonsuch.fleets.base import Controlled, Meanwhile, refusals_ignored
 from nonsuch.fleets.localhost import HOST, LocalHost, hash_rate
-from nonsuch.fleets.payments import payment
-from nonsuch.live.children import Child, Children
+from nonsuch.fleets.random_payments import payment
+from nonsuch.live.child_processes import Child, Children
 from nonsuch.live.driver import Node
 from nonsuch.protocols.tokens import TOKEN_VARIABLE
 from nonsuch.reporting import Fact
 from nonsuch.scenarios.plans import Member, Members, Plan
-from nonsuch.search.interpreters import command_of
+from nonsuch.subprocesses.interpreters import command_of
 from nonsuch.system.processes import ending_of
 from nonsuch.system.timers import timeout
 from nonsuch.tally import COUNT_VARIABLE, HashesCounted
-from nonsuch.text.program import program
+from nonsuch.text.program_name import program
 from nonsuch.web.observations import LINE, Observation, event_name, observed_line
 from nonsuch.web.rows import About
 

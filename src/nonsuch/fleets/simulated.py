@@ -25,11 +25,11 @@ from typing import ClassVar
 
 from nonsuch import registry
 from nonsuch.errors import LocalError, shown
-from nonsuch.fleets.controlled import CLIENT, Controlled, Meanwhile, refusals_ignored
+from nonsuch.fleets.base import CLIENT, Controlled, Meanwhile, refusals_ignored
 from nonsuch.fleets.history import SPEED_MAX, History
 from nonsuch.fleets.message_counts import Passed
-from nonsuch.fleets.own import OwnNode
-from nonsuch.fleets.payments import Payment, payment
+from nonsuch.fleets.random_payments import Payment, payment
+from nonsuch.fleets.user_node import OwnNode
 from nonsuch.node import DEADLINE_SECONDS_MAX, Connected, Core, Disconnected, Event, Received
 from nonsuch.scenarios.plans import Member, Members
 from nonsuch.sim.network import LAN, Conditions
@@ -342,7 +342,7 @@ class SimulatedFleet(Controlled):
     # Starting and running.
 
     def use_own(self, path: Path) -> None:
-        """Before `start`: let a member run the class `Node` of this file. See `fleets/own.py`."""
+        """Before `start`: let a member run the class `Node` of this file. See `fleets/user_node.py`."""
         self._own = OwnNode(path, self.plan.name(min(OWN_MEMBER, self.nodes)))
         self._describe(title=self._title(self.nodes))
 

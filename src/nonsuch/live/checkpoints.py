@@ -6,7 +6,7 @@
 
 The `key` stands for the question. A `run` has the nonce of a proof, and the distance to each
 following one. Proofs and progress are in one commit, so they always fit together.
-`search/saving.py` says when they are written.
+`search/checkpointing.py` says when they are written.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ from nonsuch.live.journal import Journal, JournalUsed
 from nonsuch.live.journal.file import write
 from nonsuch.live.journal.lines import BEGINNING, Damaged, Reader, Unreadable
 from nonsuch.node import Persist
-from nonsuch.search.series import Saved, Series
+from nonsuch.search.proof_series import Saved, Series
 from nonsuch.system.files import remove
 from nonsuch.system.locks import claimed, locked
 from nonsuch.system.quoting import quote

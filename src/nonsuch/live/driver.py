@@ -25,14 +25,14 @@ from typing import TYPE_CHECKING
 from nonsuch import node
 from nonsuch.effects import EffectQueue
 from nonsuch.errors import LocalError
-from nonsuch.live.disk import DiskThread
+from nonsuch.live.disk_thread import DiskThread
 from nonsuch.live.tcp import Address, Listener, Network
 from nonsuch.system.clock import monotonic
 
 if TYPE_CHECKING:
     # A node imports these when it needs them. Together they take a third of a small one's start.
     from nonsuch.live.journal import Journal
-    from nonsuch.live.searching import Searches
+    from nonsuch.live.search_effects import Searches
     from nonsuch.live.udp import DatagramNetwork, Datagrams
     from nonsuch.search.engines.engine import Engine
     from nonsuch.tally import HashesCounted
@@ -376,7 +376,7 @@ class Node:
 
     def _start_search(self, effect: node.Search) -> None:
         if self._searches is None and self._may_search:
-            from nonsuch.live.searching import Searches
+            from nonsuch.live.search_effects import Searches
             from nonsuch.tally import Tally
 
             deliver, tally = self._deliver_of_search, None

@@ -20,7 +20,7 @@ from urllib.parse import quote
 import h11
 
 from nonsuch.errors import RemoteProtocolError
-from nonsuch.live.sockets.connecting import connected, resolved
+from nonsuch.live.sockets.outgoing import connected, resolved
 from nonsuch.text.addresses import Place, Url, is_loopback
 
 READ_BYTES = 2**18

@@ -23,7 +23,7 @@ from uvicorn.protocols.http.flow_control import FlowControl
 from uvicorn.protocols.http.h11_impl import H11Protocol
 from uvicorn.server import ServerState
 
-from nonsuch.live.sockets.listening import opened
+from nonsuch.live.sockets.listeners import opened
 from nonsuch.system.timers import Timer
 
 if TYPE_CHECKING:

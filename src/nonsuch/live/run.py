@@ -19,11 +19,11 @@ import threading
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Sequence
 
 from nonsuch.errors import LocalError
-from nonsuch.live.children import end_with_parent
+from nonsuch.live.child_processes import end_with_parent
 from nonsuch.live.driver import Node
-from nonsuch.search.engines.loop import run_beside
+from nonsuch.search.engines.background_loop import run_beside
 from nonsuch.search.machine import may_start
-from nonsuch.system.loops import crowd_loop, new_loop, run_in_loop
+from nonsuch.system.event_loop import crowd_loop, new_loop, run_in_loop
 from nonsuch.system.open_files import open_files_max
 from nonsuch.system.signals import ENDING
 from nonsuch.system.timers import timeout

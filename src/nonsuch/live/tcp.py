@@ -22,12 +22,12 @@ from collections import deque
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 
 from nonsuch.errors import LocalError, RemoteProtocolError
-from nonsuch.live.sockets.connecting import Address, Resolve, resolved
 from nonsuch.live.sockets.connections import WRITE_BYTES_MAX, Connection, Read, Waiting, reason_of
-from nonsuch.live.sockets.dialling import Calls
-from nonsuch.live.sockets.listening import Listener, Listeners
+from nonsuch.live.sockets.listeners import Listener, Listeners
+from nonsuch.live.sockets.outgoing import Address, Resolve, resolved
+from nonsuch.live.sockets.service_calls import Calls
 from nonsuch.node import Connected, Disconnected, Erred, Event, HalfClosable, Received, Wire
-from nonsuch.protocols import services
+from nonsuch.protocols import service_detection
 from nonsuch.system.clock import monotonic
 
 __all__ = [
@@ -214,9 +214,9 @@ class Network:
         except RemoteProtocolError as error:
             reason = str(error)
             if first and connection.dialled is None and connection.service is not None:
-                reason = services.refusal(connection.service, first, reason)
-                connection.write(services.web_answer(first, reason))
-                if services.is_typed(connection.service, first):
+                reason = service_detection.refusal(connection.service, first, reason)
+                connection.write(service_detection.web_answer(first, reason))
+                if service_detection.is_typed(connection.service, first):
                     connection.write(f"{reason}\n".encode())
                     self.hang_up(number, reason)  # The core's own refusal would follow as bytes.
             self._deliver((Erred(number, error.cost, reason),))

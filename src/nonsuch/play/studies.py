@@ -6,13 +6,13 @@ import asyncio
 from collections.abc import Mapping
 from pathlib import Path
 
-from nonsuch.play.shows import Setting, Show
+from nonsuch.play.launcher import Setting, Show
 from nonsuch.study.experiment import Experiment
 from nonsuch.study.experiments import EXPERIMENTS
-from nonsuch.study.finding import find
-from nonsuch.study.jobs import Here, Job
-from nonsuch.study.running import FIRST_RUNS, ONE_LOOK, Study
-from nonsuch.study.values import Given, check_name, points_of
+from nonsuch.study.loading import find
+from nonsuch.study.parameter_values import Given, check_name, points_of
+from nonsuch.study.runner import FIRST_RUNS, ONE_LOOK, Study
+from nonsuch.study.runs import Here, Job
 from nonsuch.study.web.fleet import StudyFleet
 from nonsuch.text.quantities import parse_number, parse_quantity
 

@@ -22,8 +22,8 @@ from urllib.parse import parse_qsl, unquote
 import msgspec
 
 from nonsuch.errors import LocalError
-from nonsuch.play.shows import Setting, Show, network_show
-from nonsuch.text.scripts import MODULE, failure, line_of, loaded_file
+from nonsuch.play.launcher import Setting, Show, network_show
+from nonsuch.text.user_scripts import MODULE, failure, line_of, loaded_file
 from nonsuch.web import actions
 from nonsuch.web.feed import Client
 from nonsuch.web.fleet import NotAdmitted

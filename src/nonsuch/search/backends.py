@@ -31,19 +31,19 @@ import msgspec
 
 from nonsuch.errors import KernelUnavailable, LocalError
 from nonsuch.search.cache import read_cache, write_cache
-from nonsuch.search.generators import native, sliced
-from nonsuch.search.generators.assembly import LANES
-from nonsuch.search.generators.columns import DERIVED_COLUMNS_MAX, Words, aligned_words
-from nonsuch.search.generators.frame import BLOCKS_MAX, Job
+from nonsuch.search.generators import jit, keccak_avx2
 from nonsuch.search.generators.graph import WORD_BITS
 from nonsuch.search.generators.hashes.algorithm import Algorithm
 from nonsuch.search.generators.hashes.keccak import KECCAK_FORMS
 from nonsuch.search.generators.hashes.sha256 import SHA256
 from nonsuch.search.generators.lanes import lanes_module
 from nonsuch.search.generators.layout import BATCH_MAX
+from nonsuch.search.generators.scan_loop import BLOCKS_MAX, Job
+from nonsuch.search.generators.sha_assembly import streams_module
 from nonsuch.search.generators.shaext import shaext_module
-from nonsuch.search.generators.streams import streams_module
 from nonsuch.search.generators.trace import Layout
+from nonsuch.search.generators.vector_assembly import LANES
+from nonsuch.search.generators.word_tables import DERIVED_COLUMNS_MAX, Words, aligned_words
 from nonsuch.system import processors
 from nonsuch.system.clock import thread_ns
 
@@ -159,7 +159,7 @@ class Backend:
         if self.streams:
             return streams_module(layout, self.streams, is_avx512=self.group == "avx512")
         if self.is_sliced:
-            return sliced.sliced_module(layout)
+            return keccak_avx2.sliced_module(layout)
         if self.group == "sha":
             assert layout.versions == 1, "these instructions share no message words"
             return shaext_module(layout, self.ways, architecture)
@@ -198,7 +198,7 @@ BACKENDS: dict[str, tuple[Backend, ...]] = {
         _lanes("sse2", 4),
         _wide("avx512", 8),
         _wide("avx512", 8, 2),
-        Backend("avx2-sliced", "avx2", sliced.BATCH, 1, bits=2 * WORD_BITS, is_sliced=True),
+        Backend("avx2-sliced", "avx2", keccak_avx2.BATCH, 1, bits=2 * WORD_BITS, is_sliced=True),
         _wide("avx2", 4),
         _wide("sse2", 2),
     ),
@@ -249,15 +249,15 @@ def _why_no_groups() -> str:
 
 def _present_groups() -> tuple[str, ...]:
     needed = _NEEDED.get(processors.architecture(), {})
-    if native.target_model().startswith("apple-"):
+    if jit.target_model().startswith("apple-"):
         return tuple(needed)  # Every Apple arm64 has them; LLVM does not report features there.
-    features = native.host_features()
+    features = jit.host_features()
     return tuple(
         group for group, names in needed.items() if all(features.get(name) for name in names)
     )
 
 
-def host_processor() -> native.Processor:
+def host_processor() -> jit.Processor:
     """The host, less what it lacks and the groups that are not to be used.
 
     Virtual machines hide features that their processor's model has. LLVM goes by the model, so
@@ -268,10 +268,10 @@ def host_processor() -> native.Processor:
     Raises as `feature_groups` does.
     """
     groups = feature_groups()
-    features = native.host_features()
+    features = jit.host_features()
     present = [f"+{name}" for name in sorted(features) if features[name]]
     absent = [f"-{name}" for name in sorted(features) if not features[name]]
-    return native.Processor(native.target_model(), ",".join(present + absent + _unwanted(groups)))
+    return jit.Processor(jit.target_model(), ",".join(present + absent + _unwanted(groups)))
 
 
 def _unwanted(groups: tuple[str, ...]) -> list[str]:
@@ -296,9 +296,9 @@ COMPILED_MAX = 256
 
 
 @functools.lru_cache(COMPILED_MAX)
-def compiled(layout: Layout, backend: Backend, processor: native.Processor) -> native.Scan:
+def compiled(layout: Layout, backend: Backend, processor: jit.Processor) -> jit.Scan:
     """The scan function for a layout on a processor; made once."""
-    return native.compile_module(backend.module(layout, processors.architecture()), processor)
+    return jit.compile_module(backend.module(layout, processors.architecture()), processor)
 
 
 class Calibration(msgspec.Struct, frozen=True):
@@ -319,7 +319,7 @@ class Kernel(NamedTuple):
     """The scan function for a layout, and the back end that has generated it."""
 
     backend: Backend
-    scan: native.Scan
+    scan: jit.Scan
 
 
 def best_kernel(layout: Layout) -> Kernel:
@@ -354,7 +354,7 @@ def _kernel(layout: Layout, *, measures: bool) -> Kernel:
 
 
 def _chosen(
-    backends: Sequence[Backend], known: Calibration | None, processor: native.Processor
+    backends: Sequence[Backend], known: Calibration | None, processor: jit.Processor
 ) -> Backend:
     named = {each.name: each for each in backends}
     if known:
@@ -385,12 +385,12 @@ class _Trial(NamedTuple):
     """All that a calibration depends on."""
 
     layout: Layout
-    processor: native.Processor
+    processor: jit.Processor
     candidates: tuple[Backend, ...]
 
     @property
     def key(self) -> str:
-        return repr((self, native.compiler_version(), native.OPTIONS))
+        return repr((self, jit.compiler_version(), jit.OPTIONS))
 
     def known(self) -> Calibration | None:
         """The calibration from memory or from the cache."""
@@ -433,9 +433,7 @@ def _calibration_layout(double: bool, algorithm: Algorithm, *, zeros: bool = Tru
     return replace(layout, zero_words=algorithm.zero_words(_CALIBRATION_BYTES)) if zeros else layout
 
 
-def _measure(
-    backends: Sequence[Backend], layout: Layout, processor: native.Processor
-) -> Calibration:
+def _measure(backends: Sequence[Backend], layout: Layout, processor: jit.Processor) -> Calibration:
     scans = {backend.name: compiled(layout, backend, processor) for backend in backends}
     # The seconds of one row. The first run loads pages, and another may be interrupted.
     probes = {name: min(_time(scan, 1) for _ in range(3)) for name, scan in scans.items()}
@@ -460,7 +458,7 @@ def _zeros() -> Words:
     return table
 
 
-def _time(scan: native.Scan, rows: int) -> float:
+def _time(scan: jit.Scan, rows: int) -> float:
     """Seconds that a scan without candidates takes; zeros for tables cost the same."""
     halt = ctypes.c_uint32(0)
     job = Job(limit=0, row_stop=rows, lane_stop=_CALIBRATION_LANES)

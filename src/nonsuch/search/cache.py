@@ -17,9 +17,9 @@ from pathlib import Path
 
 import platformdirs
 
-from nonsuch.search.notices import log_once
+from nonsuch.search.once_log import log_once
 from nonsuch.system.files import MOMENT_SECONDS, remove, replace
-from nonsuch.system.privacy import create_private, only_we_write, private_folder
+from nonsuch.system.permissions import create_private, only_we_write, private_folder
 
 CACHE_VARIABLE = "NONSUCH_CACHE"
 """Environment variable: another folder for the cache, or `off`."""

@@ -6,7 +6,7 @@ as long as those of other threads, some hundredths of a second, so every GPU and
 gets work by its measured rate. A job takes at most 50 ms (`JobSize`), so a desktop stays smooth.
 
 **No search waits for a GPU.** It is opened, and its code compiled, once enough nonces were searched
-without it (`ready.py`). Its driver runs in a process of its own (`gpu/process.py`). A search thread
+without it (`code_loader.py`). Its driver runs in a process of its own (`gpu/process.py`). A search thread
 waits for its answer, but not after it was halted, and not for ever. A program that ends does not
 wait: it ends the process.
 
@@ -28,14 +28,15 @@ from functools import partial
 from typing import TypeVar
 
 from nonsuch.errors import KernelUnavailable, LocalError
-from nonsuch.search.generators.general import GeneralCode
+from nonsuch.search.code_loader import CodeLoader, after_prefix
+from nonsuch.search.generators.generic_kernel import GeneralCode
 from nonsuch.search.generators.graph import WORD_BITS
 from nonsuch.search.generators.hashes import PORTABLE
 from nonsuch.search.generators.layout import Field, radix_of, word_of
 from nonsuch.search.generators.trace import Layout
 from nonsuch.search.generators.wgsl import FOUND_MAX, Shape, wgsl_source
 from nonsuch.search.gpu import webgpu
-from nonsuch.search.gpu.jobs import (
+from nonsuch.search.gpu.buffers import (
     CHUNKS_MAX,
     JOB_NONCES_MAX,
     Check,
@@ -47,9 +48,8 @@ from nonsuch.search.gpu.jobs import (
 )
 from nonsuch.search.gpu.process import DriverFailed, GpuProcess, ProcessGpu, Program
 from nonsuch.search.halt import Halt
-from nonsuch.search.ready import CodeLoader, after_prefix
 from nonsuch.search.scanners import Scanner
-from nonsuch.system.workers import after_fork
+from nonsuch.system.worker_start import after_fork
 from nonsuch.work.puzzle import Puzzle
 
 SUFFIX_BYTES_MAX = 500

@@ -12,12 +12,17 @@ from collections.abc import Iterator
 
 from nonsuch.errors import LocalError
 from nonsuch.search.halt import Halt
-from nonsuch.search.notices import log_once
-from nonsuch.search.stock import Stock
-from nonsuch.system.limits import memory_limit, processor_count, processor_quota, thread_limits
+from nonsuch.search.once_log import log_once
+from nonsuch.search.semaphore import Stock
+from nonsuch.system.memory_pages import Pages
 from nonsuch.system.open_files import count_with_files, files_advice
-from nonsuch.system.pages import Pages
-from nonsuch.system.workers import after_fork
+from nonsuch.system.resource_limits import (
+    memory_limit,
+    processor_count,
+    processor_quota,
+    thread_limits,
+)
+from nonsuch.system.worker_start import after_fork
 from nonsuch.work.hashes import HashFunction
 
 MEMORY_SHARE = 0.5

@@ -19,12 +19,12 @@ from operator import sub
 
 from nonsuch.errors import LocalError
 from nonsuch.search.backends import Kernel, feature_groups
-from nonsuch.search.choice import Choice
-from nonsuch.search.costs import at_first
-from nonsuch.search.generators.native import calls_observed
+from nonsuch.search.generators.jit import calls_observed
 from nonsuch.search.generators.scrypt import ScryptCode
 from nonsuch.search.gpus import Gpus
 from nonsuch.search.halt import Halt
+from nonsuch.search.hash_cost import at_first
+from nonsuch.search.scanner_choice import Choice
 from nonsuch.search.scrypt import tables_for
 from nonsuch.search.searcher import Searcher
 from nonsuch.work import presets

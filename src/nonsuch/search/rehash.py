@@ -1,7 +1,7 @@
 """Shares rehashed by generated code: which of some nonces have the lowest and the highest rank.
 
 A pool hashes every share that it is shown, 32 a result, and with `hashlib` that is the better part
-of what a result costs. Here the nonces of a result go to one function (`generators/extremes.py`),
+of what a result costs. Here the nonces of a result go to one function (`generators/rehash_kernel.py`),
 which hashes eight nonces side by side and compares their ranks.
 
 What it says is a hint: the best of a job is hashed by `hashlib` before the pool tells it, and so is
@@ -13,10 +13,10 @@ from __future__ import annotations
 import functools
 from collections.abc import Sequence
 
-from nonsuch.basics.recent import Recent
+from nonsuch.basics.bounded_dict import Recent
 from nonsuch.errors import KernelUnavailable
-from nonsuch.search.generators.extremes import ExtremesCode, PreparedPuzzle
 from nonsuch.search.generators.hashes.sha256 import SHA256
+from nonsuch.search.generators.rehash_kernel import ExtremesCode, PreparedPuzzle
 from nonsuch.work.puzzle import Puzzle
 from nonsuch.work.shares import Extremes, Rehash, hashed_extremes
 

@@ -13,17 +13,17 @@ from array import array
 from collections import deque
 from collections.abc import Iterator, Sequence
 
-from nonsuch.search.costs import at_first
+from nonsuch.search.code_loader import CodeLoader
 from nonsuch.search.generators.graph import WORD_SIZE
 from nonsuch.search.generators.layout import offset_of
 from nonsuch.search.generators.romix import GROUPS_MAX, LANES_MAX
 from nonsuch.search.generators.scrypt import Run, ScryptCode, blocks_size, tables_size
 from nonsuch.search.halt import Halt
+from nonsuch.search.hash_cost import at_first
 from nonsuch.search.machine import spare_pages, thread_memory
-from nonsuch.search.ready import CodeLoader
 from nonsuch.search.scanners import NO_LIMIT, HashlibScanner, Limit
 from nonsuch.search.segments import notify_once
-from nonsuch.system.pages import Pages
+from nonsuch.system.memory_pages import Pages
 from nonsuch.work.nonce import digits_of, encoded
 from nonsuch.work.puzzle import DIGITS_SWAPPED, Puzzle
 

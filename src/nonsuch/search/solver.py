@@ -15,21 +15,21 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, NamedTuple
 
 from nonsuch.errors import LocalError
-from nonsuch.search.brief import brief_outcome, has_searcher
 from nonsuch.search.findings import Outcome
 from nonsuch.search.halt import Halt
 from nonsuch.search.progress import Progress, search_observer
-from nonsuch.search.series import Series
+from nonsuch.search.proof_series import Series
+from nonsuch.search.tiny_search import brief_outcome, has_searcher
 from nonsuch.system.clock import monotonic
-from nonsuch.text.bars import Bar
+from nonsuch.text.progress_bars import Bar
 from nonsuch.work.goals import Goal
 from nonsuch.work.puzzle import Proof
 from nonsuch.work.questions import Question
 
 if TYPE_CHECKING:
+    from nonsuch.search.checkpointing import Saver
     from nonsuch.search.engines.engine import PieceEngine
     from nonsuch.search.gpus import Gpus
-    from nonsuch.search.saving import Saver
 
 
 class Workers(NamedTuple):
@@ -51,15 +51,15 @@ def opened_workers(
     if engine is None and device is None and not insecure:
         yield Workers(threads)
         return
-    from nonsuch.search.engines import opening
+    from nonsuch.search.engines import factory
 
-    if engine in (None, opening.THREADS, opening.GPU):
+    if engine in (None, factory.THREADS, factory.GPU):
         name = None if engine is None else str(engine)
-        opening.check_insecure(name, insecure=insecure)
-        gpus = opening.chosen_gpus(name, threads, device)
-        yield Workers(0 if name == opening.GPU else threads, gpus)
+        factory.check_insecure(name, insecure=insecure)
+        gpus = factory.chosen_gpus(name, threads, device)
+        yield Workers(0 if name == factory.GPU else threads, gpus)
         return
-    with opening.opened_pieces(engine, threads, device, insecure=insecure) as opened:
+    with factory.opened_pieces(engine, threads, device, insecure=insecure) as opened:
         yield Workers(engine=opened)
 
 
@@ -80,7 +80,7 @@ def easy_answer(question: Question, threads: int | None) -> list[Proof] | None:
 @functools.cache
 def _easy_proofs() -> Callable[[Question, int | None], list[Proof] | None]:
     """An import statement would take as long as two hashes, in each call."""
-    from nonsuch.search.easy import easy_proofs
+    from nonsuch.search.easy_target import easy_proofs
 
     return easy_proofs
 
@@ -142,7 +142,7 @@ class Solver:
         is_watched = self._observe or self.saver or self.deadline < math.inf
         report = self._report if is_watched else None
         if engine is not None:
-            from nonsuch.search.engines.spread import search_on
+            from nonsuch.search.engines.distributed_search import search_on
 
             outcome = search_on(engine, *asked, progress=report, halt=self.halt)
             self.slots = engine.slots()

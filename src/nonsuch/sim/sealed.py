@@ -20,7 +20,7 @@ from heapq import heappop, heappush
 from itertools import count
 from typing import NamedTuple
 
-from nonsuch.basics.recent import Recent
+from nonsuch.basics.bounded_dict import Recent
 from nonsuch.errors import LocalError
 from nonsuch.node import (
     Cancel,

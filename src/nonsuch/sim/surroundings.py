@@ -7,7 +7,7 @@ from bisect import bisect_left
 from collections.abc import Callable, Sequence
 from typing import Protocol
 
-from nonsuch.basics.recent import Recent
+from nonsuch.basics.bounded_dict import Recent
 from nonsuch.node import Event
 from nonsuch.work.hashes import FAST_SECONDS
 from nonsuch.work.puzzle import Puzzle

@@ -10,8 +10,8 @@ message, and both give the same parent for every block.
 
 from __future__ import annotations
 
+from nonsuch.study.block_schedule import Find, finds, stream
 from nonsuch.study.blocks import Blocks
-from nonsuch.study.engine import play
 from nonsuch.study.experiment import (
     Experiment,
     Luck,
@@ -23,10 +23,10 @@ from nonsuch.study.experiment import (
     Theory,
     Value,
 )
+from nonsuch.study.fast_engine import play
 from nonsuch.study.network import Network
-from nonsuch.study.plan import Find, finds, stream
 from nonsuch.study.reports.results import Results
-from nonsuch.study.running import Progress, run
+from nonsuch.study.runner import Progress, run
 from nonsuch.study.strategies import DoubleSpend, Optimal, Selfish, Strategy, Stubborn, View
 
 __all__ = [

@@ -1,6 +1,6 @@
 """What an experiment is: a question, its parameters, one run of it, and what theory says.
 
-An experiment of your own is a class with these members. `running.py` calls `run` for each point and
+An experiment of your own is a class with these members. `runner.py` calls `run` for each point and
 seed, on all processors, until the results are as precise as the reader wants.
 """
 

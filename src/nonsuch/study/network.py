@@ -15,7 +15,7 @@ from heapq import heappop, heappush
 
 from nonsuch.errors import LocalError, takes_numbers, whole_number
 from nonsuch.scenarios.plans import neighbours
-from nonsuch.study.plan import stream
+from nonsuch.study.block_schedule import stream
 
 NODES_MAX = 100_000
 

@@ -8,8 +8,8 @@ from typing import NamedTuple
 
 from nonsuch.study.experiment import Experiment, Point, Value
 from nonsuch.study.papers import PAPERS
+from nonsuch.study.parameter_values import Given, check_name, points_of
 from nonsuch.study.table import COLUMNS, Cell, Entry, Result, entries_of, origin_of, rounded, row_of
-from nonsuch.study.values import Given, check_name, points_of
 
 FORMULA_DIGITS = 8
 """Significant digits: one more than any of the papers prints."""

@@ -16,7 +16,7 @@ from collections.abc import Callable, Iterator
 from importlib.machinery import ModuleSpec
 from types import ModuleType
 
-from nonsuch.study.plan import stream
+from nonsuch.study.block_schedule import stream
 
 NUMPY = "numpy.random"
 

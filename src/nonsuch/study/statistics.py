@@ -9,7 +9,7 @@ import math
 from collections.abc import Sequence
 from typing import NamedTuple
 
-from nonsuch.basics.intervals import NORMAL_95, wilson
+from nonsuch.basics.confidence_intervals import NORMAL_95, wilson
 from nonsuch.study.experiment import Luck, Ratio, Theory
 
 FEW = 10

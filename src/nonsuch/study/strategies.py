@@ -3,7 +3,7 @@
 A strategy decides which block its node mines on (`tip`), and when it sends which blocks. It is told
 of each block that its node finds, and of each block of others that reaches it. An attack is a class
 of some fifteen lines; `Selfish` is an example. The same object can drive a gossip miner, see
-`nonsuch.study.judge`.
+`nonsuch.study.world_engine`.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ from collections.abc import Callable, Iterable
 
 from nonsuch.errors import LocalError, shown, takes_numbers
 from nonsuch.study.blocks import Blocks
-from nonsuch.study.optimal import best_policy
+from nonsuch.study.optimal_strategy import best_policy
 
 Sender = Callable[[Iterable[int], Iterable[int] | None], None]
 

@@ -9,11 +9,11 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import NamedTuple, TypeAlias
 
 from nonsuch.errors import LocalError
-from nonsuch.study.code import program_text
+from nonsuch.study.code_hash import program_text
 from nonsuch.study.experiment import Experiment, Measure, Point, Run, Theory, Value
 from nonsuch.study.statistics import Estimate, corrected, distance, estimate
-from nonsuch.text.rows import columns_of
-from nonsuch.text.scripts import failure
+from nonsuch.text.tables import columns_of
+from nonsuch.text.user_scripts import failure
 from nonsuch.version import __version__
 
 ESTIMATES = ("value", "low", "high", "corrected", "corrected_low", "corrected_high")

@@ -12,7 +12,7 @@ from functools import lru_cache
 from itertools import accumulate, count, takewhile
 
 from nonsuch.errors import takes_numbers
-from nonsuch.study.optimal import best_policy, lead_lengths
+from nonsuch.study.optimal_strategy import best_policy, lead_lengths
 
 NEGLIGIBLE = 1e-30
 """A sum of chances ends at this one."""

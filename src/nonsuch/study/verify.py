@@ -10,16 +10,16 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import NamedTuple
 
-from nonsuch.study import engine, judge
+from nonsuch.study import fast_engine, world_engine
+from nonsuch.study.block_schedule import finds, stream
 from nonsuch.study.experiment import Experiment, Measure, Parameter, Point, Ratio, Run, Theory
-from nonsuch.study.finding import find
-from nonsuch.study.jobs import Job
+from nonsuch.study.loading import find
 from nonsuch.study.network import Network
-from nonsuch.study.plan import finds, stream
-from nonsuch.study.running import ONE_LOOK, Progress, play
+from nonsuch.study.parameter_values import Given, points_of
+from nonsuch.study.runner import ONE_LOOK, Progress, play
+from nonsuch.study.runs import Job
 from nonsuch.study.strategies import DoubleSpend, Selfish, Strategy, Stubborn
 from nonsuch.study.table import Entry, entries_of
-from nonsuch.study.values import Given, points_of
 
 OFF = 4.0
 """A right simulator is this far from theory in one of 16,000 rows."""
@@ -90,7 +90,7 @@ class Agreement(Experiment):
         make = STRATEGIES[point.word("strategy")]
         fast, judged = (
             each(plan, network, {} if make is None else {0: make()}, seed=seed, weights=weights)
-            for each in (engine.play, judge.play)
+            for each in (fast_engine.play, world_engine.play)
         )
         pairs = zip(fast.parent, judged.parent, strict=True)
         differences = sum(one != other for one, other in pairs)

@@ -2,7 +2,7 @@
 
 They are new for each study, and do not import the program that started them. They import the
 reader's modules, and cloudpickle sends them the code that no module has: that of a notebook's
-cells, of a script, or of a class in a function. So they play the code as it is now. `changes.py`
+cells, of a script, or of a class in a function. So they play the code as it is now. `code_changes.py`
 finds out whether the program has changed a module.
 """
 
@@ -27,17 +27,17 @@ from typing import Literal, NamedTuple, TypeAlias, cast
 
 import cloudpickle
 
-from nonsuch.basics.parts import CACHED, globals_in, is_importable, parts_of
 from nonsuch.errors import LocalError
 from nonsuch.search.machine import default_threads
-from nonsuch.search.stock import Stock
-from nonsuch.search.workerpool import WorkerPool, result_of_seed
-from nonsuch.search.workers import tell
-from nonsuch.study.changes import Member, State, changes_to, state_of, watch
-from nonsuch.study.jobs import Done, Here, Job, NextTask, Sent, Task, checked, play_task
+from nonsuch.search.semaphore import Stock
+from nonsuch.study.code_changes import Member, State, changes_to, state_of, watch
+from nonsuch.study.object_graph import CACHED, globals_in, is_importable, parts_of
+from nonsuch.study.runs import Done, Here, Job, NextTask, Sent, Task, checked, play_task
 from nonsuch.study.seeding import AfterImport, global_generator, global_generators
-from nonsuch.system.waiting import LOOK_SECONDS, result_of
-from nonsuch.text.scripts import MODULE, load_file, loaded_file
+from nonsuch.subprocesses.executor import WorkerPool, result_of_seed
+from nonsuch.subprocesses.worker import tell
+from nonsuch.system.interruptible_waits import LOOK_SECONDS, result_of
+from nonsuch.text.user_scripts import MODULE, load_file, loaded_file
 
 PRINTED_CHARACTERS_MAX = 2**16
 """A worker sends what a run has printed when the run ends, or when it has collected this much."""

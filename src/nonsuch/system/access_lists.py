@@ -1,4 +1,4 @@
-"""Access lists, which Windows has in place of a file's mode. `privacy.py` uses them.
+"""Access lists, which Windows has in place of a file's mode. `permissions.py` uses them.
 
 Windows gives and takes the owner and the list of a file as one string of bytes, a *security
 descriptor*. Its format is in [MS-DTYP], sections 2.4.2 (SID), 2.4.4 (ACE), 2.4.5 (ACL) and 2.4.6.

@@ -18,7 +18,7 @@ elif sys.platform == "emscripten":  # A browser, which tells no processor time.
     thread_ns = time.perf_counter_ns
 else:
     monotonic = time.monotonic
-    """Seconds since some moment; the time of cores and of the loops of `loops.py`."""
+    """Seconds since some moment; the time of cores and of the loops of `event_loop.py`."""
 
     thread_ns = time.thread_time_ns
     """For timing short work. On Linux and macOS, it leaves out the time of other threads."""

@@ -24,7 +24,7 @@ import sys
 from collections.abc import Callable, Mapping, Sequence
 from typing import IO
 
-from nonsuch.system.forks import close_unshared, keep_from_forks
+from nonsuch.system.fork_descriptors import close_unshared, keep_from_forks
 from nonsuch.system.processes import KILLED, PARENT_VARIABLE, Lifeline
 from nonsuch.system.timers import timeout
 

@@ -1,6 +1,6 @@
 """A child process together with all that it starts: how they start, freeze and end.
 
-They are a process group, and on Windows a job (`jobs.py`). Ctrl-C in the terminal does not reach
+They are a process group, and on Windows a job (`job_objects.py`). Ctrl-C in the terminal does not reach
 them, so that their parent can end them in order.
 
 **No child outlives its parent**, even one killed with -9. On Windows the job sees to that.
@@ -32,13 +32,13 @@ from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, TypedDict
 
-from nonsuch.system.forks import close_unshared, keep_from_forks
+from nonsuch.system.fork_descriptors import close_unshared, keep_from_forks
 
 if TYPE_CHECKING:
     import asyncio
 
 if sys.platform == "win32":
-    from nonsuch.system import jobs
+    from nonsuch.system import job_objects
 
 PARENT_VARIABLE = "NONSUCH_PARENT"
 
@@ -75,7 +75,7 @@ def start_child(
     pipes: Sequence[int] = (),
     is_group: bool = False,
 ) -> subprocess.Popen[bytes]:
-    """Start the first process of a `Group`, or a worker (`workers.py`). Raises `OSError`.
+    """Start the first process of a `Group`, or a worker (`worker_start.py`). Raises `OSError`.
 
     `streams` are its standard input, output and error. It also inherits `pipes`.
     On Windows the caller must put it into a job.
@@ -85,7 +85,7 @@ def start_child(
         for pipe in pipes:
             os.set_handle_inheritable(pipe, True)
         startup, pipes = subprocess.STARTUPINFO(lpAttributeList={"handle_list": [*pipes]}), ()
-        flags = jobs.CREATION_FLAGS if is_group else subprocess.CREATE_NEW_PROCESS_GROUP
+        flags = job_objects.CREATION_FLAGS if is_group else subprocess.CREATE_NEW_PROCESS_GROUP
     stdin, stdout, stderr = streams
     return subprocess.Popen(
         command,
@@ -115,7 +115,7 @@ def take_children_along() -> bool:
     They inherit this job from their first moment. A `Group` gets its own job only a moment later.
     """
     if sys.platform == "win32":
-        jobs.Job().adopt(os.getpid())
+        job_objects.Job().adopt(os.getpid())
     return sys.platform == "win32"
 
 
@@ -145,7 +145,7 @@ class Group:
         """The number of its first process."""
         self._lifeline = lifeline
         if sys.platform == "win32":
-            self._job: jobs.Job | None = None
+            self._job: job_objects.Job | None = None
 
     def start(
         self,
@@ -160,7 +160,7 @@ class Group:
         """Start the first process. Raises `OSError`."""
         if sys.platform == "win32":
             with contextlib.ExitStack() as failed:
-                job = self._job = jobs.Job()
+                job = self._job = job_objects.Job()
                 failed.callback(self.close)
                 env = self._with_parent(env, job.event)
                 process = start_child(command, (stdin, stdout, stderr), env, cwd, is_group=True)
@@ -186,7 +186,7 @@ class Group:
         """The same for an event loop. Standard output and standard error are one pipe."""
         import asyncio  # A search needs this file, and no event loop.
 
-        from nonsuch.system.pipes import Piped
+        from nonsuch.system.threaded_process import Piped
 
         stdout, stderr = subprocess.PIPE, subprocess.STDOUT
         if sys.platform == "win32":
@@ -218,7 +218,7 @@ class Group:
 
     if sys.platform == "win32":
 
-        def _act(self, act: Callable[[jobs.Job], None]) -> None:
+        def _act(self, act: Callable[[job_objects.Job], None]) -> None:
             if self._job is not None:
                 act(self._job)
 
@@ -237,7 +237,7 @@ class Group:
     def terminate(self) -> None:
         """Send SIGTERM. On Windows only a child with a lifeline gets it."""
         if sys.platform == "win32":
-            self._act(jobs.Job.terminate)
+            self._act(job_objects.Job.terminate)
         else:
             self._signal(signal.SIGTERM)
         self.thaw()  # A frozen process gets the SIGTERM only now.
@@ -252,14 +252,14 @@ class Group:
     def freeze(self) -> None:
         """Pause them, whatever they are doing."""
         if sys.platform == "win32":
-            self._act(jobs.Job.freeze)
+            self._act(job_objects.Job.freeze)
         else:
             self._signal(signal.SIGSTOP)
 
     def thaw(self) -> None:
         """Let them continue."""
         if sys.platform == "win32":
-            self._act(jobs.Job.thaw)
+            self._act(job_objects.Job.thaw)
         else:
             self._signal(signal.SIGCONT)
 
@@ -267,7 +267,7 @@ class Group:
         """Forget them. Those that still run go on alone."""
         self.number = 0
         if sys.platform == "win32":
-            self._act(jobs.Job.close)
+            self._act(job_objects.Job.close)
             self._job = None
 
 
@@ -281,7 +281,11 @@ def parent_waiter() -> Callable[[], object] | None:
     """
     value = os.environ.pop(PARENT_VARIABLE, "")
     if sys.platform == "win32":
-        return (lambda: jobs.wait_for(value)) if value.startswith(jobs.EVENT_PREFIX) else None
+        return (
+            (lambda: job_objects.wait_for(value))
+            if value.startswith(job_objects.EVENT_PREFIX)
+            else None
+        )
     else:
         try:
             pipe = int(value)

@@ -25,7 +25,7 @@ import sys
 from collections.abc import Iterable, Iterator
 from pathlib import Path
 
-from nonsuch.system.interfaces import interfaces
+from nonsuch.system.network_interfaces import interfaces
 
 Option = tuple[int, int, int]
 """The level, name and value of a socket's option."""

@@ -10,8 +10,8 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from nonsuch.errors import LocalError, os_errors_told
-from nonsuch.system.storing import write_result
-from nonsuch.text.figures import check_library, converted
+from nonsuch.system.durable_files import write_result
+from nonsuch.text.figure_files import check_library, converted
 
 SUFFIXES = (".svg", ".pdf", ".png")
 

@@ -9,14 +9,14 @@ light colour as an attribute, and a class that gives it the dark one:
     p          the fill of the page, and of a text on a strong colour
     k          the fill of a text on a pale colour: black in both themes
 
-`figures.py` says which elements and attributes a PDF or PNG file can have.
+`figure_files.py` says which elements and attributes a PDF or PNG file can have.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterable
 
-from nonsuch.text.rows import markup
+from nonsuch.text.tables import markup
 
 FONTS = "system-ui, -apple-system, Segoe UI, Roboto, Noto Sans, Helvetica, Arial, sans-serif"
 LETTER_WIDTH = 7.0

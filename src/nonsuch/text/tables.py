@@ -1,311 +1,193 @@
-"""Tables as spreadsheets, schools and people save them: CSV with one of several separators.
+"""Results as tables for people: in a terminal, in a notebook, and in pandas.
 
-A title, a date or empty rows may stand above the row with the names of the columns. Rows have the
-numbers that a spreadsheet shows, for messages. A cell that we write stays text (`as_text`), and
-reading gives the cell back as it was.
+IPython and Jupyter find the methods `_repr_…_` by their names, so neither is imported.
 """
 
 from __future__ import annotations
 
-import csv
-import io
-import logging
-import re
+import copy
 import unicodedata
-from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
-from functools import partial
-from itertools import islice
-from pathlib import Path
-from typing import NamedTuple
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from html import escape
+from importlib import import_module
+from itertools import accumulate
+from typing import Generic, NamedTuple, Protocol, Self, SupportsIndex, TypeAlias, TypeVar, overload
 
 from nonsuch.errors import LocalError
-from nonsuch.text.encodings import escape_controls, read_text
+from nonsuch.text.encodings import escape_controls, printable
+from nonsuch.text.formatting import plural
 
-_log = logging.getLogger(__name__)
+ROWS_SHOWN_MAX = 60
+"""A notebook shows only both ends of a longer table. pandas has the same limit."""
 
-FILE_BYTES_MAX = 2**26
-"""2,000 students with 1,000 marks each need 12 MB, and with ten pages of online text each 60 MB."""
+END_ROWS = 10
+CELL_CHARACTERS_MAX = 200
+GAP = "…"
 
-ROW_NUMBER_MAX = 2**20
-"""The last row of a spreadsheet. Empty rows count too."""
+_NO_MATH = "tex2jax_ignore mathjax_ignore"
+"""Without these classes, MathJax 2 and 3 set the text between two dollar signs as a formula."""
 
-LINES_MAX = 100_000
-"""The marks of 2,000 students in 50 rounds."""
-
-HEADER_ROWS_MAX = 30
-"""The names of the columns are in one of the first rows that are not empty."""
-
-CELLS_MAX = 2**22
-"""A table with more of them, empty ones included, is no list that people keep."""
-
-COMPARED_CHARACTERS_MAX = 10_000
-"""This beginning of a cell shows what the cell is. The rest of a long text is only copied."""
-
-GUESSED_WORDS_MAX = 100_000
-"""Words with accents that decide on the encoding of a file that does not state it."""
-
-SEPARATORS = (",", ";", "\t", "|")
-NOT_SEPARATED = "\x1f"
-"""Separates the columns of a list that has only one: such names may have commas in them."""
-
-_FILLED_LINE = re.compile(r'[^\s,;|"].*')
-
-_LINE = re.compile(r".*\n|.+")
-
-_ACCENTED_WORD = re.compile(r"(?<![^\W_])[a-zA-Z0-9]*+[^\W_]+")
-
-_QUOTED_CELL = re.compile(r'"(?<![^\n,;\t|]")[^"]*+"(?![^\n,;\t|])')
-"""A whole cell in quotation marks, in a text whose doubled quotation marks were removed."""
-
-_CELL_WITH_LINES = "\uffff"
-"""Stands for a cell of several lines in `_outline`. Unicode keeps it free for such uses."""
-
-_CELL_START = r"""((?:^|[,;|\t\n])(?:[^\S\t\n]|["\u200b-\u200d\u2060\ufeff])*+)"""
-"""A spreadsheet may split a row at another separator than ours, and may drop blanks and quotes."""
-
-_SIGN = r"(?='*+[-=+@\uff0d\uff1d\uff0b\uff20\ufe63\ufe66\ufe62\ufe6b])"
-"""What begins a formula, also in its wide and small forms."""
-
-_FORMULA = re.compile(_CELL_START + _SIGN)
-_MARKED = re.compile(f"{_CELL_START}'{_SIGN}")
-_NEGATIVE = re.compile(r"-[0-9]+([.,][0-9]+)?")
-
-_UNUSUAL = re.compile(r"[^ -~]|\\(?=u[0-9a-f]{4})")
-_ESCAPE = re.compile(r"\\u([0-9a-f]{4})")
-_DIRECTION_MARKS = "\u200e\u200f\u061c"
-
-_DECLARATION = re.compile(r'"?sep=(.)"?[,;\t]*\n', re.IGNORECASE)
-"""The first line by which some programs tell Excel the separator. Excel does not show it."""
-
-_ELSEWHERE = frozenset("ðþý")
-"""Letters of Iceland. In a list read as Windows-1252 they are more often Turkish or Czech ones."""
-
-
-class Row(NamedTuple):
-    """A row that is not empty, with its number in a spreadsheet."""
-
-    number: int
-    cells: Sequence[str]
+T = TypeVar("T")
+Slice: TypeAlias = "slice[SupportsIndex | None]"
 
 
 class Table(NamedTuple):
-    """A row has one cell for each column."""
+    """A table for people: its title and settings, its cells, and notes below them.
 
-    separator: str
-    columns: Sequence[str]
-    rows: Sequence[Row]
-
-
-class Reading(NamedTuple):
-    """A file as it looks with one separator."""
-
-    separator: str
-    rows: Sequence[Row]
-    broken: str
-    """Why the rest cannot be read."""
-
-    def table(self, file: str, columns: Sequence[str], rows: Sequence[Row]) -> Table:
-        """These of its rows as a table. Raises `LocalError` if they do not fit the columns."""
-        if self.broken:
-            raise LocalError(f"{file}, {self.broken}")
-        if len(rows) * len(columns) > CELLS_MAX:
-            raise too_large(file, CELLS_MAX, "cells")
-        separator = SEPARATORS[0] if self.separator == NOT_SEPARATED else self.separator
-        return Table(separator, columns, [fitted(file, row, len(columns)) for row in rows])
-
-
-def too_large(file: str, limit: int, things: str) -> LocalError:
-    """The error for a table that is beyond a limit."""
-    return LocalError(f"{file} has more than {limit} {things}: check that it is the right file")
-
-
-def is_workbook(path: Path) -> bool:
-    """Whether this is the name of a file for `workbooks.read_sheet`."""
-    return path.suffix.lower() in (".xlsx", ".xlsm")
-
-
-def folded(name: str) -> str:
-    """The name of a column without capitals, accents, blanks and signs."""
-    apart = unicodedata.normalize("NFKD", name[:COMPARED_CHARACTERS_MAX].casefold())
-    return "".join(filter(str.isalnum, apart))
-
-
-def read_table(path: Path, known: Collection[str], bytes_max: int = FILE_BYTES_MAX) -> Table:
-    """Read a table that has at least one of the `known` columns (`folded`).
-
-    Raises `LocalError`, with the row, for a file that cannot be understood.
+    The first line has the titles of the columns.
     """
-    found = find_header(
-        readings_of(path, bytes_max=bytes_max),
-        lambda rows, place: sum(folded(each) in known for each in rows[place].cells),
+
+    head: Sequence[str]
+    lines: Sequence[Sequence[str]]
+    notes: Sequence[str] = ()
+
+
+class Printer(Protocol):
+    """What IPython gives to `_repr_pretty_`."""
+
+    def text(self, text: str, /) -> None:
+        """Print a text."""
+
+
+class Rows(list[dict[str, T]], Generic[T]):
+    """A list of dicts that a notebook shows as a table. A slice of it is such a list too."""
+
+    def dataframe(self) -> object:
+        """The rows as a `pandas.DataFrame`. Raises `LocalError` if pandas is not installed."""
+        try:
+            pandas = import_module("pandas")
+        except ImportError:
+            raise LocalError(
+                "dataframe() needs the package pandas: run `pip install pandas` in your environment"
+                " or notebook, or `python3 dev.py setup` for the .venv of a checkout"
+            ) from None
+        return pandas.DataFrame(list(self))
+
+    @overload
+    def __getitem__(self, index: SupportsIndex, /) -> dict[str, T]: ...
+    @overload
+    def __getitem__(self, index: Slice, /) -> Self: ...
+    def __getitem__(self, index: SupportsIndex | Slice, /) -> dict[str, T] | Self:
+        if not isinstance(index, slice):
+            return super().__getitem__(index)
+        part = copy.copy(self)
+        part[:] = super().__getitem__(index)
+        return part
+
+    def _repr_html_(self) -> str | None:
+        table = self._shown()
+        return table and table_html(table)
+
+    def _repr_pretty_(self, printer: Printer, _is_cycle: bool) -> None:
+        table = self._shown()
+        printer.text(repr(self) if table is None else table_text(table).lstrip("\n"))
+
+    def _shown(self) -> Table | None:
+        """The table with a bounded number of rows; None if the list is no table."""
+        if not any(self) or not all(isinstance(row, dict) for row in self):
+            return None
+        count = len(self)
+        if count <= ROWS_SHOWN_MAX:
+            return self._table(range(count))
+        ends = [*range(END_ROWS), *range(count - END_ROWS, count)]
+        head, (titles, *lines), notes = self._table(ends)
+        lines.insert(END_ROWS, [GAP] * len(titles))
+        note = f"{len(ends)} of {plural(count, 'row')}; a slice such as [10:70] shows others"
+        return Table(head, [titles, *lines], [note, *notes])
+
+    def _table(self, numbers: Sequence[int]) -> Table:
+        """A line for the rows with these numbers, and a column for each of their keys."""
+        rows = [self[number] for number in numbers]
+        keys = columns_of(rows)
+        lines = [[_cell(row.get(key)) for key in keys] for row in rows]
+        return Table((), [[_cell(key) for key in keys], *lines])
+
+
+def columns_of(rows: Iterable[Mapping[str, object]]) -> list[str]:
+    """The keys of all rows, each of them once."""
+    return list(dict.fromkeys(key for row in rows for key in row))
+
+
+def _cell(value: object) -> str:
+    if value is None:
+        return ""
+    text = f"{value:.10g}" if isinstance(value, float) else str(value)
+    return text if len(text) <= CELL_CHARACTERS_MAX else text[: CELL_CHARACTERS_MAX - 1] + GAP
+
+
+def has_words(column: Sequence[str]) -> bool:
+    """Whether a column has words below its title, and not only numbers."""
+    return any(cell[:1].isalpha() for cell in column[1:])
+
+
+def table_text(table: Table) -> str:
+    """A table for a terminal."""
+    return escape_controls("\n".join([*table.head, "", aligned(table.lines), *table.notes]))
+
+
+def aligned(lines: Sequence[Sequence[str]], left: Collection[str] = ()) -> str:
+    """The lines as a table, with each column as wide as it must be. A cell may have any text.
+
+    Words begin at the left, and numbers end at the right. `left` has the titles of columns that
+    begin at the left in any case, such as names that may look like numbers.
+    """
+    columns = (
+        _column(cells, is_left=cells[0] in left or has_words(cells))
+        for cells in zip(*lines, strict=True)
     )
-    if found is None:
-        raise LocalError(
-            f"{path.name} has no row with the names of its columns: check that it is the right file"
+    return "\n".join("  ".join(line).rstrip() for line in zip(*columns, strict=True))
+
+
+def _column(cells: Sequence[str], *, is_left: bool) -> Iterator[str]:
+    """The cells with the same width."""
+    # `escape_controls` keeps tabs and line feeds, which would move the other cells.
+    cells = [printable(escape_controls(cell)) for cell in cells]
+    width = max(map(width_of, cells))
+    for cell in cells:
+        blanks = " " * (width - width_of(cell))
+        yield cell + blanks if is_left else blanks + cell
+
+
+def width_of(text: str) -> int:
+    """The width in a terminal: 2 for a Chinese character or an emoji, 0 for an accent (UAX #11)."""
+    if text.isascii():
+        return len(text)
+    spacing = (each for each in text if unicodedata.category(each) not in ("Mn", "Me"))
+    return sum(2 if unicodedata.east_asian_width(each) in ("W", "F") else 1 for each in spacing)
+
+
+def shortened(text: str, width: int) -> str:
+    """The text, or its beginning and an ellipsis if it is wider than `width` in a terminal."""
+    if width_of(text) <= width:
+        return text
+    widths = accumulate(map(width_of, text))
+    return text[: sum(so_far < width for so_far in widths)] + GAP
+
+
+def table_html(table: Table) -> str:
+    """A table for a notebook. It has no colours of its own, so it fits each theme."""
+    return "\n".join([f'<div class="{_NO_MATH}">', *_elements(table), "</div>"])
+
+
+def _elements(table: Table) -> Iterator[str]:
+    sides = ["left" if has_words(each) else "right" for each in zip(*table.lines, strict=True)]
+
+    def row(tag: str, line: Sequence[str]) -> str:
+        cells = (
+            f'<{tag} style="text-align:{side}">{markup(cell)}</{tag}>'
+            for side, cell in zip(sides, line, strict=True)
         )
-    reading, place = found
-    return reading.table(path.name, reading.rows[place].cells, reading.rows[place + 1 :])
+        return f"<tr>{''.join(cells)}</tr>"
+
+    for number, text in enumerate(table.head):
+        yield f"<div>{markup(text)}</div>" if number else f"<div><b>{markup(text)}</b></div>"
+    yield '<table class="dataframe" style="margin:0.5em 0;white-space:nowrap">'
+    yield f"<thead>{row('th', table.lines[0])}</thead><tbody>"
+    yield from (row("td", line) for line in table.lines[1:])
+    yield "</tbody></table>"
+    yield from (f"<div><small>{markup(text)}</small></div>" for text in table.notes)
 
 
-def readings_of(
-    path: Path, *, lines_max: int = LINES_MAX, bytes_max: int = FILE_BYTES_MAX
-) -> list[Reading]:
-    """The file with each separator that it may have. It counts the lines first: that is quick."""
-    text = read_table_text(path, bytes_max).replace("\r", "\n")
-    if max(map(text.count, SEPARATORS)) > CELLS_MAX:
-        raise too_large(path.name, CELLS_MAX, "cells")
-    outline = _outline(text)
-    if outline.count("\n") > ROW_NUMBER_MAX:
-        raise too_large(path.name, ROW_NUMBER_MAX, "rows")
-    if (lines := sum(1 for _ in _FILLED_LINE.finditer(outline))) > lines_max:
-        raise LocalError(
-            f"{path.name} has {lines} rows; the limit is {lines_max}: check that it is the right"
-            " file"
-        )
-    # Another separator would make rows of the lines in such a cell.
-    sure = [each for each in SEPARATORS if each + _CELL_WITH_LINES in outline]
-    separators = [NOT_SEPARATED, *(sure or (each for each in SEPARATORS if each in outline))]
-    if declared := _DECLARATION.match(text):
-        separators, text = [declared[1]], text[declared.end() :]
-    # All readings are in memory at one time. Decimal commas double the cells of a table.
-    if sum(map(outline.count, separators)) > 2 * CELLS_MAX:
-        raise too_large(path.name, CELLS_MAX, "cells")
-    if not lines:
-        return []
-    return [_read(text, separator, lines_max, bytes_max // 4) for separator in separators]
-
-
-def lines_in(text: str) -> Iterator[str]:
-    """The lines with their endings. `StringIO` would need four bytes for each character."""
-    return (line[0] for line in _LINE.finditer(text))
-
-
-def _outline(text: str) -> str:
-    """The text with one character for each quoted cell, which may hold a student's program."""
-    return _QUOTED_CELL.sub(
-        lambda cell: _CELL_WITH_LINES if "\n" in cell[0] else "x", text.replace('""', ""), CELLS_MAX
-    )
-
-
-def find_header(
-    readings: Iterable[Reading], score: Callable[[Sequence[Row], int], int]
-) -> tuple[Reading, int] | None:
-    """The row with the highest score above 0: its reading, and its place there.
-
-    `score` gets all rows and a place. In a tie, the widest row wins, and then the first one. A
-    comma loses the last tie, because headers such as `Last, First` have one too.
-    """
-    headers = [
-        ((points, len(row.cells), -place, reading.separator != ","), reading, place)
-        for reading in readings
-        for place, row in enumerate(reading.rows[:HEADER_ROWS_MAX])
-        if (points := score(reading.rows, place))
-    ]
-    return max(headers, key=lambda each: each[0])[1:] if headers else None
-
-
-def read_table_text(path: Path, bytes_max: int = FILE_BYTES_MAX) -> str:
-    """The text of a table."""
-    return read_text(path, bytes_max, partial(_from_windows, path.name))
-
-
-def _from_windows(file: str, content: bytes) -> str | None:
-    """The text of plain CSV from Excel in Western Europe; None if it seems to be from elsewhere.
-
-    People are told, with a word that shows a wrong guess: the file does not say its encoding.
-    """
-    text = content.decode("cp1252", "replace")
-    words = [word[0] for word in islice(_ACCENTED_WORD.finditer(text), GUESSED_WORDS_MAX)]
-    if "\ufffd" in text or not all(map(_is_likely, words)):
-        return None
-    example = f', with words such as "{words[0]}"' if words else ""
-    advice = 'if that is wrong, save it as "CSV UTF-8"'
-    _log.warning("%s is read as Windows-1252%s; %s", file, example, advice)
-    return text
-
-
-def _is_likely(word: str) -> bool:
-    """Whether this is a word of Western Europe. Encodings of others give `MŸller` or `Pawe³`."""
-    accented = {each for each in word.lower() if not each.isascii()}
-    is_cased = word.istitle() or word.isupper() or word.islower()
-    has_others = len(word) == 1 or any(map(str.isascii, word))
-    return is_cased and has_others and "".join(accented).isalpha() and not accented & _ELSEWHERE
-
-
-def _read(text: str, separator: str, rows_max: int, characters_max: int) -> Reading:
-    records: list[list[str]] = []
-    broken = ""
-    usual_limit = csv.field_size_limit(characters_max)  # Python's limit is less than a long essay.
-    try:
-        reader = csv.reader(lines_in(text), delimiter=separator, strict=True)
-        for cells in islice(reader, ROW_NUMBER_MAX + 1):
-            records.append(cells)  # noqa: PERF402 (the rows before an error are needed)
-    except csv.Error as error:
-        why = 'a quotation mark (") is missing, or one too many'
-        if "limit" in str(error):
-            why = f"a cell has more than {characters_max} characters; check the quotation marks"
-        broken = f"row {len(records) + 1}: {why}"
-    finally:
-        csv.field_size_limit(usual_limit)
-    rows = list(islice(filled_rows(records), rows_max + 1))
-    if len(rows) > rows_max or len(records) > ROW_NUMBER_MAX:
-        broken = f"row {len(records)}: the limit is {rows_max} rows; check the quotation marks"
-    return Reading(separator, rows, broken)
-
-
-def filled_rows(records: Iterable[Sequence[str]]) -> Iterator[Row]:
-    """The rows that are not empty, with their numbers and each cell `from_text`."""
-    for number, cells in enumerate(records, 1):
-        if any(map(_FILLED_LINE.search, cells)):
-            yield Row(number, [from_text(each) for each in cells])
-
-
-def fitted(file: str, row: Row, width: int) -> Row:
-    """The row with one cell for each column."""
-    if any(map(str.strip, row.cells[width:])):
-        raise LocalError(
-            f"{file}, row {row.number} has {len(row.cells)} cells, and the header has {width}:"
-            " put quotation marks around a text that has the separator in it"
-        )
-    return Row(row.number, [*row.cells, *[""] * width][:width])
-
-
-def as_text(cell: str) -> str:
-    r"""A cell that is no formula for a spreadsheet, and that cannot steer a terminal.
-
-    A formula gets the mark that people type for the same purpose: `'=1+1`. Control characters and
-    direction marks become `\u001b`. A number stays a number. `from_text` gives the cell back.
-    """
-    if _NEGATIVE.fullmatch(cell):
-        return cell
-    return _FORMULA.sub(r"\1'", _UNUSUAL.sub(_escaped, cell))
-
-
-def from_text(cell: str) -> str:
-    """The cell before `as_text`."""
-    if "'" not in cell and "\\" not in cell:  # Nearly all cells of a large table.
-        return cell
-    return _ESCAPE.sub(_unescaped, _MARKED.sub(r"\1", cell))
-
-
-def _is_escaped(character: str) -> bool:
-    return character in f"\\{_DIRECTION_MARKS}" or escape_controls(character) != character
-
-
-def _escaped(found: re.Match[str]) -> str:
-    return f"\\u{ord(found[0]):04x}" if _is_escaped(found[0]) else found[0]
-
-
-def _unescaped(found: re.Match[str]) -> str:
-    character = chr(int(found[1], 16))
-    return character if _is_escaped(character) else found[0]
-
-
-def table_bytes(separator: str, rows: Iterable[Sequence[str]]) -> bytes:
-    """A table for spreadsheets, with each cell `as_text`.
-
-    Excel finds accents only with a byte-order mark, and tabs only in UTF-16.
-    """
-    text = io.StringIO(newline="")
-    csv.writer(text, delimiter=separator).writerows(map(as_text, row) for row in rows)
-    return text.getvalue().encode("utf-16" if separator == "\t" else "utf-8-sig")
+def markup(text: str) -> str:
+    """A text in HTML or XML. In XML, most control characters are invalid even as entities."""
+    return escape(escape_controls(text))

@@ -6,7 +6,7 @@ import errno
 import socket
 
 from nonsuch.errors import LocalError
-from nonsuch.live.sockets.listening import on_all
+from nonsuch.live.sockets.listeners import on_all
 from nonsuch.system.sockets import REUSE, bound
 from nonsuch.text.addresses import PORT_MAX
 

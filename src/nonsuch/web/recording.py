@@ -35,9 +35,9 @@ import msgspec
 
 from nonsuch import registry
 from nonsuch.errors import LocalError, os_errors_told
+from nonsuch.system.durable_files import discard
 from nonsuch.system.files import sync
-from nonsuch.system.privacy import create_private, private_folder
-from nonsuch.system.storing import discard
+from nonsuch.system.permissions import create_private, private_folder
 from nonsuch.text.encodings import declared_encoding
 from nonsuch.web.observations import FACT_CHARACTERS_MAX, Observation
 

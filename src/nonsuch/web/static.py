@@ -19,7 +19,7 @@ from starlette.requests import Request
 from starlette.responses import JSONResponse, Response
 
 from nonsuch.errors import os_errors_told
-from nonsuch.web.guard import POLICY, WORKER_POLICY
+from nonsuch.web.access_control import POLICY, WORKER_POLICY
 
 PAGE = Path(__file__).with_name("page")
 """The folder with the files."""

@@ -14,7 +14,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, replace
 
 from nonsuch.errors import LocalError, plain_number
-from nonsuch.work.json_text import loaded
+from nonsuch.work.json_messages import loaded
 from nonsuch.work.puzzle import Proof, Puzzle
 from nonsuch.work.target import ZERO_BITS_MAX, Target
 

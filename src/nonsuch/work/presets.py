@@ -33,8 +33,8 @@ from dataclasses import dataclass, replace
 from types import MappingProxyType
 
 from nonsuch.errors import LocalError
+from nonsuch.work import bitcoin_header
 from nonsuch.work import hashcash as stamps
-from nonsuch.work import headers
 from nonsuch.work import namechain as blocks
 from nonsuch.work import nostr as events
 from nonsuch.work.nonce import Raw, SquareDifference
@@ -66,8 +66,8 @@ PEER_GENESIS_PROOF = 100
 
 PARENT_SIZE = 32
 PROOF_DIGITS_MAX = 20
-HEADER_NONCE_SIZE = headers.NONCE_SIZE
-BITCOIN_HEADER_SIZE = headers.SIZE
+HEADER_NONCE_SIZE = bitcoin_header.NONCE_SIZE
+BITCOIN_HEADER_SIZE = bitcoin_header.SIZE
 COORDINATOR_HEADER_SIZE = 108
 COORDINATOR_TARGET_OFFSET = 72
 
@@ -106,18 +106,18 @@ def coordinator(header: bytes) -> Puzzle:
     return Puzzle(prefix=prefix, nonce=Raw(HEADER_NONCE_SIZE, "little"), hash="sha256d")
 
 
-def bitcoin(header: headers.Block) -> Puzzle:
+def bitcoin(header: bitcoin_header.Block) -> Puzzle:
     """A Bitcoin block header of 80 bytes (its nonce is disregarded) or its first 76.
 
     It may also be a whole block, hex digits, or what a node or an explorer says about a block, as
     JSON or as a dictionary. Raises `LocalError` for anything else.
     """
-    prefix = headers.read(header)[: headers.NONCE.place.start]
+    prefix = bitcoin_header.read(header)[: bitcoin_header.NONCE.place.start]
     nonce = Raw(HEADER_NONCE_SIZE, "little")
     return Puzzle(prefix=prefix, nonce=nonce, hash="sha256d", order="little")
 
 
-def litecoin(header: headers.Block) -> Puzzle:
+def litecoin(header: bitcoin_header.Block) -> Puzzle:
     """A Litecoin block header: like Bitcoin's, but its proof is scrypt; only its id is sha256d."""
     return replace(bitcoin(header), hash="scrypt:n=1024,r=1,p=1")
 
@@ -182,7 +182,7 @@ class Preset:
     a message that the network could not have sent. `first_nonce` is where its searches begin.
     `nonce_of` reads the nonce of a whole header. `id_of` gives the id of a block from its
     preimage, if the network names blocks by another hash than that of the proof. If it
-    `takes_blocks`, its messages are headers like Bitcoin's, in any form that `headers.py` reads.
+    `takes_blocks`, its messages are headers like Bitcoin's, in any form that `bitcoin_header.py` reads.
     """
 
     name: str
@@ -275,7 +275,7 @@ _ALL = (
         "bitcoin",
         "80-byte block header hashed twice; the target is in its bits",
         bitcoin,
-        headers.target_of,
+        bitcoin_header.target_of,
         takes_blocks=True,
         nonce_of=_header_nonce,
     ),
@@ -316,10 +316,10 @@ _ALL = (
         "litecoin",
         "like bitcoin, but hashed with scrypt",
         litecoin,
-        headers.target_of,
+        bitcoin_header.target_of,
         takes_blocks=True,
         nonce_of=_header_nonce,
-        id_of=headers.id_of,
+        id_of=bitcoin_header.id_of,
     ),
 )
 

@@ -15,7 +15,7 @@ from dataclasses import replace
 from typing import NamedTuple
 
 from nonsuch.errors import LocalError, shown
-from nonsuch.work import headers
+from nonsuch.work import bitcoin_header
 from nonsuch.work.goals import First, Goal, Lowest
 from nonsuch.work.hashes import SIZES, OwnFunction
 from nonsuch.work.nonce import SquareDifference
@@ -63,7 +63,9 @@ class Subject(NamedTuple):
             return cls(own, b"", function)
         check_unpacked(given)
         chosen, message = preset_named(preset), as_bytes(given)
-        return cls(chosen, headers.read(message) if chosen.takes_blocks else message, function)
+        return cls(
+            chosen, bitcoin_header.read(message) if chosen.takes_blocks else message, function
+        )
 
     @property
     def is_stamp(self) -> bool:
@@ -83,7 +85,7 @@ class Subject(NamedTuple):
     @property
     def missing_preset(self) -> str:
         """Advice if the message is a block's JSON, but is hashed as text; otherwise empty."""
-        if self.preset.name != "plain" or not headers.is_json_of_block(self.message):
+        if self.preset.name != "plain" or not bitcoin_header.is_json_of_block(self.message):
             return ""
         return (
             "the message is the JSON of a block, and is hashed as text: to hash its header, add"

@@ -17,7 +17,7 @@ from nonsuch.networks.bitcoin.messages import (
     Subscribe,
     Subscribed,
 )
-from nonsuch.networks.bitcoin.node import BlockAsked, ChainAsked, FoundBlock, NewTemplate
+from nonsuch.networks.bitcoin.node_messages import BlockAsked, ChainAsked, FoundBlock, NewTemplate
 from nonsuch.networks.bitcoin.pool.jobs import EXTRANONCE2_BYTES
 from nonsuch.networks.bitcoin.pool.pool import Pool
 from nonsuch.networks.bitcoin.pool.settings import PoolSettings

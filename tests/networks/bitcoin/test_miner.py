@@ -43,7 +43,7 @@ from nonsuch.networks.bitcoin.miner.miner import (
     UNANSWERED_MAX,
     Miner,
 )
-from nonsuch.networks.bitcoin.miner.tally import REFUSED_TOLD
+from nonsuch.networks.bitcoin.miner.share_counts import REFUSED_TOLD
 from nonsuch.networks.bitcoin.stratum import MinerWire
 from nonsuch.node import (
     LOCAL,

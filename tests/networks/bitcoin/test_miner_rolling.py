@@ -20,7 +20,7 @@ from nonsuch.networks.bitcoin.messages import (
 )
 from nonsuch.networks.bitcoin.miner import facts
 from nonsuch.networks.bitcoin.miner.link import ANSWER_SECONDS, Login
-from nonsuch.networks.bitcoin.miner.rolling import LATE_MAX
+from nonsuch.networks.bitcoin.miner.version_rolling import LATE_MAX
 from nonsuch.node import Cancel, Close, Disconnected
 from nonsuch.work.puzzle import sha256d
 from tests.networks.bitcoin.test_miner import FIRST, JOB, SIZE, Bench, later, said, searches, told

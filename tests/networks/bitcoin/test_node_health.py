@@ -8,7 +8,7 @@ from nonsuch.networks.bitcoin.difficulty import HASHES, REGTEST_BITS
 from nonsuch.networks.bitcoin.messages import Accepted
 from nonsuch.networks.bitcoin.miner.link import RETRY_SECONDS_MAX, Login
 from nonsuch.networks.bitcoin.miner.miner import Miner
-from nonsuch.networks.bitcoin.node import BlockJudged, NewTemplate, NodeTold
+from nonsuch.networks.bitcoin.node_messages import BlockJudged, NewTemplate, NodeTold
 from nonsuch.networks.bitcoin.plan import PLAN
 from nonsuch.networks.bitcoin.pool import facts
 from nonsuch.networks.bitcoin.pool.node_health import NO_NODE

@@ -11,7 +11,7 @@ import pytest
 from nonsuch.errors import LocalError
 from nonsuch.networks.bitcoin.bitcoind.transactions import read_transaction
 from nonsuch.networks.bitcoin.difficulty import HASHES
-from nonsuch.networks.bitcoin.pool.report import AddressReport
+from nonsuch.networks.bitcoin.pool.json_report import AddressReport
 from nonsuch.networks.bitcoin.pool.settings import PoolSettings
 from tests.networks.bitcoin.devices import CLASS, OWNER, Device, PoolBench
 

@@ -7,7 +7,7 @@ import pytest
 
 from nonsuch.networks.bitcoin.merkle import merkle_root
 from nonsuch.networks.bitcoin.messages import Accepted, Code, Configure
-from nonsuch.networks.bitcoin.node import NewTemplate
+from nonsuch.networks.bitcoin.node_messages import NewTemplate
 from nonsuch.work.puzzle import sha256d
 from nonsuch.work.target import Target
 from tests.networks.bitcoin.answers import Transaction, template

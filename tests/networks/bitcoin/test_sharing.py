@@ -14,9 +14,10 @@ from nonsuch.networks.bitcoin.bitcoind.interface import mined
 from nonsuch.networks.bitcoin.bitcoind.transactions import read_block
 from nonsuch.networks.bitcoin.difficulty import HASHES
 from nonsuch.networks.bitcoin.messages import Authorize, Subscribe
-from nonsuch.networks.bitcoin.node import ChainTold
+from nonsuch.networks.bitcoin.node_messages import ChainTold
 from nonsuch.networks.bitcoin.pool import facts, share_window
 from nonsuch.networks.bitcoin.pool.records import WindowWork, decode_record, encode_record
+from nonsuch.networks.bitcoin.pool.reward_split import DRAWS, OUTPUT_MIN, Split, drawn, parts_of
 from nonsuch.networks.bitcoin.pool.settings import PoolSettings
 from nonsuch.networks.bitcoin.pool.share_audit import SharedBlock, shared_blocks, unexplained_blocks
 from nonsuch.networks.bitcoin.pool.share_window import (
@@ -25,7 +26,6 @@ from nonsuch.networks.bitcoin.pool.share_window import (
     SLICES,
     ShareWindow,
 )
-from nonsuch.networks.bitcoin.pool.split import DRAWS, OUTPUT_MIN, Split, drawn, parts_of
 from nonsuch.node import Persist
 from nonsuch.study.experiment import Ratio
 from nonsuch.study.statistics import estimate

@@ -53,7 +53,7 @@ from nonsuch.networks.bitcoin.stratum import (
     MinerWire,
     PoolWire,
 )
-from nonsuch.protocols import services
+from nonsuch.protocols import service_detection
 
 ROOT = Path(__file__).parents[3]
 DATA = json.loads((ROOT / "tests" / "data" / "stratum.json").read_text("utf-8"))
@@ -290,9 +290,12 @@ def test_a_miner_that_has_spoken_stratum_v1_does_not_begin_with_a_key() -> None:
 
 def test_a_browser_is_told_that_a_stratum_pool_listens() -> None:
     request = b"GET / HTTP/1.1\r\nHost: here\r\n\r\n"
-    reason = services.refusal(PoolWire.service, request, "not a Stratum message")
+    reason = service_detection.refusal(PoolWire.service, request, "not a Stratum message")
     assert reason == "a Stratum pool listens here: this client speaks HTTP"
-    assert services.recognised(services.web_answer(request, reason)) == PoolWire.service
+    assert (
+        service_detection.recognised(service_detection.web_answer(request, reason))
+        == PoolWire.service
+    )
 
 
 @pytest.mark.parametrize(

@@ -28,7 +28,7 @@ from nonsuch.networks.bitcoin.messages import (
     Subscribed,
     SuggestDifficulty,
 )
-from nonsuch.networks.bitcoin.node import (
+from nonsuch.networks.bitcoin.node_messages import (
     BlockAsked,
     BlockJudged,
     ChainTold,

@@ -7,8 +7,8 @@ import pytest
 from nonsuch.core import BaseCore
 from nonsuch.networks.bitcoin.difficulty import HASHES
 from nonsuch.networks.bitcoin.pool import facts
-from nonsuch.networks.bitcoin.pool.history import HOUR_SECONDS, Slots
 from nonsuch.networks.bitcoin.pool.records import SharesCounted, decode_record, encode_record
+from nonsuch.networks.bitcoin.pool.work_history import HOUR_SECONDS, Slots
 from nonsuch.networks.bitcoin.pool.workers import RECORDS_MIN, WORKERS_MAX, Workers
 from nonsuch.node import Emit, Persist, Started, Tick
 

@@ -7,10 +7,10 @@ from hashlib import sha256
 
 from nonsuch.networks.contest import controls
 from nonsuch.networks.contest.contest import Contest
-from nonsuch.networks.contest.lines import LineWire
-from nonsuch.networks.contest.matching import Person
 from nonsuch.networks.contest.people import Listing
 from nonsuch.networks.contest.settings import ContestSettings
+from nonsuch.networks.contest.student_matching import Person
+from nonsuch.networks.contest.wire import LineWire
 from nonsuch.node import LOCAL, Connected, Disconnected, Received, Started
 from tests.networks.bench import Bench
 

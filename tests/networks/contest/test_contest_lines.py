@@ -12,7 +12,6 @@ from hypothesis import strategies as st
 
 from fuzz.contest import fuzz_one, inputs, outcome
 from nonsuch.errors import RemoteProtocolError
-from nonsuch.networks.contest.lines import END_SECONDS, TYPING_SECONDS, LineWire, PlayerWire
 from nonsuch.networks.contest.messages import (
     Accepted,
     Ask,
@@ -28,6 +27,7 @@ from nonsuch.networks.contest.messages import (
     Work,
 )
 from nonsuch.networks.contest.namechain import NameChainScoresWire, NameChainWire
+from nonsuch.networks.contest.wire import END_SECONDS, TYPING_SECONDS, LineWire, PlayerWire
 from nonsuch.node import Received
 from tests.networks.contest.room import GENESIS, Room, found
 

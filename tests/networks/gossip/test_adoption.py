@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import pytest
 
-from nonsuch.cli.watching import ChainView
+from nonsuch.cli.node_dashboard import ChainView
 from nonsuch.networks.gossip import facts
 from nonsuch.networks.gossip.cli.blocktree import draw_tree
-from nonsuch.networks.gossip.gaps import ADOPTED_SECONDS
 from nonsuch.networks.gossip.messages import Block, Payload
+from nonsuch.networks.gossip.missed_blocks import ADOPTED_SECONDS
 from nonsuch.node import LOCAL, STRANGER, Received
 from tests.networks.bench import told
 from tests.networks.gossip.hand import Hand, chain, converse, kept

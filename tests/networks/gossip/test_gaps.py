@@ -5,9 +5,9 @@ from __future__ import annotations
 import pytest
 
 from nonsuch.networks.gossip import facts
-from nonsuch.networks.gossip.gaps import HELPED_SECONDS, LEAD_BLOCKS, LISTENING_SECONDS
 from nonsuch.networks.gossip.messages import Block
-from nonsuch.networks.gossip.published import GREETED_SECONDS
+from nonsuch.networks.gossip.missed_blocks import HELPED_SECONDS, LEAD_BLOCKS, LISTENING_SECONDS
+from nonsuch.networks.gossip.third_party import GREETED_SECONDS
 from nonsuch.node import STRANGER
 from tests.networks.gossip.hand import Hand, chain, mined, sent
 from tests.networks.gossip.test_adoption import WHOLE, hear_slowly, miner

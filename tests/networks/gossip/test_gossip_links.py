@@ -5,7 +5,7 @@ from __future__ import annotations
 from itertools import pairwise
 
 from nonsuch.networks.gossip import facts
-from nonsuch.networks.gossip.links import CALLERS_MAX, CALLERS_PER_HOST_MAX, CALLS_MAX
+from nonsuch.networks.gossip.tcp_fallback import CALLERS_MAX, CALLERS_PER_HOST_MAX, CALLS_MAX
 from nonsuch.networks.gossip.wire import GossipLines
 from nonsuch.node import Close, Connected, Dial, Disconnected, Effect, Erred, Received
 from tests.networks.bench import told

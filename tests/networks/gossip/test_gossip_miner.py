@@ -9,9 +9,9 @@ import pytest
 
 from nonsuch.chain.tree import SIBLINGS_MAX
 from nonsuch.errors import LocalError
-from nonsuch.networks.gossip import facts, links, miner
+from nonsuch.networks.gossip import facts, miner, tcp_fallback
 from nonsuch.networks.gossip.messages import Block, Payload
-from nonsuch.networks.gossip.relay import (
+from nonsuch.networks.gossip.propagation import (
     ANSWER_BURST,
     ANSWER_RATE,
     BATCH_BYTES,
@@ -155,7 +155,7 @@ def test_a_genesis_hash_and_the_number_of_peers_are_checked(
 ) -> None:
     with pytest.raises(LocalError, match="a genesis hash must have 64 hex digits"):
         Hand(genesis_hash=bytes(31))
-    monkeypatch.setattr(links, "PEERS_MAX", 2)
+    monkeypatch.setattr(tcp_fallback, "PEERS_MAX", 2)
     with pytest.raises(LocalError, match="more than 2 peers"):
         Hand(peers=3)
 

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from nonsuch.networks.gossip.published import REMINDED_BLOCKS
-from nonsuch.networks.gossip.relay import REPEATED_SECONDS
+from nonsuch.networks.gossip.propagation import REPEATED_SECONDS
+from nonsuch.networks.gossip.third_party import REMINDED_BLOCKS
 from nonsuch.networks.gossip.wire import GossipLines
 from nonsuch.node import STRANGER, Connected, Dial, Received, Send, Stopping
 from tests.networks.gossip.hand import Hand, chain, mined, sent

@@ -6,9 +6,9 @@ import itertools
 import pytest
 from msgspec.structs import replace
 
-from nonsuch.chain.budget import REPORTS_BURST
+from nonsuch.basics.token_buckets import REPORTS_BURST
 from nonsuch.networks.peer import facts
-from nonsuch.networks.peer.dialects import mistakes
+from nonsuch.networks.peer.dialects import proof_mistakes
 from nonsuch.networks.peer.dialects.messages import HeartbeatAnswer, Reward, UpdateProof
 from tests.networks.peer.test_dialect_peer import Desk, chain, sent, told
 
@@ -48,8 +48,8 @@ def test_two_proofs_of_one_miner_are_evidence_enough():
 
 
 def test_one_proof_for_each_formula_is_explained_and_no_other():
-    named = [number for number in range(1, 1000) if mistakes.explained([(100, number)])]
-    assert len(named) == len(mistakes.FORMULAS)
+    named = [number for number in range(1, 1000) if proof_mistakes.explained([(100, number)])]
+    assert len(named) == len(proof_mistakes.FORMULAS)
 
 
 def test_a_valid_proof_that_comes_late_is_no_mistake():

@@ -43,10 +43,10 @@ from nonsuch.networks.peer.dialects.messages import (
 from nonsuch.networks.peer.dialects.peer import DialectPeer
 from nonsuch.networks.peer.dialects.pickle import PickleClientWire, PickleServerWire
 from nonsuch.networks.peer.dialects.text import TextClientWire, TextServerWire
-from nonsuch.networks.peer.links import Session
 from nonsuch.networks.peer.original import current_hash, genesis
 from nonsuch.networks.peer.original_chain import OriginalChain
 from nonsuch.networks.peer.settings import PeerSettings
+from nonsuch.networks.peer.shared_state import Session
 from nonsuch.node import (
     LOCAL,
     Cancel,

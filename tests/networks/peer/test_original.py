@@ -16,7 +16,7 @@ from nonsuch.networks.peer.dialects.messages import NUMBER_MAX, Block
 from nonsuch.networks.peer.dialects.pickle import PICKLE
 from nonsuch.networks.peer.dialects.text import TEXT
 from nonsuch.networks.peer.original import current_hash, follows, genesis, next_proof, proves
-from nonsuch.search.solve import first
+from nonsuch.search.shortcuts import first
 from nonsuch.work.presets import PRESETS, peer
 
 DATA = Path(__file__).parents[2] / "data"

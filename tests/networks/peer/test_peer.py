@@ -20,9 +20,9 @@ from nonsuch.live.journal import Journal
 from nonsuch.networks.peer import facts, messages, records
 from nonsuch.networks.peer.block import Block, BlockForm, Header, Transaction, target_of_bits
 from nonsuch.networks.peer.cli.requests import format_answer
-from nonsuch.networks.peer.commands import TOO_FAST, is_near
+from nonsuch.networks.peer.client_requests import TOO_FAST, is_near
 from nonsuch.networks.peer.peer import Peer
-from nonsuch.networks.peer.relay import work_bytes
+from nonsuch.networks.peer.propagation import work_bytes
 from nonsuch.networks.peer.settings import PeerSettings
 from nonsuch.networks.peer.statistics import NeighbourStatistics, PeerStatistics
 from nonsuch.networks.peer.wire import PeerWire

@@ -43,7 +43,7 @@ from nonsuch.networks.peer.dialects.messages import (
     Verdict,
 )
 from nonsuch.networks.peer.dialects.pickle import PickleClientWire, PickleReader, PickleServerWire
-from nonsuch.networks.peer.dialects.records import NESTING_MAX, VALUES_MAX, plain
+from nonsuch.networks.peer.dialects.plain_blocks import NESTING_MAX, VALUES_MAX, plain
 from nonsuch.networks.peer.dialects.wires import ASKED_MAX
 from tests.networks.peer.strategies import answers, numbers, requests, segments, texts
 

@@ -38,7 +38,7 @@ from nonsuch.networks.peer.dialects.messages import (
     Verdict,
     parse_request,
 )
-from nonsuch.networks.peer.dialects.records import (
+from nonsuch.networks.peer.dialects.plain_blocks import (
     NESTING_MAX,
     VALUES_MAX,
     chain_of_text,

@@ -13,7 +13,7 @@ from nonsuch.networks.pool.messages import Hello
 from nonsuch.networks.pool.miner import Miner
 from nonsuch.networks.pool.pool import Pool
 from nonsuch.networks.pool.relay import Relay
-from nonsuch.networks.pool.scenarios.hashes import EarlierMiner, StandIns
+from nonsuch.networks.pool.scenarios.hash_functions import EarlierMiner, StandIns
 from nonsuch.networks.pool.settings import PoolSettings
 from nonsuch.sim.conditions import PERFECT, Conditions
 from nonsuch.sim.world import World
@@ -219,8 +219,8 @@ def test_a_miner_that_was_frozen_gets_no_more_time_than_before():
 @pytest.mark.parametrize("snapshots", [False, True])
 def test_the_time_of_a_job_includes_the_time_before_a_restart(snapshots, monkeypatch):
     if snapshots:
-        monkeypatch.setattr("nonsuch.networks.pool.server.jobs.SNAPSHOT_RECORDS", 1)
-        monkeypatch.setattr("nonsuch.networks.pool.server.jobs.SNAPSHOT_FACTOR", 0)
+        monkeypatch.setattr("nonsuch.networks.pool.server.client_jobs.SNAPSHOT_RECORDS", 1)
+        monkeypatch.setattr("nonsuch.networks.pool.server.client_jobs.SNAPSHOT_FACTOR", 0)
     network = Network()
     network.miner()
     client = network.submits("job", 20_000)

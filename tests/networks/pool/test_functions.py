@@ -32,7 +32,7 @@ from nonsuch.networks.pool.pool import Pool
 from nonsuch.networks.pool.records import JobGone, decode_record, encode_record
 from nonsuch.networks.pool.relay import Relay
 from nonsuch.networks.pool.scenarios.cheats import Cheat
-from nonsuch.networks.pool.scenarios.hashes import Play
+from nonsuch.networks.pool.scenarios.hash_functions import Play
 from nonsuch.networks.pool.settings import PoolSettings
 from nonsuch.networks.pool.submitting.requests import check_answered
 from nonsuch.node import Connected, Received, Search, Started

@@ -11,7 +11,7 @@ from nonsuch.networks.pool.messages import Hello, PuzzleForm, Submit
 from nonsuch.networks.pool.miner import Miner
 from nonsuch.networks.pool.pool import Pool
 from nonsuch.networks.pool.relay import Relay
-from nonsuch.networks.pool.server import audits
+from nonsuch.networks.pool.server import audit_queue
 from nonsuch.networks.pool.settings import PoolSettings
 from nonsuch.sim.world import World
 from nonsuch.work.presets import plain
@@ -72,7 +72,7 @@ def test_a_gpu_without_other_miners_is_checked_by_the_pool_and_does_not_wait_for
     monkeypatch: pytest.MonkeyPatch, *, relayed: bool, part: float
 ) -> None:
     # Until its first audit, a pool takes itself for a real processor.
-    monkeypatch.setattr(audits, "OWN_RATE", SLOW)
+    monkeypatch.setattr(audit_queue, "OWN_RATE", SLOW)
     alone = {"gpu": FAST}
     world = play(1, alone, relayed=relayed)
     assert auditors(world)["the pool"] > 5

@@ -29,7 +29,7 @@ from nonsuch.networks.pool.messages import (
 )
 from nonsuch.networks.pool.pool import TOO_FAST
 from nonsuch.networks.pool.records import JobGone, JobOpened, JobSnapshot, Life, ShardDone
-from nonsuch.networks.pool.server.jobs import EXPIRED, SNAPSHOT_RECORDS
+from nonsuch.networks.pool.server.client_jobs import EXPIRED, SNAPSHOT_RECORDS
 from nonsuch.networks.pool.settings import PoolSettings
 from nonsuch.node import Emit, Persist, Send
 from nonsuch.work.presets import liteminer
@@ -314,8 +314,8 @@ def test_a_restarted_pool_knows_which_answers_were_fetched_and_which_jobs_are_go
 
 
 def test_long_texts_and_ids_that_are_gone_have_bounds(monkeypatch) -> None:
-    monkeypatch.setattr("nonsuch.networks.pool.server.answers.ANSWERS_BYTES_MAX", 10)
-    monkeypatch.setattr("nonsuch.networks.pool.server.answers.GONE_MAX", 2)
+    monkeypatch.setattr("nonsuch.networks.pool.server.finished_jobs.ANSWERS_BYTES_MAX", 10)
+    monkeypatch.setattr("nonsuch.networks.pool.server.finished_jobs.GONE_MAX", 2)
     table = Table(PoolSettings(jobs_max=3))
     client = table.client()
     for number in range(9):

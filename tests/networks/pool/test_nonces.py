@@ -27,7 +27,7 @@ from nonsuch.networks.pool.messages import (
 from nonsuch.networks.pool.miner import Miner
 from nonsuch.networks.pool.records import JobClosed, JobOpened
 from nonsuch.networks.pool.relay import Relay
-from nonsuch.networks.pool.scenarios.hashes import EarlierMiner
+from nonsuch.networks.pool.scenarios.hash_functions import EarlierMiner
 from nonsuch.networks.pool.settings import PoolSettings
 from nonsuch.work.nonce import Alphabet, Decimal, Hex, Mask, Raw, SquareDifference
 from nonsuch.work.presets import liteminer

@@ -7,8 +7,8 @@ from collections import Counter
 import pytest
 
 from nonsuch.networks.pool.messages import Capacity, Lease, Revoke
-from nonsuch.networks.pool.server import dispatch, serving
-from nonsuch.networks.pool.server.profiles import MinerRecord
+from nonsuch.networks.pool.server import job_queue, scheduler
+from nonsuch.networks.pool.server.miner_record import MinerRecord
 from nonsuch.networks.pool.settings import PoolSettings
 from nonsuch.work.presets import liteminer
 from nonsuch.work.puzzle import Puzzle
@@ -110,7 +110,7 @@ def test_a_miner_cannot_make_one_job_dearer_than_all_others(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     """It never returns what is of one kind, until nobody could be slower at that."""
-    monkeypatch.setattr(dispatch, "FIRST_NONCES", 500)
+    monkeypatch.setattr(job_queue, "FIRST_NONCES", 500)
     table = Table(TRUSTING)
     client, honest = table.client(), Diligent(table)
     client.says(submit(10**9, job="A"))
@@ -163,13 +163,13 @@ def test_idle_miners_of_the_older_wire_are_not_asked_for_each_result_of_the_othe
     idle = [table.miner(wire="liteminer") for _ in range(200)]
     client.says(submit(10**6))
     refilled: list[str] = []
-    refill = serving.Serving.refill
+    refill = scheduler.Serving.refill
 
-    def watched(giver: serving.Serving, miner: MinerRecord) -> int:
+    def watched(giver: scheduler.Serving, miner: MinerRecord) -> int:
         refilled.append(miner.wire)
         return refill(giver, miner)
 
-    monkeypatch.setattr(serving.Serving, "refill", watched)
+    monkeypatch.setattr(scheduler.Serving, "refill", watched)
     for _ in range(10):
         table.passes(table.now + 0.1)
         miner.works()

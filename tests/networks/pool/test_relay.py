@@ -29,12 +29,12 @@ from nonsuch.networks.pool.messages import (
 )
 from nonsuch.networks.pool.records import JobOpened, JobSnapshot, ShardDone
 from nonsuch.networks.pool.relay import Relay
-from nonsuch.networks.pool.server import jobs
-from nonsuch.networks.pool.server.audits import Audit, AuditDesk
-from nonsuch.networks.pool.server.evidence import Scan, quota_for
+from nonsuch.networks.pool.server import client_jobs
+from nonsuch.networks.pool.server.audit_queue import Audit, AuditDesk
+from nonsuch.networks.pool.server.connected_miners import Peer, Roster
 from nonsuch.networks.pool.server.job import Job, Shard
-from nonsuch.networks.pool.server.profiles import LeaseRecord, MinerRecord, Unaudited
-from nonsuch.networks.pool.server.roster import Peer, Roster
+from nonsuch.networks.pool.server.miner_record import LeaseRecord, MinerRecord, Unaudited
+from nonsuch.networks.pool.server.result_validation import Scan, quota_for
 from nonsuch.networks.pool.settings import PoolSettings
 from nonsuch.networks.pool.statistics import PoolStatistics
 from nonsuch.node import (
@@ -601,8 +601,8 @@ def test_a_snapshot_leaves_out_all_of_a_lease_of_which_a_piece_is_audited(
     table = Table(msgspec.structs.replace(PIECES, lease_seconds=100.0))
     miner = long_miner(table, 200_000)
     lease, _ = until_a_piece_is_audited(table, miner)
-    monkeypatch.setattr(jobs, "SNAPSHOT_RECORDS", 1)
-    monkeypatch.setattr(jobs, "SNAPSHOT_FACTOR", 0)
+    monkeypatch.setattr(client_jobs, "SNAPSHOT_RECORDS", 1)
+    monkeypatch.setattr(client_jobs, "SNAPSHOT_FACTOR", 0)
     while not isinstance(table.persisted[-1].record, JobSnapshot):
         miner.works()
     done = RangeSet(range(start, start + count) for start, count in table.persisted[-1].record.done)

@@ -22,7 +22,7 @@ from nonsuch.networks.pool.messages import (
     Withdraw,
 )
 from nonsuch.networks.pool.pool import Pool
-from nonsuch.networks.pool.server.profiles import KINDS_MAX, Speed
+from nonsuch.networks.pool.server.miner_record import KINDS_MAX, Speed
 from nonsuch.networks.pool.settings import PoolSettings
 from nonsuch.node import (
     Advanced,

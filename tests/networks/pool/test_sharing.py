@@ -8,11 +8,11 @@ import msgspec
 import pytest
 
 from nonsuch.networks.pool import facts
+from nonsuch.networks.pool.job_tracker import Decided
 from nonsuch.networks.pool.messages import Ask, Hello, Report, Schedule, Watch
-from nonsuch.networks.pool.scenarios.hashes import EarlierMiner
+from nonsuch.networks.pool.scenarios.hash_functions import EarlierMiner
 from nonsuch.networks.pool.settings import PoolSettings
 from nonsuch.networks.pool.statistics import PoolStatistics
-from nonsuch.networks.pool.tracker import Decided
 from nonsuch.protocols.tokens import key_of
 from nonsuch.work.target import Target
 from tests.networks.pool.table import PUZZLE, THOROUGH, Table, lowest, submit
@@ -47,7 +47,9 @@ def part(counts, name):
 def unchecked(monkeypatch):
     """To check 200 jobs after each event would take most of the time."""
     monkeypatch.setattr("nonsuch.networks.pool.pool.Pool.check_invariants", lambda _: None)
-    monkeypatch.setattr("nonsuch.networks.pool.tracker.Tracker.check_invariants", lambda _: None)
+    monkeypatch.setattr(
+        "nonsuch.networks.pool.job_tracker.Tracker.check_invariants", lambda _: None
+    )
 
 
 # Users.
@@ -183,8 +185,8 @@ def test_a_job_that_no_miner_can_search_keeps_no_lower_priority_waiting():
 @pytest.mark.parametrize("kind", MINERS)
 def test_a_paused_job_keeps_its_progress_also_through_a_restart(kind, snapshots, monkeypatch):
     if snapshots:
-        monkeypatch.setattr("nonsuch.networks.pool.server.jobs.SNAPSHOT_RECORDS", 1)
-        monkeypatch.setattr("nonsuch.networks.pool.server.jobs.SNAPSHOT_FACTOR", 0)
+        monkeypatch.setattr("nonsuch.networks.pool.server.client_jobs.SNAPSHOT_RECORDS", 1)
+        monkeypatch.setattr("nonsuch.networks.pool.server.client_jobs.SNAPSHOT_FACTOR", 0)
     network = pool_of(kind=kind)
     anna = User(network, "anna")
     anna.submits("job", 20_000)

@@ -9,9 +9,9 @@ import msgspec
 import pytest
 
 from nonsuch.networks.pool import facts
+from nonsuch.networks.pool.job_tracker import Decided
 from nonsuch.networks.pool.messages import Answer, Ask, Ended, Report, Schedule, Welcome, Withdraw
 from nonsuch.networks.pool.settings import PoolSettings
-from nonsuch.networks.pool.tracker import Decided
 from nonsuch.sim.conditions import HOSTILE, LAN, PERFECT
 from nonsuch.work.target import Target
 from tests.networks.pool.table import PUZZLE, hits, lowest
@@ -172,8 +172,8 @@ def test_one_job_finds_several_proofs_with_little_needless_work(kind, relays):
 @pytest.mark.parametrize("function", ["sha256", "scrypt:n=16"])
 def test_proofs_survive_restarts(function, snapshots, monkeypatch):
     if snapshots:
-        monkeypatch.setattr("nonsuch.networks.pool.server.jobs.SNAPSHOT_RECORDS", 3)
-        monkeypatch.setattr("nonsuch.networks.pool.server.jobs.SNAPSHOT_FACTOR", 0)
+        monkeypatch.setattr("nonsuch.networks.pool.server.client_jobs.SNAPSHOT_RECORDS", 3)
+        monkeypatch.setattr("nonsuch.networks.pool.server.client_jobs.SNAPSHOT_FACTOR", 0)
     network, puzzle = pool_of(), replace(PUZZLE, hash=function)
     anna = User(network, "anna")
     anna.submits("job", 3000, puzzle=puzzle, target=EASY, count=1000)

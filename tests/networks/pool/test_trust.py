@@ -9,9 +9,9 @@ from nonsuch.networks.pool import facts
 from nonsuch.networks.pool.messages import Capacity, Hello, Lease, Result
 from nonsuch.networks.pool.records import ShardDone
 from nonsuch.networks.pool.scenarios.cheats import CHEATS
-from nonsuch.networks.pool.server import audits, trust
-from nonsuch.networks.pool.server.evidence import Scan
-from nonsuch.networks.pool.server.trust import UNAUDITED_MAX
+from nonsuch.networks.pool.server import audit_policy, audit_queue
+from nonsuch.networks.pool.server.audit_policy import UNAUDITED_MAX
+from nonsuch.networks.pool.server.result_validation import Scan
 from nonsuch.networks.pool.settings import PoolSettings
 from nonsuch.node import Cancel, Emit, Search, Searched, Send
 from nonsuch.work.goals import Shares
@@ -395,7 +395,7 @@ def test_one_shard_without_a_share_is_suspicious() -> None:
 def test_an_unsearched_shard_is_searched_again_while_no_further_audit_may_wait(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    monkeypatch.setattr(audits, "AUDITS_MAX", 0)
+    monkeypatch.setattr(audit_queue, "AUDITS_MAX", 0)
     table = Table(HARDLY)
     client, sleeper = table.client(), table.miner("sleeper")
     client.says(submit(999))
@@ -435,7 +435,7 @@ def test_an_audit_of_a_piece_does_not_confirm_a_shard_without_shares() -> None:
 def test_without_audits_only_the_latest_shards_of_a_miner_are_remembered(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    monkeypatch.setattr(trust, "UNAUDITED_KEPT_MAX", 3)
+    monkeypatch.setattr(audit_policy, "UNAUDITED_KEPT_MAX", 3)
     table = Table(msgspec.structs.replace(HARDLY, audit_fraction=0.0))
     client, miner = table.client(), table.miner()
     client.says(submit(50_000))

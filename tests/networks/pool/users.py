@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
+from nonsuch.networks.pool.job_tracker import Tracker
 from nonsuch.networks.pool.messages import Answer, Ended, Hello, Status
-from nonsuch.networks.pool.tracker import Tracker
 from nonsuch.node import LOCAL, Received
 from tests.networks.pool.table import submit
 from tests.networks.pool.test_fairness import ENDLESS

@@ -10,12 +10,12 @@ import pytest
 
 from nonsuch.errors import RemoteProtocolError
 from nonsuch.networks.race import facts, messages, races
-from nonsuch.networks.race.keeper import DIAGNOSED_BYTES_MAX, Keeper, KeeperStatistics
 from nonsuch.networks.race.ledger import Entry
-from nonsuch.networks.race.link import KEEPER, WELCOME_SECONDS
+from nonsuch.networks.race.ledger_link import KEEPER, WELCOME_SECONDS
+from nonsuch.networks.race.ledger_requests import Overfull
+from nonsuch.networks.race.ledger_server import DIAGNOSED_BYTES_MAX, Keeper, KeeperStatistics
 from nonsuch.networks.race.messages import ACCEPTED, RACES_MAX, TRANSACTION_BYTES_MAX
 from nonsuch.networks.race.node import ANSWER_SECONDS
-from nonsuch.networks.race.serving import Overfull
 from nonsuch.networks.race.settings import KeeperSettings
 from nonsuch.networks.race.wire import KeeperWire
 from nonsuch.node import LOCAL, Connected, Disconnected, Erred, Finish, Received, Stopping

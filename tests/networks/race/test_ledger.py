@@ -11,8 +11,10 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from nonsuch.errors import LocalError
-from nonsuch.networks.race import serving
+from nonsuch.networks.race import ledger_requests
 from nonsuch.networks.race.ledger import Entry, key_of, time_text
+from nonsuch.networks.race.ledger_position import LedgerIndex, newest_marks
+from nonsuch.networks.race.ledger_requests import RaceLedger, WaitingQuestions, Watches
 from nonsuch.networks.race.messages import (
     MARKS_MAX,
     NAME_MAX,
@@ -31,8 +33,6 @@ from nonsuch.networks.race.messages import (
     Told,
     Won,
 )
-from nonsuch.networks.race.places import LedgerIndex, newest_marks
-from nonsuch.networks.race.serving import RaceLedger, WaitingQuestions, Watches
 
 T = "Your transaction data"
 STARTED, ENDED = "2025-02-13 19:16:07.045130", "2025-02-13 19:16:08.000001"
@@ -497,7 +497,7 @@ def test_nodes_that_ask_and_leave_again_and_again_do_not_fill_the_memory() -> No
 
 
 def test_so_much_of_a_keepers_nodes_waits_and_no_more(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(serving, "QUESTIONS_BYTES_MAX", 10 * serving.QUESTION_BYTES)
+    monkeypatch.setattr(ledger_requests, "QUESTIONS_BYTES_MAX", 10 * ledger_requests.QUESTION_BYTES)
     waiting, watches = WaitingQuestions(), Watches()
     taken = [waiting.add(Asked(seat, Join(0)), watches) for seat in range(1, 20)]
     assert taken == [True] * 10 + [False] * 9
@@ -507,8 +507,12 @@ def test_so_much_of_a_keepers_nodes_waits_and_no_more(monkeypatch: pytest.Monkey
     assert not waiting.add(Asked(12, Join(0)), watches)
     waiting.first(9)
     waiting.served()
-    assert not waiting.add(Asked(13, Enter(0, "", 0, 1, "x" * 9 * serving.QUESTION_BYTES)), watches)
-    assert waiting.add(Asked(13, Enter(0, "", 0, 1, "x" * 7 * serving.QUESTION_BYTES)), watches)
+    assert not waiting.add(
+        Asked(13, Enter(0, "", 0, 1, "x" * 9 * ledger_requests.QUESTION_BYTES)), watches
+    )
+    assert waiting.add(
+        Asked(13, Enter(0, "", 0, 1, "x" * 7 * ledger_requests.QUESTION_BYTES)), watches
+    )
 
 
 def test_a_turn_that_could_not_be_written_has_changed_nothing() -> None:

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from nonsuch.errors import LocalError
-from nonsuch.networks.race import clients, facts, places, races
+from nonsuch.networks.race import client_sessions, facts, ledger_position, races
 from nonsuch.networks.race.ledger import TIME_FORMAT
 from nonsuch.networks.race.messages import (
     ACCEPTED,
@@ -122,14 +122,17 @@ def test_what_comes_in_pieces_is_one_transaction_however_it_is_cut() -> None:
         machine.waits(0.9)
         assert machine.replies == {}
         machine.hears(peer, data[cut:])
-        machine.waits(clients.PAUSE_SECONDS)
+        machine.waits(client_sessions.PAUSE_SECONDS)
         assert machine.replies == {peer: ACCEPTED}
         assert [search.puzzle.prefix for search in machine.searches.values()] == [data.strip()]
 
 
 @pytest.mark.parametrize(
     ("data", "pause_seconds"),
-    [(b"text\n", clients.PAUSE_SECONDS), (b"text", clients.UNFINISHED_PAUSE_SECONDS)],
+    [
+        (b"text\n", client_sessions.PAUSE_SECONDS),
+        (b"text", client_sessions.UNFINISHED_PAUSE_SECONDS),
+    ],
 )
 def test_a_client_that_keeps_it_open_pauses(data: bytes, pause_seconds: float) -> None:
     machine = alone()
@@ -282,7 +285,7 @@ def test_a_client_that_never_ends_is_dropped_after_a_minute() -> None:
     assert machine.replies == {peer: "The transaction did not end within 60 s."}
 
 
-@pytest.mark.parametrize("seconds", [clients.UNFINISHED_PAUSE_SECONDS + 0.01, 30])
+@pytest.mark.parametrize("seconds", [client_sessions.UNFINISHED_PAUSE_SECONDS + 0.01, 30])
 def test_a_node_that_stood_still_reads_what_came_meanwhile_before_it_calls_that_a_pause(
     seconds: float,
 ) -> None:
@@ -293,7 +296,7 @@ def test_a_node_that_stood_still_reads_what_came_meanwhile_before_it_calls_that_
     machine.happens(Tick())
     assert machine.replies == {}
     machine.hears(peer, b"action data\n")
-    machine.waits(clients.UNFINISHED_PAUSE_SECONDS)
+    machine.waits(client_sessions.UNFINISHED_PAUSE_SECONDS)
     (search,) = machine.searches.values()
     assert search.puzzle.prefix == b"Your transaction data"
 
@@ -355,13 +358,13 @@ def test_a_node_does_not_wait_for_ever_for_an_unreadable_ledger() -> None:
     track = Track()
     track.serves = False
     machine = track.add("Node1", node())
-    peers = [machine.calls() for _ in range(clients.HELD_MAX + 1)]
+    peers = [machine.calls() for _ in range(client_sessions.HELD_MAX + 1)]
     for peer in peers:
         machine.hears(peer, T.encode())
         machine.happens(Received(peer, End()))
     unread = "This node has not read the ledger yet. Try again soon."
     assert machine.replies == {peers[-1]: unread}, "one more than are held"
-    machine.waits(clients.HELD_SECONDS - 0.1)
+    machine.waits(client_sessions.HELD_SECONDS - 0.1)
     assert machine.replies == {peers[-1]: unread}
     machine.waits(0.2)
     assert machine.replies == dict.fromkeys(peers, unread)
@@ -595,7 +598,7 @@ def test_a_journal_of_another_node_is_refused() -> None:
 
 
 def test_what_is_forgotten_never_makes_a_second_winner(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(places, "TEXTS_MAX", 3)
+    monkeypatch.setattr(ledger_position, "TEXTS_MAX", 3)
     machine = alone()
     for number in range(5):
         machine.is_fed(f"text {number}")

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from nonsuch.networks.race import facts
-from nonsuch.networks.race.keeper import UNUSABLE
+from nonsuch.networks.race.ledger_server import UNUSABLE
 from nonsuch.networks.race.messages import ACCEPTED
 from nonsuch.networks.race.node import ANSWER_SECONDS
 from nonsuch.networks.race.settings import RaceSettings

@@ -11,9 +11,9 @@ import random
 from collections import deque
 from datetime import UTC
 
+from nonsuch.networks.race.ledger_requests import RaceLedger
 from nonsuch.networks.race.messages import Asked, End, Fragment, Question, Reply
 from nonsuch.networks.race.node import RaceNode, RaceStatistics
-from nonsuch.networks.race.serving import RaceLedger
 from nonsuch.networks.race.settings import RaceSettings
 from nonsuch.node import (
     LOCAL,

@@ -108,7 +108,9 @@ def test_a_scheduler_that_is_killed_and_comes_back_has_everything_done(
     assert waiting.result(PATIENCE_SECONDS).best == solve("later", 1000).nonce
     wait_until(lambda: engine.slots() == 1, "the new worker is counted")
     # One line when it was lost, one when it was back, and none of Dask's.
-    assert [record.name for record in caplog.records] == ["nonsuch.search.engines.reopening"] * 2
+    assert [record.name for record in caplog.records] == [
+        "nonsuch.search.engines.resilient_executor"
+    ] * 2
     assert [record.levelno for record in caplog.records] == [logging.WARNING] * 2
 
 

@@ -6,7 +6,7 @@ import sys
 import pytest
 
 from nonsuch import LocalError
-from nonsuch.search.engines.opening import open_engine
+from nonsuch.search.engines.factory import open_engine
 from tests.search.engines.dask_processes import PATIENCE_SECONDS, dask_processes, patient
 from tests.test_layers import MODULES, imported_names, module_name
 
@@ -75,7 +75,7 @@ import inspect, sys
 from tornado import iostream
 exec(inspect.getsource(iostream).replace("close_fd", "_close_file"), vars(iostream))
 
-from nonsuch.search.engines.opening import open_engine
+from nonsuch.search.engines.factory import open_engine
 from tests.search.engines.dask_processes import patient
 with patient():
     engine = open_engine(sys.argv[1])

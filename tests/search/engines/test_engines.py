@@ -19,10 +19,10 @@ import pytest
 
 from nonsuch.errors import LocalError
 from nonsuch.search.engines import local
+from nonsuch.search.engines.distributed_search import search_on
 from nonsuch.search.engines.engine import Piece, PieceEngine, perform
+from nonsuch.search.engines.factory import open_engine
 from nonsuch.search.engines.local import ProcessEngine
-from nonsuch.search.engines.opening import open_engine
-from nonsuch.search.engines.spread import search_on
 from nonsuch.search.findings import Outcome
 from nonsuch.search.halt import Halt
 from nonsuch.search.progress import Progress

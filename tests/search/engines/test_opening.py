@@ -18,11 +18,11 @@ import pytest
 
 from nonsuch.errors import LocalError
 from nonsuch.search.engines import executors
+from nonsuch.search.engines.distributed_search import search_on
 from nonsuch.search.engines.engine import Piece, PieceEngine, perform
 from nonsuch.search.engines.executors import ExecutorEngine, HaltFolder, perform_watched
+from nonsuch.search.engines.factory import open_engine
 from nonsuch.search.engines.local import ProcessEngine, ThreadEngine
-from nonsuch.search.engines.opening import open_engine
-from nonsuch.search.engines.spread import search_on
 from nonsuch.search.machine import THREADS_MAX, default_threads
 from nonsuch.search.searcher import search
 from nonsuch.work import presets

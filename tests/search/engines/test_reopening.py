@@ -10,7 +10,7 @@ from typing import ParamSpec, TypeVar
 import pytest
 
 from nonsuch.errors import LocalError
-from nonsuch.search.engines.reopening import LOSSES_MAX, Reopening
+from nonsuch.search.engines.resilient_executor import LOSSES_MAX, Reopening
 
 P = ParamSpec("P")
 T = TypeVar("T")

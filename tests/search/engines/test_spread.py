@@ -14,16 +14,16 @@ from hypothesis import strategies as st
 
 from nonsuch.errors import LocalError
 from nonsuch.search import machine
-from nonsuch.search.engines import spread
-from nonsuch.search.engines.engine import Answer, Piece, perform
-from nonsuch.search.engines.pieces import FIRST_NONCES, GROWTH, PIECE_SECONDS, WINDOW
-from nonsuch.search.engines.spread import (
+from nonsuch.search.engines import distributed_search
+from nonsuch.search.engines.distributed_search import (
     FAILURES_MAX,
     OVERDUE_A_SLOT_MAX,
     PROBES_MAX,
     Spreader,
     search_on,
 )
+from nonsuch.search.engines.engine import Answer, Piece, perform
+from nonsuch.search.engines.pieces import FIRST_NONCES, GROWTH, PIECE_SECONDS, WINDOW
 from nonsuch.search.searcher import search
 from nonsuch.work import presets
 from nonsuch.work.goals import First, Goal, Lowest, Shares
@@ -222,7 +222,7 @@ def test_a_scheduler_that_is_frozen_is_not_given_ever_more(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     slots_max = 200
-    monkeypatch.setattr(spread, "SLOTS_MAX", slots_max)
+    monkeypatch.setattr(distributed_search, "SLOTS_MAX", slots_max)
     table, now = Table(slots=2 * slots_max), [0.0]
     spreader = Spreader(table, lambda: now[0])
     running = spreader.start(PUZZLE, range(2**60), Lowest())

@@ -9,13 +9,13 @@ from dataclasses import dataclass, field
 from itertools import islice
 from pathlib import Path
 
-from nonsuch.checking.marking import copies
-from nonsuch.checking.marking.copies import Copier, NoRoom, Room, as_copy_errors, parts_of
-from nonsuch.checking.marking.labels import label_of
-from nonsuch.checking.marking.readers import Entry, Unreadable
+from nonsuch.checking.marking import safe_copy
+from nonsuch.checking.marking.archives import Entry, Unreadable
+from nonsuch.checking.marking.safe_copy import Copier, NoRoom, Room, as_copy_errors, parts_of
+from nonsuch.checking.marking.submission_names import label_of
+from nonsuch.class_lists.rows import STUDENTS_MAX
 from nonsuch.errors import LocalError, os_errors_told
 from nonsuch.system.files import remove_foreign_folder
-from nonsuch.text.lists.rows import STUDENTS_MAX
 
 METADATA = "submission_metadata.yml"
 """Gradescope's file with the students of each folder."""
@@ -70,13 +70,13 @@ def visible(folder: Path) -> list[Path]:
 
 
 def _is_visible(name: str) -> bool:
-    return not name.startswith(".") and name not in copies.LITTER
+    return not name.startswith(".") and name not in safe_copy.LITTER
 
 
 def _unpack(download: Download) -> None:
     """Of a zip archive the smallest submissions come first, so only the largest lack room."""
     root = download.root
-    copier = Copier(copies.CLASS_MAX, download.room, spare=copies.SUBMISSION_MAX)
+    copier = Copier(safe_copy.CLASS_MAX, download.room, spare=safe_copy.SUBMISSION_MAX)
     with as_copy_errors(root), copier.entries_of(download.path) as entries:
         root.mkdir(parents=True)
         if not isinstance(entries, list):
@@ -84,7 +84,7 @@ def _unpack(download: Download) -> None:
             return
         groups = _by_submission(entries, root)
         for top in sorted(groups, key=lambda top: _share(groups[top])):
-            copier = Copier(copies.FOLDER_MAX, download.room, spare=copies.SUBMISSION_MAX)
+            copier = Copier(safe_copy.FOLDER_MAX, download.room, spare=safe_copy.SUBMISSION_MAX)
             try:
                 copier.extract(groups[top], root)
             except (Unreadable, NoRoom) as error:
@@ -106,7 +106,7 @@ def _by_submission(entries: Sequence[Entry], root: Path) -> dict[Path, list[Entr
 
 def _share(entries: Sequence[Entry]) -> float:
     """The part of the room for a class that these entries say they need."""
-    size, limits = sum(entry.size for entry in entries), copies.CLASS_MAX
+    size, limits = sum(entry.size for entry in entries), safe_copy.CLASS_MAX
     return max(len(entries) / limits.files, size / limits.mebibytes / 2**20)
 
 

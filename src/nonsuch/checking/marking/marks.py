@@ -14,17 +14,17 @@ from pathlib import Path
 
 import msgspec
 
-from nonsuch.checking.marking.folders import Submission
-from nonsuch.checking.marking.owners import Owned, Owners
+from nonsuch.checking.marking.authors import Owned, Owners
+from nonsuch.checking.marking.submissions import Submission
 from nonsuch.checking.marking.workspace import Workspace
 from nonsuch.checking.results import Report, Result, Verdict, heading
-from nonsuch.checking.running import Order, check
+from nonsuch.checking.runner import Order, check
+from nonsuch.class_lists.class_list import ClassList
+from nonsuch.class_lists.course_systems import worksheet_of
+from nonsuch.class_lists.gradebook import Grade
+from nonsuch.class_lists.rows import Entry
 from nonsuch.system import quoting
-from nonsuch.text.lists.gradebook import Grade
-from nonsuch.text.lists.reading import ClassList
-from nonsuch.text.lists.rows import Entry
-from nonsuch.text.lists.systems import worksheet_of
-from nonsuch.text.tables import SEPARATORS
+from nonsuch.text.csv_files import SEPARATORS
 
 MISSING, SEVERAL, NOT_CHECKED = "no submission", "several submissions", "not checked"
 """The verdicts of rows without a report."""

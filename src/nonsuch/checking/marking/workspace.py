@@ -18,17 +18,17 @@ from contextlib import asynccontextmanager, suppress
 from pathlib import Path
 from typing import TypeVar
 
-from nonsuch.checking.marking.copies import ARCHIVE, Limits, NoRoom, as_copy_errors
+from nonsuch.checking.marking.archives import Unreadable
 from nonsuch.checking.marking.download import METADATA, Download, visible
-from nonsuch.checking.marking.folders import (
+from nonsuch.checking.marking.safe_copy import ARCHIVE, Limits, NoRoom, as_copy_errors
+from nonsuch.checking.marking.submission_names import label_of
+from nonsuch.checking.marking.submissions import (
     REMOVE_FILES,
     Copy,
     Submission,
     named_beside,
     prepare,
 )
-from nonsuch.checking.marking.labels import label_of
-from nonsuch.checking.marking.readers import Unreadable
 from nonsuch.errors import os_errors_told
 from nonsuch.system.programs import forbids_programs
 

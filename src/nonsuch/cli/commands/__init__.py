@@ -20,11 +20,11 @@ from typing import TYPE_CHECKING, cast
 
 from nonsuch import LocalError
 from nonsuch.cli import EXIT_BAD_INPUT, EXIT_SIGNAL, importing
-from nonsuch.cli.direct import direct_call
+from nonsuch.cli.fast_parser import direct_call
+from nonsuch.cli.parameter_types import completed
 from nonsuch.cli.terminal import errors, escape_unwritable, output, printable
-from nonsuch.cli.values import completed
 from nonsuch.system.console import prepare_streams
-from nonsuch.text.program import as_typed, command_names, pass_program_on
+from nonsuch.text.program_name import as_typed, command_names, pass_program_on
 
 if TYPE_CHECKING:
     import typer
@@ -48,7 +48,7 @@ class _Notices(logging.Handler):
 
 def _shown(message: str) -> str:
     """A message may name any command, also if `solve` has started without their list."""
-    from nonsuch.cli.commands.table import own_networks
+    from nonsuch.cli.commands.command_list import own_networks
 
     command_names.update(*(network.commands for network in own_networks()))
     return printable(as_typed(message))

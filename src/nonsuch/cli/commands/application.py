@@ -12,11 +12,11 @@ import typer
 
 from nonsuch import LocalError, __version__, registry
 from nonsuch.cli import importing
-from nonsuch.cli.commands.table import own_networks
-from nonsuch.cli.parameters import Group, Reading, command_of, group_of, typer_of
+from nonsuch.cli.commands.command_list import own_networks
+from nonsuch.cli.typer_commands import Group, Reading, command_of, group_of, typer_of
 from nonsuch.registry import Command, Network
 from nonsuch.system.programs import with_local_examples
-from nonsuch.text.program import as_typed, command_names, program
+from nonsuch.text.program_name import as_typed, command_names, program
 
 _log = logging.getLogger("nonsuch")
 

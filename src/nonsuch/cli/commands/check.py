@@ -14,14 +14,15 @@ import typer
 
 from nonsuch import LocalError, registry
 from nonsuch.checking import Role
-from nonsuch.checking.graders import gradescope_of, junit_of
+from nonsuch.checking.grader_reports import gradescope_of, junit_of
 from nonsuch.checking.histories import FIRST_SEED
-from nonsuch.checking.limits import FILES_MIB, MEMORY_MIB
-from nonsuch.checking.page import page_of
+from nonsuch.checking.html_report import page_of
 from nonsuch.checking.program import swept
+from nonsuch.checking.resource_limits import FILES_MIB, MEMORY_MIB
 from nonsuch.checking.results import VERDICT_WIDTH, Report, Result, Verdict, details, summary
-from nonsuch.checking.running import SECONDS_MAX, Order
-from nonsuch.checking.running import check as checked
+from nonsuch.checking.runner import SECONDS_MAX, Order
+from nonsuch.checking.runner import check as checked
+from nonsuch.class_lists.columns import Chosen
 from nonsuch.cli import EXIT_NO, EXIT_SIGNAL, options
 from nonsuch.cli.commands.submissions import check_class
 from nonsuch.cli.inputs import chosen_target
@@ -30,9 +31,8 @@ from nonsuch.cli.terminal import output, print_result, printable
 from nonsuch.errors import os_errors_told
 from nonsuch.live.run import run_until_signal
 from nonsuch.system import programs, quoting
-from nonsuch.system.storing import write_result
-from nonsuch.text.lists.columns import Chosen
-from nonsuch.text.program import program
+from nonsuch.system.durable_files import write_result
+from nonsuch.text.program_name import program
 from nonsuch.text.quantities import check_bounds, parse_decimal
 
 EXIT_CANNOT_TELL = 3

@@ -14,9 +14,9 @@ from nonsuch.cli.options import argument, flag, option
 from nonsuch.cli.terminal import output, printable
 from nonsuch.errors import os_errors_told
 from nonsuch.system import programs, quoting
-from nonsuch.system.storing import has_content, write_common
-from nonsuch.text.program import program
-from nonsuch.text.rows import aligned
+from nonsuch.system.durable_files import has_content, write_common
+from nonsuch.text.program_name import program
+from nonsuch.text.tables import aligned
 
 
 class Sample(NamedTuple):

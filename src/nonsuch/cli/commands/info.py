@@ -12,14 +12,14 @@ from nonsuch.cli import options
 from nonsuch.cli.terminal import output, print_json
 from nonsuch.search.backends import Calibration, calibration, feature_groups
 from nonsuch.search.cache import cache_folder
-from nonsuch.search.generators import native
+from nonsuch.search.generators import jit
 from nonsuch.search.generators.hashes import algorithm_of
 from nonsuch.search.gpu.webgpu import Adapter
 from nonsuch.search.gpus import NO_ADAPTER, found_adapters, gpus_of, gpus_serve
 from nonsuch.search.machine import default_threads
 from nonsuch.search.measure import CASES, Case, Comparison, compare, search_rate
 from nonsuch.system import processors
-from nonsuch.text.words import format_rate
+from nonsuch.text.formatting import format_rate
 from nonsuch.work.hashes import TWICE, hash_names
 
 GPU_SECONDS = 0.2
@@ -143,8 +143,8 @@ def _gather(cases: list[Case], search: Comparison | None = None) -> _Info:
         search=search,
     )
     try:
-        facts.processor = native.host_model()
-        facts.compiler = native.compiler_version()
+        facts.processor = jit.host_model()
+        facts.compiler = jit.compiler_version()
         facts.features = list(feature_groups())
         for case in cases:
             kind, measured = case.puzzle.function.name, _calibration(case.puzzle, search)

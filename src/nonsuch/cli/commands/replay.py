@@ -24,8 +24,8 @@ from nonsuch.cli.dashboards import (
 )
 from nonsuch.cli.options import argument, option
 from nonsuch.live.run import run_until_signal
-from nonsuch.text.words import format_count, format_duration
-from nonsuch.web.access import Access
+from nonsuch.text.formatting import format_count, format_duration
+from nonsuch.web.access_settings import Access
 
 if TYPE_CHECKING:
     from nonsuch.web.feed import Feed

@@ -19,9 +19,9 @@ from nonsuch.cli.options import option
 from nonsuch.cli.terminal import errors, output, print_json
 from nonsuch.scenarios.base import BaseStory, Scenario, play_seed
 from nonsuch.search.machine import default_threads
-from nonsuch.search.workerpool import WorkerPool, result_of_seed
-from nonsuch.text.program import as_typed
-from nonsuch.text.words import format_count
+from nonsuch.subprocesses.executor import WorkerPool, result_of_seed
+from nonsuch.text.formatting import format_count
+from nonsuch.text.program_name import as_typed
 
 EXIT_BROKEN = 1
 SEEDS_MAX = 10**9

@@ -12,17 +12,17 @@ from typing import Annotated, NamedTuple
 
 from nonsuch import Halt, LocalError, Progress, Proof
 from nonsuch.cli import EXIT_SIGNAL, options
-from nonsuch.cli.answers import Answer, Source
+from nonsuch.cli.answer_output import Answer, Source
 from nonsuch.cli.options import option
-from nonsuch.cli.puzzles import Task, Typed, Wanted, read_subject
+from nonsuch.cli.puzzle_options import Task, Typed, Wanted, read_subject
 from nonsuch.cli.terminal import errors, output, printable
+from nonsuch.search.checkpointing import Saver, Store
 from nonsuch.search.progress import describe_search
-from nonsuch.search.saving import Saver, Store
-from nonsuch.search.series import Series
+from nonsuch.search.proof_series import Series
 from nonsuch.search.solver import Solver, opened_workers
 from nonsuch.system.signals import endings_noted, hangups_noted
-from nonsuch.text.bars import command_bar
-from nonsuch.text.words import plural
+from nonsuch.text.formatting import plural
+from nonsuch.text.progress_bars import command_bar
 
 OFF = "off"
 
@@ -124,11 +124,11 @@ def solve(
     how = _How(engine, threads, device, insecure, json)
     if resume is None and typed is not None and checkpoint in (None, OFF):
         return _Run(typed, typed.task(), None, how).run(saves=checkpoint is None)
-    from nonsuch.cli import resuming
+    from nonsuch.cli import checkpoint_options
 
     if checkpoint is not None and typed is not None:
-        return _Run(*resuming.opened(Path(checkpoint), typed, typed.task()), how).run()
-    return _Run(*resuming.resumed(Path(resume) if resume else None, typed), how).run()
+        return _Run(*checkpoint_options.opened(Path(checkpoint), typed, typed.task()), how).run()
+    return _Run(*checkpoint_options.resumed(Path(resume) if resume else None, typed), how).run()
 
 
 class _How(NamedTuple):
@@ -211,14 +211,14 @@ class _Run:
         return Source(engine, words, solver.slots, solver.gpu_names, checked=checked)
 
     def _new_store(self) -> Store:
-        from nonsuch.cli.resuming import new_checkpoint
+        from nonsuch.cli.checkpoint_options import new_checkpoint
 
         return new_checkpoint(self.typed, self.task)
 
     def _after_saving(self, saver: Saver, series: Series) -> None:
         """Say how to go on, if there is still a terminal."""
         if saver.store is not None and saver.is_needed:
-            from nonsuch.cli.resuming import resume_command
+            from nonsuch.cli.checkpoint_options import resume_command
 
             _say(f"to continue: {resume_command(saver.store.path, self.how.words())}")
         elif series.stopped and not saver.failure:

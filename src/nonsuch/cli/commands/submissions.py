@@ -14,31 +14,31 @@ from pathlib import Path
 import msgspec
 
 from nonsuch import LocalError
-from nonsuch.checking.crowd import STEP_FILES
-from nonsuch.checking.marking.copies import safe_name
+from nonsuch.checking.html_report import page_of
 from nonsuch.checking.marking.download import opened
-from nonsuch.checking.marking.folders import Submission, submissions_in
 from nonsuch.checking.marking.marks import MISSING, Mark, Marking
+from nonsuch.checking.marking.safe_copy import safe_name
+from nonsuch.checking.marking.submissions import Submission, submissions_in
 from nonsuch.checking.marking.workspace import Workspace
-from nonsuch.checking.page import page_of
 from nonsuch.checking.program import swept
 from nonsuch.checking.results import VERDICT_WIDTH, Ending, Verdict
-from nonsuch.checking.running import Order
+from nonsuch.checking.runner import Order
+from nonsuch.checking.shared_resources import STEP_FILES
+from nonsuch.class_lists.cells import is_mark
+from nonsuch.class_lists.class_list import read_list
+from nonsuch.class_lists.columns import Chosen
+from nonsuch.class_lists.gradebook import GRADEBOOK, Gradebook
 from nonsuch.cli.terminal import errors, output, print_result, printable
 from nonsuch.errors import os_errors_told
-from nonsuch.live.folders import temporary_folder
+from nonsuch.live.data_folders import temporary_folder
 from nonsuch.live.run import run_until_signal
 from nonsuch.search.machine import default_threads
+from nonsuch.system.durable_files import write_common, write_result
 from nonsuch.system.files import MOMENT_SECONDS, InUse, is_in_use
 from nonsuch.system.open_files import count_with_files, files_advice
-from nonsuch.system.storing import write_common, write_result
-from nonsuch.text.lists.cells import is_mark
-from nonsuch.text.lists.columns import Chosen
-from nonsuch.text.lists.gradebook import GRADEBOOK, Gradebook
-from nonsuch.text.lists.reading import read_list
-from nonsuch.text.rows import aligned
-from nonsuch.text.tables import table_bytes
-from nonsuch.text.words import plural
+from nonsuch.text.csv_files import table_bytes
+from nonsuch.text.formatting import plural
+from nonsuch.text.tables import aligned
 
 TABLE = "marks.csv"
 REPORTS = "reports"

@@ -10,7 +10,7 @@ from nonsuch.cli.access import read_token
 from nonsuch.cli.options import argument
 from nonsuch.cli.terminal import output, printable
 from nonsuch.errors import os_errors_told
-from nonsuch.system.storing import write_private_once
+from nonsuch.system.durable_files import write_private_once
 
 TOKEN_BYTES = 16
 

@@ -31,7 +31,7 @@ from nonsuch.cli.dashboards import (
     observed,
 )
 from nonsuch.cli.options import flag, option
-from nonsuch.fleets.controlled import Controlled
+from nonsuch.fleets.base import Controlled
 from nonsuch.fleets.localhost import LocalHost
 from nonsuch.fleets.processes import NODES_MAX, Demonstrated, ProcessFleet
 from nonsuch.fleets.simulated import SimulatedFleet
@@ -40,9 +40,9 @@ from nonsuch.scenarios.plans import Plan
 from nonsuch.search.gpus import chosen_adapters
 from nonsuch.search.machine import default_threads
 from nonsuch.system import quoting
-from nonsuch.text.program import program
-from nonsuch.text.words import format_rate
-from nonsuch.web.access import Access
+from nonsuch.text.formatting import format_rate
+from nonsuch.text.program_name import program
+from nonsuch.web.access_settings import Access
 from nonsuch.web.fleet import ProcessEnded
 from nonsuch.web.observations import Observation, event_name
 
@@ -269,7 +269,7 @@ def _steps(say: Say) -> Hear:
 
 def _demonstrate(make: Callable[[Path], Controlled]) -> int:
     """Run a fleet that ends by itself. Returns the exit code."""
-    from nonsuch.live.folders import temporary_folder
+    from nonsuch.live.data_folders import temporary_folder
 
     async def run() -> None:
         fleet = make(folder)
@@ -306,7 +306,7 @@ def _check_nodes(nodes: int, device: str | None) -> None:
 @contextlib.contextmanager
 def _folder(data: Path | None, say: Say) -> Iterator[Path]:
     """The folder for journals and ledgers."""
-    from nonsuch.live.folders import kept_folder, temporary_folder
+    from nonsuch.live.data_folders import kept_folder, temporary_folder
 
     with temporary_folder() if data is None else kept_folder(data) as folder:
         kept = "removed at the end; --data FOLDER keeps it" if data is None else "kept"

@@ -11,12 +11,12 @@ import msgspec
 from nonsuch import LocalError, Puzzle, Raw
 from nonsuch.cli import EXIT_NO, options
 from nonsuch.cli.inputs import parse_nonce, read_message
-from nonsuch.cli.nonces import as_written, doubt, readings, within_message
+from nonsuch.cli.nonce_option import as_written, doubt, readings, within_message
 from nonsuch.cli.options import option
-from nonsuch.cli.puzzles import Task, Wanted, read_subject
+from nonsuch.cli.puzzle_options import Task, Wanted, read_subject
 from nonsuch.cli.terminal import output, print_result, warn
-from nonsuch.cli.verdicts import NOTHING_CHECKED, Report, StampReport, Verdict
-from nonsuch.work import headers, mails
+from nonsuch.cli.verify_output import NOTHING_CHECKED, Report, StampReport, Verdict
+from nonsuch.work import bitcoin_header, hashcash_mail
 from nonsuch.work.hashcash import Stamp
 from nonsuch.work.hashes import hash_function
 from nonsuch.work.presets import preset_named
@@ -81,7 +81,7 @@ def verify(
         mail = preset == "hashcash"
         given = read_message(message, file, hexadecimal=hexadecimal, binary=binary, mail=mail)
         if chosen.takes_blocks:
-            given, remark = headers.chosen(given, claimed)
+            given, remark = bitcoin_header.chosen(given, claimed)
             if remark:
                 warn(remark)
         verdicts = _of_message(Subject.of(given, preset, function), given, nonce, claimed, wanted)
@@ -114,10 +114,10 @@ def _of_message(
     """The verdict on a message as it was `given`; for a mail, one for each stamp."""
     if subject.preset.takes_blocks:
         return [_of_block(subject, given, nonce, claimed, wanted)]
-    if not (subject.is_stamp and mails.is_mail(given)):
+    if not (subject.is_stamp and hashcash_mail.is_mail(given)):
         return [_of_subject(subject, nonce, claimed, wanted)]
     verdicts, errors = [], []
-    for stamp in mails.stamps_of(given):
+    for stamp in hashcash_mail.stamps_of(given):
         try:
             verdicts.append(_of_subject(subject._replace(message=stamp), nonce, claimed, wanted))
         except LocalError as error:
@@ -177,7 +177,7 @@ def _of_block(
     # The id in the JSON says nothing about another nonce or function.
     is_usual = puzzle == subject.preset.build(subject.message)
     if claimed is None and is_usual and puzzle.preimage(number).startswith(subject.message):
-        claimed = headers.claim_of(given)
+        claimed = bitcoin_header.claim_of(given)
     try:
         task = Task.to_verify(subject, wanted)
     except LocalError:

@@ -20,14 +20,14 @@ from pathlib import Path
 from typing import BinaryIO
 
 from nonsuch.errors import LocalError
-from nonsuch.live.databases import free_name, log_of, put_aside
 from nonsuch.live.journal import sqlite_format
 from nonsuch.live.journal.file import JournalChanged, JournalFile, replacing, why_not, write
 from nonsuch.live.journal.lines import Damaged, Entry, Reader, Unreadable, is_begun, quoted
+from nonsuch.live.sqlite_files import free_name, log_of, put_aside
 from nonsuch.node import Persist
 from nonsuch.system.files import remove, replace, sync_folder
 from nonsuch.system.locks import NO_LOCKS, claimed, locked
-from nonsuch.system.privacy import private_folder
+from nonsuch.system.permissions import private_folder
 from nonsuch.system.quoting import quote
 
 CHECK_SECONDS = 0.25

@@ -13,14 +13,14 @@ from pathlib import Path
 from typing import BinaryIO, NamedTuple
 
 from nonsuch.errors import LocalError, os_errors_told
-from nonsuch.live.databases import alone, put_aside, remove_logs
-from nonsuch.live.folders import temporary_folder
+from nonsuch.live.data_folders import temporary_folder
 from nonsuch.live.journal import sqlite_format
 from nonsuch.live.journal.file import entries_of, replacing, write
 from nonsuch.live.journal.lines import Damaged, Entry, Reader, Unreadable
+from nonsuch.live.sqlite_files import alone, put_aside, remove_logs
 from nonsuch.system.files import patiently, sync_folder
 from nonsuch.system.locks import claimed, locked
-from nonsuch.system.privacy import private_folder
+from nonsuch.system.permissions import private_folder
 
 
 class Contents(NamedTuple):

@@ -25,13 +25,13 @@ from pathlib import Path
 from typing import BinaryIO
 
 from nonsuch.errors import LocalError
-from nonsuch.live.databases import put_aside, remove_logs
 from nonsuch.live.journal.lines import Damaged, Entry, Kept, Reader, Unreadable, first_line, written
+from nonsuch.live.sqlite_files import put_aside, remove_logs
 from nonsuch.system.clock import Stopwatch
+from nonsuch.system.durable_files import Version, discard, version_at, version_of
 from nonsuch.system.files import read_at, remove, sync, sync_folder
 from nonsuch.system.locks import KEEPS_OTHERS_OUT, locked, replace_locked
-from nonsuch.system.privacy import give, private_folder
-from nonsuch.system.storing import Version, discard, version_at, version_of
+from nonsuch.system.permissions import give, private_folder
 
 ANEW_BYTES_MIN = 2**22
 """A shorter file is not written anew, however many of its records were replaced."""

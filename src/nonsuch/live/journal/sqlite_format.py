@@ -2,7 +2,7 @@
 
 They are only read here, so that a `Journal` can write them in today's format. A database is copied
 with its log, and SQLite merges the two copies into one file, which people can keep.
-`live/databases.py` checks that the log belongs to the database.
+`live/sqlite_files.py` checks that the log belongs to the database.
 
 SQLite applies a log up to the first frame whose checksums do not fit, and silently drops the rest.
 That is right for a commit that was interrupted, and wrong if a byte has changed on the disk. So a
@@ -27,7 +27,9 @@ from typing import BinaryIO, NamedTuple
 from zlib import crc32
 
 from nonsuch.errors import LocalError
-from nonsuch.live.databases import (
+from nonsuch.live.data_folders import temporary_folder
+from nonsuch.live.journal.lines import Damaged, Entry, Unreadable, quoted
+from nonsuch.live.sqlite_files import (
     alone,
     frames,
     has_damaged_log,
@@ -37,10 +39,8 @@ from nonsuch.live.databases import (
     log_of,
     put_stray_log_aside,
 )
-from nonsuch.live.folders import temporary_folder
-from nonsuch.live.journal.lines import Damaged, Entry, Unreadable, quoted
 from nonsuch.system.files import open_file, patiently, remove, sync
-from nonsuch.system.privacy import create_private
+from nonsuch.system.permissions import create_private
 
 BEGINNING = b"SQLite format 3\0"
 APPLICATION_ID = 0x6E6F6E73  # "nons"

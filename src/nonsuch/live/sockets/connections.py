@@ -15,7 +15,7 @@ from dataclasses import dataclass, field
 from typing import NamedTuple, Protocol, cast
 
 from nonsuch.node import Wire
-from nonsuch.protocols import services
+from nonsuch.protocols import service_detection
 from nonsuch.system.sockets import fault_of, keep_alive, reason
 from nonsuch.text.addresses import unmapped
 
@@ -88,9 +88,9 @@ class Connection(asyncio.Protocol):
     _is_read: bool = field(default=True, init=False)
 
     @property
-    def service(self) -> services.Service | None:
+    def service(self) -> service_detection.Service | None:
         """The service that the wire belongs to, if it has one."""
-        return services.service_of(self.wire)
+        return service_detection.service_of(self.wire)
 
     @property
     def has_tls(self) -> bool:
@@ -144,7 +144,7 @@ class Connection(asyncio.Protocol):
         self.transport = None
 
     def guard(self) -> None:
-        """Nothing is left to do: `probing.py` protects the token. Earlier programs may call it."""
+        """Nothing is left to do: `tls_probe.py` protects the token. Earlier programs may call it."""
 
     def write(self, data: bytes) -> None:
         """Give these bytes to the system to send."""

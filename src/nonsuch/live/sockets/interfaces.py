@@ -24,7 +24,7 @@ from ipaddress import ip_address
 from pathlib import Path
 from typing import NamedTuple
 
-from nonsuch.system.interfaces import interfaces
+from nonsuch.system.network_interfaces import interfaces
 from nonsuch.text.addresses import ANY_ADDRESS, is_loopback, is_number
 
 ELSEWHERE = {socket.AF_INET: "192.0.2.1", socket.AF_INET6: "2001:db8::1"}

@@ -13,7 +13,7 @@ _BELOW = {
     "pool": Command(".cli.pool:pool", "Run a pool with your own Bitcoin node"),
     "miner": Command(".cli.miner:miner", "Search nonces for any Stratum pool"),
     "node": Command(".cli.bitcoin:node", "Run a Bitcoin node on regtest"),
-    "doctor": Command(".cli.access:doctor", "Check a Bitcoin node for a pool"),
+    "doctor": Command(".cli.node_access:doctor", "Check a Bitcoin node for a pool"),
     "audit": Command(".cli.audit:audit", "Check what shared blocks have paid"),
 }
 

@@ -20,9 +20,9 @@ import msgspec
 
 from nonsuch.networks.bitcoin.coinbase import Coinbase, Outputs, compact_size
 from nonsuch.networks.bitcoin.merkle import merkle_root
-from nonsuch.networks.bitcoin.pool.split import Split
+from nonsuch.networks.bitcoin.pool.reward_split import Split
 from nonsuch.networks.bitcoin.template import BYTE_WEIGHT, Template
-from nonsuch.work.headers import LAYOUT
+from nonsuch.work.bitcoin_header import LAYOUT
 
 HEADER_BYTES = LAYOUT.size
 

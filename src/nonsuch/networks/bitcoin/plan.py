@@ -3,7 +3,7 @@
 from functools import partial
 
 from nonsuch.networks.bitcoin.stratum import MinerWire, PoolWire
-from nonsuch.protocols import services
+from nonsuch.protocols import service_detection
 from nonsuch.scenarios.plans import Interval, Plan
 
 PLAN = Plan(
@@ -12,7 +12,7 @@ PLAN = Plan(
     noun="miner",
     role="miner",
     names="miner-{}",
-    port=services.STRATUM.port,
+    port=service_detection.STRATUM.port,
     hub="pool",
     source="bitcoin-node",
     block=Interval(real=5.0, virtual=30.0),

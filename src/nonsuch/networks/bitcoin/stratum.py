@@ -30,7 +30,7 @@ from nonsuch.networks.bitcoin.difficulty import plain_digits, read_difficulty
 from nonsuch.networks.bitcoin.messages import NO_ID
 from nonsuch.networks.bitcoin.stratum2.keys import MISSING
 from nonsuch.networks.bitcoin.template import HASH_BYTES
-from nonsuch.protocols.services import STRATUM
+from nonsuch.protocols.service_detection import STRATUM
 from nonsuch.work.target import Target
 
 REQUEST_BYTES_MAX = 16_384

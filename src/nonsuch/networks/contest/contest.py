@@ -17,15 +17,14 @@ from collections.abc import Iterable
 from functools import partial
 
 from nonsuch import core
-from nonsuch.basics.recent import Recent
-from nonsuch.chain.budget import Budget
+from nonsuch.basics.bounded_dict import Recent
+from nonsuch.basics.token_buckets import Budget
 from nonsuch.core import Server
 from nonsuch.networks.contest import controls, facts
 from nonsuch.networks.contest.blocks import Refusal, split
 from nonsuch.networks.contest.judge import Judge
 from nonsuch.networks.contest.lesson import Lesson
 from nonsuch.networks.contest.marks import TASKS, Marks, Results, unlisted
-from nonsuch.networks.contest.matching import Person
 from nonsuch.networks.contest.messages import (
     Ask,
     Block,
@@ -52,9 +51,10 @@ from nonsuch.networks.contest.records import (
     Roster,
     Stage,
 )
-from nonsuch.networks.contest.report import Reporter
+from nonsuch.networks.contest.scoreboard import Reporter
 from nonsuch.networks.contest.settings import ContestSettings
 from nonsuch.networks.contest.statistics import ContestStatistics
+from nonsuch.networks.contest.student_matching import Person
 from nonsuch.node import Connected, Started
 from nonsuch.text.addresses import host_of
 

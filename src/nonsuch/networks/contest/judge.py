@@ -10,6 +10,7 @@ from collections.abc import Sequence
 
 from msgspec import structs
 
+from nonsuch.class_lists.cells import word_of
 from nonsuch.core import BaseCore
 from nonsuch.networks.contest import facts
 from nonsuch.networks.contest.activity import Activities
@@ -20,7 +21,6 @@ from nonsuch.networks.contest.people import People, Player
 from nonsuch.networks.contest.records import ANSWERS_SUBJECT, PEOPLE_SUBJECT, Answer
 from nonsuch.networks.contest.settings import ContestSettings
 from nonsuch.networks.contest.tasks import Tasks
-from nonsuch.text.lists.cells import word_of
 
 ANSWERS_MAX = 2**18
 """Answers that a chain keeps. A class of fifty people sends some 60,000 an hour in *fast*."""

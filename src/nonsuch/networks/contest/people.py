@@ -15,16 +15,16 @@ from typing import NamedTuple
 
 import msgspec
 
-from nonsuch.basics.recent import Recent
-from nonsuch.chain.budget import Budget
-from nonsuch.networks.contest import facts, matching
+from nonsuch.basics.bounded_dict import Recent
+from nonsuch.basics.token_buckets import Budget
+from nonsuch.class_lists.cells import word_of
+from nonsuch.class_lists.identity import NAME_CHARACTERS_MAX
+from nonsuch.networks.contest import facts, student_matching
 from nonsuch.networks.contest.blocks import Refusal
-from nonsuch.networks.contest.lines import shown
-from nonsuch.networks.contest.matching import Person
 from nonsuch.networks.contest.records import Enrolled
 from nonsuch.networks.contest.settings import ContestSettings
-from nonsuch.text.lists.cells import word_of
-from nonsuch.text.lists.identity import NAME_CHARACTERS_MAX
+from nonsuch.networks.contest.student_matching import Person
+from nonsuch.networks.contest.wire import shown
 
 ADDRESSES_MAX = 4096
 """Addresses whose wrong codes are remembered."""
@@ -125,7 +125,7 @@ class People:
         if self._settings.takes_free_names:
             self._by_code = {_folded(each.person.code): each for each in known}
         done = Enrolment([], _identify(known, former), defaultdict(list))
-        places = matching.matched(self._listed, [each.person for each in known])
+        places = student_matching.matched(self._listed, [each.person for each in known])
         earlier = {new: known[old] for new, old in places.items()}
         gone = {each.person.name for each in set(known) - set(earlier.values())}
         # People who share their first name all get their whole names.
@@ -138,8 +138,8 @@ class People:
                 done.changed.append(player)
                 if person.name in gone:
                     done.doubts[facts.NamesakesAdded].append(person.name)
-            elif player.person != (renewed := matching.renewed(person, player.person)):
-                for kind in matching.doubts(person, player.person):
+            elif player.person != (renewed := student_matching.renewed(person, player.person)):
+                for kind in student_matching.doubts(person, player.person):
                     done.doubts[kind].append(person.name)
                 player.person = renewed
                 done.changed.append(player)

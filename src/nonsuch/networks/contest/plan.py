@@ -1,7 +1,7 @@
 """A contest and its players, as fleets and scenarios start them."""
 
-from nonsuch.networks.contest.lines import LineWire, PlayerWire
-from nonsuch.protocols import services
+from nonsuch.networks.contest.wire import LineWire, PlayerWire
+from nonsuch.protocols import service_detection
 from nonsuch.scenarios.plans import Interval, Plan
 
 PLAN = Plan(
@@ -10,7 +10,7 @@ PLAN = Plan(
     noun="player",
     role="miner",
     names="player{}",  # Its name in blocks is the same.
-    port=services.CONTEST.port,
+    port=service_detection.CONTEST.port,
     nodes=4,
     hub="contest",
     block=Interval(real=2.0, virtual=10.0),

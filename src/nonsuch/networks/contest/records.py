@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import msgspec
 
+from nonsuch.class_lists.identity import Identity
 from nonsuch.protocols.frames import record_codec
-from nonsuch.text.lists.identity import Identity
 
 PEOPLE_SUBJECT = "people"
 ANSWERS_SUBJECT = "answers"

@@ -13,9 +13,9 @@ from collections.abc import Set
 
 import msgspec
 
+from nonsuch.networks.contest.difficulty import Pace
 from nonsuch.networks.contest.marks import ATTACK, FAST, FIND, START, TEXTS, Marks, texts_of
 from nonsuch.networks.contest.messages import Work
-from nonsuch.networks.contest.pace import Pace
 from nonsuch.networks.contest.records import RULES, Answer, Stage
 from nonsuch.networks.contest.settings import ContestSettings
 

@@ -11,8 +11,9 @@ import msgspec
 from nonsuch.cli import options
 from nonsuch.cli.access import check_strangers, parse_address
 from nonsuch.cli.inputs import chosen_target
-from nonsuch.cli.joining import WITHOUT_TOKEN, Way, joined
+from nonsuch.cli.join_instructions import WITHOUT_TOKEN, Way, joined
 from nonsuch.cli.logs import Logger, fact_logger
+from nonsuch.cli.node_dashboard import Page, Watching, dashboard_token
 from nonsuch.cli.options import argument, option
 from nonsuch.cli.serving import (
     Job,
@@ -27,8 +28,7 @@ from nonsuch.cli.serving import (
     tell_time,
 )
 from nonsuch.cli.terminal import is_shown_live, live_line, live_picture
-from nonsuch.cli.watching import Page, Watching, dashboard_token
-from nonsuch.live.children import Child, Children
+from nonsuch.live.child_processes import Child, Children
 from nonsuch.live.driver import Node
 from nonsuch.live.tcp import Address, Listener
 from nonsuch.networks.coordinator import facts, records
@@ -38,13 +38,13 @@ from nonsuch.networks.coordinator.header import STOCK_TARGET
 from nonsuch.networks.coordinator.settings import AgentSettings, CoordinatorSettings, RetargetName
 from nonsuch.networks.coordinator.statistics import CoordinatorStatistics
 from nonsuch.networks.coordinator.wire import HeaderWire
-from nonsuch.protocols import services
+from nonsuch.protocols import service_detection
 from nonsuch.text.addresses import Place, host_of, own_host
-from nonsuch.text.rows import aligned
-from nonsuch.text.words import format_count, format_duration, format_rate, plural
-from nonsuch.web.reports import NodeSeen, NodesSeen
+from nonsuch.text.formatting import format_count, format_duration, format_rate, plural
+from nonsuch.text.tables import aligned
+from nonsuch.web.node_reports import NodeSeen, NodesSeen
 
-COORDINATOR_PORT = services.COORDINATOR.port
+COORDINATOR_PORT = service_detection.COORDINATOR.port
 """The default port of a coordinator, which third-party agents use too."""
 
 AGENTS_OWN_MAX = 100
@@ -65,7 +65,7 @@ class AgentEnded(msgspec.Struct, frozen=True):
     status: int
 
 
-@joined(Way("agents", WITHOUT_TOKEN, "{program} agent {place}", services.COORDINATOR.port))
+@joined(Way("agents", WITHOUT_TOKEN, "{program} agent {place}", service_detection.COORDINATOR.port))
 def coordinator(
     host: options.Host = "127.0.0.1",
     port: Annotated[int, options.port("Port for agents")] = COORDINATOR_PORT,

@@ -19,7 +19,7 @@ import struct
 import msgspec
 
 from nonsuch.errors import LocalError
-from nonsuch.work.mistakes import Attempt
+from nonsuch.work.miner_mistakes import Attempt
 from nonsuch.work.presets import COORDINATOR_HEADER_SIZE, coordinator
 from nonsuch.work.puzzle import Puzzle, sha256d
 from nonsuch.work.target import Target

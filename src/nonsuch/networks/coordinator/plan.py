@@ -1,6 +1,6 @@
 """A coordinator and its agents, as fleets and scenarios start them."""
 
-from nonsuch.protocols import services
+from nonsuch.protocols import service_detection
 from nonsuch.scenarios.plans import Interval, Plan
 
 PLAN = Plan(
@@ -9,7 +9,7 @@ PLAN = Plan(
     noun="agent",
     role="agent",
     names="agent-{}",
-    port=services.COORDINATOR.port,
+    port=service_detection.COORDINATOR.port,
     hub="coordinator",
     block=Interval(real=2.0, virtual=10.0),
     lie="it sends unsolved headers back",

@@ -8,7 +8,7 @@ is not complete, and reports that as `Half`. The core decides how long it may ta
 from __future__ import annotations
 
 from nonsuch.networks.coordinator.header import HEADER_BYTES, Half, Header
-from nonsuch.protocols.services import COORDINATOR
+from nonsuch.protocols.service_detection import COORDINATOR
 
 
 class HeaderWire:

@@ -3,9 +3,9 @@
 Read first:
 
 1. `miner.py`: the longest-chain rule.
-2. `relay.py`: how blocks spread, and how a miner gets those that were lost.
+2. `propagation.py`: how blocks spread, and how a miner gets those that were lost.
 
-`published.py` and `gaps.py` have the exceptions for other people's miners.
+`third_party.py` and `missed_blocks.py` have the exceptions for other people's miners.
 """
 
 from nonsuch.registry import Command, Network
@@ -20,7 +20,7 @@ NETWORK = Network(
     scenarios={
         "gossip": ".scenarios.gossip:Play",
         "gossip-published": ".scenarios.mixed:Play",
-        "gossip-gaps": ".scenarios.gaps:Play",
+        "gossip-gaps": ".scenarios.missed_blocks:Play",
     },
     roles={"gossip": ".check.role:GossipMiner"},
     picture=".web.picture:GossipPart",

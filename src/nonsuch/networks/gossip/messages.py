@@ -1,7 +1,7 @@
 """The messages of gossip miners: blocks, and nothing else.
 
 There are no requests. A node that sends a block which the receiver knows shows how far its chain
-goes; the answer is what it lacks (`relay.py`). Source: COM-402, homework 9.
+goes; the answer is what it lacks (`propagation.py`). Source: COM-402, homework 9.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ import hashlib
 
 import msgspec
 
-from nonsuch.work.mistakes import Attempt, Mistake
+from nonsuch.work.miner_mistakes import Attempt, Mistake
 from nonsuch.work.presets import PARENT_SIZE, gossip
 
 DATA_BYTES_MAX = 4096

@@ -5,7 +5,7 @@
    blocks, or waits there for its parent as an *orphan*. The wire has checked its form before.
 3. **Choose** the branch with most work as the chain (`BlockTree.connect`). The target is fixed, so
    this is the longest one. Of equal branches the one seen first stays, but an own block wins a tie.
-4. **Follow**: pass each new block on (`relay.py`), and store it. If the tip has changed, the search
+4. **Follow**: pass each new block on (`propagation.py`), and store it. If the tip has changed, the search
    on the old one stops at once. The miner's payloads wait in a queue; those that a reorganisation
    removes from the chain return to it.
 
@@ -13,7 +13,7 @@ The root of the tree is an id that no block has, 32 zero bytes, which a genesis 
 parent. So a genesis needs work like any other block, and of several the branch with most work wins.
 If the settings pin a genesis, no other is accepted.
 
-Other people's miners cannot repeat a lost block. The exceptions for them are in `gaps.py`: on a
+Other people's miners cannot repeat a lost block. The exceptions for them are in `missed_blocks.py`: on a
 first reading, skip the lines with `_gaps`.
 """
 
@@ -25,7 +25,7 @@ from typing import TypeAlias
 import msgspec
 
 from nonsuch import node
-from nonsuch.basics.recent import Recent
+from nonsuch.basics.bounded_dict import Recent
 from nonsuch.chain.mempool import Mempool, TransactionRefused
 from nonsuch.chain.tree import (
     BlockTree,
@@ -43,8 +43,6 @@ from nonsuch.chain.validation import InvalidBlock, check_genesis, check_work
 from nonsuch.core import BaseCore
 from nonsuch.errors import LocalError
 from nonsuch.networks.gossip import facts
-from nonsuch.networks.gossip.gaps import ORPHANS, Gaps
-from nonsuch.networks.gossip.links import Links
 from nonsuch.networks.gossip.messages import (
     DATA_BYTES_MAX,
     NONCE_SIZE,
@@ -53,12 +51,14 @@ from nonsuch.networks.gossip.messages import (
     Block,
     Payload,
 )
-from nonsuch.networks.gossip.published import MixedRelay
-from nonsuch.networks.gossip.relay import Peer
+from nonsuch.networks.gossip.missed_blocks import ORPHANS, Gaps
+from nonsuch.networks.gossip.propagation import Peer
 from nonsuch.networks.gossip.settings import GossipSettings
 from nonsuch.networks.gossip.statistics import GossipStatistics, NeighbourStatistics
+from nonsuch.networks.gossip.tcp_fallback import Links
+from nonsuch.networks.gossip.third_party import MixedRelay
 from nonsuch.work.goals import First
-from nonsuch.work.mistakes import mistake_in_work
+from nonsuch.work.miner_mistakes import mistake_in_work
 from nonsuch.work.nonce import NONCE_COUNT_MAX
 from nonsuch.work.presets import gossip
 

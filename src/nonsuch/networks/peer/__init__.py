@@ -3,7 +3,7 @@
 There are two rules. Read first:
 
 1. `original.py`: the assignment's rule, which a peer follows with `--dialect text` or `pickle`.
-2. `rules.py`: ours, the committed rule: what makes a block valid.
+2. `consensus_rules.py`: ours, the committed rule: what makes a block valid.
 3. `ledger.py`: which chain wins under our rule, and what becomes of each transaction.
 
 `dialects/peer.py` is the core for the first rule, and `peer.py` for ours.

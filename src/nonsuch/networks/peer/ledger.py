@@ -48,9 +48,9 @@ from nonsuch.networks.peer.block import (
     read_body,
     read_header,
 )
+from nonsuch.networks.peer.consensus_rules import check_header, check_keys, check_transaction
 from nonsuch.networks.peer.messages import KNOWN_MAX, SHORT_KEY_BYTES
 from nonsuch.networks.peer.records import BlockKept, keys_kept
-from nonsuch.networks.peer.rules import check_header, check_keys, check_transaction
 from nonsuch.networks.peer.settings import PeerSettings
 
 CORRECTED_SECONDS = 60.0

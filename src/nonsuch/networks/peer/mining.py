@@ -8,15 +8,15 @@ other's work.
 
 from __future__ import annotations
 
-from nonsuch.basics.recent import Recent
+from nonsuch.basics.bounded_dict import Recent
 from nonsuch.chain.tree import Extended
 from nonsuch.chain.validation import InvalidBlock
 from nonsuch.errors import LocalError, shown
 from nonsuch.networks.peer import facts, messages
 from nonsuch.networks.peer.block import NONCE_COUNT, Template, target_of_bits
-from nonsuch.networks.peer.links import State
-from nonsuch.networks.peer.relay import Relay
-from nonsuch.networks.peer.rules import check_header
+from nonsuch.networks.peer.consensus_rules import check_header
+from nonsuch.networks.peer.propagation import Relay
+from nonsuch.networks.peer.shared_state import State
 from nonsuch.node import Cancel, Search, Searched
 from nonsuch.work.goals import First
 

@@ -5,10 +5,10 @@ two zero digits. It does not depend on the block that contains it. From the gene
 proofs are 5, 33, 155, 389, 227, 81, 196, 375, 301, 82, 363, 24, 387, 183, and then 100 again, on
 every chain and without end. So anyone can write any history without work. A block's `current_hash`
 does not help: it is a hash of joined texts, and needs no search. Our own peers use the rule in
-`rules.py`, whose proofs do commit to the block.
+`consensus_rules.py`, whose proofs do commit to the block.
 
 **Blocks.** When five transactions wait, a peer makes a block of them with the next proof. In
-`pickle` their times tell equal payments apart; in `text` they cannot (`dialects/entries.py`).
+`pickle` their times tell equal payments apart; in `text` they cannot (`dialects/transaction_identity.py`).
 
 **The longest valid chain wins** (`standing`, `check_block`). Every five seconds, a peer asks its
 neighbours for their whole chains (`dialects/peer.py`). Of two with the same length, the one whose
@@ -38,7 +38,7 @@ from nonsuch.errors import LocalError, RemoteProtocolError
 from nonsuch.networks.peer.block import BLOCK_TRANSACTIONS
 from nonsuch.networks.peer.dialects.messages import Block, Entry, Transaction, parse_request
 from nonsuch.networks.peer.dialects.pickle import PICKLE
-from nonsuch.networks.peer.dialects.records import plain
+from nonsuch.networks.peer.dialects.plain_blocks import plain
 from nonsuch.networks.peer.dialects.text import TEXT
 from nonsuch.work.presets import PEER_GENESIS_PROOF, PEER_TARGET, peer
 

@@ -13,10 +13,10 @@ import msgspec
 
 from nonsuch.chain.validation import WrongGenesis
 from nonsuch.networks.peer import original
-from nonsuch.networks.peer.dialects.entries import key_of
 from nonsuch.networks.peer.dialects.messages import ANSWER_BYTES_MAX, BLOCKS_MAX, Block, Entry
-from nonsuch.networks.peer.dialects.records import chain_text, json_chain_text
+from nonsuch.networks.peer.dialects.plain_blocks import chain_text, json_chain_text
 from nonsuch.networks.peer.dialects.text import TEXT
+from nonsuch.networks.peer.dialects.transaction_identity import key_of
 
 WAITING_BYTES_MAX = 2**19
 """Bytes of an answer that are reserved for a mempool of a thousand transactions."""

@@ -10,7 +10,7 @@
 This file receives the events of the core. `links` has what all parts share, `relay` passes on what
 is new, `sync` fetches what is missing, `mining` makes blocks, `commands` answers clients, `clocks`
 and `names` find mistakes that people must correct, and `ledger` is the chain itself, without any
-messages. This peer follows the committed rule (`rules.py`); the one in `dialects/peer.py` follows
+messages. This peer follows the committed rule (`consensus_rules.py`); the one in `dialects/peer.py` follows
 the assignment's original rule (`original.py`).
 
 **What is on disk when.** A transaction is `Accepted` when it is on disk, and a proof is rewarded
@@ -25,14 +25,14 @@ from nonsuch.core import Unexpected
 from nonsuch.errors import LocalError
 from nonsuch.networks.peer import facts, messages, records
 from nonsuch.networks.peer.block import Transaction
-from nonsuch.networks.peer.clocks import Clocks
-from nonsuch.networks.peer.commands import TOO_FAST, Commands, is_near, refusal
-from nonsuch.networks.peer.links import REFUSAL_COST, Session, State
+from nonsuch.networks.peer.client_requests import TOO_FAST, Commands, is_near, refusal
+from nonsuch.networks.peer.clock_skew import Clocks
+from nonsuch.networks.peer.consensus_rules import WrongTransaction, check_transaction
+from nonsuch.networks.peer.id_conflicts import Names
 from nonsuch.networks.peer.mining import Mining
-from nonsuch.networks.peer.names import Names
-from nonsuch.networks.peer.relay import Relay
-from nonsuch.networks.peer.rules import WrongTransaction, check_transaction
+from nonsuch.networks.peer.propagation import Relay
 from nonsuch.networks.peer.settings import PeerSettings
+from nonsuch.networks.peer.shared_state import REFUSAL_COST, Session, State
 from nonsuch.networks.peer.statistics import Standing
 from nonsuch.networks.peer.sync import Sync
 from nonsuch.node import LOCAL, Finish, Searched, Started, Stopping

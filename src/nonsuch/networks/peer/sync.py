@@ -25,9 +25,9 @@ from nonsuch.chain.validation import WrongParent, check_parent
 from nonsuch.errors import RemoteError
 from nonsuch.networks.peer import facts, messages
 from nonsuch.networks.peer.block import Block, BlockForm, Header
-from nonsuch.networks.peer.links import Claim, Session, State
-from nonsuch.networks.peer.relay import Relay
-from nonsuch.networks.peer.rules import check_body, check_header
+from nonsuch.networks.peer.consensus_rules import check_body, check_header
+from nonsuch.networks.peer.propagation import Relay
+from nonsuch.networks.peer.shared_state import Claim, Session, State
 
 WINDOW_BLOCKS = 2 * messages.BLOCKS_MAX
 """Blocks requested at once: two messages, so that one is checked while the next arrives."""

@@ -8,10 +8,10 @@ from __future__ import annotations
 
 import msgspec
 
-from nonsuch.networks.peer.encoded import EncodedOnce
+from nonsuch.networks.peer.encoding_cache import EncodedOnce
 from nonsuch.networks.peer.messages import Hello, Message
 from nonsuch.protocols.frames import FrameWire, framed
-from nonsuch.protocols.services import PEER
+from nonsuch.protocols.service_detection import PEER
 
 CLIENT_BYTES_MAX = 4096
 """Four times the length of a hello or a transaction with the longest texts."""

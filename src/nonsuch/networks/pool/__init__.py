@@ -1,9 +1,9 @@
 """The pool: clients submit jobs, a pool leases them in shards, and miners search these.
 
-Read three files first. `server/state.py` has the life of a job: cut, lease, give back, merge.
-`server/job.py` has its nonces and its answer, and `server/turns.py` whose turn it is.
+Read three files first. `server/job_lifecycle.py` has the life of a job: cut, lease, give back, merge.
+`server/job.py` has its nonces and its answer, and `server/fair_share.py` whose turn it is.
 
-`pool.py`, `miner.py` and `client.py` are the three cores, and `tracker.py` is a client with many
+`pool.py`, `miner.py` and `client.py` are the three cores, and `job_tracker.py` is a client with many
 jobs. `liteminer/` and `relay.py` are adapters: for LiteMiner's programs, and for a pool above this
 one.
 """
@@ -25,9 +25,9 @@ NETWORK = Network(
             epilog="nonsuch.cli.options:preset_table",
         ),
         "status": _STATUS,
-        "cancel": Command(".cli.jobs:cancel", "Cancel jobs at a pool"),
-        "pause": Command(".cli.jobs:pause", "Pause jobs at a pool"),
-        "resume": Command(".cli.jobs:resume", "Resume jobs, or change their priority"),
+        "cancel": Command(".cli.job_commands:cancel", "Cancel jobs at a pool"),
+        "pause": Command(".cli.job_commands:pause", "Pause jobs at a pool"),
+        "resume": Command(".cli.job_commands:resume", "Resume jobs, or change their priority"),
     },
     section="Pool",
     plan=".plan:PLAN",
@@ -37,7 +37,7 @@ NETWORK = Network(
     scenarios={
         "pool": ".scenarios.pool:Play",
         "relay": ".scenarios.relay:Play",
-        "hashes": ".scenarios.hashes:Play",
+        "hashes": ".scenarios.hash_functions:Play",
     },
     roles={
         "pool": ".check.pool:Pool",

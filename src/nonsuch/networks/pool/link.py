@@ -14,8 +14,8 @@ import random
 from nonsuch import core
 from nonsuch.core import BaseCore
 from nonsuch.networks.pool import facts, messages
+from nonsuch.networks.pool.heartbeats import ANSWER_SECONDS, DELAY_SECONDS_MAX, LATE_SECONDS
 from nonsuch.networks.pool.liteminer import LITEMINER
-from nonsuch.networks.pool.silence import ANSWER_SECONDS, DELAY_SECONDS_MAX, LATE_SECONDS
 from nonsuch.node import Backoff, Connected, Disconnected
 
 UNREACHED_SECONDS_MAX = 2.0

@@ -28,14 +28,18 @@ from itertools import islice
 
 import msgspec
 
-from nonsuch.basics.recent import Recent
+from nonsuch.basics.bounded_dict import Recent
 from nonsuch.core import Caller, Unexpected
 from nonsuch.errors import LocalError, RemoteProtocolError
 from nonsuch.networks.pool import facts, messages
+from nonsuch.networks.pool.heartbeats import (
+    ANSWER_SECONDS_MIN,
+    IDLE_BEAT_SECONDS,
+    idle_beat_seconds,
+)
 from nonsuch.networks.pool.link import Link
 from nonsuch.networks.pool.liteminer import LITEMINER
 from nonsuch.networks.pool.settings import HashLimits
-from nonsuch.networks.pool.silence import ANSWER_SECONDS_MIN, IDLE_BEAT_SECONDS, idle_beat_seconds
 from nonsuch.node import Advanced, Cancel, Capacity, Connected, Finish, Search, Searched
 from nonsuch.work.goals import Goal, Lowest, Shares
 from nonsuch.work.hashes import hash_function

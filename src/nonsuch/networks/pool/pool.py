@@ -1,6 +1,6 @@
 """The core of a pool: its connections, and which part handles each event.
 
-`server/state.py` has the life of a job; read it first. Here `jobs` gets the requests of clients,
+`server/job_lifecycle.py` has the life of a job; read it first. Here `jobs` gets the requests of clients,
 and `trust` the results of miners. After its message, a miner gets its next leases. `Pool.settle`
 shows what follows at the end of each event.
 
@@ -24,29 +24,29 @@ from msgspec.structs import replace
 
 from nonsuch.core import Unexpected
 from nonsuch.networks.pool import facts, messages, records
-from nonsuch.networks.pool.liteminer.adapter import adapt_peer
-from nonsuch.networks.pool.messages import ASK_WORDS, WORDS_MAX
-from nonsuch.networks.pool.server.checks import OWN
-from nonsuch.networks.pool.server.job import Job
-from nonsuch.networks.pool.server.jobs import ClientJob, Jobs
-from nonsuch.networks.pool.server.lease_reports import finished_statistics
-from nonsuch.networks.pool.server.profiles import MinerRecord
-from nonsuch.networks.pool.server.roster import Peer
-from nonsuch.networks.pool.server.serving import Serving
-from nonsuch.networks.pool.server.state import State
-from nonsuch.networks.pool.server.trust import Trust
-from nonsuch.networks.pool.settings import PoolSettings
-from nonsuch.networks.pool.silence import (
+from nonsuch.networks.pool.heartbeats import (
     BEATS_A_LEASE,
     LATE_SECONDS,
     answer_pause_seconds,
     answers_within,
     idle_beat_seconds,
 )
+from nonsuch.networks.pool.liteminer.adapter import adapt_peer
+from nonsuch.networks.pool.messages import ASK_WORDS, WORDS_MAX
+from nonsuch.networks.pool.server.audit_policy import Trust
+from nonsuch.networks.pool.server.client_jobs import ClientJob, Jobs
+from nonsuch.networks.pool.server.connected_miners import Peer
+from nonsuch.networks.pool.server.job import Job
+from nonsuch.networks.pool.server.job_lifecycle import State
+from nonsuch.networks.pool.server.lease_reports import finished_statistics
+from nonsuch.networks.pool.server.miner_record import MinerRecord
+from nonsuch.networks.pool.server.scheduler import Serving
+from nonsuch.networks.pool.server.slow_hashes import OWN
+from nonsuch.networks.pool.settings import PoolSettings
 from nonsuch.networks.pool.statistics import JobStatistics, MinerStatistics, PoolStatistics
 from nonsuch.networks.pool.wire import FRAME_BYTES_MAX
 from nonsuch.node import Connected, Searched, Started
-from nonsuch.protocols.probes import Plaintext, Probe
+from nonsuch.protocols.tls_probe import Plaintext, Probe
 from nonsuch.protocols.tokens import right_of
 from nonsuch.text.addresses import host_of, is_loopback
 from nonsuch.work.shares import Rehash, hashed_extremes

@@ -50,11 +50,11 @@ from nonsuch.networks.pool import facts, messages
 from nonsuch.networks.pool.miner import Miner, Reconsider, Unable
 from nonsuch.networks.pool.pool import DESCRIBED_MAX, Pool
 from nonsuch.networks.pool.records import JobOpened
-from nonsuch.networks.pool.server.dispatch import Dispatcher
+from nonsuch.networks.pool.server.client_jobs import check_job, prepare
 from nonsuch.networks.pool.server.job import Job
-from nonsuch.networks.pool.server.jobs import check_job, prepare
+from nonsuch.networks.pool.server.job_queue import Dispatcher
 from nonsuch.networks.pool.server.lease_reports import described
-from nonsuch.networks.pool.server.profiles import MinerRecord
+from nonsuch.networks.pool.server.miner_record import MinerRecord
 from nonsuch.networks.pool.settings import PoolSettings
 from nonsuch.networks.pool.statistics import PoolStatistics
 from nonsuch.work.goals import First, Shares

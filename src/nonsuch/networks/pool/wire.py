@@ -11,8 +11,8 @@ import msgspec
 
 from nonsuch.networks.pool.messages import MESSAGE_BYTES_MAX, Capacity, Hello, Message, leases_max
 from nonsuch.protocols.frames import FrameWire
-from nonsuch.protocols.probes import Plaintext, Probe
-from nonsuch.protocols.services import POOL
+from nonsuch.protocols.service_detection import POOL
+from nonsuch.protocols.tls_probe import Plaintext, Probe
 
 HELLO_BYTES_MAX = 4096
 """Four times the length of a hello with the longest token and name."""

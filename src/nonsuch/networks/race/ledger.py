@@ -5,7 +5,7 @@ takes part in the race (text, k); it does the races for one text one after the o
 gets a text late, or was down, finds that the race is already won. If two nodes get a text one after
 the other, they cannot both win the same race.
 
-The race (text, k) gets the k-th entry of its text: k is its *place*. (`places.py` finds the place
+The race (text, k) gets the k-th entry of its text: k is its *place*. (`ledger_position.py` finds the place
 if the ledger has older entries, or was replaced.) A node that has found the nonce *claims* the
 race. One process at a time locks the ledger and calls `Ledger.decide`. The entry is on disk before
 any node hears the result. It never changes, so all later claims lose. Which claim is the first?
@@ -28,7 +28,7 @@ from datetime import UTC, datetime, tzinfo
 import msgspec
 
 from nonsuch.errors import LocalError
-from nonsuch.work.mistakes import Attempt, Mistake, mistake_in_hash
+from nonsuch.work.miner_mistakes import Attempt, Mistake, mistake_in_hash
 from nonsuch.work.presets import race
 
 TIME_FORMAT = "%Y-%m-%d %H:%M:%S.%f"

@@ -13,7 +13,7 @@ Three nodes get the same text and search for the same nonce; the ledger decides 
 After `outage_seconds` it refuses new ones, or clients would never learn that no race ends.
 
 **LOCAL.** The driver sends the time (`Clock`). If the ledger is a file on this machine, the driver
-also answers all questions to the ledger (`serving.py`).
+also answers all questions to the ledger (`ledger_requests.py`).
 """
 
 from __future__ import annotations
@@ -25,8 +25,8 @@ from typing import Annotated, ClassVar
 import msgspec
 
 from nonsuch.networks.race import facts
-from nonsuch.networks.race.clients import Clients
-from nonsuch.networks.race.link import KEEPER, KeeperLink, State
+from nonsuch.networks.race.client_sessions import Clients
+from nonsuch.networks.race.ledger_link import KEEPER, KeeperLink, State
 from nonsuch.networks.race.messages import Answer, End, Fragment, Joined, Refused, Replaced, Welcome
 from nonsuch.networks.race.races import Races
 from nonsuch.networks.race.settings import RaceSettings

@@ -28,9 +28,9 @@ import msgspec
 from nonsuch.errors import LocalError
 from nonsuch.networks.race import facts
 from nonsuch.networks.race.ledger import Entry, key_of, time_text
-from nonsuch.networks.race.link import State
+from nonsuch.networks.race.ledger_link import State
+from nonsuch.networks.race.ledger_position import History
 from nonsuch.networks.race.messages import Leave, Lost, Won
-from nonsuch.networks.race.places import History
 from nonsuch.node import Cancel, Search, Searched
 from nonsuch.work.goals import First
 from nonsuch.work.presets import race

@@ -7,9 +7,9 @@ from collections.abc import Iterable
 
 from nonsuch.errors import LocalError
 from nonsuch.live.run import answered_in_time
-from nonsuch.live.sockets.connecting import connected, resolved
+from nonsuch.live.sockets.outgoing import connected, resolved
 from nonsuch.live.tcp import reason_of
-from nonsuch.protocols.services import RACE_NODE, recognised, wrong_service
+from nonsuch.protocols.service_detection import RACE_NODE, recognised, wrong_service
 from nonsuch.text.addresses import Place
 
 REPLY_BYTES_MAX = 4096

@@ -11,8 +11,8 @@ import msgspec
 from nonsuch.networks.race import messages
 from nonsuch.networks.race.messages import End, Fragment, Hello, Message, Reply
 from nonsuch.protocols.frames import FrameWire
-from nonsuch.protocols.probes import Plaintext, Probe
-from nonsuch.protocols.services import KEEPER
+from nonsuch.protocols.service_detection import KEEPER
+from nonsuch.protocols.tls_probe import Plaintext, Probe
 
 ANSWER_BYTES_MAX = 4096
 """Four times the length of a hello or an answer with the longest texts."""

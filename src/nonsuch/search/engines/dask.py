@@ -30,13 +30,13 @@ from typing import ParamSpec, TypeVar
 from distributed import CancelledError, KilledWorker
 from distributed import Future as DaskFuture
 
-from nonsuch.basics.recent import Recent
+from nonsuch.basics.bounded_dict import Recent
 from nonsuch.errors import LocalError
 from nonsuch.search.engines import dask_clusters
+from nonsuch.search.engines.background_loop import Loop
 from nonsuch.search.engines.dask_clusters import CLOSE_SECONDS, INSTALL, Connect, Size
 from nonsuch.search.engines.engine import HALTED_MAX, SLOTS_MAX, halt_here, job_of
-from nonsuch.search.engines.loop import Loop
-from nonsuch.search.engines.reopening import Reopening
+from nonsuch.search.engines.resilient_executor import Reopening
 
 WITHDRAW_SECONDS = 1.0
 """How long after a halt a piece may come back by itself; it usually takes about 20 ms."""

@@ -7,7 +7,7 @@ processes know, because other people may have accounts here.
 
 A client must have the Dask of its cluster, so this code must expect later versions. It imports only
 Dask's public names. Each connection tries what a search will read later; if that has changed,
-`opening.py` names the version.
+`factory.py` names the version.
 """
 
 from __future__ import annotations
@@ -29,11 +29,11 @@ from distributed import Client, LocalCluster, Security
 from tornado.iostream import SSLIOStream
 
 from nonsuch.errors import LocalError, extra_advice
+from nonsuch.search.engines.background_loop import Loop
 from nonsuch.search.engines.engine import Piece, perform, prepare_spawning, spawning
-from nonsuch.search.engines.loop import Loop
 from nonsuch.search.machine import default_threads, workers_possible
 from nonsuch.system.timers import timeout
-from nonsuch.system.workers import can_serve_forks, ignore_keys, start_fork_server
+from nonsuch.system.worker_start import can_serve_forks, ignore_keys, start_fork_server
 from nonsuch.text.addresses import is_loopback, read_url
 from nonsuch.work.goals import Lowest
 from nonsuch.work.puzzle import Puzzle

@@ -3,7 +3,7 @@
 Threads of this process share each search (`local.ThreadEngine`). Every other engine is a standard
 `concurrent.futures.Executor`, together with the number of pieces that it works on at once and a way
 to stop them. Its user cuts a search into *pieces*, keeps twice as many in flight as there are
-slots, and merges the answers (`spread.py`). Workers run `perform`: a function of this package with
+slots, and merges the answers (`distributed_search.py`). Workers run `perform`: a function of this package with
 plain values as arguments, so any executor can send it to a process or machine that has the package
 installed.
 
@@ -21,14 +21,14 @@ from contextlib import contextmanager, nullcontext, suppress
 from typing import NamedTuple, ParamSpec, Protocol, TypeVar, runtime_checkable
 from weakref import WeakValueDictionary
 
-from nonsuch.basics.recent import Recent
+from nonsuch.basics.bounded_dict import Recent
 from nonsuch.errors import LocalError
-from nonsuch.search.costs import is_costly
 from nonsuch.search.halt import Halt
-from nonsuch.search.interpreters import safe_path
+from nonsuch.search.hash_cost import is_costly
 from nonsuch.search.machine import refusals_told
 from nonsuch.search.searcher import run_search
-from nonsuch.system.workers import spawned_as_workers, start_tracker
+from nonsuch.subprocesses.interpreters import safe_path
+from nonsuch.system.worker_start import spawned_as_workers, start_tracker
 from nonsuch.work.goals import Goal
 from nonsuch.work.puzzle import Puzzle
 

@@ -46,7 +46,7 @@ from nonsuch.search.engines.engine import (
     starts_processes,
     submitted,
 )
-from nonsuch.search.engines.reopening import Reopening, killer_of
+from nonsuch.search.engines.resilient_executor import Reopening, killer_of
 from nonsuch.search.machine import start_if_allowed
 
 CLOSE_SECONDS = 5.0

@@ -16,20 +16,20 @@ from collections.abc import Callable
 from concurrent.futures import Executor, Future, ThreadPoolExecutor
 from dataclasses import dataclass, field
 
-from nonsuch.basics.recent import Recent
-from nonsuch.search.choice import threads_or_default
+from nonsuch.basics.bounded_dict import Recent
+from nonsuch.search.code_loader import load_kernel
 from nonsuch.search.engines.engine import HALTED_MAX, halt_here, job_of
-from nonsuch.search.engines.reopening import LOSSES_MAX
+from nonsuch.search.engines.resilient_executor import LOSSES_MAX
 from nonsuch.search.findings import Outcome
 from nonsuch.search.gpus import Gpus
 from nonsuch.search.halt import Halt
 from nonsuch.search.machine import ThreadsRefused, refusals_told, start_if_allowed
 from nonsuch.search.progress import Progress
-from nonsuch.search.ready import load_kernel
+from nonsuch.search.scanner_choice import threads_or_default
 from nonsuch.search.searcher import Searcher
 from nonsuch.search.segments import notify_once
-from nonsuch.search.workerpool import WorkerPool, settle
-from nonsuch.search.workers import Reply, Worker, tell
+from nonsuch.subprocesses.executor import WorkerPool, settle
+from nonsuch.subprocesses.worker import Reply, Worker, tell
 from nonsuch.work.goals import Goal
 from nonsuch.work.puzzle import Puzzle
 

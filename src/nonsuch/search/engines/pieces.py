@@ -26,9 +26,9 @@ from typing import NamedTuple
 
 import msgspec
 
-from nonsuch.search.costs import at_first, is_costly
 from nonsuch.search.engines.engine import Answer, Piece
 from nonsuch.search.findings import Findings, Outcome
+from nonsuch.search.hash_cost import at_first, is_costly
 from nonsuch.search.progress import Progress
 from nonsuch.search.scrypt import THREAD_NONCES_MIN, tables_for
 from nonsuch.search.searcher import until_of

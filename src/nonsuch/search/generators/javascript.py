@@ -13,7 +13,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from nonsuch.search.generators.expressions import expression
+from nonsuch.search.generators.c_expressions import expression
 from nonsuch.search.generators.graph import Kind, Node, Operand, Reference
 from nonsuch.search.generators.hashes.sha256 import SHA256
 from nonsuch.search.generators.simd128 import KEPT_WORD, input_word

@@ -1,6 +1,6 @@
 """A scan in vector code: one nonce a lane, 2 to 48 lanes a batch.
 
-Uniform and varying nodes become the same instructions on the same vector type (`vectors.py`); they
+Uniform and varying nodes become the same instructions on the same vector type (`vector_ir.py`); they
 differ only in where they stand, before the loop over lanes or inside it. A uniform value that the
 loop needs is then already spread over all lanes, in a register or, as there are more of them than
 registers, in a stack slot that the addition reads directly.
@@ -18,8 +18,6 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence
 
-from nonsuch.search.generators.columns import DERIVED_GROUP
-from nonsuch.search.generators.frame import Job, frame
 from nonsuch.search.generators.graph import (
     WORD_BITS,
     WORD_SIZE,
@@ -31,8 +29,15 @@ from nonsuch.search.generators.graph import (
     is_varying,
 )
 from nonsuch.search.generators.hashes.sha256 import SHA256
+from nonsuch.search.generators.scan_loop import Job, frame
 from nonsuch.search.generators.trace import Layout
-from nonsuch.search.generators.vectors import Names, Vectors, vector_attributes, vector_declarations
+from nonsuch.search.generators.vector_ir import (
+    Names,
+    Vectors,
+    vector_attributes,
+    vector_declarations,
+)
+from nonsuch.search.generators.word_tables import DERIVED_GROUP
 
 WRITTEN_OUT_MAX = 2
 """Up to this many blocks, SHA-256 is some percent faster without loops over its rounds."""

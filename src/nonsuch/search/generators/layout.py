@@ -41,14 +41,6 @@ from operator import sub, xor
 from typing import NamedTuple
 
 from nonsuch.errors import KernelUnavailable
-from nonsuch.search.generators.columns import (
-    DERIVED_GROUP,
-    Tail,
-    Words,
-    aligned_words,
-    derived_table,
-    tail_of,
-)
 from nonsuch.search.generators.graph import (
     WORD_BITS,
     WORD_MASK,
@@ -58,6 +50,14 @@ from nonsuch.search.generators.hashes import DOUBLE, algorithm_of
 from nonsuch.search.generators.hashes.algorithm import Algorithm, State
 from nonsuch.search.generators.midstates import midstate
 from nonsuch.search.generators.trace import Layout
+from nonsuch.search.generators.word_tables import (
+    DERIVED_GROUP,
+    Tail,
+    Words,
+    aligned_words,
+    derived_table,
+    tail_of,
+)
 from nonsuch.work.nonce import Decimal, Digits, Raw, digits_of, text_count
 from nonsuch.work.puzzle import DIGEST_BITS, DIGITS_SWAPPED, Puzzle
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import functools
 from collections.abc import Callable, Sequence
 
-from nonsuch.search.generators.expressions import expression
+from nonsuch.search.generators.c_expressions import expression
 from nonsuch.search.generators.graph import WORD_MASK, Operand
 from nonsuch.search.generators.hashes.algorithm import Algorithm, State
 from nonsuch.search.generators.trace import trace_block

@@ -12,7 +12,7 @@ from nonsuch.search.generators.hashes.algorithm import BLOCK_WORDS
 from nonsuch.search.generators.hashes.sha256 import SHA256
 from nonsuch.search.generators.ir import Value
 from nonsuch.search.generators.romix import Lanes
-from nonsuch.search.generators.vectors import block_function, vector_declarations
+from nonsuch.search.generators.vector_ir import block_function, vector_declarations
 from nonsuch.work.puzzle import BLOCK_SIZE, DIGEST_SIZE
 
 _STATE_WORDS = DIGEST_SIZE // WORD_SIZE

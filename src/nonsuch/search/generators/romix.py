@@ -23,7 +23,7 @@ from functools import partial
 
 from nonsuch.search.generators.graph import WORD_SIZE
 from nonsuch.search.generators.ir import Value
-from nonsuch.search.generators.vectors import Vectors
+from nonsuch.search.generators.vector_ir import Vectors
 
 GROUPS_MAX = 2
 LANES_MAX = 8

@@ -12,14 +12,14 @@ from itertools import groupby
 
 from nonsuch.errors import KernelUnavailable
 from nonsuch.search.backends import feature_groups, host_processor
-from nonsuch.search.generators import native, romix
-from nonsuch.search.generators.batches import Batches, scan_function
+from nonsuch.search.generators import jit, romix
 from nonsuch.search.generators.graph import WORD_SIZE
 from nonsuch.search.generators.layout import offset_of, word_of
 from nonsuch.search.generators.pbkdf2 import pbkdf2_functions
-from nonsuch.search.generators.vectors import vector_attributes
+from nonsuch.search.generators.scrypt_loop import Batches, scan_function
+from nonsuch.search.generators.vector_ir import vector_attributes
 from nonsuch.search.halt import Halt
-from nonsuch.system.pages import Pages
+from nonsuch.system.memory_pages import Pages
 from nonsuch.work.hashes import HashFunction, hash_function
 from nonsuch.work.nonce import Decimal, Digits
 from nonsuch.work.puzzle import DIGEST_SIZE, Puzzle
@@ -109,14 +109,14 @@ class ScryptCode:
     """The functions of the module. Raises `KernelUnavailable` if this machine cannot run them."""
 
     def __init__(self) -> None:
-        style = style_for(feature_groups(), native.host_model())
+        style = style_for(feature_groups(), jit.host_model())
         at, number = ctypes.c_void_p, ctypes.c_uint64
         prototypes = {
             "pbkdf2": ctypes.CFUNCTYPE(None, at, number, at, number, at, number, number),
             "romix": ctypes.CFUNCTYPE(None, at, number, number, number, at, number, at),
             "scan": ctypes.CFUNCTYPE(None, at),
         }
-        functions = native.compile_functions(scrypt_module(style), host_processor(), prototypes)
+        functions = jit.compile_functions(scrypt_module(style), host_processor(), prototypes)
         self._pbkdf2, self._romix = functions["pbkdf2"], functions["romix"]
         self._scan = functions["scan"]
         self.lanes = style.lanes

@@ -15,7 +15,7 @@ There is no graph here: the instructions are too large to fold. What is uniform 
 leaves the loop, group of four words by group of four words: a nonce in words 6 and 7 leaves the
 first six rounds, and the sums of uniform words with their round constants, outside.
 
-An x86 processor with AVX2 has a faster loop, `streams.py`, unless it is slow at mixing the two.
+An x86 processor with AVX2 has a faster loop, `sha_assembly.py`, unless it is slow at mixing the two.
 
 Sources: Intel, "SHA Extensions" (2013); Arm Architecture Reference Manual, SHA256H, SHA256H2,
 SHA256SU0, SHA256SU1.
@@ -27,11 +27,11 @@ from abc import ABC, abstractmethod
 from collections.abc import Mapping, Sequence
 from typing import ClassVar, NamedTuple
 
-from nonsuch.search.generators.frame import frame, job_address
 from nonsuch.search.generators.graph import WORD_SIZE
 from nonsuch.search.generators.hashes.algorithm import BLOCK_WORDS
 from nonsuch.search.generators.hashes.sha256 import INITIAL_STATE, ROUND_CONSTANTS, SHA256
 from nonsuch.search.generators.ir import Code, vector_of
+from nonsuch.search.generators.scan_loop import frame, job_address
 from nonsuch.search.generators.trace import LOW_DIGITS, SECOND_HASH_PADDING, Layout
 
 VECTOR = "<4 x i32>"

@@ -19,7 +19,7 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-from nonsuch.search.generators.expressions import expression
+from nonsuch.search.generators.c_expressions import expression
 from nonsuch.search.generators.graph import Kind, Node, Operand
 from nonsuch.search.generators.hashes.algorithm import BLOCK_WORDS
 from nonsuch.search.generators.layout import ROW_WORDS

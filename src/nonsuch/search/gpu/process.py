@@ -25,9 +25,9 @@ from nonsuch.errors import KernelUnavailable, LocalError
 from nonsuch.search.gpu import webgpu
 from nonsuch.search.halt import Halt
 from nonsuch.search.machine import ThreadsRefused, refusals_told
-from nonsuch.search.workers import END_SECONDS, Call, Reply, Worker
+from nonsuch.subprocesses.worker import END_SECONDS, Call, Reply, Worker
 from nonsuch.system.clock import Stopwatch
-from nonsuch.system.waiting import read_within
+from nonsuch.system.interruptible_waits import read_within
 
 if TYPE_CHECKING:
     import wgpu

@@ -9,15 +9,15 @@ from typing import NamedTuple
 from nonsuch import LocalError
 from nonsuch.study.cli.tables import parameters_table
 from nonsuch.study.experiment import Experiment, Parameter, Value
-from nonsuch.study.files import Statement, is_statement, read_statement
-from nonsuch.study.finding import find
-from nonsuch.study.jobs import Job
+from nonsuch.study.loading import find
 from nonsuch.study.paper import Paper
-from nonsuch.study.running import SEED_MAX, SEED_STRIDE
+from nonsuch.study.parameter_values import Given, check_name, points_of, values_of, varied
+from nonsuch.study.runner import SEED_MAX, SEED_STRIDE
+from nonsuch.study.runs import Job
 from nonsuch.study.table import check_columns
-from nonsuch.study.values import Given, check_name, points_of, values_of, varied
+from nonsuch.study.toml_files import Statement, is_statement, read_statement
 from nonsuch.system import quoting
-from nonsuch.text.program import NAME, option_of
+from nonsuch.text.program_name import NAME, option_of
 
 OWN_OPTIONS = (
     *("precision", "seed", "processes", "out", "plot", "json", "verify", "quick", "help"),

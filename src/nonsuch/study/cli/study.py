@@ -19,7 +19,9 @@ from nonsuch.cli.inputs import check_processes
 from nonsuch.cli.options import argument, flag, option
 from nonsuch.cli.terminal import errors, output, print_result
 from nonsuch.live.run import run_until_signal
-from nonsuch.search.engines.loop import Loop
+from nonsuch.search.engines.background_loop import Loop
+from nonsuch.study.block_history import play_history
+from nonsuch.study.checkpoint import Kept, kept_path
 from nonsuch.study.cli.arguments import Plan, planned, planned_paper, single_point, split
 from nonsuch.study.cli.output import Outputs
 from nonsuch.study.cli.tables import (
@@ -29,25 +31,23 @@ from nonsuch.study.cli.tables import (
     names_table,
     paper_report,
 )
-from nonsuch.study.code import code_hash, program_text
-from nonsuch.study.finding import built_in
-from nonsuch.study.history import play_history
-from nonsuch.study.jobs import Job
-from nonsuch.study.keeping import Kept, kept_path
+from nonsuch.study.code_hash import code_hash, program_text
+from nonsuch.study.loading import built_in
 from nonsuch.study.paper import Paper, find_paper
 from nonsuch.study.papers import PAPERS
+from nonsuch.study.parameter_values import Given
 from nonsuch.study.reports.report import study_report
-from nonsuch.study.running import SEED_MAX, SEED_STRIDE, Progress, play
+from nonsuch.study.runner import SEED_MAX, SEED_STRIDE, Progress, play
+from nonsuch.study.runs import Job
 from nonsuch.study.table import Result, row_of
-from nonsuch.study.values import Given
 from nonsuch.study.verify import OFF, is_wrong
 from nonsuch.study.verify import verify as verify_all
-from nonsuch.system.storing import state_folder
-from nonsuch.system.waiting import result_of
-from nonsuch.text.bars import command_bar
-from nonsuch.text.program import program
-from nonsuch.text.words import plural
-from nonsuch.web.access import Access
+from nonsuch.system.durable_files import state_folder
+from nonsuch.system.interruptible_waits import result_of
+from nonsuch.text.formatting import plural
+from nonsuch.text.program_name import program
+from nonsuch.text.progress_bars import command_bar
+from nonsuch.web.access_settings import Access
 
 if TYPE_CHECKING:
     from nonsuch.study.web.fleet import StudyFleet

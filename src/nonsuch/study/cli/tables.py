@@ -5,9 +5,10 @@ from __future__ import annotations
 import textwrap
 from collections.abc import Mapping, Sequence
 
+from nonsuch.study.block_history import History
 from nonsuch.study.experiment import Experiment, Value
-from nonsuch.study.history import History
 from nonsuch.study.paper import Comparison, Number, Paper, Part, compared, paper_rows
+from nonsuch.study.parameter_values import chosen, value_text
 from nonsuch.study.reports.report import (
     UNWRITTEN,
     Report,
@@ -18,12 +19,11 @@ from nonsuch.study.reports.report import (
     titled,
 )
 from nonsuch.study.table import Entry, Result, estimate_text, theory_text
-from nonsuch.study.values import chosen, value_text
 from nonsuch.study.verify import is_wrong
 from nonsuch.text.encodings import escape_controls
-from nonsuch.text.program import option_of
-from nonsuch.text.rows import Table, aligned
-from nonsuch.text.words import format_count
+from nonsuch.text.formatting import format_count
+from nonsuch.text.program_name import option_of
+from nonsuch.text.tables import Table, aligned
 
 HELP_WIDTH = 78
 OPTION_WIDTH = 22

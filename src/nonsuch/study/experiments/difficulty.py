@@ -19,8 +19,8 @@ from typing import cast
 
 from nonsuch.chain.retarget import Retarget
 from nonsuch.errors import LocalError
+from nonsuch.study.block_schedule import stream
 from nonsuch.study.experiment import Experiment, Measure, Parameter, Point, Ratio, Run, Theory
-from nonsuch.study.plan import stream
 from nonsuch.study.retargeting import theory as ruletheory
 from nonsuch.study.retargeting.chain import (
     PERIOD,

@@ -11,10 +11,10 @@ from collections.abc import Iterator, Mapping
 
 from nonsuch.errors import LocalError
 from nonsuch.study import theory
-from nonsuch.study.engine import play
+from nonsuch.study.block_schedule import Find, finds
 from nonsuch.study.experiment import Experiment, Measure, Parameter, Point, Ratio, Run, Theory
+from nonsuch.study.fast_engine import play
 from nonsuch.study.network import Network
-from nonsuch.study.plan import Find, finds
 
 BLOCKS = 40_000
 """Expected blocks in a run, in all partitions together."""

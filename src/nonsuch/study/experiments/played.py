@@ -13,11 +13,11 @@ from itertools import count, takewhile
 from typing import NamedTuple, Protocol
 
 from nonsuch.errors import LocalError
-from nonsuch.study import engine, judge
+from nonsuch.study import fast_engine, world_engine
+from nonsuch.study.block_schedule import Find, finds
 from nonsuch.study.blocks import Blocks
 from nonsuch.study.experiment import Experiment, Luck, Parameter, Point, Run, Theory, Value
 from nonsuch.study.network import Network
-from nonsuch.study.plan import Find, finds
 from nonsuch.study.seeding import seeded
 from nonsuch.study.strategies import Strategy
 
@@ -64,7 +64,7 @@ class Setup(NamedTuple):
 
     weights: Sequence[float]
     network: Network
-    strategies: Mapping[int, Strategy] = engine.HONEST
+    strategies: Mapping[int, Strategy] = fast_engine.HONEST
     interval: float = INTERVAL
     names: Sequence[str] = ()
     is_open: Callable[[], bool] = lambda: False
@@ -141,7 +141,7 @@ def _history(
     """Play one run with the engine that the values name."""
     point = Point(values)
     setup, loss = experiment.setup(point), point.number("loss")
-    player: Player = engine.play
+    player: Player = fast_engine.play
     if point["engine"] == "world":
         blocks = min(blocks, _world_blocks(len(setup.weights), loss))
         player = shipped_miners(setup, loss)
@@ -153,7 +153,7 @@ last_history = lru_cache(maxsize=1)(_history)
 
 
 def play(
-    setup: Setup, seed: int, blocks: int, player: Player = engine.play, *, whole: bool = False
+    setup: Setup, seed: int, blocks: int, player: Player = fast_engine.play, *, whole: bool = False
 ) -> Blocks:
     """Draw a history with this number of blocks, and play it.
 
@@ -171,7 +171,7 @@ def shipped_miners(
     setup: Setup, loss: float, hear: Callable[[float, int, object], None] | None = None
 ) -> Player:
     """The product's own miners as a player. `hear` gets the facts that they report."""
-    return partial(judge.play, loss=loss, echo_seconds=setup.interval, hear=hear)
+    return partial(world_engine.play, loss=loss, echo_seconds=setup.interval, hear=hear)
 
 
 def _world_blocks(miners: int, loss: float) -> int:

@@ -15,9 +15,9 @@ from collections.abc import Callable, Mapping, Sequence
 
 from nonsuch.errors import LocalError
 from nonsuch.study import theory
+from nonsuch.study.block_schedule import stream
 from nonsuch.study.experiment import Experiment, Measure, Parameter, Point, Ratio, Run, Theory
 from nonsuch.study.network import Network
-from nonsuch.study.plan import stream
 
 LINKS = 200_000
 """Ends of links in all networks of a run. So a run takes about as long for any size of network."""

@@ -11,10 +11,10 @@ from typing import NamedTuple, TypeAlias
 
 from nonsuch.errors import LocalError
 from nonsuch.study.experiment import Experiment, Measure, Parameter, Point, Theory, Value
+from nonsuch.study.parameter_values import chosen, value_text, varied
 from nonsuch.study.plots.scales import Scale, labels, scale_for
 from nonsuch.study.reports.report import setting_text
 from nonsuch.study.table import Entry, remarks_of, theories_of
-from nonsuch.study.values import chosen, value_text, varied
 
 THEORY_POINTS = 81
 """Enough for a smooth line on paper."""

@@ -9,6 +9,7 @@ from typing import NamedTuple
 from msgspec.json import encode
 
 from nonsuch.study.experiment import Experiment, Measure, Parameter, Point
+from nonsuch.study.parameter_values import value_text, varied
 from nonsuch.study.reports.latex import tex_text
 from nonsuch.study.table import (
     Cell,
@@ -22,12 +23,11 @@ from nonsuch.study.table import (
     row_of,
     theory_text,
 )
-from nonsuch.study.values import value_text, varied
+from nonsuch.text.csv_files import as_text
 from nonsuch.text.drawing import write_file
 from nonsuch.text.encodings import escape_controls
-from nonsuch.text.rows import Table
-from nonsuch.text.tables import as_text
-from nonsuch.text.words import format_count
+from nonsuch.text.formatting import format_count
+from nonsuch.text.tables import Table
 
 TABLE_SUFFIXES = (".csv", ".json", ".tex")
 

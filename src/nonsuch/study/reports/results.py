@@ -14,15 +14,15 @@ from pathlib import Path
 from typing import Self
 
 from nonsuch.errors import LocalError
-from nonsuch.study.code import code_hash
+from nonsuch.study.code_hash import code_hash
 from nonsuch.study.experiment import Experiment, Point, Run, Theory
+from nonsuch.study.parameter_values import check_name, varied
 from nonsuch.study.plots import graph
 from nonsuch.study.plots.file import svg_text
 from nonsuch.study.reports.report import TABLE_SUFFIXES, Report, results_table
 from nonsuch.study.table import Cell, Entry, Result, entries_of, origins_of, row_of
-from nonsuch.study.values import check_name, varied
 from nonsuch.text.drawing import SUFFIXES, Drawing, check_file, check_picture
-from nonsuch.text.rows import Rows, Table, table_html
+from nonsuch.text.tables import Rows, Table, table_html
 
 
 class _Known(dict[str, Entry]):

@@ -15,21 +15,21 @@ from functools import partial
 import msgspec
 
 from nonsuch.errors import LocalError
+from nonsuch.study.block_history import History, play_history, why_no_history
 from nonsuch.study.experiment import Experiment, Point, Run
-from nonsuch.study.files import is_statement
-from nonsuch.study.history import History, play_history, why_no_history
-from nonsuch.study.jobs import Job
+from nonsuch.study.parameter_values import chosen
 from nonsuch.study.plots.graph import title_of
-from nonsuch.study.running import Progress, seed_of
+from nonsuch.study.runner import Progress, seed_of
+from nonsuch.study.runs import Job
 from nonsuch.study.table import Result
-from nonsuch.study.values import chosen
+from nonsuch.study.toml_files import is_statement
 from nonsuch.study.web import rows
 from nonsuch.study.web.picture import BlockSent, BlockWithheld, HistoryBegun, StudyDrawn
 from nonsuch.study.web.plot import StudyPlot
 from nonsuch.system import quoting
 from nonsuch.system.clock import monotonic
-from nonsuch.text.program import option_of, program
-from nonsuch.text.scripts import failure
+from nonsuch.text.program_name import option_of, program
+from nonsuch.text.user_scripts import failure
 from nonsuch.web.feed import Feed
 from nonsuch.web.fleet import Fleet
 from nonsuch.web.observations import Observation, observed_fact

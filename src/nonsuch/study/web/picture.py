@@ -13,7 +13,7 @@ from nonsuch.networks.gossip.web.picture import GossipPart
 from nonsuch.study.web.rows import History, Panel, Study
 from nonsuch.web.observations import Observation
 from nonsuch.web.pictures.board import Board
-from nonsuch.web.pictures.sentences import Again
+from nonsuch.web.pictures.event_sentences import Again
 from nonsuch.web.tables import Table
 
 PANELS_MAX = 20

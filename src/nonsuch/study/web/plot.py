@@ -9,8 +9,9 @@ import time
 from collections.abc import Iterator, Sequence
 
 from nonsuch.study.experiment import Measure, Run, Value
-from nonsuch.study.jobs import Job
+from nonsuch.study.parameter_values import chosen, varied
 from nonsuch.study.plots import graph
+from nonsuch.study.runs import Job
 from nonsuch.study.table import (
     Entry,
     Result,
@@ -19,7 +20,6 @@ from nonsuch.study.table import (
     theories_of,
     theory_text,
 )
-from nonsuch.study.values import chosen, varied
 from nonsuch.study.web import rows
 
 DIGITS = 4

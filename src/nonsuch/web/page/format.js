@@ -41,7 +41,7 @@ const SMALL = new Intl.NumberFormat("en", { maximumSignificantDigits: 3 });
  * @param {number} value */
 export const difficulty = (value) => (value < 1 ? SMALL.format(value) : short(value));
 
-/** Hashes a second, as `text/words.py` writes them. @param {number | null | undefined} value */
+/** Hashes a second, as `text/formatting.py` writes them. @param {number | null | undefined} value */
 export function rate(value) {
   if (value == null) return "–";
   const text = short(value);

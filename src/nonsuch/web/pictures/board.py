@@ -5,7 +5,7 @@ nodes, such as a miner from another machine, get a row when a node reports them,
 time after they have left. Facts of different processes come in any order: a node's first fact may
 come before the fleet reports its start, and the last one after its end.
 
-People are told in sentences (`nonsuch.web.pictures.sentences`) about faults and their consequences,
+People are told in sentences (`nonsuch.web.pictures.event_sentences`) about faults and their consequences,
 nodes that join or leave, and answers and wins. A node's row has no such sentence: it shows only
 what holds now.
 """
@@ -21,18 +21,24 @@ from typing import ClassVar, get_type_hints
 
 import msgspec
 
-from nonsuch.basics.intervals import wilson
-from nonsuch.basics.names import Names
-from nonsuch.basics.recent import Recent
+from nonsuch.basics.bounded_dict import Recent
+from nonsuch.basics.confidence_intervals import wilson
+from nonsuch.basics.person_names import Names
 from nonsuch.reporting import Fact
 from nonsuch.scenarios.plans import Plan
 from nonsuch.tally import HashesCounted
-from nonsuch.text.words import format_duration, plural
-from nonsuch.web import fleet, reports
+from nonsuch.text.formatting import format_duration, plural
+from nonsuch.web import fleet, node_reports
 from nonsuch.web.observations import Observation, event_name
+from nonsuch.web.pictures.event_sentences import (
+    TOLD_CHARACTERS_MAX,
+    Again,
+    Sentences,
+    Words,
+    general,
+)
 from nonsuch.web.pictures.links import TRAVELS_MAX, Links
-from nonsuch.web.pictures.marks import Marks
-from nonsuch.web.pictures.sentences import TOLD_CHARACTERS_MAX, Again, Sentences, Words, general
+from nonsuch.web.pictures.timeline_marks import Marks
 from nonsuch.web.rows import GONE, About, Kind, Node, NodeState, Rate, Told, TravelKind, Weight
 from nonsuch.web.tables import Single, Table
 
@@ -307,7 +313,7 @@ class Board:
         """
         named = self._seen.get((name, address))
         if named is None:
-            if len(self._seen) >= 2 * reports.SEEN_MAX:
+            if len(self._seen) >= 2 * node_reports.SEEN_MAX:
                 return address
             named = self._people.take(name)
             if named == self.about.row.reporter:
@@ -315,12 +321,12 @@ class Board:
             self._seen[name, address] = named
         return named
 
-    def nodes_seen(self, now: Observation, fact: reports.NodesSeen) -> None:
+    def nodes_seen(self, now: Observation, fact: node_reports.NodesSeen) -> None:
         """Update the rows of all nodes that the only reporter knows."""
         reporter = self.about.row.reporter or None
         nodes = {
             (each.name, each.address): each
-            for each in fact.nodes[: reports.SEEN_MAX]
+            for each in fact.nodes[: node_reports.SEEN_MAX]
             if each.name == reporter or (each.name and not self.is_own(each.name))
         }
         gone = [self._seen.pop(key) for key in list(self._seen) if key not in nodes]
@@ -337,7 +343,7 @@ class Board:
                 row.tip = None
                 self.set_state(name, "left", now.at)
 
-    def _see(self, name: str, seen: reports.NodeSeen, at: float) -> None:
+    def _see(self, name: str, seen: node_reports.NodeSeen, at: float) -> None:
         row = self.nodes.get(name) or self.node(name, seen.role)
         state: NodeState = "up" if seen.heard else "silent"
         known = (seen.address, seen.tip, seen.height, seen.rate, state)
@@ -398,7 +404,7 @@ class Board:
     ) -> None:
         """Add a sentence about the node `of`, or the one that reported it. Repeats are merged.
 
-        See `nonsuch.web.pictures.sentences.Words`.
+        See `nonsuch.web.pictures.event_sentences.Words`.
         """
         name = now.node if of is None else of
         row = self.nodes.get(name)
@@ -565,7 +571,7 @@ class Board:
         gone = {name for name, row in self.nodes.rows.items() if row.state in GONE}
         assert self._dead.keys() == gone
         assert sum(not self.is_own(name) for name in self._dead) <= LEFT_MAX
-        assert len(self._seen) <= 2 * reports.SEEN_MAX
+        assert len(self._seen) <= 2 * node_reports.SEEN_MAX
         assert all(row.cut for row in self.nodes.rows.values() if row.state == "cut")
         assert self._linked_at.keys() <= self.nodes.rows.keys()
         self.links.check_invariants()

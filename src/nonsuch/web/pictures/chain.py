@@ -16,12 +16,12 @@ from __future__ import annotations
 
 from collections import Counter
 
-from nonsuch.basics.recent import Recent
+from nonsuch.basics.bounded_dict import Recent
 from nonsuch.chain.facts import BlockAccepted, BlockContent, BlockMined, Reorganised, Restored
-from nonsuch.text.words import plural
+from nonsuch.text.formatting import plural
 from nonsuch.web.observations import Observation
 from nonsuch.web.pictures.board import Board, Part
-from nonsuch.web.pictures.tree import tree_svg
+from nonsuch.web.pictures.tree_svg import tree_svg
 from nonsuch.web.rows import GONE, Block, BlockTotals, Node, NodeState, Reorg, TravelKind, Weight
 from nonsuch.web.tables import Single, Table, whole
 

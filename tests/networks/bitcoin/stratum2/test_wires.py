@@ -14,7 +14,7 @@ from nonsuch.networks.bitcoin.stratum import REQUEST_BYTES_MAX, PoolWire
 from nonsuch.networks.bitcoin.stratum2 import messages as v2
 from nonsuch.networks.bitcoin.stratum2.noise import Initiator, Responder, new_pair, public_key
 from nonsuch.networks.bitcoin.stratum2.wires import EitherPoolWire, EncryptedMinerWire
-from nonsuch.protocols import services
+from nonsuch.protocols import service_detection
 from tests.networks.bitcoin.stratum2.peers import KEY, RANDOM, RESPONDER, SECRET, SETUP
 
 
@@ -85,7 +85,7 @@ def test_a_line_of_stratum_v1_is_read_as_without_the_extra(line: bytes) -> None:
     [
         (b"GET / HTTP/1.1\r\n\r\n", "not a Stratum message"),
         *((line, "not a Stratum message") for line in (b"hello\n", b"[]\n", b"\xef\xbb\xbf{}\n")),
-        (services.QUESTION, "not a Stratum message"),
+        (service_detection.QUESTION, "not a Stratum message"),
         (b"\x16\x03\x01\x02\x00\x01" + RANDOM(200) + b"\n", "not a Stratum message"),
         (bytes.fromhex("00000034000000020002000500"), "without encryption"),
     ],

@@ -2,7 +2,7 @@
 
 Its databases are in memory. Its blocks are in files, which it makes large in advance, and it writes
 nothing if the disk would have less than 50 MiB left. So these files are temporary, on any disk with
-enough room; `kept.py` has the blocks that must last.
+enough room; `block_store.py` has the blocks that must last.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ from types import ModuleType
 from typing import TYPE_CHECKING
 
 from nonsuch.errors import LocalError
-from nonsuch.live.folders import remove_abandoned, temporary_folder
+from nonsuch.live.data_folders import remove_abandoned, temporary_folder
 from nonsuch.system.files import for_c_library
 
 if TYPE_CHECKING:

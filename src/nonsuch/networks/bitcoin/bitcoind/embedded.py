@@ -17,7 +17,7 @@ import msgspec
 from nonsuch.errors import LocalError
 from nonsuch.live.journal import CHECK_SECONDS
 from nonsuch.networks.bitcoin.bitcoind.blocks import Entry, ParsedBlock
-from nonsuch.networks.bitcoin.bitcoind.coins import Coins
+from nonsuch.networks.bitcoin.bitcoind.dry_run import Rehearsal
 from nonsuch.networks.bitcoin.bitcoind.facts import BlockAdded, BlockInvalidated, BlockRefused
 from nonsuch.networks.bitcoin.bitcoind.interface import (
     ASKED_MAX,
@@ -28,15 +28,15 @@ from nonsuch.networks.bitcoin.bitcoind.interface import (
     mined,
 )
 from nonsuch.networks.bitcoin.bitcoind.mempool import Mempool
-from nonsuch.networks.bitcoin.bitcoind.payments import ANYONE, PAYMENTS_MAX, Payment, Purse
-from nonsuch.networks.bitcoin.bitcoind.reasons import reason
+from nonsuch.networks.bitcoin.bitcoind.random_payments import ANYONE, PAYMENTS_MAX, Payment, Purse
 from nonsuch.networks.bitcoin.bitcoind.regtest import VALID, Regtest
-from nonsuch.networks.bitcoin.bitcoind.rehearsal import Rehearsal
+from nonsuch.networks.bitcoin.bitcoind.reject_reasons import reason
 from nonsuch.networks.bitcoin.bitcoind.templates import COMMITMENT, Builder, next_block, solved
+from nonsuch.networks.bitcoin.bitcoind.utxo_set import Coins
 from nonsuch.networks.bitcoin.block import hash_text
 from nonsuch.networks.bitcoin.coinbase import MATURITY, Coinbase
 from nonsuch.networks.bitcoin.difficulty import REGTEST_BITS
-from nonsuch.networks.bitcoin.node import MinedBlock
+from nonsuch.networks.bitcoin.node_messages import MinedBlock
 from nonsuch.networks.bitcoin.template import Template, read_template
 
 WRITTEN_BLOCKS = 100

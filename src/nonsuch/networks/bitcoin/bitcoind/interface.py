@@ -8,7 +8,7 @@ from msgspec import Struct
 
 from nonsuch.errors import LocalError
 from nonsuch.networks.bitcoin.bitcoind.transactions import read_transaction
-from nonsuch.networks.bitcoin.node import MinedBlock, Result
+from nonsuch.networks.bitcoin.node_messages import MinedBlock, Result
 from nonsuch.networks.bitcoin.template import Template
 
 _NOT_REFUSED = frozenset({"duplicate", "inconclusive", "duplicate-inconclusive"})

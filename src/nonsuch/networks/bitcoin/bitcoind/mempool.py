@@ -11,9 +11,9 @@ from collections import deque
 from collections.abc import Callable, Iterable, Sequence
 
 from nonsuch.errors import LocalError
-from nonsuch.networks.bitcoin.bitcoind.coins import Coin, Coins
-from nonsuch.networks.bitcoin.bitcoind.payments import Payment
+from nonsuch.networks.bitcoin.bitcoind.random_payments import Payment
 from nonsuch.networks.bitcoin.bitcoind.transactions import Point, Transaction, read_transaction
+from nonsuch.networks.bitcoin.bitcoind.utxo_set import Coin, Coins
 
 WEIGHT_MAX = 1_600_000
 """Half of a block may be payments of `payments.Purse`, and the coinbase needs some room too."""

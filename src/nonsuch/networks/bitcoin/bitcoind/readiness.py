@@ -11,7 +11,7 @@ from msgspec.structs import replace
 
 from nonsuch.errors import LocalError, NonsuchError
 from nonsuch.networks.bitcoin.bitcoind.interface import METHODS, NEEDED, USEFUL
-from nonsuch.networks.bitcoin.bitcoind.rpc import RpcNode
+from nonsuch.networks.bitcoin.bitcoind.rpc_client import RpcNode
 from nonsuch.networks.bitcoin.block import VERSION_MASK, Job, offered_version
 from nonsuch.networks.bitcoin.pool.jobs import COINBASE_BYTES, MARK_BYTES, SHARED, Work
 from nonsuch.networks.bitcoin.pool.settings import TAG_BYTES_MAX, PoolSettings

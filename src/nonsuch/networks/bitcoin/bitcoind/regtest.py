@@ -18,9 +18,9 @@ from typing import TYPE_CHECKING
 import msgspec
 
 from nonsuch.errors import LocalError, extra_advice
+from nonsuch.networks.bitcoin.bitcoind.block_store import KeptBlocks
 from nonsuch.networks.bitcoin.bitcoind.blocks import Entry, ParsedBlock
 from nonsuch.networks.bitcoin.bitcoind.consensus import Consensus
-from nonsuch.networks.bitcoin.bitcoind.kept import KeptBlocks
 from nonsuch.networks.bitcoin.bitcoind.transactions import read_block
 from nonsuch.networks.bitcoin.block import HEADER_BYTES, hash_text
 from nonsuch.networks.bitcoin.coinbase import compact_size

@@ -11,7 +11,7 @@ from collections.abc import Sequence
 import msgspec
 
 from nonsuch.networks.bitcoin.bitcoind.blocks import Entry
-from nonsuch.networks.bitcoin.bitcoind.payments import Payment
+from nonsuch.networks.bitcoin.bitcoind.random_payments import Payment
 from nonsuch.networks.bitcoin.bitcoind.regtest import Regtest
 from nonsuch.networks.bitcoin.block import Job, hash_text
 from nonsuch.networks.bitcoin.coinbase import EXTRANONCE_BYTES, Coinbase

@@ -13,9 +13,9 @@ from nonsuch.cli.terminal import output, printable
 from nonsuch.live.journal.backups import records_of
 from nonsuch.networks.bitcoin.address import shown_address
 from nonsuch.networks.bitcoin.bitcoind.interface import NodeUnusable
-from nonsuch.networks.bitcoin.bitcoind.rpc import RpcNode
+from nonsuch.networks.bitcoin.bitcoind.rpc_client import RpcNode
 from nonsuch.networks.bitcoin.bitcoind.transactions import read_block
-from nonsuch.networks.bitcoin.cli.access import CookieFile, NodeUrl, PasswordFile, node_at
+from nonsuch.networks.bitcoin.cli.node_access import CookieFile, NodeUrl, PasswordFile, node_at
 from nonsuch.networks.bitcoin.cli.pool import journal_names
 from nonsuch.networks.bitcoin.pool.records import BlockKept, decode_record
 from nonsuch.networks.bitcoin.pool.share_audit import (
@@ -25,9 +25,9 @@ from nonsuch.networks.bitcoin.pool.share_audit import (
     unexplained_blocks,
 )
 from nonsuch.networks.bitcoin.template import about_coins, bitcoins
-from nonsuch.protocols import services
-from nonsuch.system.loops import run_in_loop
-from nonsuch.text.words import format_count
+from nonsuch.protocols import service_detection
+from nonsuch.system.event_loop import run_in_loop
+from nonsuch.text.formatting import format_count
 
 PARENT = slice(4, 36)
 """Where a header has the hash of the previous block."""
@@ -37,7 +37,7 @@ def audit(
     node: NodeUrl,
     cookie: CookieFile = None,
     password_file: PasswordFile = None,
-    port: Annotated[int, options.port("Port of the pool")] = services.STRATUM.port,
+    port: Annotated[int, options.port("Port of the pool")] = service_detection.STRATUM.port,
     journal: Annotated[
         str | None, options.option("PATH", "Journal of the pool", usual="that of --port")
     ] = None,

@@ -17,29 +17,29 @@ from msgspec import Struct
 
 from nonsuch.cli import options
 from nonsuch.cli.facts import Stopped
-from nonsuch.cli.joining import Way, is_for_people, joined
+from nonsuch.cli.join_instructions import Way, is_for_people, joined
 from nonsuch.cli.logs import Logger, fact_logger
+from nonsuch.cli.node_dashboard import Page, Watching, dashboard_token
 from nonsuch.cli.options import flag, option
 from nonsuch.cli.serving import connections_possible, new_rng, open_journal, origin_seconds
 from nonsuch.cli.terminal import errors
-from nonsuch.cli.watching import Page, Watching, dashboard_token
-from nonsuch.live.children import Child, Children
+from nonsuch.live.child_processes import Child, Children
 from nonsuch.live.driver import Node
 from nonsuch.live.run import run_until_signal
+from nonsuch.networks.bitcoin.bitcoind.block_store import POOL_JOURNAL
 from nonsuch.networks.bitcoin.bitcoind.embedded import EmbeddedNode
-from nonsuch.networks.bitcoin.bitcoind.kept import POOL_JOURNAL
-from nonsuch.networks.bitcoin.bitcoind.payments import PAYMENTS_MAX
-from nonsuch.networks.bitcoin.bitcoind.server import PORT, RpcServer, write_cookie
-from nonsuch.networks.bitcoin.cli.key import KeyFile, Versions
+from nonsuch.networks.bitcoin.bitcoind.random_payments import PAYMENTS_MAX
+from nonsuch.networks.bitcoin.bitcoind.rpc_server import PORT, RpcServer, write_cookie
 from nonsuch.networks.bitcoin.cli.pool import SETTINGS, MinerPort, run_pool
+from nonsuch.networks.bitcoin.cli.stratum2_key import KeyFile, Versions
 from nonsuch.networks.bitcoin.pool import records
 from nonsuch.networks.bitcoin.pool.facts import MinerJoined, MinerLeft
 from nonsuch.networks.bitcoin.pool.pool import Pool
 from nonsuch.networks.bitcoin.pool.settings import CONNECTIONS_MAX, PoolSettings
 from nonsuch.node import Backoff
-from nonsuch.protocols import services
-from nonsuch.system.loops import run_in_loop
-from nonsuch.system.storing import state_folder
+from nonsuch.protocols import service_detection
+from nonsuch.system.durable_files import state_folder
+from nonsuch.system.event_loop import run_in_loop
 from nonsuch.text.addresses import Place, is_loopback
 
 OWN_MINER = "built-in"
@@ -75,14 +75,14 @@ class MinerEnded(Struct, frozen=True):
         "miners",
         "--host 0.0.0.0 lets",
         "{program} bitcoin miner {place} --user NAME",
-        services.STRATUM.port,
+        service_detection.STRATUM.port,
         remark="devices, such as a Bitaxe, connect to port {port} of {host}",
     )
 )
 def bitcoin(
     context: typer.Context,
     host: options.Host = "127.0.0.1",
-    port: MinerPort = services.STRATUM.port,
+    port: MinerPort = service_detection.STRATUM.port,
     miner: Annotated[
         bool, flag("Built-in miner, which pauses while another is connected", "--miner/--no-miner")
     ] = True,

@@ -31,16 +31,16 @@ from nonsuch.live.tcp import Address
 from nonsuch.networks.bitcoin.difficulty import shown_difficulty
 from nonsuch.networks.bitcoin.miner.link import Login
 from nonsuch.networks.bitcoin.miner.miner import Miner
-from nonsuch.networks.bitcoin.miner.tally import MinerStatistics
+from nonsuch.networks.bitcoin.miner.share_counts import MinerStatistics
 from nonsuch.networks.bitcoin.pool.payout import check_user
 from nonsuch.networks.bitcoin.stratum import MinerWire
 from nonsuch.networks.bitcoin.stratum2.keys import MISSING, SCHEME, PoolAddress, read_key
 from nonsuch.node import Wire
-from nonsuch.protocols import services
+from nonsuch.protocols import service_detection
 from nonsuch.search.backends import shares_words
-from nonsuch.search.engines.opening import GPU
+from nonsuch.search.engines.factory import GPU
 from nonsuch.text.addresses import Place
-from nonsuch.text.words import format_count, format_rate
+from nonsuch.text.formatting import format_count, format_rate
 
 _SCHEMES = {"stratum+tcp": False, "stratum+tcps": True, "stratum+ssl": True, "stratum+tls": True}
 """How pools write their addresses, and which of these mean TLS."""
@@ -126,7 +126,7 @@ def _read_stratum2(text: str) -> PoolAddress | None:
             raise LocalError(f"POOL seems to be for Stratum V2: type {SCHEME}://HOST:PORT/KEY")
         return None
     place, _, key = rest.rstrip("/").partition("/")
-    found = parse_address(place, "POOL", services.STRATUM.port)
+    found = parse_address(place, "POOL", service_detection.STRATUM.port)
     return PoolAddress(*found, read_key(key) if key else b"")
 
 
@@ -142,7 +142,9 @@ def _read_address(text: str) -> tuple[Place, bool]:
     """A pool's address, with or without `stratum+tcp://`, and whether it asks for TLS."""
     scheme, _, rest = text.strip().partition("://")
     known = scheme in _SCHEMES
-    place = parse_address(rest.rstrip("/") if known else text, "POOL", services.STRATUM.port)
+    place = parse_address(
+        rest.rstrip("/") if known else text, "POOL", service_detection.STRATUM.port
+    )
     return place, known and _SCHEMES[scheme]
 
 

@@ -11,8 +11,9 @@ import msgspec
 from nonsuch.cli import options
 from nonsuch.cli.access import server_tls
 from nonsuch.cli.facts import Stopped
-from nonsuch.cli.joining import Way, joined
+from nonsuch.cli.join_instructions import Way, joined
 from nonsuch.cli.logs import Logger, fact_logger
+from nonsuch.cli.node_dashboard import Page, Watching, dashboard_token
 from nonsuch.cli.options import option
 from nonsuch.cli.serving import (
     Job,
@@ -27,33 +28,32 @@ from nonsuch.cli.serving import (
     tell_time,
 )
 from nonsuch.cli.terminal import live_line
-from nonsuch.cli.watching import Page, Watching, dashboard_token
-from nonsuch.live.children import has_parent
+from nonsuch.live.child_processes import has_parent
 from nonsuch.live.driver import Node
 from nonsuch.live.journal import Journal
 from nonsuch.live.tcp import Listener
-from nonsuch.networks.bitcoin.bitcoind.following import follow
+from nonsuch.networks.bitcoin.bitcoind.fallback import SparedNode
+from nonsuch.networks.bitcoin.bitcoind.follower import follow
 from nonsuch.networks.bitcoin.bitcoind.interface import BitcoinNode
-from nonsuch.networks.bitcoin.bitcoind.spares import SparedNode
-from nonsuch.networks.bitcoin.cli.access import (
+from nonsuch.networks.bitcoin.cli.node_access import (
     CookieFiles,
     NodeUrls,
     PasswordFile,
     nodes_at,
     wait_for,
 )
-from nonsuch.networks.bitcoin.cli.key import KeyFile, Versions
-from nonsuch.networks.bitcoin.cli.notifying import Commands, Notifying, Urls
-from nonsuch.networks.bitcoin.node import ToNode
+from nonsuch.networks.bitcoin.cli.notifications import Commands, Notifying, Urls
+from nonsuch.networks.bitcoin.cli.stratum2_key import KeyFile, Versions
+from nonsuch.networks.bitcoin.node_messages import ToNode
 from nonsuch.networks.bitcoin.pool import records
 from nonsuch.networks.bitcoin.pool.payout import own_payee
 from nonsuch.networks.bitcoin.pool.pool import Pool
 from nonsuch.networks.bitcoin.pool.settings import LEAST_DIFFICULTY, PoolSettings
 from nonsuch.networks.bitcoin.pool.statistics import PoolStatistics
 from nonsuch.node import LOCAL, Received
-from nonsuch.protocols import services
-from nonsuch.search.sharehash import generated_hash
-from nonsuch.text.words import format_count, format_rate, plural
+from nonsuch.protocols import service_detection
+from nonsuch.search.share_hash import generated_hash
+from nonsuch.text.formatting import format_count, format_rate, plural
 
 SETTINGS = options.options_of(PoolSettings(chain="regtest"))
 
@@ -74,7 +74,7 @@ def pool(
     cookie: CookieFiles = None,
     password_file: PasswordFile = None,
     host: options.Host = "127.0.0.1",
-    port: MinerPort = services.STRATUM.port,
+    port: MinerPort = service_detection.STRATUM.port,
     difficulty: Annotated[
         float, option("NUMBER", "First share difficulty of a miner", least=LEAST_DIFFICULTY)
     ] = PoolSettings(chain="regtest").difficulty,

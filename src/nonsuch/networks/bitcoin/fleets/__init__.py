@@ -5,10 +5,10 @@ from __future__ import annotations
 import hashlib
 from abc import abstractmethod
 
-from nonsuch.fleets.controlled import Controlled
+from nonsuch.fleets.base import Controlled
 from nonsuch.networks.bitcoin.address import shown_address
 from nonsuch.networks.bitcoin.plan import PLAN
-from nonsuch.text.words import plural
+from nonsuch.text.formatting import plural
 from nonsuch.web.fleet import Asked
 
 REPLACED_BLOCKS = 3

@@ -11,7 +11,7 @@ from nonsuch.live.driver import Node
 from nonsuch.live.run import answered_in_time
 from nonsuch.live.tcp import Address
 from nonsuch.networks.bitcoin.bitcoind.regtest import kernel
-from nonsuch.networks.bitcoin.bitcoind.rpc import RpcNode
+from nonsuch.networks.bitcoin.bitcoind.rpc_client import RpcNode
 from nonsuch.networks.bitcoin.fleets import REPLACED_BLOCKS, BitcoinFleet, stratum_user
 from nonsuch.networks.bitcoin.miner.link import Login
 from nonsuch.networks.bitcoin.miner.miner import Miner

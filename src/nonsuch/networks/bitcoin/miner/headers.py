@@ -8,7 +8,7 @@ Even with the smallest extranonce2, one byte, the timestamp rises by one second 
 hashes. So it stays behind the real time up to a terahash a second.
 
 If the pool allows it, each header is searched in four versions at once, since that is faster
-(`rolling.py`). They differ in the two lowest bits of the pool's mask.
+(`version_rolling.py`). They differ in the two lowest bits of the pool's mask.
 """
 
 from __future__ import annotations

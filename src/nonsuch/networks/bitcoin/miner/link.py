@@ -29,7 +29,7 @@ from nonsuch.networks.bitcoin import messages
 from nonsuch.networks.bitcoin.block import VERSION_MASK
 from nonsuch.networks.bitcoin.difficulty import bdiff_target
 from nonsuch.networks.bitcoin.miner import facts
-from nonsuch.networks.bitcoin.miner.rolling import EXTENSION
+from nonsuch.networks.bitcoin.miner.version_rolling import EXTENSION
 from nonsuch.networks.bitcoin.stratum import TEXT_MAX
 from nonsuch.node import Backoff, Connected, Disconnected
 

@@ -15,7 +15,7 @@ changes to it at once. A cluster would lose the work of all its slots, so there 
 a while, unless the difficulty has changed.
 
 **Version rolling.** A new mask counts at once. If the pool does not understand such shares, the
-miner connects again without asking for a mask (`rolling.py`).
+miner connects again without asking for a mask (`version_rolling.py`).
 
 **Back pressure.** If too many shares wait for an answer, the miner starts no new search.
 """
@@ -35,8 +35,8 @@ from nonsuch.networks.bitcoin.difficulty import REGTEST_BITS, bdiff_target
 from nonsuch.networks.bitcoin.miner import facts
 from nonsuch.networks.bitcoin.miner.headers import Header, Part, Work
 from nonsuch.networks.bitcoin.miner.link import BaseLink, Link, Login
-from nonsuch.networks.bitcoin.miner.rolling import Rolling
-from nonsuch.networks.bitcoin.miner.tally import Meter, MinerStatistics, Tally
+from nonsuch.networks.bitcoin.miner.share_counts import Meter, MinerStatistics, Tally
+from nonsuch.networks.bitcoin.miner.version_rolling import Rolling
 from nonsuch.networks.bitcoin.stratum2.keys import PoolAddress
 from nonsuch.networks.bitcoin.stratum2.link import ChannelLink
 from nonsuch.node import Advanced, Cancel, Capacity, Connected, Search, Searched

@@ -17,7 +17,7 @@ from typing import ClassVar
 import msgspec
 
 from nonsuch import core
-from nonsuch.basics.recent import Recent
+from nonsuch.basics.bounded_dict import Recent
 from nonsuch.networks.bitcoin import messages
 from nonsuch.networks.bitcoin.pool.jobs import EXTRANONCE1_BYTES, Work
 from nonsuch.networks.bitcoin.pool.payout import Payee

@@ -27,7 +27,7 @@ import msgspec
 from nonsuch.core import BaseCore
 from nonsuch.networks.bitcoin.block import Job
 from nonsuch.networks.bitcoin.coinbase import MATURITY, Outputs, pushed
-from nonsuch.networks.bitcoin.node import (
+from nonsuch.networks.bitcoin.node_messages import (
     BlockAsked,
     BlockJudged,
     ChainAsked,

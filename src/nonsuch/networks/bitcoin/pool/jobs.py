@@ -17,16 +17,16 @@ import random
 
 import msgspec
 
-from nonsuch.basics.recent import Recent
+from nonsuch.basics.bounded_dict import Recent
 from nonsuch.core import BaseCore
 from nonsuch.errors import LocalError
 from nonsuch.networks.bitcoin.block import Job, offered_version
 from nonsuch.networks.bitcoin.coinbase import Coinbase, Outputs
 from nonsuch.networks.bitcoin.messages import Notify
 from nonsuch.networks.bitcoin.pool.payout import Payee
+from nonsuch.networks.bitcoin.pool.reward_split import Split
 from nonsuch.networks.bitcoin.pool.settings import PoolSettings
 from nonsuch.networks.bitcoin.pool.share_window import ShareWindow
-from nonsuch.networks.bitcoin.pool.split import Split
 from nonsuch.networks.bitcoin.template import Template
 
 EXTRANONCE1_BYTES = 4

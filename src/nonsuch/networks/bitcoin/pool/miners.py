@@ -9,7 +9,7 @@ import math
 import random
 from collections.abc import Iterable, Iterator
 
-from nonsuch.chain.budget import Reports
+from nonsuch.basics.token_buckets import Reports
 from nonsuch.core import BaseCore
 from nonsuch.networks.bitcoin.difficulty import pdiff_target
 from nonsuch.networks.bitcoin.messages import Authorize

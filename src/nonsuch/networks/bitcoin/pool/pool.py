@@ -35,11 +35,12 @@ from nonsuch.networks.bitcoin import messages
 from nonsuch.networks.bitcoin.block import HashShare
 from nonsuch.networks.bitcoin.difficulty import share_difficulty, shown_difficulty
 from nonsuch.networks.bitcoin.messages import Code
-from nonsuch.networks.bitcoin.node import BlockJudged, ChainTold, NewTemplate, NodeTold
+from nonsuch.networks.bitcoin.node_messages import BlockJudged, ChainTold, NewTemplate, NodeTold
 from nonsuch.networks.bitcoin.pool import facts
 from nonsuch.networks.bitcoin.pool.channel import REQUEST_COST, Channel, Session, Stage, Terms
 from nonsuch.networks.bitcoin.pool.found_blocks import Find, FoundBlocks
 from nonsuch.networks.bitcoin.pool.jobs import MARK_BYTES, Jobs, read_job
+from nonsuch.networks.bitcoin.pool.json_report import Report, Reporter, measured
 from nonsuch.networks.bitcoin.pool.miners import Miners
 from nonsuch.networks.bitcoin.pool.node_health import NO_NODE, NodeHealth
 from nonsuch.networks.bitcoin.pool.records import (
@@ -50,7 +51,6 @@ from nonsuch.networks.bitcoin.pool.records import (
     WindowWork,
     WorkerRecent,
 )
-from nonsuch.networks.bitcoin.pool.report import Report, Reporter, measured
 from nonsuch.networks.bitcoin.pool.requests import Requests, only_channel
 from nonsuch.networks.bitcoin.pool.settings import PoolSettings
 from nonsuch.networks.bitcoin.pool.share_window import ShareWindow

@@ -15,7 +15,7 @@ from typing import TypeAlias
 
 import msgspec
 
-from nonsuch.networks.bitcoin.node import Result
+from nonsuch.networks.bitcoin.node_messages import Result
 from nonsuch.protocols.frames import record_codec
 
 WORKERS_SUBJECT = "workers"

@@ -12,7 +12,7 @@ import msgspec
 
 from nonsuch.networks.bitcoin.pool.found_blocks import UNKNOWN
 from nonsuch.networks.bitcoin.pool.records import BlockKept, BlockShared
-from nonsuch.networks.bitcoin.pool.split import Split, parts_of
+from nonsuch.networks.bitcoin.pool.reward_split import Split, parts_of
 
 ROUNDING = 1e-6
 """Two sums of the same shares differ by less than this part."""

@@ -35,7 +35,7 @@ import msgspec
 from nonsuch.core import BaseCore
 from nonsuch.networks.bitcoin.difficulty import HASHES
 from nonsuch.networks.bitcoin.pool.records import WindowWork, window_subject
-from nonsuch.networks.bitcoin.pool.split import DRAWS, PRECISION, drawn
+from nonsuch.networks.bitcoin.pool.reward_split import DRAWS, PRECISION, drawn
 
 SLICES = 200
 

@@ -22,7 +22,6 @@ import msgspec
 from nonsuch.core import BaseCore
 from nonsuch.networks.bitcoin.difficulty import HASHES
 from nonsuch.networks.bitcoin.pool import facts
-from nonsuch.networks.bitcoin.pool.history import HOUR_SECONDS, SLOT_SECONDS, History
 from nonsuch.networks.bitcoin.pool.records import (
     WORKERS_SUBJECT,
     SharesCounted,
@@ -30,6 +29,7 @@ from nonsuch.networks.bitcoin.pool.records import (
     recent_subject,
 )
 from nonsuch.networks.bitcoin.pool.statistics import PoolWeek, WorkerStatistics
+from nonsuch.networks.bitcoin.pool.work_history import HOUR_SECONDS, SLOT_SECONDS, History
 
 WORKERS_MAX = 20_000
 """Twice as many as connections by default. With two times this number, the pool forgets half."""

@@ -4,7 +4,7 @@ The chain of the node grows, loses its last block to a longer branch, and cannot
 while. Blocks of other miners are random hashes. Blocks of the pool must be valid: the node reads
 their bytes with none of the pool's code.
 
-`Follower` is what `bitcoind/following.py` is for a real node, and ends with the pool's process.
+`Follower` is what `bitcoind/follower.py` is for a real node, and ends with the pool's process.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ from io import BytesIO
 from typing import NamedTuple
 
 from nonsuch.networks.bitcoin.merkle import merkle_branches
-from nonsuch.networks.bitcoin.node import (
+from nonsuch.networks.bitcoin.node_messages import (
     BlockAsked,
     BlockJudged,
     ChainAsked,

@@ -17,7 +17,7 @@ import math
 from functools import lru_cache, partial
 from typing import ClassVar
 
-from nonsuch.chain.budget import ErrorBudget
+from nonsuch.basics.token_buckets import ErrorBudget
 from nonsuch.core import Server, Unexpected
 from nonsuch.networks.bitcoin.block import VERSION_MASK
 from nonsuch.networks.bitcoin.difficulty import DIFFICULTY_MIN, HASHES, bdiff_target

@@ -16,13 +16,13 @@ from datetime import UTC, datetime
 import msgspec
 
 from nonsuch import core
-from nonsuch.basics.recent import Recent
+from nonsuch.basics.bounded_dict import Recent
 from nonsuch.errors import LocalError
 from nonsuch.networks.bitcoin import messages as v1
 from nonsuch.networks.bitcoin.block import VERSION_MASK
 from nonsuch.networks.bitcoin.difficulty import HASHES, read_difficulty
 from nonsuch.networks.bitcoin.miner.link import BaseLink, Login
-from nonsuch.networks.bitcoin.miner.rolling import EXTENSION
+from nonsuch.networks.bitcoin.miner.version_rolling import EXTENSION
 from nonsuch.networks.bitcoin.stratum import EXTRANONCE_BYTES_MAX, NO_REASON, other_host
 from nonsuch.networks.bitcoin.stratum2 import messages as v2
 from nonsuch.networks.bitcoin.stratum2.keys import PoolAddress, key_text

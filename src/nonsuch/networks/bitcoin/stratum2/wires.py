@@ -26,7 +26,7 @@ from nonsuch.networks.bitcoin.stratum2.noise import (
     Responder,
     new_pair,
 )
-from nonsuch.protocols.services import STRATUM
+from nonsuch.protocols.service_detection import STRATUM
 
 PAYLOAD_BYTES_MAX = 2**16 - 1 - TAG_BYTES
 """Longest payload of a pool: what is encrypted in one piece. A Bitaxe takes 8,192 bytes."""

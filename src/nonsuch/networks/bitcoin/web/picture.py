@@ -13,7 +13,7 @@ from collections import Counter
 
 from nonsuch.networks.bitcoin.difficulty import shown_difficulty
 from nonsuch.networks.bitcoin.pool import facts
-from nonsuch.networks.bitcoin.pool.report import SHARED_SHOWN_MAX
+from nonsuch.networks.bitcoin.pool.json_report import SHARED_SHOWN_MAX
 from nonsuch.networks.bitcoin.pool.statistics import (
     BlockStatistics,
     MinerStatistics,
@@ -26,11 +26,11 @@ from nonsuch.networks.bitcoin.pool.statistics import (
 from nonsuch.networks.bitcoin.pool.workers import WEEKS_MAX
 from nonsuch.networks.bitcoin.template import shown_reward
 from nonsuch.networks.bitcoin.web import rows
-from nonsuch.text.words import format_count, format_rate, plural
+from nonsuch.text.formatting import format_count, format_rate, plural
+from nonsuch.web.node_reports import SEEN_MAX, NodeSeen, NodesSeen
 from nonsuch.web.observations import Observation
 from nonsuch.web.pictures.board import RATE_SECONDS_MAX, Board, Part, Rates
-from nonsuch.web.pictures.sentences import Again, general
-from nonsuch.web.reports import SEEN_MAX, NodeSeen, NodesSeen
+from nonsuch.web.pictures.event_sentences import Again, general
 from nonsuch.web.rows import NodeState, PoolTotals, Weight
 from nonsuch.web.tables import TOTALS, Single, Table
 

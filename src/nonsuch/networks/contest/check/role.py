@@ -10,7 +10,7 @@ from collections.abc import Sequence
 from nonsuch.checking import Advice, Role, Trial, Wrong, step
 from nonsuch.checking.trial import HOST
 from nonsuch.networks.contest.blocks import Parts, count_bits, has_bits, hash_of, mistake_in
-from nonsuch.networks.contest.check.played import CODE, NAME, PIECE_SECONDS, PlayedContest
+from nonsuch.networks.contest.check.mock_contest import CODE, NAME, PIECE_SECONDS, PlayedContest
 from nonsuch.networks.contest.judge import PAUSED
 from nonsuch.networks.contest.marks import FAST, FIND, MINE
 from nonsuch.networks.contest.messages import Accepted, Refused, TaskChanged, Work

@@ -13,9 +13,9 @@ from nonsuch.cli.terminal import output, printable
 from nonsuch.errors import os_errors_told
 from nonsuch.live.journal.backups import records_of
 from nonsuch.networks.contest.chainfile import results_of
-from nonsuch.networks.contest.cli import audit
-from nonsuch.networks.contest.cli.folder import EARLIER, MARKS, keep_earlier, spares_in
-from nonsuch.networks.contest.cli.marks import (
+from nonsuch.networks.contest.cli import file_audit
+from nonsuch.networks.contest.cli.marks_files import EARLIER, MARKS, keep_earlier, spares_in
+from nonsuch.networks.contest.cli.marks_tables import (
     CHAIN,
     GRADEBOOK,
     JOURNAL,
@@ -26,11 +26,11 @@ from nonsuch.networks.contest.cli.marks import (
 )
 from nonsuch.networks.contest.marks import unlisted
 from nonsuch.networks.contest.records import Answer, Enrolled, Roster, decode_record
+from nonsuch.system.durable_files import discard, write_common
 from nonsuch.system.files import wait_until_free
 from nonsuch.system.locks import claimed, locked
-from nonsuch.system.storing import discard, write_common
-from nonsuch.text.tables import read_table_text
-from nonsuch.text.words import plural
+from nonsuch.text.csv_files import read_table_text
+from nonsuch.text.formatting import plural
 
 
 def check(
@@ -50,20 +50,23 @@ def check(
     roster = next((each for each in reversed(records) if isinstance(each, Roster)), None)
     if records:
         _complete(folder, records, kept, roster)
-    results = results_of(audit.read_answers(folder / CHAIN), CHAIN)
-    scores = audit.read_scores(folder / SCORES)
-    problems = [*audit.score_faults(scores, results.marks), *_lost(folder, kept, results.answers)]
-    problems += audit.name_faults(scores, _names(records))
+    results = results_of(file_audit.read_answers(folder / CHAIN), CHAIN)
+    scores = file_audit.read_scores(folder / SCORES)
+    problems = [
+        *file_audit.score_faults(scores, results.marks),
+        *_lost(folder, kept, results.answers),
+    ]
+    problems += file_audit.name_faults(scores, _names(records))
     compared = SCORES
     if (folder / GRADEBOOK).exists() and roster is not None:
         compared += f" and {GRADEBOOK}"
-        problems += audit.gradebook_faults(folder / GRADEBOOK, results.marks, roster)
+        problems += file_audit.gradebook_faults(folder / GRADEBOOK, results.marks, roster)
         people = (each for each in records if isinstance(each, Enrolled))
         if missing := unlisted(results.marks, roster, people):
             output.print(printable(f"not on the last list, and so not in {GRADEBOOK}: {missing}"))
     elif (folder / GRADEBOOK).exists():
         output.print(f"{GRADEBOOK} is not checked: that needs the journal of a stopped contest")
-    if records and (count := audit.count_missing(results.answers, kept)):
+    if records and (count := file_audit.count_missing(results.answers, kept)):
         output.print(f"the journal lacks {plural(count, 'answer')} of {CHAIN}: it is not complete")
     for problem in problems:
         output.print(printable(problem))
@@ -100,14 +103,14 @@ def _complete(
     folder: Path, records: Sequence[object], answers: Sequence[Answer], roster: Roster | None
 ) -> None:
     """Add to the files what only the journal has, since the contest was killed or one was open."""
-    whole, written = chain_bytes(answers), audit.chain_text(folder / CHAIN)
+    whole, written = chain_bytes(answers), file_audit.chain_text(folder / CHAIN)
     spares = spares_in(folder)
     if (written == whole and not spares) or not whole.startswith(written):
         return  # It is complete, or people have changed it.
     results = results_of(enumerate(answers, 1), JOURNAL)
     names = _names(records)
     scores, title = folder / SCORES, title_of(folder.resolve().name)
-    separator = audit.separator_of(read_table_text(scores) if scores.exists() else "")
+    separator = file_audit.separator_of(read_table_text(scores) if scores.exists() else "")
     with os_errors_told(f"cannot complete the files in {folder}"):
         for name in MARKS:
             wait_until_free(folder / name)
@@ -122,11 +125,13 @@ def _complete(
 
 def _lost(folder: Path, kept: Sequence[Answer], answers: Sequence[Answer]) -> Iterator[str]:
     """Where answers are that `chain.txt` lacks."""
-    if count := audit.count_missing(kept, answers):
+    if count := file_audit.count_missing(kept, answers):
         yield f"{CHAIN} lacks {plural(count, 'answer')} of the journal: move it away, check again"
     for path in sorted(folder.glob(f"{EARLIER}*/{CHAIN}")):
         try:
-            count = audit.count_missing((each for _, each in audit.read_answers(path)), answers)
+            count = file_audit.count_missing(
+                (each for _, each in file_audit.read_answers(path)), answers
+            )
         except LocalError as error:
             output.print(printable(f"{path} is not checked: {error}"))
             continue

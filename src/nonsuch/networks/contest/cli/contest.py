@@ -12,8 +12,9 @@ import typer
 
 from nonsuch.cli import options
 from nonsuch.cli.access import read_token
-from nonsuch.cli.joining import Way, joined
+from nonsuch.cli.join_instructions import Way, joined
 from nonsuch.cli.logs import fact_logger
+from nonsuch.cli.node_dashboard import Page
 from nonsuch.cli.options import flag, is_typed, option, refuse_useless
 from nonsuch.cli.serving import (
     Job,
@@ -25,30 +26,29 @@ from nonsuch.cli.serving import (
     serve_metrics,
     tell_time,
 )
-from nonsuch.cli.watching import Page
 from nonsuch.errors import LocalError
 from nonsuch.live.driver import Node
 from nonsuch.live.tcp import Address, Listener
 from nonsuch.networks.contest import namechain as mit
 from nonsuch.networks.contest import records
-from nonsuch.networks.contest.cli.audit import read_task
 from nonsuch.networks.contest.cli.dashboard import Directed, lasting_token
-from nonsuch.networks.contest.cli.folder import MarksFiles
-from nonsuch.networks.contest.cli.marks import JOURNAL, title_of
+from nonsuch.networks.contest.cli.file_audit import read_task
+from nonsuch.networks.contest.cli.marks_files import MarksFiles
+from nonsuch.networks.contest.cli.marks_tables import JOURNAL, title_of
 from nonsuch.networks.contest.cli.students import Chosen, facts_of, read_people
 from nonsuch.networks.contest.contest import Contest
 from nonsuch.networks.contest.judge import ANSWERS_MAX
-from nonsuch.networks.contest.lines import LineWire, PlayerWire
 from nonsuch.networks.contest.marks import MINE, TASKS
-from nonsuch.networks.contest.matching import Person
 from nonsuch.networks.contest.people import Listing
 from nonsuch.networks.contest.player import ContestPlayer
 from nonsuch.networks.contest.settings import ContestSettings
-from nonsuch.protocols import services
+from nonsuch.networks.contest.student_matching import Person
+from nonsuch.networks.contest.wire import LineWire, PlayerWire
+from nonsuch.protocols import service_detection
 from nonsuch.reporting import Fact
 from nonsuch.text.addresses import own_host
+from nonsuch.text.csv_files import SEPARATORS
 from nonsuch.text.quantities import check_bounds, parse_number
-from nonsuch.text.tables import SEPARATORS
 from nonsuch.work.namechain import BLOCK_CHARACTERS_MAX, ZERO_BITS
 
 SETTINGS = options.options_of(ContestSettings())
@@ -77,7 +77,7 @@ _WITHOUT_NC = "Windows has no nc: `nonsuch files talk.py`, and then `py talk.py 
 def contest(
     context: typer.Context,
     host: options.Host = "127.0.0.1",
-    port: Annotated[int, options.port("Port for players")] = services.CONTEST.port,
+    port: Annotated[int, options.port("Port for players")] = service_detection.CONTEST.port,
     students: Annotated[
         Path | None, option("PATH", "List of students (.csv or .xlsx)", usual="free names")
     ] = None,

@@ -13,20 +13,20 @@ from typing import TYPE_CHECKING
 
 from nonsuch.cli.access import read_token
 from nonsuch.cli.dashboards import new_token
-from nonsuch.cli.lines import read_lines
+from nonsuch.cli.input_lines import read_lines
 from nonsuch.cli.logs import Logger
+from nonsuch.cli.node_dashboard import LOOK_SECONDS, Page, Watching
 from nonsuch.cli.terminal import errors, printable
-from nonsuch.cli.watching import LOOK_SECONDS, Page, Watching
 from nonsuch.errors import LocalError
-from nonsuch.live.children import has_parent
+from nonsuch.live.child_processes import has_parent
 from nonsuch.live.driver import Node
 from nonsuch.live.tcp import Address
 from nonsuch.networks.contest.contest import Contest
-from nonsuch.networks.contest.lines import PlayerWire
-from nonsuch.networks.contest.web.directing import BUTTONS, control_of, reports_of
+from nonsuch.networks.contest.web.lecturer_controls import BUTTONS, control_of, reports_of
 from nonsuch.networks.contest.web.projector import public_facts
+from nonsuch.networks.contest.wire import PlayerWire
 from nonsuch.node import LOCAL, Received
-from nonsuch.system.storing import write_private
+from nonsuch.system.durable_files import write_private
 from nonsuch.text.addresses import Place, own_host
 from nonsuch.web.fleet import Fleet
 from nonsuch.web.rows import About, Direction
@@ -118,7 +118,9 @@ class Directed(Watching):
         return super()._typed(node) or f"nc {own_host(host)} {port}"
 
     def _mining(self, contest: Place) -> Mining:
-        from nonsuch.networks.contest.web.mining import ContestMining  # It imports a web server.
+        from nonsuch.networks.contest.web.browser_miners import (
+            ContestMining,  # It imports a web server.
+        )
 
         return ContestMining(Address(*contest, PlayerWire), self._core.people)
 

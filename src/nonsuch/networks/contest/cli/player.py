@@ -6,12 +6,12 @@ from nonsuch.cli.logs import Logger
 from nonsuch.cli.serving import Service, new_rng, show
 from nonsuch.cli.terminal import live_line
 from nonsuch.live.tcp import Address
-from nonsuch.networks.contest.lines import PlayerWire
 from nonsuch.networks.contest.player import ContestPlayer
 from nonsuch.networks.contest.records import MINER
+from nonsuch.networks.contest.wire import PlayerWire
 from nonsuch.search.engines.engine import Engine
 from nonsuch.text.addresses import Place
-from nonsuch.text.words import format_count
+from nonsuch.text.formatting import format_count
 
 
 def play_contest(place: Place, name: str, log: Logger, engine: Engine) -> int:

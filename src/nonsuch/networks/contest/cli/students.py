@@ -8,21 +8,21 @@ from pathlib import Path
 from typing import Annotated
 
 from nonsuch import LocalError
+from nonsuch.class_lists.columns import Chosen
 from nonsuch.cli import options
 from nonsuch.cli.access import parse_address
 from nonsuch.cli.options import argument, option
 from nonsuch.cli.terminal import output, printable
 from nonsuch.errors import os_errors_told
 from nonsuch.networks.contest.cli.lists.people import Listed, read_people
-from nonsuch.networks.contest.matching import Person
-from nonsuch.protocols import services
+from nonsuch.networks.contest.student_matching import Person
+from nonsuch.protocols import service_detection
 from nonsuch.reporting import Fact
 from nonsuch.system import quoting
-from nonsuch.system.storing import write_private
+from nonsuch.system.durable_files import write_private
 from nonsuch.text.addresses import Place
-from nonsuch.text.lists.columns import Chosen
-from nonsuch.text.program import as_typed
-from nonsuch.text.rows import aligned
+from nonsuch.text.program_name import as_typed
+from nonsuch.text.tables import aligned
 
 __all__ = ["Chosen", "Listed", "read_people"]
 
@@ -118,7 +118,11 @@ def students(
         raise LocalError("--address is of no use here: it is printed on slips; add --slips")
     if slips is not None and (slips.suffix.lower() not in (".html", ".htm") or slips == file):
         raise LocalError(f"--slips {slips}: name a new file that ends with .html")
-    place = None if address is None else parse_address(address, "--address", services.CONTEST.port)
+    place = (
+        None
+        if address is None
+        else parse_address(address, "--address", service_detection.CONTEST.port)
+    )
     chosen = Chosen(tuple(name_column or ()), id_column, mail_column)
     listed = read_people(file, chosen, writes=slips is not None)
     for line in _lines(listed):

@@ -8,11 +8,11 @@ from __future__ import annotations
 
 from abc import abstractmethod
 
-from nonsuch.fleets.controlled import Controlled
+from nonsuch.fleets.base import Controlled
 from nonsuch.networks.contest.controls import Control
 from nonsuch.networks.contest.plan import PLAN
 from nonsuch.networks.contest.records import Stage
-from nonsuch.networks.contest.web.directing import control_of
+from nonsuch.networks.contest.web.lecturer_controls import control_of
 from nonsuch.networks.contest.web.picture import ContestPart
 from nonsuch.web.rows import Direction
 

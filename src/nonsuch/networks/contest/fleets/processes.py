@@ -7,7 +7,7 @@ from nonsuch.networks.contest.controls import Control
 from nonsuch.networks.contest.fleets import DirectedFleet
 from nonsuch.networks.contest.marks import MINE
 from nonsuch.networks.contest.plan import PLAN
-from nonsuch.networks.contest.web.directing import BUTTONS
+from nonsuch.networks.contest.web.lecturer_controls import BUTTONS
 from nonsuch.scenarios.plans import Member
 from nonsuch.web.rows import Direction
 

@@ -13,7 +13,7 @@ from nonsuch.networks.contest.marks import MINE
 from nonsuch.networks.contest.plan import PLAN
 from nonsuch.networks.contest.player import ContestPlayer
 from nonsuch.networks.contest.settings import ContestSettings
-from nonsuch.networks.contest.web.directing import reports_of
+from nonsuch.networks.contest.web.lecturer_controls import reports_of
 from nonsuch.node import LOCAL, Core, Received
 from nonsuch.scenarios.plans import Member
 from nonsuch.web.rows import Direction

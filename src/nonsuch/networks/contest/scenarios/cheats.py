@@ -18,7 +18,7 @@ from hashlib import sha256
 from nonsuch.networks.contest.messages import Accepted, Block, Hello, Refused, Work
 from nonsuch.networks.contest.player import AnswerCounted
 from nonsuch.networks.contest.records import Answer
-from nonsuch.networks.contest.scenarios.referee import has_work
+from nonsuch.networks.contest.scenarios.reference_model import has_work
 from nonsuch.node import Connected, Received
 from nonsuch.scenarios.cores import Repeater
 

@@ -24,13 +24,19 @@ from functools import partial
 
 from nonsuch.networks.contest import controls, facts
 from nonsuch.networks.contest.contest import Contest
-from nonsuch.networks.contest.matching import Person
 from nonsuch.networks.contest.plan import PLAN
 from nonsuch.networks.contest.player import AnswerCounted, ContestPlayer
 from nonsuch.networks.contest.records import BROWSER, Answer
 from nonsuch.networks.contest.scenarios.cheats import ABSENT, CHEATS, Cheat
-from nonsuch.networks.contest.scenarios.referee import ATTACK, FAST, FIND, FIND_BITS, Referee
+from nonsuch.networks.contest.scenarios.reference_model import (
+    ATTACK,
+    FAST,
+    FIND,
+    FIND_BITS,
+    Referee,
+)
 from nonsuch.networks.contest.settings import ContestSettings
+from nonsuch.networks.contest.student_matching import Person
 from nonsuch.node import LOCAL, Received
 from nonsuch.scenarios.base import SYNC_SECONDS, BaseStory, Broken, Scenario, some_clock
 from nonsuch.scenarios.plans import ORIGIN_SECONDS

@@ -15,12 +15,12 @@ from nonsuch.networks.contest import facts
 from nonsuch.networks.contest.marks import ATTACK, points_text, rounded
 from nonsuch.networks.contest.player import ContestLost, ContestReached
 from nonsuch.networks.contest.statistics import ContestStatistics, PersonStatistics
-from nonsuch.networks.contest.web.directing import FINISHED, LostSeen, RefusalsSeen
+from nonsuch.networks.contest.web.lecturer_controls import FINISHED, LostSeen, RefusalsSeen
 from nonsuch.networks.contest.web.rows import Attack, ContestTotals, Person, Refusals
-from nonsuch.text.words import plural
+from nonsuch.text.formatting import plural
+from nonsuch.web.node_reports import BLOCKS_MAX, BlockSeen, ChainSeen
 from nonsuch.web.observations import Observation
 from nonsuch.web.pictures.board import Board, Part
-from nonsuch.web.reports import BLOCKS_MAX, BlockSeen, ChainSeen
 from nonsuch.web.rows import GONE, Block, NodeState, Weight
 from nonsuch.web.tables import TOTALS, Single, Table
 

@@ -19,8 +19,8 @@ from nonsuch.networks.contest import facts
 from nonsuch.networks.contest.people import People
 from nonsuch.networks.contest.records import BUILT_IN, PROVIDED
 from nonsuch.networks.contest.statistics import ContestStatistics, PersonStatistics
-from nonsuch.networks.contest.web.directing import LostSeen, RefusalsSeen
-from nonsuch.web.reports import ChainSeen
+from nonsuch.networks.contest.web.lecturer_controls import LostSeen, RefusalsSeen
+from nonsuch.web.node_reports import ChainSeen
 
 LETTERS_MAX = 3
 """Letters of a surname that may tell two students apart. After that, a number does."""

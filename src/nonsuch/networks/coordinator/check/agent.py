@@ -11,11 +11,11 @@ from dataclasses import replace
 
 from nonsuch.checking import Link, Role, Trial, Wrong, history_step, step
 from nonsuch.checking.trial import WORK_FACTOR_MAX
+from nonsuch.networks.coordinator.check.agent_histories import TIMESTAMP, Kind, Offer, draw
 from nonsuch.networks.coordinator.check.headers import Inbox, expect_whole, pieces_of
-from nonsuch.networks.coordinator.check.offers import TIMESTAMP, Kind, Offer, draw
 from nonsuch.networks.coordinator.header import HEADER_BYTES, STOCK_TARGET, Block, Header
 from nonsuch.networks.coordinator.wire import HeaderWire
-from nonsuch.work.mistakes import SURE_BITS, Attempt, Mistake, mistake_in_work
+from nonsuch.work.miner_mistakes import SURE_BITS, Attempt, Mistake, mistake_in_work
 from nonsuch.work.target import Target
 
 HEADERS = 4

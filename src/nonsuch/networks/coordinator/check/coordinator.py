@@ -15,15 +15,22 @@ from random import Random
 
 from nonsuch.checking import Advice, Role, Trial, Wrong, history_step, step
 from nonsuch.checking.results import Finding
-from nonsuch.networks.coordinator.check import events
-from nonsuch.networks.coordinator.check.events import Event, Joins, Lie, Lies, Solves, first_rounds
-from nonsuch.networks.coordinator.check.player import Ignored, Player
+from nonsuch.networks.coordinator.check import coordinator_histories
+from nonsuch.networks.coordinator.check.coordinator_histories import (
+    Event,
+    Joins,
+    Lie,
+    Lies,
+    Solves,
+    first_rounds,
+)
+from nonsuch.networks.coordinator.check.history_player import Ignored, Player
 from nonsuch.networks.coordinator.header import VERSION
 from nonsuch.networks.coordinator.wire import HeaderWire
 
 HISTORIES = 3
 
-ROUNDS_BY_PERIOD = {0.65: events.ROUNDS, 1.6: 6}
+ROUNDS_BY_PERIOD = {0.65: coordinator_histories.ROUNDS, 1.6: 6}
 """The rounds of a history, by the most seconds between headers. No usual period is near these."""
 
 PROMPT_SECONDS = 0.4
@@ -73,8 +80,8 @@ class CoordinatorRole(Role):
     @history_step(
         "In random histories, each valid answer extends the chain, and no other does",
         false,
-        draw=events.draw,
-        possible=events.possible,
+        draw=coordinator_histories.draw,
+        possible=coordinator_histories.possible,
         count=HISTORIES,
         weight=2,
     )
@@ -104,7 +111,9 @@ class CoordinatorRole(Role):
         player = Player(trial, is_thorough=True)
         await player.start()
         try:
-            await player.play(first_rounds(_history(trial.seed), events.OPENING_ROUNDS))
+            await player.play(
+                first_rounds(_history(trial.seed), coordinator_histories.OPENING_ROUNDS)
+            )
         except Finding as finding:
             if not player.has_heard:
                 raise
@@ -135,13 +144,17 @@ class CoordinatorRole(Role):
         has_passed = self._failure is None
         quick = [rounds for most, rounds in ROUNDS_BY_PERIOD.items() if player.period <= most]
         self._skips_idle_rounds = has_passed and not quick and player.delay <= PROMPT_SECONDS
-        slow = events.ROUNDS if self._skips_idle_rounds else events.OPENING_ROUNDS
+        slow = (
+            coordinator_histories.ROUNDS
+            if self._skips_idle_rounds
+            else coordinator_histories.OPENING_ROUNDS
+        )
         self._rounds = max(quick, default=slow)
-        is_slow = self._rounds == events.OPENING_ROUNDS
+        is_slow = self._rounds == coordinator_histories.OPENING_ROUNDS
         first, *others = map(_history, range(trial.seed, trial.seed + HISTORIES))
         self._unplayed = [first] * (is_slow and has_passed)
         self._unplayed += others * (is_slow or trial.has_fixed_ports)
 
 
 def _history(seed: int) -> tuple[Event, ...]:
-    return tuple(events.possible(events.draw(Random(seed))))
+    return tuple(coordinator_histories.possible(coordinator_histories.draw(Random(seed))))

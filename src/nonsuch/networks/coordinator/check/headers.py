@@ -12,7 +12,7 @@ from nonsuch.checking.links import shown
 from nonsuch.checking.trial import COMPUTING_SECONDS, HASH_RATE_MIN
 from nonsuch.networks.coordinator.header import HEADER_BYTES, NONCE_BYTES, Header
 from nonsuch.networks.coordinator.wire import HeaderWire
-from nonsuch.text.words import plural
+from nonsuch.text.formatting import plural
 
 T = TypeVar("T")
 

@@ -11,16 +11,16 @@ from __future__ import annotations
 
 from contextlib import suppress
 
-from nonsuch.basics.recent import Recent
+from nonsuch.basics.bounded_dict import Recent
 from nonsuch.errors import LocalError
 from nonsuch.networks.coordinator import facts
 from nonsuch.networks.coordinator.header import Header
 from nonsuch.networks.coordinator.web.rows import Agent, Round, RoundTotals
 from nonsuch.text.addresses import host_of
-from nonsuch.text.words import plural
+from nonsuch.text.formatting import plural
 from nonsuch.web.observations import Observation
 from nonsuch.web.pictures.board import Board, Part
-from nonsuch.web.pictures.sentences import general
+from nonsuch.web.pictures.event_sentences import general
 from nonsuch.web.rows import NodeState
 from nonsuch.web.tables import Single, Table, whole
 

@@ -13,8 +13,8 @@ from dataclasses import dataclass
 from random import Random
 from typing import TypeAlias
 
-from nonsuch.networks.gossip.check.forest import BRANCHES
-from nonsuch.text.words import plural
+from nonsuch.networks.gossip.check.prepared_tree import BRANCHES
+from nonsuch.text.formatting import plural
 
 VALID, OTHER_GENESIS, FLAWED, FALSE_GENESIS = "ABCD", "E", "FGH", "H"
 

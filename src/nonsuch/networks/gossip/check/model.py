@@ -10,7 +10,7 @@ from __future__ import annotations
 import enum
 from collections import defaultdict
 
-from nonsuch.networks.gossip.check.prepared import GENESIS
+from nonsuch.networks.gossip.check.prepared_blocks import GENESIS
 from nonsuch.networks.gossip.messages import ROOT, Block
 
 

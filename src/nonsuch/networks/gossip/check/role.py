@@ -1,7 +1,7 @@
 """The steps for a gossip miner. The first five look at a miner that begins a chain alone.
 
 The others start it without `genesis`, and send it prepared blocks: fixed branches in
-`choices.py`, and random ones in `player.py`.
+`branch_steps.py`, and random ones in `history_player.py`.
 
 Our homework has rules that programs for COM-402 do not follow. They give points only if the command
 has `{target}`, as the homework's has.
@@ -17,12 +17,12 @@ from dataclasses import replace
 from nonsuch.checking import Advice, CannotTell, Role, Skipped, Trial, Wrong, history_step, step
 from nonsuch.checking.links import shown
 from nonsuch.errors import RemoteProtocolError
-from nonsuch.networks.gossip.check import searches
-from nonsuch.networks.gossip.check.choices import Choice, Overtaken, Watch, chosen
+from nonsuch.networks.gossip.check import search_steps
+from nonsuch.networks.gossip.check.branch_steps import Choice, Overtaken, Watch, chosen
 from nonsuch.networks.gossip.check.histories import Event, draw
-from nonsuch.networks.gossip.check.peers import READ_SECONDS, Peers, decoded
-from nonsuch.networks.gossip.check.player import Player
-from nonsuch.networks.gossip.check.prepared import (
+from nonsuch.networks.gossip.check.history_player import Player
+from nonsuch.networks.gossip.check.mock_peers import READ_SECONDS, Peers, decoded
+from nonsuch.networks.gossip.check.prepared_blocks import (
     EASIEST,
     FORK_HEIGHT,
     branch,
@@ -31,7 +31,7 @@ from nonsuch.networks.gossip.check.prepared import (
 )
 from nonsuch.networks.gossip.messages import ROOT, Block
 from nonsuch.networks.gossip.wire import GossipWire
-from nonsuch.work.mistakes import mistake_in_hash, mistake_in_work
+from nonsuch.work.miner_mistakes import mistake_in_hash, mistake_in_work
 from nonsuch.work.presets import GOSSIP_TARGET
 from nonsuch.work.puzzle import DIGEST_BITS
 from nonsuch.work.target import Target
@@ -87,7 +87,7 @@ class GossipMiner(Role):
         try:
             await peers.expect(lambda: peers.received, missing)
         except CannotTell:
-            await searches.finds_any(trial, self._wire, missing, genesis=True)
+            await search_steps.finds_any(trial, self._wire, missing, genesis=True)
             raise
         self._shortage = None
         wanted = 1 + math.ceil(PROOF_BITS / math.log2(trial.target.work))
@@ -107,12 +107,12 @@ class GossipMiner(Role):
             raise Wrong(text, goes_on=True)
 
     async def _run_longer(self, trial: Trial, peers: Peers) -> None:
-        if (quick := searches.quick_target(trial)) != peers.target:
+        if (quick := search_steps.quick_target(trial)) != peers.target:
             peers = await Peers.started(trial, quick, genesis=True)
         with self._noting_shortage(), _going_on():
-            await searches.lasts(trial, peers)
-        self._later = peers.received[: searches.BLOCKS_MANY]
-        self._hash_rate = await searches.hash_rate(trial, peers)
+            await search_steps.lasts(trial, peers)
+        self._later = peers.received[: search_steps.BLOCKS_MANY]
+        self._hash_rate = await search_steps.hash_rate(trial, peers)
 
     @contextlib.contextmanager
     def _noting_shortage(self) -> Iterator[None]:
@@ -138,7 +138,7 @@ class GossipMiner(Role):
         """Threads may send the first blocks in another order."""
         if isinstance(self._shortage, CannotTell):
             missing = "Your miner sends no new block after its first one."
-            await searches.finds_any(trial, self._wire, missing, genesis=True)
+            await search_steps.finds_any(trial, self._wire, missing, genesis=True)
         if self._shortage is not None:
             raise self._shortage
         self._blocks.sort(key=lambda each: each.parent != ROOT)
@@ -150,7 +150,7 @@ class GossipMiner(Role):
                 goes_on=True,
             )
         early = "Your miner mines at once without the word genesis. Wait for a genesis block."
-        await searches.waits(trial, self._wire, early)
+        await search_steps.waits(trial, self._wire, early)
 
     @step("Hashes meet the target", format_, genesis, weight=3)
     async def work(self, trial: Trial) -> None:
@@ -159,7 +159,7 @@ class GossipMiner(Role):
         worst = max(blocks, key=lambda each: each.rank)
         came = f"{self._came(self._blocks.index(worst))}\nits hash is {worst.id.hex()}"
         if trial.target.admits(worst.rank):
-            self._check_later(searches.quick_target(trial))
+            self._check_later(search_steps.quick_target(trial))
             if trial.target.admits(first.rank):
                 return
             text = "Your genesis block has no proof of work. Other miners may reject it."
@@ -203,7 +203,7 @@ class GossipMiner(Role):
             text = f"The field previous has the parent's hash only {found}" if found else text
             raise Wrong(text, came=self._came(blocks.index(strays[0])))
         if len(parents) == 1:
-            await searches.grows(trial)
+            await search_steps.grows(trial)
 
     def _came(self, number: int) -> str:
         block = self._blocks[number]
@@ -239,10 +239,10 @@ class GossipMiner(Role):
             if not await self._follows_if_frozen(trial, choice):
                 raise
         except CannotTell:
-            await searches.finds_any(trial, self._wire, complaint, genesis=False)
+            await search_steps.finds_any(trial, self._wire, complaint, genesis=False)
             raise
         if _is_homework(trial):
-            await searches.reads(trial, self._wire)
+            await search_steps.reads(trial, self._wire)
 
     async def _follows_if_frozen(self, trial: Trial, choice: Choice) -> bool:
         with contextlib.suppress(CannotTell):
@@ -317,7 +317,7 @@ class GossipMiner(Role):
         await chosen(trial, self._wire, self._hash_rate, near_misses)
         if _is_homework(trial):
             complaint = "Your miner accepts a genesis block whose hash is above the target."
-            await searches.waits(trial, self._wire, complaint, without_work(ROOT, 1))
+            await search_steps.waits(trial, self._wire, complaint, without_work(ROOT, 1))
 
     @step("It rejects blocks that do not lead to the genesis block", shorter)
     async def no_parent(self, trial: Trial) -> None:
@@ -334,7 +334,7 @@ class GossipMiner(Role):
             await self._chooses(trial, choice)
         if _is_homework(trial):
             complaint = "Your miner treats the first block as a genesis block, even with a parent."
-            await searches.waits(trial, self._wire, complaint, [following])
+            await search_steps.waits(trial, self._wire, complaint, [following])
 
     @step("It accepts blocks with 0 to 4,096 bytes of data", longest)
     async def sizes(self, trial: Trial) -> None:

@@ -16,7 +16,7 @@ from rich.text import Text
 from nonsuch.chain.tree import BlockTree, Entry, branch
 from nonsuch.cli.terminal import printable
 from nonsuch.networks.gossip.messages import Block
-from nonsuch.text.words import plural
+from nonsuch.text.formatting import plural
 
 COLUMNS_MAX = 6
 """Side branches that are drawn."""

@@ -17,14 +17,14 @@ from nonsuch import LocalError
 from nonsuch.chain.facts import BlockContent
 from nonsuch.cli import options
 from nonsuch.cli.access import check_reach, parse_address
+from nonsuch.cli.input_lines import read_lines
 from nonsuch.cli.inputs import chosen_target
-from nonsuch.cli.joining import Way, joined
-from nonsuch.cli.lines import read_lines
+from nonsuch.cli.join_instructions import Way, joined
 from nonsuch.cli.logs import Logger, fact_logger
+from nonsuch.cli.node_dashboard import ChainView, Page, Watching, dashboard_token
 from nonsuch.cli.options import argument, flag, option
 from nonsuch.cli.serving import Job, Service, new_rng, open_journal, opened_engine, show
 from nonsuch.cli.terminal import errors, live_line, live_picture
-from nonsuch.cli.watching import ChainView, Page, Watching, dashboard_token
 from nonsuch.errors import check_text
 from nonsuch.live.driver import Node
 from nonsuch.live.tcp import Address, Listener
@@ -37,8 +37,8 @@ from nonsuch.networks.gossip.settings import FIRST_NONCE_MAX, GOSSIP_PORT, Gossi
 from nonsuch.networks.gossip.wire import PARENT_FIELD, GossipLines, GossipWire
 from nonsuch.node import LOCAL, Received
 from nonsuch.text.addresses import ANY_ADDRESS, Place, host_of, is_loopback
-from nonsuch.text.words import format_count, plural
-from nonsuch.web.reports import NodeSeen, NodesSeen
+from nonsuch.text.formatting import format_count, plural
+from nonsuch.web.node_reports import NodeSeen, NodesSeen
 from nonsuch.work.presets import GOSSIP_TARGET
 
 PAYLOADS_AHEAD = 1000

@@ -189,7 +189,7 @@ class Play(Scenario[Story]):
         for name in group.names:
             miner = group.miner(name)
             is_idle = miner.tree.tip and not miner.searches and world.in_touch(name)
-            # A cheat that poses as a third-party miner can cause a pause; see `gaps.py`.
+            # A cheat that poses as a third-party miner can cause a pause; see `missed_blocks.py`.
             if is_idle and not (self.cheats and name in dict(self.facts_of(MiningPaused))):
                 yield f"{name} does not search"
             for other in group.names:

@@ -43,16 +43,16 @@ from functools import partial
 from typing import NamedTuple
 
 from nonsuch.networks.gossip import facts
-from nonsuch.networks.gossip.gaps import PAUSE_SECONDS_MAX
 from nonsuch.networks.gossip.messages import Payload
 from nonsuch.networks.gossip.miner import Miner
+from nonsuch.networks.gossip.missed_blocks import PAUSE_SECONDS_MAX
 from nonsuch.networks.gossip.plan import PLAN
-from nonsuch.networks.gossip.scenarios.published import FIELDS, Published, PublishedBlock
+from nonsuch.networks.gossip.scenarios.third_party_models import FIELDS, Published, PublishedBlock
 from nonsuch.networks.gossip.settings import GossipSettings
 from nonsuch.node import LOCAL, Core, Received
 from nonsuch.scenarios.base import WATCH_SECONDS, BaseStory, Broken, S, Scenario, some_clock
+from nonsuch.scenarios.block_shares import Share, is_likely
 from nonsuch.scenarios.cores import Plain
-from nonsuch.scenarios.shares import Share, is_likely
 from nonsuch.sim.conditions import LAN, Conditions
 from nonsuch.sim.datagrams import Datagrams
 from nonsuch.sim.world import Ranks, Told

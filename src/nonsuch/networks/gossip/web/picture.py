@@ -7,7 +7,7 @@ from typing import ClassVar
 from nonsuch.networks.gossip import facts
 from nonsuch.web.observations import Observation
 from nonsuch.web.pictures.chain import ChainPart
-from nonsuch.web.pictures.sentences import general
+from nonsuch.web.pictures.event_sentences import general
 
 
 class GossipPart(ChainPart):

@@ -12,8 +12,8 @@ from typing import NamedTuple
 
 from nonsuch.checking import Advice, Wrong
 from nonsuch.checking.links import shown
-from nonsuch.networks.peer.check.blocks import rehashed, relinked
-from nonsuch.networks.peer.check.reading import SENDER, Block, Chain
+from nonsuch.networks.peer.check.answer_parser import SENDER, Block, Chain
+from nonsuch.networks.peer.check.block_rules import rehashed, relinked
 from nonsuch.networks.peer.original import json_hash, next_proof, proves
 from nonsuch.work import presets
 

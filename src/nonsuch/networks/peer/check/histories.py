@@ -12,9 +12,9 @@ from enum import Enum
 from random import Random
 
 from nonsuch.networks.peer.block import BLOCK_TRANSACTIONS, CONTENT_CHARACTERS_MAX
+from nonsuch.networks.peer.check.answer_parser import SENDER
 from nonsuch.networks.peer.check.forgeries import Fault
-from nonsuch.networks.peer.check.network import NEIGHBOURS
-from nonsuch.networks.peer.check.reading import SENDER
+from nonsuch.networks.peer.check.mock_nodes import NEIGHBOURS
 
 _KINDS = ("longer", "longer", "longer", "two longer", "two longer", "two false", "shorter")
 """What two neighbours show in the rounds. Beside a single valid chain, the other is forged."""

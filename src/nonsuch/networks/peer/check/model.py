@@ -13,9 +13,9 @@ from itertools import pairwise
 from nonsuch.checking import Wrong
 from nonsuch.checking.links import shown
 from nonsuch.networks.peer.block import BLOCK_TRANSACTIONS
-from nonsuch.networks.peer.check import blocks
+from nonsuch.networks.peer.check import block_rules
+from nonsuch.networks.peer.check.answer_parser import SENDER, Block, Chain
 from nonsuch.networks.peer.check.forgeries import Forgery, check_refused
-from nonsuch.networks.peer.check.reading import SENDER, Block, Chain
 
 
 class Model:
@@ -27,8 +27,8 @@ class Model:
 
     def __init__(self, sample: Chain) -> None:
         self.chain = Chain(())
-        self._is_linked = [blocks.is_linked(*pair) for pair in pairwise(sample.blocks[:3])]
-        self._is_hashed = bool(sample.blocks) and all(map(blocks.is_hashed, sample.blocks[1:]))
+        self._is_linked = [block_rules.is_linked(*pair) for pair in pairwise(sample.blocks[:3])]
+        self._is_hashed = bool(sample.blocks) and all(map(block_rules.is_hashed, sample.blocks[1:]))
         self.is_plain = any(
             plain_request(w) in b.entries for b in sample.blocks for w in b.contents
         )
@@ -81,7 +81,7 @@ class Model:
             return
         check_refused(self._forgeries, chain)
         self._check_change(chain)
-        blocks.check_proofs(chain.pairs, chain)
+        block_rules.check_proofs(chain.pairs, chain)
         words = _words(chain.blocks)
         for number, (parent, block) in enumerate(pairwise(chain.blocks), 2):
             if fault := self._fault(chain, number, parent) or self._false_word(block, words):
@@ -110,14 +110,18 @@ class Model:
         count = len(block.contents)  # A peer may add an entry of its own, such as a reward.
         if count > BLOCK_TRANSACTIONS or max(count, len(block.entries)) < BLOCK_TRANSACTIONS:
             return f"has {count} transactions. The task puts every five transactions into a block."
-        if self._is_linked and self._is_linked[number > 2] and not blocks.is_linked(parent, block):
+        if (
+            self._is_linked
+            and self._is_linked[number > 2]
+            and not block_rules.is_linked(parent, block)
+        ):
             return "does not have the hash of the block before as its `previousHash`."
         if block["index"] in (earlier["index"] for earlier in chain.blocks[: number - 1]):
             return f"has the `index` {shown(block['index'])} again." * (block["index"] is not None)
         # Each program has its own way to hash quotation marks, and letters beyond ASCII.
         is_simple = all(self._texts.get(w) == {plain_request(w)} for w in block.contents)
-        if self._is_hashed and is_simple and not blocks.is_hashed(block):
-            return f"has a `currentHash` of other data than its own fields. {blocks.HASH_RULE}"
+        if self._is_hashed and is_simple and not block_rules.is_hashed(block):
+            return f"has a `currentHash` of other data than its own fields. {block_rules.HASH_RULE}"
         return ""
 
     def _false_word(self, block: Block, words: Counter[str]) -> str:

@@ -7,7 +7,7 @@ import re
 from nonsuch.checking import Trial, Wrong
 from nonsuch.checking.program import OUTPUT_BYTES_KEPT
 from nonsuch.checking.trial import START_SECONDS
-from nonsuch.networks.peer.check.reading import SENDER
+from nonsuch.networks.peer.check.answer_parser import SENDER
 
 PRINT_SECONDS = 0.1
 """Time for the rest of an answer. Also, a prompt may take all that it can read for one line."""

@@ -16,22 +16,22 @@ from collections.abc import Iterator, Sequence
 from nonsuch.checking import Advice, CannotTell, Role, Skipped, Trial, Wrong, history_step, step
 from nonsuch.checking.links import shown
 from nonsuch.networks.peer.block import BLOCK_TRANSACTIONS, CONTENT_CHARACTERS_MAX
-from nonsuch.networks.peer.check import blocks, neighbours
-from nonsuch.networks.peer.check.forgeries import Fault, Forgery, check_refused, false_proof, forged
-from nonsuch.networks.peer.check.histories import Event, draw, neighbour_count, possible
-from nonsuch.networks.peer.check.network import MINER_SECONDS, Running
-from nonsuch.networks.peer.check.player import Player, Tree, grown_tree
-from nonsuch.networks.peer.check.prompt import check_prompt
-from nonsuch.networks.peer.check.reading import (
+from nonsuch.networks.peer.check import block_rules, neighbour_trials
+from nonsuch.networks.peer.check.answer_parser import (
     PICKLE_WRAPPER,
     Block,
     Chain,
     Said,
     new_content,
 )
-from nonsuch.networks.peer.dialects.mistakes import FORMULAS, proofs_with
+from nonsuch.networks.peer.check.forgeries import Fault, Forgery, check_refused, false_proof, forged
+from nonsuch.networks.peer.check.histories import Event, draw, neighbour_count, possible
+from nonsuch.networks.peer.check.history_player import Player, Tree, grown_tree
+from nonsuch.networks.peer.check.mock_nodes import MINER_SECONDS, Running
+from nonsuch.networks.peer.check.prompt import check_prompt
 from nonsuch.networks.peer.dialects.pickle import PICKLE
-from nonsuch.networks.peer.dialects.records import plain
+from nonsuch.networks.peer.dialects.plain_blocks import plain
+from nonsuch.networks.peer.dialects.proof_mistakes import FORMULAS, proofs_with
 from nonsuch.networks.peer.dialects.text import TEXT
 from nonsuch.networks.peer.original import genesis, next_proof, proves
 from nonsuch.work import presets
@@ -179,7 +179,7 @@ class Peer(Role):
             said = await peer.client.ask("pb")  # Other answers may be pickles too.
         chain = Chain.of(said, "pb")
         self._prints = bool(chain.blocks[0].key("transaction"))
-        blocks.check_form(chain, may_be_printed=self._pickles)
+        block_rules.check_form(chain, may_be_printed=self._pickles)
         _advise_on_wrapper(chain, "pb")
 
     @step("`gp` gives a proof, and `up` rewards only a valid one", print_)
@@ -242,9 +242,9 @@ class Peer(Role):
             peer.client = peer.another("client 2")
         chain = await self._mined(peer, "The next five transactions")
         with self._judging("fields"):
-            blocks.check_fields(chain, peer.accepted)
+            block_rules.check_fields(chain, peer.accepted)
         await _check_timestamps(trial, peer, chain)
-        blocks.advise_on_hashes(chain)
+        block_rules.advise_on_hashes(chain)
 
     async def _mined(self, peer: Running, which: str) -> Chain:
         """The chain after the peer's miner has put five more transactions into it."""
@@ -264,7 +264,7 @@ class Peer(Role):
                 " The task puts every five transactions into a block."
             )
         # A block that comes before its proof is the subject of the step burst.
-        blocks.check_proofs([(old, new) for old, new in chain.pairs if old != new], chain)
+        block_rules.check_proofs([(old, new) for old, new in chain.pairs if old != new], chain)
         await _check_last_proof(peer, chain)
         if not has_miner:
             raise Wrong(
@@ -294,8 +294,8 @@ class Peer(Role):
         def missing(chain: Chain) -> int:
             if chain.holding({invalid} - peer.accepted):
                 raise Wrong(f"You reject tx|ab12|{invalid}, but put it into a block.")
-            blocks.check_proofs(chain.pairs, chain)
-            blocks.check_transactions(chain, peer.accepted)
+            block_rules.check_proofs(chain.pairs, chain)
+            block_rules.check_transactions(chain, peer.accepted)
             return len(peer.accepted) - len(chain.holding(peer.accepted))
 
         def is_done(chain: Chain) -> bool:
@@ -317,8 +317,10 @@ class Peer(Role):
         """Neighbours answer in the form that the peer itself uses."""
         self._first = await (await self._started(trial)).chain("hb")
         with self._judging("heartbeats"):
-            await neighbours.check_heartbeats(trial, await self._started(trial, self._first))
-        await neighbours.check_absence(trial, Running(trial, self._dialect, [self._first] * 2))
+            await neighbour_trials.check_heartbeats(trial, await self._started(trial, self._first))
+        await neighbour_trials.check_absence(
+            trial, Running(trial, self._dialect, [self._first] * 2)
+        )
         _advise_on_wrapper(self._first, "hb")
 
     @step("A neighbour's longer chain replaces the peer's own", heartbeat, block, weight=2)
@@ -332,9 +334,9 @@ class Peer(Role):
                 sent=shown(chain.answer),
             )
         peer = await self._started(trial, self._first)
-        after = await neighbours.next_block_after(peer, chain)
+        after = await neighbour_trials.next_block_after(peer, chain)
         if after and "pool" not in self._faulty:
-            neighbours.check_next_block(after, chain)
+            neighbour_trials.check_next_block(after, chain)
 
     @step("A chain of twelve blocks is adopted too", longer)
     async def long(self, trial: Trial) -> None:
@@ -342,7 +344,7 @@ class Peer(Role):
         # A server with one thread must get all requests on one connection.
         length = LONG_BLOCKS if self._serves_several else LONG_BLOCKS // 2
         chain = await self._check_length(trial, length)
-        await neighbours.check_fork(await self._started(trial, self._first), chain)
+        await neighbour_trials.check_fork(await self._started(trial, self._first), chain)
 
     @step("A chain of forty blocks is adopted too", long, advice=True)
     async def very_long(self, trial: Trial) -> None:
@@ -411,8 +413,8 @@ class Peer(Role):
         """Advice, because a peer that works beside published ones must not broadcast."""
         shared = self._sample
         peer = await self._started(trial, shared)
-        if sent := await neighbours.check_broadcasts(trial, peer, shared):
-            await neighbours.check_receipt(await self._started(trial, shared), shared, *sent)
+        if sent := await neighbour_trials.check_broadcasts(trial, peer, shared):
+            await neighbour_trials.check_receipt(await self._started(trial, shared), shared, *sent)
 
     async def _made(self, trial: Trial, length: int) -> Chain:
         """The answer to `hb` of a peer that has made this many blocks."""

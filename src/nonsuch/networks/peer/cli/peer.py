@@ -13,10 +13,11 @@ import msgspec
 from nonsuch import LocalError
 from nonsuch.cli import EXIT_NO, EXIT_SIGNAL, options
 from nonsuch.cli.access import check_strangers, parse_address
+from nonsuch.cli.input_lines import read_lines
 from nonsuch.cli.inputs import chosen_target
-from nonsuch.cli.joining import WITHOUT_TOKEN, Way, joined
-from nonsuch.cli.lines import read_lines
+from nonsuch.cli.join_instructions import WITHOUT_TOKEN, Way, joined
 from nonsuch.cli.logs import add_nonce_text, fact_logger
+from nonsuch.cli.node_dashboard import ChainView, Page, Watching, dashboard_token
 from nonsuch.cli.options import argument, option
 from nonsuch.cli.serving import (
     NAME_CHARACTERS_MAX,
@@ -27,7 +28,6 @@ from nonsuch.cli.serving import (
     tell_time,
 )
 from nonsuch.cli.terminal import errors, output, printable, printable_json
-from nonsuch.cli.watching import ChainView, Page, Watching, dashboard_token
 from nonsuch.errors import check_text
 from nonsuch.live.driver import Node
 from nonsuch.live.journal import Journal
@@ -58,7 +58,7 @@ from nonsuch.networks.peer.wire import PeerWire
 from nonsuch.node import FIRST_CONTACT_SECONDS, LOCAL, Received, Wire
 from nonsuch.text.addresses import Place
 from nonsuch.web.fleet import SENDER, Fleet
-from nonsuch.web.reports import NodeSeen, NodesSeen
+from nonsuch.web.node_reports import NodeSeen, NodesSeen
 from nonsuch.web.rows import About
 
 WRITE_BYTES_MAX = 2 * ANSWER_BYTES_MAX

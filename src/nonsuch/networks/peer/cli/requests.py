@@ -32,7 +32,7 @@ from nonsuch.networks.peer.block import (
 from nonsuch.networks.peer.client import Answer
 from nonsuch.networks.peer.dialects import messages as dialect
 from nonsuch.networks.peer.statistics import NeighbourStatistics, PeerStatistics
-from nonsuch.text.words import format_count, format_duration, plural
+from nonsuch.text.formatting import format_count, format_duration, plural
 
 WORDS = "tx SENDER CONTENT · pb [HEIGHT] · hb · gp · up [TEMPLATE] NONCE · cc"
 DIALECT_WORDS = "tx SENDER CONTENT · pb · hb · gp · up NONCE · cc"

@@ -6,7 +6,7 @@ chain, and so does one that only a neighbour's worse chain has.
 A block that replaces another in the chain also replaces it on disk. The chain never gets shorter,
 so no old block stays.
 
-`entries.py` says which transactions are the same. A `pickle` block of an old journal has no times.
+`transaction_identity.py` says which transactions are the same. A `pickle` block of an old journal has no times.
 Each of its texts stands for one transaction that was accepted before the block was made.
 """
 
@@ -22,11 +22,11 @@ from nonsuch.chain.validation import InvalidBlock
 from nonsuch.errors import LocalError
 from nonsuch.networks.peer import facts
 from nonsuch.networks.peer.block import BLOCK_TRANSACTIONS
-from nonsuch.networks.peer.dialects.entries import NO_TIME, as_accepted, key_of
 from nonsuch.networks.peer.dialects.messages import POOL_MAX, Block, Entry, Number
-from nonsuch.networks.peer.links import BasePeer
+from nonsuch.networks.peer.dialects.transaction_identity import NO_TIME, as_accepted, key_of
 from nonsuch.networks.peer.original import GENESIS_INDEX, is_transaction
 from nonsuch.networks.peer.original_chain import WAITING_BYTES_MAX, OriginalChain
+from nonsuch.networks.peer.shared_state import BasePeer
 from nonsuch.protocols.frames import record_codec
 
 PROOF_SUBJECT = "proof"

@@ -29,7 +29,7 @@ from msgspec import Meta
 
 from nonsuch.errors import LocalError, RemoteProtocolError
 from nonsuch.networks.peer.block import CONTENT_CHARACTERS_MAX
-from nonsuch.networks.peer.rules import transaction_fault
+from nonsuch.networks.peer.consensus_rules import transaction_fault
 
 REQUEST_BYTES_MAX = 512
 """The longest transaction has 292 bytes in UTF-8, and a pickle adds some 20."""

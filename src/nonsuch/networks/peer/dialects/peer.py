@@ -14,10 +14,10 @@ wait, the peer makes a block with a client's proof, or searches for one (`proofs
   they are in its chain by then. So if a neighbour is a third-party peer, a caller that begins with
   `hb`, as those do, is shown none, unless only others can make blocks. No caller is shown more than
   five, because such a peer mines when it has exactly five.
-* It forgets transactions that are older than its last block: see `dates.py`.
+* It forgets transactions that are older than its last block: see `timestamps.py`.
 * After a connection has ended, it repeats the last request for ever. A repeated `hb` makes it
   forget transactions. So our last request is `gp`, which does no harm.
-* They may mine a transaction twice, or lose it: see `published.py`.
+* They may mine a transaction twice, or lose it: see `third_party.py`.
 * All of them write and compare local times without a zone. So this peer needs to know their `zone`.
 
 The original rule makes it cheap to deceive such a network, and this peer cannot prevent that: see
@@ -38,19 +38,19 @@ from nonsuch.chain.validation import InvalidBlock
 from nonsuch.errors import LocalError, RemoteProtocolError
 from nonsuch.networks.peer import facts
 from nonsuch.networks.peer.block import BLOCK_TRANSACTIONS
-from nonsuch.networks.peer.commands import TOO_FAST, is_near
+from nonsuch.networks.peer.client_requests import TOO_FAST, is_near
 from nonsuch.networks.peer.dialects import messages
-from nonsuch.networks.peer.dialects.dates import Dates
-from nonsuch.networks.peer.dialects.entries import postdated
 from nonsuch.networks.peer.dialects.ledger import DialectLedger
-from nonsuch.networks.peer.dialects.mistakes import explained
+from nonsuch.networks.peer.dialects.proof_mistakes import explained
 from nonsuch.networks.peer.dialects.proofs import Proofs
-from nonsuch.networks.peer.dialects.published import PublishedPeers
 from nonsuch.networks.peer.dialects.text import TEXT
-from nonsuch.networks.peer.links import REFUSAL_COST, BasePeer, Session
+from nonsuch.networks.peer.dialects.third_party import PublishedPeers
+from nonsuch.networks.peer.dialects.timestamps import Dates
+from nonsuch.networks.peer.dialects.transaction_identity import postdated
 from nonsuch.networks.peer.original import GENESIS_INDEX, proves
 from nonsuch.networks.peer.original_chain import OriginalChain
 from nonsuch.networks.peer.settings import PeerSettings
+from nonsuch.networks.peer.shared_state import REFUSAL_COST, BasePeer, Session
 from nonsuch.networks.peer.statistics import Standing
 from nonsuch.node import LOCAL, Disconnected, Finish, Searched, Started, Stopping
 

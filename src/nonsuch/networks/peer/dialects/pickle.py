@@ -23,7 +23,7 @@ from collections.abc import Callable, Iterator
 
 from nonsuch.errors import RemoteProtocolError
 from nonsuch.networks.peer.dialects import messages
-from nonsuch.networks.peer.dialects.records import (
+from nonsuch.networks.peer.dialects.plain_blocks import (
     NESTING_MAX,
     VALUES_MAX,
     chain_of_text,
@@ -32,8 +32,8 @@ from nonsuch.networks.peer.dialects.records import (
     plain,
 )
 from nonsuch.networks.peer.dialects.wires import ClientWire, DialectWire
-from nonsuch.networks.peer.encoded import EncodedOnce
-from nonsuch.protocols.services import PEER
+from nonsuch.networks.peer.encoding_cache import EncodedOnce
+from nonsuch.protocols.service_detection import PEER
 
 PICKLE = "pickle"
 

@@ -12,13 +12,13 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from nonsuch.chain.budget import Reports
+from nonsuch.basics.token_buckets import Reports
 from nonsuch.networks.peer import facts
 from nonsuch.networks.peer.dialects.ledger import PROOF_SUBJECT, NextProof
 from nonsuch.networks.peer.dialects.messages import Block
-from nonsuch.networks.peer.dialects.mistakes import explained
-from nonsuch.networks.peer.links import BasePeer, Session
+from nonsuch.networks.peer.dialects.proof_mistakes import explained
 from nonsuch.networks.peer.original import proves
+from nonsuch.networks.peer.shared_state import BasePeer, Session
 from nonsuch.node import Cancel, Search, Searched
 from nonsuch.work import presets
 from nonsuch.work.goals import First

@@ -28,10 +28,10 @@ from collections.abc import Iterator
 
 from nonsuch.errors import RemoteProtocolError
 from nonsuch.networks.peer.dialects import messages
-from nonsuch.networks.peer.dialects.records import VALUES_MAX, chain_of_text, json_chain_text
+from nonsuch.networks.peer.dialects.plain_blocks import VALUES_MAX, chain_of_text, json_chain_text
 from nonsuch.networks.peer.dialects.wires import ClientWire, DialectWire
-from nonsuch.networks.peer.encoded import EncodedOnce
-from nonsuch.protocols.services import PEER
+from nonsuch.networks.peer.encoding_cache import EncodedOnce
+from nonsuch.protocols.service_detection import PEER
 
 TEXT = "text"
 

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from nonsuch.errors import LocalError
 from nonsuch.fleets.localhost import HOST
-from nonsuch.fleets.payments import Payment
 from nonsuch.fleets.processes import Arguments, Ports, ProcessFleet, at
+from nonsuch.fleets.random_payments import Payment
 from nonsuch.networks.peer.plan import PLAN
 from nonsuch.networks.peer.submitting import submit_transaction
 from nonsuch.scenarios.plans import Member

@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 from nonsuch.errors import LocalError
-from nonsuch.fleets.payments import Payment
+from nonsuch.fleets.random_payments import Payment
 from nonsuch.fleets.simulated import SimulatedFleet
 from nonsuch.networks.peer.block import MICROSECONDS
+from nonsuch.networks.peer.consensus_rules import transaction_fault
 from nonsuch.networks.peer.messages import SubmitTransaction
 from nonsuch.networks.peer.peer import Peer
 from nonsuch.networks.peer.plan import PLAN
-from nonsuch.networks.peer.rules import transaction_fault
 from nonsuch.networks.peer.scenarios.cheats import Cheat
 from nonsuch.networks.peer.settings import PeerSettings
 from nonsuch.node import LOCAL, Core, Received

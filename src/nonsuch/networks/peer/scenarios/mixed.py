@@ -38,7 +38,7 @@ from nonsuch.networks.peer.dialects.peer import DialectPeer
 from nonsuch.networks.peer.dialects.pickle import PICKLE, PickleClientWire, PickleServerWire
 from nonsuch.networks.peer.dialects.text import TEXT, TextClientWire, TextServerWire
 from nonsuch.networks.peer.plan import PLAN
-from nonsuch.networks.peer.scenarios.published import (
+from nonsuch.networks.peer.scenarios.third_party_models import (
     PROGRAMS,
     PublishedClient,
     PublishedMiner,
@@ -49,9 +49,9 @@ from nonsuch.networks.peer.scenarios.published import (
 from nonsuch.networks.peer.settings import PeerSettings
 from nonsuch.node import LOCAL, Core, Received, Wire
 from nonsuch.scenarios.base import BaseStory, Broken, Scenario
+from nonsuch.scenarios.block_shares import Share, is_likely
 from nonsuch.scenarios.cores import Plain
 from nonsuch.scenarios.plans import ORIGIN_SECONDS
-from nonsuch.scenarios.shares import Share, is_likely
 from nonsuch.sim.connection import Wires
 from nonsuch.sim.network import LAN
 

@@ -8,18 +8,18 @@ from __future__ import annotations
 
 from collections import defaultdict
 
-from nonsuch.basics.recent import Recent
+from nonsuch.basics.bounded_dict import Recent
 from nonsuch.chain.facts import BlockContent
 from nonsuch.networks.peer import facts
 from nonsuch.networks.peer.block import BLOCK_TRANSACTIONS
 from nonsuch.networks.peer.messages import REASON_MAX, TEXT_MAX
 from nonsuch.networks.peer.web.rows import Mempool, OwnTransaction
-from nonsuch.networks.peer.web.trails import MEMPOOL, Trail
+from nonsuch.networks.peer.web.transaction_trails import MEMPOOL, Trail
 from nonsuch.web.fleet import SENDER
 from nonsuch.web.observations import Observation
 from nonsuch.web.pictures.board import NODES_MAX, Board
 from nonsuch.web.pictures.chain import ChainPart
-from nonsuch.web.pictures.sentences import general
+from nonsuch.web.pictures.event_sentences import general
 from nonsuch.web.rows import GONE, Kind, NodeState, Weight
 from nonsuch.web.tables import Table
 

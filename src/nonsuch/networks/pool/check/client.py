@@ -6,9 +6,16 @@ import re
 from collections.abc import Sequence
 
 from nonsuch.checking import Link, Role, Trial, Wrong, history_step, step
-from nonsuch.networks.pool.check import jobs
-from nonsuch.networks.pool.check.jobs import ERROR_TEXT, Event, Job, Reply, Wording, printed
-from nonsuch.networks.pool.check.talk import LAST, TEXT, WINNER, Talk, hash_of
+from nonsuch.networks.pool.check import client_histories
+from nonsuch.networks.pool.check.client_histories import (
+    ERROR_TEXT,
+    Event,
+    Job,
+    Reply,
+    Wording,
+    printed,
+)
+from nonsuch.networks.pool.check.connection import LAST, TEXT, WINNER, Talk, hash_of
 from nonsuch.networks.pool.liteminer.gob import Kind, Message
 
 USUAL_JOB = Job(TEXT, LAST, WINNER)
@@ -56,9 +63,9 @@ class Client(Role):
     @history_step(
         "For any job, it prints what the pool has said",
         receives,
-        draw=jobs.DRAWS,
-        possible=jobs.possible,
-        count=len(jobs.DRAWS),
+        draw=client_histories.DRAWS,
+        possible=client_histories.possible,
+        count=len(client_histories.DRAWS),
         weight=0.5,
     )
     async def histories(self, trial: Trial, events: Sequence[Event]) -> None:

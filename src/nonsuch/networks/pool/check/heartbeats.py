@@ -8,7 +8,7 @@ from typing import NamedTuple
 
 from nonsuch.checking import Advice, CannotTell, Trial, Wrong
 from nonsuch.checking.trial import COMPUTING_SECONDS
-from nonsuch.networks.pool.check.talk import SILENCE_SECONDS, TEXT, Talk
+from nonsuch.networks.pool.check.connection import SILENCE_SECONDS, TEXT, Talk
 from nonsuch.networks.pool.liteminer.gob import Kind, Message
 from nonsuch.system.clock import monotonic
 

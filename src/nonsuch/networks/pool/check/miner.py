@@ -7,7 +7,8 @@ from collections.abc import Sequence
 
 from nonsuch.checking import Advice, CannotTell, Role, Trial, Wrong, history_step, step
 from nonsuch.networks.pool.check import heartbeats
-from nonsuch.networks.pool.check.requests import (
+from nonsuch.networks.pool.check.connection import TEXT, WINNER, Talk, called, hash_of, hashes
+from nonsuch.networks.pool.check.miner_histories import (
     DRAWS,
     LONG_TEXT,
     Endless,
@@ -17,9 +18,8 @@ from nonsuch.networks.pool.check.requests import (
     Rest,
     Together,
 )
-from nonsuch.networks.pool.check.talk import TEXT, WINNER, Talk, called, hash_of, hashes
 from nonsuch.networks.pool.liteminer.gob import Kind, Message
-from nonsuch.networks.pool.mistakes import mistake_in_claim
+from nonsuch.networks.pool.miner_mistakes import mistake_in_claim
 from nonsuch.system.clock import monotonic
 from nonsuch.work.presets import liteminer
 

@@ -5,8 +5,9 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from nonsuch.checking import Advice, Role, Trial, Wrong, history_step, step
-from nonsuch.networks.pool.check.crew import PAUSE_SECONDS, Crew
-from nonsuch.networks.pool.check.events import (
+from nonsuch.networks.pool.check.connection import LAST, SILENCE_SECONDS, TEXT, WINNER
+from nonsuch.networks.pool.check.mock_nodes import PAUSE_SECONDS, Crew
+from nonsuch.networks.pool.check.pool_histories import (
     DRAWS,
     End,
     Event,
@@ -16,8 +17,7 @@ from nonsuch.networks.pool.check.events import (
     Slow,
     Submit,
 )
-from nonsuch.networks.pool.check.shards import Job, Rule, fault_in_fields
-from nonsuch.networks.pool.check.talk import LAST, SILENCE_SECONDS, TEXT, WINNER
+from nonsuch.networks.pool.check.shard_coverage import Job, Rule, fault_in_fields
 from nonsuch.networks.pool.liteminer.gob import Message
 
 JOB = Job(TEXT, LAST)

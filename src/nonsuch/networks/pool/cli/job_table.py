@@ -8,8 +8,8 @@ from collections.abc import Iterator, Sequence
 from nonsuch.cli.terminal import printable
 from nonsuch.networks.pool.cli.progress import expected_of, has_end
 from nonsuch.networks.pool.statistics import JobStatistics
-from nonsuch.text.rows import aligned, shortened, width_of
-from nonsuch.text.words import format_age, format_characters, format_count, format_part, plural
+from nonsuch.text.formatting import format_age, format_characters, format_count, format_part, plural
+from nonsuch.text.tables import aligned, shortened, width_of
 
 JOB_WIDTH_MAX = 16
 """That of the ids of `submit`. People copy ids, so a longer one is never shortened: if the table is

@@ -25,8 +25,8 @@ from nonsuch.cli.serving import (
 )
 from nonsuch.cli.terminal import live_line
 from nonsuch.errors import check_text
-from nonsuch.live.person import own_name, own_person
-from nonsuch.live.sockets.dialling import OtherService
+from nonsuch.live.sockets.service_calls import OtherService
+from nonsuch.live.user_identity import own_name, own_person
 from nonsuch.networks.contest.cli.player import play_contest
 from nonsuch.networks.pool import facts
 from nonsuch.networks.pool.cli.options import LOCAL_POOL, LiteMiner, PoolAddress, Verbose
@@ -36,11 +36,11 @@ from nonsuch.networks.pool.messages import WORKERS_MAX, Hello
 from nonsuch.networks.pool.miner import Miner
 from nonsuch.networks.pool.settings import HashLimits
 from nonsuch.networks.pool.wire import PoolWire
-from nonsuch.protocols import services
+from nonsuch.protocols import service_detection
 from nonsuch.search.backends import calibration
-from nonsuch.search.engines.opening import THREADS
+from nonsuch.search.engines.factory import THREADS
 from nonsuch.search.machine import mebibytes_possible, thread_memory_limited
-from nonsuch.text.words import format_count, format_rate
+from nonsuch.text.formatting import format_count, format_rate
 
 RATE_SHARDS = 8
 """Number of latest shards from which the displayed rate is computed."""
@@ -95,7 +95,7 @@ def miner(
         try:
             return service.run(refused=f"the pool at {access.place} refused this miner")
         except OtherService as error:
-            if error.found is not services.CONTEST:
+            if error.found is not service_detection.CONTEST:
                 raise
         return play_contest(access.place, hello.name, log, opened)
 

@@ -13,7 +13,7 @@ _POOL_HELP = "Address of the pool: HOST:PORT, HOST or PORT"
 
 PoolAddress = Annotated[str, argument("POOL", _POOL_HELP)]
 OptionalPool = Annotated[str | None, argument("POOL", _POOL_HELP, usual=LOCAL_POOL)]
-"""Without an address it holds the next argument: see `arguments.py`."""
+"""Without an address it holds the next argument: see `address_argument.py`."""
 
 LiteMiner = Annotated[bool, flag("LiteMiner's protocol, for a pool of that program", "--liteminer")]
 Verbose = Annotated[bool, verbose("every shard and audit")]

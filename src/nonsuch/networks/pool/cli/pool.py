@@ -22,8 +22,9 @@ from nonsuch.cli.access import (
     read_token,
     server_tls,
 )
-from nonsuch.cli.joining import WITH_TOKEN, Way, joined
+from nonsuch.cli.join_instructions import WITH_TOKEN, Way, joined
 from nonsuch.cli.logs import fact_logger
+from nonsuch.cli.node_dashboard import Page, Watching, check_dashboard
 from nonsuch.cli.options import flag, option
 from nonsuch.cli.serving import (
     NAME_CHARACTERS_MAX,
@@ -36,7 +37,6 @@ from nonsuch.cli.serving import (
     show,
 )
 from nonsuch.cli.terminal import live_line
-from nonsuch.cli.watching import Page, Watching, check_dashboard
 from nonsuch.live.tcp import Address, Listener
 from nonsuch.networks.pool import facts, records
 from nonsuch.networks.pool.cli.options import Verbose
@@ -53,7 +53,7 @@ from nonsuch.networks.pool.wire import PoolWire
 from nonsuch.search.machine import mebibytes_possible, thread_memory_limited
 from nonsuch.search.rehash import best_rehash
 from nonsuch.text.addresses import Place, is_loopback
-from nonsuch.text.words import format_rate, plural
+from nonsuch.text.formatting import format_rate, plural
 from nonsuch.web.rows import About
 
 if TYPE_CHECKING:
@@ -254,7 +254,7 @@ class _Jobs(JobActions):
 
 def _mining(pool: Address, token: str) -> Mining:
     """What lets browsers mine for the pool. Their facts come from the pool itself."""
-    from nonsuch.networks.pool.web.mining import PoolMining
+    from nonsuch.networks.pool.web.browser_miners import PoolMining
 
     return PoolMining(pool, token)
 

@@ -9,8 +9,7 @@ from nonsuch.cli.terminal import printable
 from nonsuch.networks.pool.facts import Progressed
 from nonsuch.networks.pool.statistics import JobStatistics
 from nonsuch.search.progress import how_far
-from nonsuch.text.bars import Bar, State, command_bar
-from nonsuch.text.words import (
+from nonsuch.text.formatting import (
     format_characters,
     format_duration,
     format_hashes,
@@ -18,6 +17,7 @@ from nonsuch.text.words import (
     format_rate,
     plural,
 )
+from nonsuch.text.progress_bars import Bar, State, command_bar
 
 ENDLESS_NONCES_MIN = 10**19
 """A job with this many nonces was submitted without --upto, and has nearly all 2**64."""

@@ -16,25 +16,25 @@ from nonsuch.cli.access import Access
 from nonsuch.cli.options import argument, flag
 from nonsuch.cli.terminal import output, print_result, printable
 from nonsuch.networks.pool import facts
-from nonsuch.networks.pool.cli.arguments import split_jobs, unknown_host_explained
-from nonsuch.networks.pool.cli.asking import ask_pool
+from nonsuch.networks.pool.cli.address_argument import split_jobs, unknown_host_explained
 from nonsuch.networks.pool.cli.job_table import table_lines, waiting_lines
 from nonsuch.networks.pool.cli.options import OptionalPool
 from nonsuch.networks.pool.cli.progress import expected_of, format_done, format_miners, has_end
-from nonsuch.networks.pool.cli.reports import fetch_report
+from nonsuch.networks.pool.cli.report_pages import fetch_report
+from nonsuch.networks.pool.cli.requests import ask_pool
 from nonsuch.networks.pool.client import Client
 from nonsuch.networks.pool.messages import Watch
 from nonsuch.networks.pool.statistics import JobStatistics, PoolStatistics
 from nonsuch.node import FIRST_CONTACT_SECONDS
 from nonsuch.text.addresses import Place
-from nonsuch.text.rows import aligned
-from nonsuch.text.words import (
+from nonsuch.text.formatting import (
     format_characters,
     format_count,
     format_duration,
     format_hashes,
     format_rate,
 )
+from nonsuch.text.tables import aligned
 from nonsuch.work.templates import characters_of
 
 

@@ -12,24 +12,24 @@ import msgspec
 from nonsuch import LocalError, Proof
 from nonsuch.cli import EXIT_SIGNAL, options
 from nonsuch.cli.access import Access
-from nonsuch.cli.answers import Answer, Source
+from nonsuch.cli.answer_output import Answer, Source
 from nonsuch.cli.options import flag
-from nonsuch.cli.puzzles import Task, Wanted, read_subject
+from nonsuch.cli.puzzle_options import Task, Wanted, read_subject
 from nonsuch.cli.terminal import errors, output
 from nonsuch.networks.pool import messages
-from nonsuch.networks.pool.cli.arguments import split_submit
-from nonsuch.networks.pool.cli.asking import Asked, ask_pool
+from nonsuch.networks.pool.cli.address_argument import split_submit
 from nonsuch.networks.pool.cli.options import LiteMiner, OptionalPool, priority_option
+from nonsuch.networks.pool.cli.requests import Asked, ask_pool
 from nonsuch.networks.pool.client import Client, request_of
 from nonsuch.networks.pool.messages import JOB_VERSION, PROOFS_MAX, Submit
 from nonsuch.networks.pool.submitting.requests import new_job_id
-from nonsuch.networks.pool.submitting.verdicts import Verdict, judge, proofs_of
+from nonsuch.networks.pool.submitting.verification import Verdict, judge, proofs_of
 from nonsuch.node import FIRST_CONTACT_SECONDS
-from nonsuch.search.series import Series
+from nonsuch.search.proof_series import Series
 from nonsuch.system import quoting
 from nonsuch.system.signals import endings_noted
-from nonsuch.text.program import program
-from nonsuch.text.words import plural
+from nonsuch.text.formatting import plural
+from nonsuch.text.program_name import program
 from nonsuch.work.presets import liteminer as liteminer_puzzle
 from nonsuch.work.questions import Question, Subject
 

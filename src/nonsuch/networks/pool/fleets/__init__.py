@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import random
 
-from nonsuch.fleets.controlled import Controlled
+from nonsuch.fleets.base import Controlled
 from nonsuch.networks.pool.miner import Miner
 from nonsuch.networks.pool.plan import PLAN
 from nonsuch.networks.pool.scenarios.cheats import Cheat, Cooldown

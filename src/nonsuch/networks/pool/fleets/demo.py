@@ -16,7 +16,7 @@ from nonsuch.fleets.processes import Arguments, Demonstrated, Ports
 from nonsuch.networks.pool import facts
 from nonsuch.networks.pool.fleets.processes import Processes
 from nonsuch.scenarios.plans import Member
-from nonsuch.text.words import format_duration
+from nonsuch.text.formatting import format_duration
 from nonsuch.web.fleet import ProcessEnded
 from nonsuch.web.observations import Observation, event_name
 from nonsuch.work.presets import plain

@@ -10,7 +10,7 @@ from functools import cached_property
 from typing import TYPE_CHECKING
 
 from nonsuch.errors import LocalError
-from nonsuch.fleets.controlled import CLIENT
+from nonsuch.fleets.base import CLIENT
 from nonsuch.fleets.localhost import HOST
 from nonsuch.fleets.processes import Arguments, Order, Ports, ProcessFleet, Tell, at
 from nonsuch.live.driver import Node
@@ -72,7 +72,7 @@ class Processes(PoolFleet, ProcessFleet):
 
     def mining(self, token: str) -> Mining:
         """See `Controlled`."""
-        from nonsuch.networks.pool.web.mining import PoolMining
+        from nonsuch.networks.pool.web.browser_miners import PoolMining
 
         return PoolMining(_address(self.host.port("pool")), token, self.observe)
 

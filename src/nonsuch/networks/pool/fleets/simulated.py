@@ -7,8 +7,8 @@ from collections.abc import Callable
 from functools import cached_property, partial
 
 from nonsuch.errors import LocalError
-from nonsuch.fleets.controlled import CLIENT
-from nonsuch.fleets.payments import payment
+from nonsuch.fleets.base import CLIENT
+from nonsuch.fleets.random_payments import payment
 from nonsuch.fleets.simulated import SimulatedFleet
 from nonsuch.networks.pool.client import Client
 from nonsuch.networks.pool.fleets import AUDIT_FRACTION, PoolFleet, sleeping

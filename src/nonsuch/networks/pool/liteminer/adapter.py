@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from nonsuch.networks.pool.liteminer.wire import LITEMINER
+from nonsuch.networks.pool.server.connected_miners import Peer
 from nonsuch.networks.pool.server.job import Job
-from nonsuch.networks.pool.server.roster import Peer
 from nonsuch.work.presets import liteminer
 from nonsuch.work.puzzle import Puzzle
 

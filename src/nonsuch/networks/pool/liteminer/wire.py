@@ -26,7 +26,7 @@ from collections import deque
 from nonsuch.errors import RemoteProtocolError
 from nonsuch.networks.pool import messages
 from nonsuch.networks.pool.liteminer.gob import MESSAGE_BYTES_MAX, Decoder, Encoder, Kind, Message
-from nonsuch.protocols import services
+from nonsuch.protocols import service_detection
 from nonsuch.work.presets import liteminer
 from nonsuch.work.puzzle import Puzzle
 
@@ -43,7 +43,7 @@ class _LiteMinerWire:
     """What the three ends have in common: a gob stream in each direction."""
 
     name = LITEMINER
-    service = services.LITEMINER
+    service = service_detection.LITEMINER
 
     def __init__(self, bytes_max: int = MESSAGE_BYTES_MAX) -> None:
         self._encoder = Encoder()

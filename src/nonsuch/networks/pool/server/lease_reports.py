@@ -10,16 +10,16 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from itertools import islice
 
-from nonsuch.chain.budget import Budget
+from nonsuch.basics.token_buckets import Budget
 from nonsuch.core import BaseCore
 from nonsuch.errors import LocalError
 from nonsuch.networks.pool import facts
 from nonsuch.networks.pool.messages import CAUSES, COUNT_MAX, Status, target_of
 from nonsuch.networks.pool.records import JobClosed
-from nonsuch.networks.pool.server.dispatch import Dispatcher
+from nonsuch.networks.pool.server.connected_miners import Roster
 from nonsuch.networks.pool.server.job import Job
-from nonsuch.networks.pool.server.profiles import LeaseRecord
-from nonsuch.networks.pool.server.roster import Roster
+from nonsuch.networks.pool.server.job_queue import Dispatcher
+from nonsuch.networks.pool.server.miner_record import LeaseRecord
 from nonsuch.networks.pool.statistics import JobStatistics
 from nonsuch.reporting import Fact
 from nonsuch.work.presets import liteminer, plain

@@ -14,18 +14,18 @@ from functools import partial
 from typing import cast
 
 from nonsuch.errors import LocalError, NoProof
-from nonsuch.live.solving import check_progress
+from nonsuch.live.async_search import check_progress
 from nonsuch.networks.pool.client import request_of
 from nonsuch.networks.pool.messages import JOB_VERSION, PROOFS_MAX, Welcome
 from nonsuch.networks.pool.submitting.job import Job, Ticket, completion_of
 from nonsuch.networks.pool.submitting.requests import new_job_id
 from nonsuch.networks.pool.submitting.session import Patience, Session, name_of
 from nonsuch.node import FIRST_CONTACT_SECONDS
-from nonsuch.search.asking import first_question, question_of, stop_after, subject_of
-from nonsuch.search.engines.loop import run_beside
+from nonsuch.search.arguments import first_question, question_of, stop_after, subject_of
+from nonsuch.search.engines.background_loop import run_beside
 from nonsuch.search.progress import Progress, search_observer
-from nonsuch.search.series import Series
-from nonsuch.system.waiting import LOOK_SECONDS
+from nonsuch.search.proof_series import Series
+from nonsuch.system.interruptible_waits import LOOK_SECONDS
 from nonsuch.work.hashes import OwnFunction
 from nonsuch.work.puzzle import Proof, Puzzle
 from nonsuch.work.questions import Question, Subject

@@ -22,15 +22,15 @@ from nonsuch.networks.pool.submitting.job import Job, Ticket, priority_of
 from nonsuch.networks.pool.submitting.requests import error_of, new_job_id
 from nonsuch.networks.pool.submitting.session import Patience, Session, name_of
 from nonsuch.node import FIRST_CONTACT_SECONDS
-from nonsuch.protocols import services
-from nonsuch.search.asking import QuestionOptions, question_from
-from nonsuch.search.engines.loop import Loop
-from nonsuch.system.waiting import result_of
+from nonsuch.protocols import service_detection
+from nonsuch.search.arguments import QuestionOptions, question_from
+from nonsuch.search.engines.background_loop import Loop
+from nonsuch.system.interruptible_waits import result_of
 from nonsuch.work.puzzle import Proof, Puzzle
 
 Message = Puzzle | bytes | str
 
-LOCAL_POOL = f"127.0.0.1:{services.POOL.port}"
+LOCAL_POOL = f"127.0.0.1:{service_detection.POOL.port}"
 
 QUIET_SECONDS = 5.0
 """How long a job may wait for a miner without a warning: miners may be starting."""

@@ -14,7 +14,7 @@ from nonsuch.errors import JobCancelled, PoolUnavailable, whole_number_within
 from nonsuch.networks.pool import messages
 from nonsuch.search.progress import Progress, search_observer
 from nonsuch.system.clock import monotonic
-from nonsuch.system.waiting import Latch
+from nonsuch.system.interruptible_waits import Latch
 from nonsuch.work.puzzle import Proof
 from nonsuch.work.questions import Question
 

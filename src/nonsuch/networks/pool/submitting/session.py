@@ -19,20 +19,20 @@ from typing import NamedTuple, TypeVar
 
 from nonsuch.errors import LocalError, NoProof, PoolUnavailable, check_text
 from nonsuch.live.driver import Node
-from nonsuch.live.person import own_account, own_person
 from nonsuch.live.tcp import STOPPING, Address
+from nonsuch.live.user_identity import own_account, own_person
 from nonsuch.networks.pool import facts, messages
 from nonsuch.networks.pool.client import Client
+from nonsuch.networks.pool.job_tracker import Decided, Tracker
 from nonsuch.networks.pool.submitting.job import Job, Ticket, completion_of
 from nonsuch.networks.pool.submitting.requests import error_of
-from nonsuch.networks.pool.submitting.verdicts import judge, proofs_of
-from nonsuch.networks.pool.tracker import Decided, Tracker
+from nonsuch.networks.pool.submitting.verification import judge, proofs_of
 from nonsuch.networks.pool.wire import PoolWire
 from nonsuch.node import LOCAL, Received
-from nonsuch.protocols import services
+from nonsuch.protocols import service_detection
 from nonsuch.search.progress import Progress
 from nonsuch.system.clock import monotonic
-from nonsuch.system.waiting import result_of
+from nonsuch.system.interruptible_waits import result_of
 from nonsuch.text.addresses import read_place
 from nonsuch.work.puzzle import Proof
 from nonsuch.work.questions import Subject
@@ -79,7 +79,7 @@ class Session:
     """
 
     def __init__(self, address: str, token: object, tls: object, patience: Patience) -> None:
-        self.pool = read_place(str(address), "the pool's address", services.POOL.port)
+        self.pool = read_place(str(address), "the pool's address", service_detection.POOL.port)
         hello = messages.Hello(
             "client", token=name_of(token, "a token"), name=own_account(), person=own_person()
         )

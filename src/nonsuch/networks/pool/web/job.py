@@ -12,7 +12,7 @@ from typing import NamedTuple
 from nonsuch.errors import LocalError
 from nonsuch.networks.pool.facts import BRIEF_WAITS, Answered
 from nonsuch.networks.pool.web.rows import Job, JobState, Shard
-from nonsuch.networks.pool.web.spans import Spans
+from nonsuch.networks.pool.web.shard_map import Spans
 from nonsuch.web.tables import Table, whole
 from nonsuch.work.presets import PRESETS
 from nonsuch.work.ranges import RangeSet

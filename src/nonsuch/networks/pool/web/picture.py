@@ -14,7 +14,7 @@ from __future__ import annotations
 import math
 from collections import deque
 
-from nonsuch.chain.budget import Budget
+from nonsuch.basics.token_buckets import Budget
 from nonsuch.errors import LocalError
 from nonsuch.networks.pool import facts
 from nonsuch.networks.pool.client import cause_of
@@ -23,14 +23,14 @@ from nonsuch.networks.pool.statistics import PoolStatistics
 from nonsuch.networks.pool.web import rows
 from nonsuch.networks.pool.web.job import Searched, WatchedJob
 from nonsuch.networks.pool.web.job_list import JobList
-from nonsuch.networks.pool.web.lanes import WIDTH, job_svg
-from nonsuch.networks.pool.web.words import progress_of
+from nonsuch.networks.pool.web.job_svg import WIDTH, job_svg
+from nonsuch.networks.pool.web.job_text import progress_of
 from nonsuch.text import svg
-from nonsuch.text.words import format_duration, format_rate, plural
+from nonsuch.text.formatting import format_duration, format_rate, plural
 from nonsuch.web.observations import Observation
 from nonsuch.web.pictures.board import Board, Part, Rates
-from nonsuch.web.pictures.sentences import Again, general
-from nonsuch.web.pictures.tree import quoted
+from nonsuch.web.pictures.event_sentences import Again, general
+from nonsuch.web.pictures.tree_svg import quoted
 from nonsuch.web.rows import GONE, Kind, Node, NodeState, PoolTotals, Weight
 from nonsuch.web.tables import TOTALS, Table, whole
 

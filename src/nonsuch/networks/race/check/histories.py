@@ -12,8 +12,8 @@ from dataclasses import dataclass, replace
 from random import Random
 
 from nonsuch.checking import Wrong
-from nonsuch.networks.race.check.entries import Fields, as_json, fault_in_proof
-from nonsuch.networks.race.check.texts import (
+from nonsuch.networks.race.check.entry_mistakes import Fields, as_json, fault_in_proof
+from nonsuch.networks.race.check.transactions import (
     NUMBER,
     PREPARED_WORK_MAX,
     USUAL_FORM,

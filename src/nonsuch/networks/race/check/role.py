@@ -8,15 +8,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from nonsuch.checking import Advice, CannotTell, Role, Skipped, Trial, Wrong, history_step, step
-from nonsuch.networks.race.check.clients import (
-    LEDGER,
-    LOSERS_SECONDS,
-    MISSING,
-    Clients,
-    Invalid,
-    Player,
-)
-from nonsuch.networks.race.check.entries import (
+from nonsuch.networks.race.check.entry_mistakes import (
     RACES,
     Race,
     advise_on_form,
@@ -35,7 +27,15 @@ from nonsuch.networks.race.check.histories import (
     new_texts,
     possible,
 )
-from nonsuch.networks.race.check.texts import PREPARED_WORK_MAX, strict_text
+from nonsuch.networks.race.check.mock_clients import (
+    LEDGER,
+    LOSERS_SECONDS,
+    MISSING,
+    Clients,
+    Invalid,
+    Player,
+)
+from nonsuch.networks.race.check.transactions import PREPARED_WORK_MAX, strict_text
 from nonsuch.networks.race.settings import RACE_PORT, RaceSettings
 from nonsuch.work.target import Target
 

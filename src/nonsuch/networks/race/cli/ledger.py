@@ -16,13 +16,13 @@ from nonsuch.cli import options
 from nonsuch.cli.options import argument, option
 from nonsuch.cli.terminal import errors, output, printable
 from nonsuch.networks.race.ledger import has_own_hash
+from nonsuch.networks.race.ledger_position import LedgerIndex
 from nonsuch.networks.race.ledgers import open_ledger
 from nonsuch.networks.race.ledgers.entries import Entry
-from nonsuch.networks.race.places import LedgerIndex
 from nonsuch.text.drawing import SUFFIXES, check_file, write_file
-from nonsuch.text.figures import check_library, file_of, new_figure
-from nonsuch.text.rows import aligned
-from nonsuch.text.words import plural
+from nonsuch.text.figure_files import check_library, file_of, new_figure
+from nonsuch.text.formatting import plural
+from nonsuch.text.tables import aligned
 
 if TYPE_CHECKING:
     from matplotlib.figure import Figure

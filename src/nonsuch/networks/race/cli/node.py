@@ -26,8 +26,9 @@ from nonsuch.cli.access import (
     server_tls,
     without_key,
 )
-from nonsuch.cli.joining import WITH_TOKEN, WITHOUT_TOKEN, Way, joined
+from nonsuch.cli.join_instructions import WITH_TOKEN, WITHOUT_TOKEN, Way, joined
 from nonsuch.cli.logs import Logger, fact_logger
+from nonsuch.cli.node_dashboard import Page, Watching, check_dashboard
 from nonsuch.cli.options import argument, flag, option
 from nonsuch.cli.serving import (
     Job,
@@ -40,23 +41,22 @@ from nonsuch.cli.serving import (
     tell_time,
 )
 from nonsuch.cli.terminal import output, printable
-from nonsuch.cli.watching import Page, Watching, check_dashboard
-from nonsuch.live.person import own_person
 from nonsuch.live.tcp import Address, Listener
+from nonsuch.live.user_identity import own_person
 from nonsuch.networks.race import facts, records
-from nonsuch.networks.race.cli.owner import LedgerOwner
-from nonsuch.networks.race.keeper import Keeper
+from nonsuch.networks.race.cli.ledger_owner import LedgerOwner
 from nonsuch.networks.race.ledger import time_text
-from nonsuch.networks.race.link import KEEPER
+from nonsuch.networks.race.ledger_link import KEEPER
+from nonsuch.networks.race.ledger_server import Keeper
 from nonsuch.networks.race.node import RaceNode
 from nonsuch.networks.race.settings import KeeperSettings, RaceSettings
 from nonsuch.networks.race.wire import KeeperWire, TextWire
-from nonsuch.protocols import services
-from nonsuch.search.engines.opening import THREADS
+from nonsuch.protocols import service_detection
+from nonsuch.search.engines.factory import THREADS
 from nonsuch.text.addresses import Place
-from nonsuch.text.words import plural
+from nonsuch.text.formatting import plural
 
-KEEPER_PORT = services.KEEPER.port
+KEEPER_PORT = service_detection.KEEPER.port
 
 WRITE_BYTES_MAX = 2**21
 """Bytes that a client or node may leave unread: more than all its answers together."""
@@ -72,7 +72,7 @@ _KEEPER = Way(
     "nodes",
     WITH_TOKEN,
     "{program} race node NAME 5000 --keeper {place}",
-    services.KEEPER.port,
+    service_detection.KEEPER.port,
     ("difficulty",),
     is_secret=True,
 )

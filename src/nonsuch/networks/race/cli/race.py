@@ -11,10 +11,10 @@ import msgspec
 from nonsuch import LocalError
 from nonsuch.cli import EXIT_BAD_INPUT, options
 from nonsuch.cli.access import check_strangers
-from nonsuch.cli.joining import invite, joined
+from nonsuch.cli.join_instructions import invite, joined
 from nonsuch.cli.options import option
 from nonsuch.cli.terminal import output, print_json, printable
-from nonsuch.live.children import Child, Children
+from nonsuch.live.child_processes import Child, Children
 from nonsuch.live.run import run_until_signal
 from nonsuch.networks.race.cli.node import CLIENTS, SETTINGS, Finish, Insecure, LedgerName
 from nonsuch.networks.race.settings import RACE_NODES, RACE_PORT, RaceSettings

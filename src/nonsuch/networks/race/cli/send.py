@@ -9,7 +9,7 @@ from typing import Annotated
 from nonsuch import LocalError
 from nonsuch.cli import EXIT_BAD_INPUT, EXIT_NO, EXIT_SIGNAL
 from nonsuch.cli.access import parse_address
-from nonsuch.cli.lines import read_lines
+from nonsuch.cli.input_lines import read_lines
 from nonsuch.cli.options import argument
 from nonsuch.cli.terminal import errors, output, printable
 from nonsuch.errors import check_text

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from nonsuch.fleets.controlled import Controlled
+from nonsuch.fleets.base import Controlled
 from nonsuch.networks.race.facts import RaceWon
 from nonsuch.networks.race.plan import PLAN
 from nonsuch.web.observations import Observation, event_name

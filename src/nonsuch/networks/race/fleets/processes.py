@@ -6,8 +6,8 @@ from dataclasses import replace
 
 from nonsuch.errors import LocalError
 from nonsuch.fleets.localhost import HOST, LocalHost
-from nonsuch.fleets.payments import Payment
 from nonsuch.fleets.processes import Arguments, Ports, ProcessFleet, at
+from nonsuch.fleets.random_payments import Payment
 from nonsuch.networks.race.facts import ARRIVAL_DECIDES
 from nonsuch.networks.race.fleets import RACE_SECONDS_MAX, RaceFleet
 from nonsuch.networks.race.messages import ACCEPTED

@@ -6,14 +6,14 @@ import datetime
 import math
 
 from nonsuch.errors import LocalError
-from nonsuch.fleets.controlled import CLIENT
-from nonsuch.fleets.payments import Payment
+from nonsuch.fleets.base import CLIENT
+from nonsuch.fleets.random_payments import Payment
 from nonsuch.fleets.simulated import SimulatedFleet
-from nonsuch.networks.race.clients import transaction_of
+from nonsuch.networks.race.client_sessions import transaction_of
 from nonsuch.networks.race.facts import TransactionRefused
 from nonsuch.networks.race.fleets import RACE_SECONDS_MAX, RaceFleet
-from nonsuch.networks.race.keeper import Keeper
-from nonsuch.networks.race.link import KEEPER
+from nonsuch.networks.race.ledger_link import KEEPER
+from nonsuch.networks.race.ledger_server import Keeper
 from nonsuch.networks.race.messages import End, Fragment
 from nonsuch.networks.race.node import RaceNode
 from nonsuch.networks.race.scenarios.client import Client
@@ -22,7 +22,7 @@ from nonsuch.networks.race.settings import KeeperSettings, RaceSettings, race_ta
 from nonsuch.node import Core
 from nonsuch.scenarios.plans import Member
 from nonsuch.sim.world import Told
-from nonsuch.text.words import plural
+from nonsuch.text.formatting import plural
 
 SIMULATED_DIFFICULTY = 1
 SIMULATED_SECONDS = 4.0

@@ -18,6 +18,7 @@ from pathlib import Path
 from nonsuch.errors import LocalError
 from nonsuch.networks.race.ledgers.entries import BLANKS, Entries, Entry, parse_entries
 from nonsuch.networks.race.ledgers.ledger_file import LedgerDamaged, LedgerFile, Stamp
+from nonsuch.system.durable_files import Version, discard, version_of
 from nonsuch.system.files import (
     RENAMING_KEEPS_NUMBER,
     patiently,
@@ -27,10 +28,9 @@ from nonsuch.system.files import (
     sync_folder,
 )
 from nonsuch.system.locks import try_to_hold
-from nonsuch.system.privacy import copy_rights, create
-from nonsuch.system.storing import Version, discard, version_of
+from nonsuch.system.permissions import copy_rights, create
 from nonsuch.text.encodings import declared_encoding, decode_text
-from nonsuch.work.json_text import CONTAINERS_MAX, has_more
+from nonsuch.work.json_messages import CONTAINERS_MAX, has_more
 
 INDENT = 4
 

@@ -26,9 +26,9 @@ from typing import ClassVar, NamedTuple, TypeVar
 from nonsuch.errors import LocalError
 from nonsuch.networks.race.ledgers.entries import Entries, Entry
 from nonsuch.system.clock import Stopwatch, monotonic
+from nonsuch.system.durable_files import Version, discard, version_of
 from nonsuch.system.locks import NO_LOCKS, has_locks, holder_finder
-from nonsuch.system.privacy import create_private, is_ours
-from nonsuch.system.storing import Version, discard, version_of
+from nonsuch.system.permissions import create_private, is_ours
 
 LOCK_SECONDS = 10.0
 """How long to wait for the lock: a process that appends holds it for some milliseconds."""

@@ -20,7 +20,7 @@ from pathlib import Path
 from typing import TypeVar
 from zlib import crc32
 
-from nonsuch.live.databases import HERE, has_damaged_log, keep_apart
+from nonsuch.live.sqlite_files import HERE, has_damaged_log, keep_apart
 from nonsuch.networks.race.ledgers.entries import Entries, Entry, parse_entries
 from nonsuch.networks.race.ledgers.ledger_file import LedgerFile, Stamp
 

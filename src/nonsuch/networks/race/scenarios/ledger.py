@@ -11,9 +11,9 @@ from functools import partial
 
 from nonsuch.networks.race import messages
 from nonsuch.networks.race.ledger import key_of
+from nonsuch.networks.race.ledger_position import LedgerIndex
+from nonsuch.networks.race.ledger_requests import Answers, RaceLedger, Watches, asker_of
 from nonsuch.networks.race.messages import Asked, Enter, Leave, Question, Told
-from nonsuch.networks.race.places import LedgerIndex
-from nonsuch.networks.race.serving import Answers, RaceLedger, Watches, asker_of
 from nonsuch.node import LOCAL, Core, Received
 from nonsuch.scenarios.base import Broken
 from nonsuch.sim.world import World

@@ -29,12 +29,12 @@ from datetime import UTC
 from functools import partial
 
 from nonsuch.networks.race import facts
-from nonsuch.networks.race.keeper import Keeper
 from nonsuch.networks.race.ledger import Entry, key_of
-from nonsuch.networks.race.link import KEEPER
+from nonsuch.networks.race.ledger_link import KEEPER
+from nonsuch.networks.race.ledger_position import Past
+from nonsuch.networks.race.ledger_server import Keeper
 from nonsuch.networks.race.messages import End, Fragment
 from nonsuch.networks.race.node import ANSWER_SECONDS, RaceNode
-from nonsuch.networks.race.places import Past
 from nonsuch.networks.race.plan import PLAN
 from nonsuch.networks.race.scenarios.cheats import CHEATS, Cheat, solved
 from nonsuch.networks.race.scenarios.client import Client

@@ -13,15 +13,15 @@ from typing import ClassVar
 
 import msgspec
 
-from nonsuch.basics.recent import Recent
+from nonsuch.basics.bounded_dict import Recent
 from nonsuch.networks.race import facts
 from nonsuch.networks.race.ledger import Entry
 from nonsuch.networks.race.web.rows import Lane, LaneState, Race, RaceTotals
 from nonsuch.tally import HashesCounted, key_of
-from nonsuch.text.words import plural
+from nonsuch.text.formatting import plural
 from nonsuch.web.observations import Observation
 from nonsuch.web.pictures.board import Board, Part
-from nonsuch.web.pictures.sentences import Again
+from nonsuch.web.pictures.event_sentences import Again
 from nonsuch.web.rows import NodeState, Weight
 from nonsuch.web.tables import Single, Table, whole
 from nonsuch.work.presets import race as race_puzzle

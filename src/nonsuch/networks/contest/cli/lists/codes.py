@@ -19,11 +19,9 @@ from typing import NamedTuple
 import msgspec
 
 from nonsuch import LocalError
-from nonsuch.networks.contest.matching import check_steady
-from nonsuch.system.storing import has_content, write_private
-from nonsuch.text.lists.cells import first_name_first
-from nonsuch.text.lists.columns import GUESSED, Column, Roles, columns_of, roles_of
-from nonsuch.text.lists.headers import (
+from nonsuch.class_lists.cells import first_name_first
+from nonsuch.class_lists.columns import GUESSED, Column, Roles, columns_of, roles_of
+from nonsuch.class_lists.headers import (
     CODE,
     KNOWN_BY,
     SHOWN_AS,
@@ -31,8 +29,10 @@ from nonsuch.text.lists.headers import (
     exact_kind,
     words_of,
 )
-from nonsuch.text.lists.rows import BY_NAME, Entry, check_codes, entries_of, matcher_of
-from nonsuch.text.tables import FILE_BYTES_MAX, folded, is_workbook, read_table, table_bytes
+from nonsuch.class_lists.rows import BY_NAME, Entry, check_codes, entries_of, matcher_of
+from nonsuch.networks.contest.student_matching import check_steady
+from nonsuch.system.durable_files import has_content, write_private
+from nonsuch.text.csv_files import FILE_BYTES_MAX, folded, is_workbook, read_table, table_bytes
 
 CODE_DIGITS = 8
 """Digits are read aloud and typed in the same way in all languages. In a lesson of 90 minutes, ten

@@ -7,17 +7,17 @@ from collections.abc import Iterable, Sequence
 from pathlib import Path
 from typing import NamedTuple
 
-from nonsuch.networks.contest.cli.lists import codes
-from nonsuch.networks.contest.matching import Person
-from nonsuch.text.lists.columns import (
+from nonsuch.class_lists.class_list import read_list
+from nonsuch.class_lists.columns import (
     GUESSED,
     NONE,
     Chosen,
 )
-from nonsuch.text.lists.identity import NAME_CHARACTERS_MAX, Identity
-from nonsuch.text.lists.layout import LeftOut
-from nonsuch.text.lists.reading import read_list
-from nonsuch.text.lists.rows import Entry
+from nonsuch.class_lists.identity import NAME_CHARACTERS_MAX, Identity
+from nonsuch.class_lists.rows import Entry
+from nonsuch.class_lists.table_layout import LeftOut
+from nonsuch.networks.contest.cli.lists import codes
+from nonsuch.networks.contest.student_matching import Person
 
 HIDDEN = "(code)"
 

@@ -1,0 +1,303 @@
+"""Which students of a list have handed in a submission, by its name.
+
+    course systems   a name and a number, see `labels`
+    repositories     gossip-miner-annab
+    Gradescope       submission_3001, with its students in submission_metadata.yml
+    people           1001234, anna.berg@example.org, Berg_Anna_hw3
+
+A wrong mark is worse than a missing one. So a name counts only if the other words of the folder
+cannot be part of another name, and a folder that fits two students belongs to neither.
+"""
+
+from __future__ import annotations
+
+import re
+import unicodedata
+from collections import Counter, defaultdict
+from collections.abc import Iterator, Sequence
+from itertools import combinations
+from pathlib import Path
+from typing import NamedTuple
+
+from nonsuch.checking.marking.download import METADATA
+from nonsuch.checking.marking.main_file import SOURCE
+from nonsuch.checking.marking.safe_copy import ARCHIVE
+from nonsuch.checking.marking.submission_names import Label
+from nonsuch.checking.marking.submissions import Submission
+from nonsuch.class_lists.cells import digits_in, is_mark, plain
+from nonsuch.class_lists.class_list import ClassList
+from nonsuch.class_lists.course_systems import System, groups_of, numbers_of, system_of
+from nonsuch.class_lists.headers import phrases
+from nonsuch.class_lists.identity import Identity
+from nonsuch.class_lists.matching import Matcher, surest
+from nonsuch.class_lists.rows import Entry
+from nonsuch.class_lists.table_layout import NUMBER_DIGITS_MIN
+from nonsuch.text.encodings import read_text
+
+METADATA_BYTES_MAX = 2**28
+"""The file has the output of each attempt of each student."""
+
+RUN_WORDS_MAX = 12
+"""Words of a name or a mail address."""
+
+SHARED_PART = 0.75
+"""A word in this part of all folders names the task."""
+
+NAME_LETTERS_MIN = 3
+"""A shorter part of a name is in many words by chance."""
+
+_GRADESCOPE = re.compile(r"submission_\d+")
+_SUBMITTERS = re.compile(
+    r"^(\S+):\n(?: .*\n|\n)*?  :submitters:\n((?:  [- ] .*\n?)+)", re.MULTILINE
+)
+_FIELD = re.compile(r"^  [- ] :(name|sid|email): ['\"]?(.*?)['\"]?$", re.MULTILINE)
+
+_USUAL = phrases(
+    "homework, hw, assignment, lab, project, task, exercise, submission, solution, final, late,"
+    " copy, new, main, master, pool, gossip, miner, Abgabe, Aufgabe, py, js, java, zip, tar, gz,"
+    " tgz, rar"
+)
+_UMLAUTS = str.maketrans({"ä": "ae", "ö": "oe", "ü": "ue"})
+
+
+class Owned(NamedTuple):
+    """The students of a submission. `doubt` is for the lecturer."""
+
+    students: Sequence[Entry] = ()
+    doubt: str = ""
+
+
+class Owners:
+    """Finds the students of the submissions in a `root` folder. Raises `LocalError`."""
+
+    def __init__(self, listed: ClassList, root: Path, submissions: Sequence[Submission]) -> None:
+        self._submitters = _submitters(root / METADATA)
+        self._system, self._numbers = system_of(listed), numbers_of(listed)
+        self._by_number = {number: each for each, number in self._numbers.items() if number}
+        self._is_other_worksheet = self._system is System.MOODLE and not any(
+            each.label.number in self._by_number for each in submissions
+        )
+        self._groups = Matcher(groups_of(listed), lambda group: _group_keys(group[0]))
+        by_word = defaultdict[str, set[Entry]](set)
+        for student in listed.students:
+            for word in _words(student.identity.name):
+                by_word[plain(word)].add(student)
+
+        def keys(student: Entry) -> set[str]:
+            user = student.identity.mail.partition("@")[0]
+            # The address anna@ does not make the folder of each Anna hers.
+            texts = (*_texts(student), user * (by_word.get(plain(user), set()) <= {student}))
+            return {key for text in texts for key in _spellings(text)}
+
+        self._matcher = Matcher(listed.students, keys)
+        self._by_short_name = Matcher(listed.students, _short_names)
+        names = [each.label.who for each in submissions if not each.is_stray]
+        counts = Counter(word for name in names for word in set(map(plain, _words(name))))
+        shared = {
+            word for word, count in counts.items() if count >= max(SHARED_PART * len(names), 2)
+        }
+        self._of_task = {word for word in shared - by_word.keys() if counts[word] > 2}
+        """Words of most folders, such as a year. They are no student's, even if an ID is equal."""
+        self._harmless = {*_USUAL, *shared, *map(plain, _words(root.resolve().name))} - {*by_word}
+        # All repositories may begin with `pool-`, although a student is called Pool.
+        self._harmless |= {word for word in shared if counts[word] == len(names) > 2}
+
+    def of(self, submission: Submission) -> Owned:
+        """The students of a submission."""
+        if submission.name in self._submitters:
+            found = [self._identified(each) for each in self._submitters[submission.name]]
+            students = dict.fromkeys(student for each in found for student in each.students)
+            doubts = (f"has a submitter that {each.doubt}" for each in found if each.doubt)
+            return Owned(list(students), next(doubts, ""))
+        if _GRADESCOPE.fullmatch(submission.name):
+            return Owned(doubt=f"matches no student without Gradescope's {METADATA}")
+        label = submission.label
+        if label.number and label.system is self._system and self._numbers:
+            return self._numbered_group(label) or self._numbered(label)
+        owned = self._named(label.who, is_user=not label.system)
+        return owned if owned.students else self._group(label) or self._shortened(label) or owned
+
+    def _shortened(self, label: Label) -> Owned | None:
+        """A school's list has middle names, which its course system leaves out."""
+        found = self._by_short_name.like(_spellings(label.who))
+        if not label.system or len(found) != 1 or self._covered(_words(label.who)):
+            return None
+        return Owned(found, f"counts for {_listed(found)}, whose name is longer")
+
+    def _identified(self, who: Identity) -> Owned:
+        like = self._matcher.like(key for each in who.keys for key in _spellings(each))
+        found = surest(like, lambda each: who.sureness(each.identity))
+        if len(found) == 1 and who.has_word_of(found[0].identity):
+            return Owned(found)
+        return self._named(" ".join(who.keys))
+
+    def _group(self, label: Label) -> Owned | None:
+        if label.system is System.MOODLE and not label.number:
+            return None  # Moodle puts all students without a group into a default group.
+        if label.system:  # Brightspace adds the member who has handed in.
+            is_added = label.system is System.BRIGHTSPACE
+            texts = [label.who, label.who.rpartition(" - ")[0] * is_added]
+        else:
+            words = [*map(plain, _words(SOURCE.sub("", ARCHIVE.sub("", label.who))))]
+            ends = (words[at:] for at in range(len(words)) if {*words[:at]} <= self._harmless)
+            texts = [text for text in map("".join, ends) if not text.isdecimal()]
+        groups = self._groups.like(filter(None, map(plain, texts)))
+        if len(groups) > 1:
+            return Owned(doubt=f"matches the groups {groups[0][0]} and {groups[1][0]}")
+        return Owned(groups[0][1]) if groups else None
+
+    def _numbered_group(self, label: Label) -> Owned | None:
+        """In Canvas the number is a member's. If the list disagrees, its groups may be outdated."""
+        group, holder = self._group(label), self._by_number.get(label.number)
+        members = group.students if group and label.system is System.CANVAS else ()
+        if members and holder and holder not in members:
+            return Owned(doubt=f"has the number of {_listed([holder])}, who is not in this group")
+        return group
+
+    def _numbered(self, label: Label) -> Owned:
+        """The number may be that of a group, so it counts only if the name fits too."""
+        if self._is_other_worksheet:
+            students, doubt = self._named(label.who)
+            return Owned(students, doubt or "has another number in this worksheet")
+        found, holder = self._covered(_words(label.who)), self._by_number.get(label.number)
+
+        def sureness(student: Entry) -> int:
+            name = student.identity.name
+            return Identity(name, label.number).sureness(Identity(name, self._numbers[student]))
+
+        if holder is None:
+            students, doubt = self._named(label.who)
+            if doubt or surest(students, sureness):
+                return Owned(students, doubt)
+            return Owned(doubt=f"has the name of {_listed(students)}, but another number")
+        is_anonymous = plain(label.prefix) == plain(holder.cells[0])
+        if is_anonymous or surest(found, sureness) == [holder]:
+            return Owned([holder])
+        # In Canvas the number is always a student's, whose name may have changed.
+        parts = tuple(
+            e for e in map(plain, _words(holder.identity.name)) if len(e) >= NAME_LETTERS_MIN
+        )
+        has_part = plain(label.who).startswith(parts) or plain(label.who).endswith(parts)
+        if label.system is System.CANVAS and has_part and not found:
+            return Owned([holder], f"has the number and a part of the name of {_listed([holder])}")
+        # Its gradebook has no groups. The number must not be another student's ID as well.
+        is_group = label.system is System.CANVAS and label.who[-1].isdecimal() and not found
+        if is_group and set(self._covered([label.number])) <= {holder}:
+            who = _listed([holder])
+            return Owned(
+                [holder], f"is a group's, but without a column Group counts only for {who}"
+            )
+        return Owned(doubt=f"has the number of {_listed([holder])}, but another name")
+
+    def _named(self, text: str, *, is_user: bool = False) -> Owned:
+        """With `is_user`, the text may have a user name, which then beats a similar name."""
+        words = _words(text)
+        covered = self._covered(words)
+        found, doubt = sorted(covered, key=lambda each: each.row), ""
+        if is_user and found[1:] and all(covered[each] == covered[found[0]] for each in found):
+            exact = [each for each in found if _has_id(text, each)]
+            if len(exact) == 1:
+                found.remove(exact[0])
+                doubt = f"has the user name of {_listed(exact)}, and is similar to {_listed(found)}"
+                found = exact
+        if len(found) != 1:
+            return Owned(doubt=f"matches {_listed(found) or 'no student of the list'}")
+        has_mail = found[0].identity.mail in text.casefold().split()
+        if not has_mail and not self._is_sure(found[0], words, covered[found[0]]):
+            return Owned(doubt=f"matches {_listed(found)} only in part")
+        return Owned(found, doubt)
+
+    def _covered(self, words: Sequence[str]) -> dict[Entry, set[int]]:
+        """For each student, the places of the words that spell a name, an ID or an address.
+
+        A student is left out if another one has the same places and more.
+        """
+        covered = defaultdict[Entry, set[int]](set)
+        for start in range(len(words)):
+            for end in range(start + 1, min(start + RUN_WORDS_MAX, len(words)) + 1):
+                run = words[start:end]
+                text = "".join(run)
+                # The number in `Anna Berg (2)` is no ID, and neither is a date with hyphens.
+                is_odd = text.isdecimal() and (len(text) < NUMBER_DIGITS_MIN or len(run) > 1)
+                if (is_odd and run != words) or set(map(plain, run)) <= self._of_task:
+                    continue
+                for student in self._matcher.like(_spellings(text)):
+                    covered[student].update(range(start, end))
+        parts = set(map(frozenset, covered.values()))
+        return {each: own for each, own in covered.items() if not any(own < e for e in parts)}
+
+    def _is_sure(self, student: Entry, words: Sequence[str], places: set[int]) -> bool:
+        """Whether the words have a student number, or nothing that may name another student."""
+        numbers = {plain(e) for e in student.identity.ids if digits_in(e) >= NUMBER_DIGITS_MIN}
+        if any(plain(words[place]).lstrip("0") in numbers for place in places):
+            return True
+        lengths = set(map(digits_in, numbers))
+        rest = (plain(word) for place, word in enumerate(words) if place not in places)
+        return all(
+            word in self._harmless or 0 < digits_in(word) not in lengths or _is_usual(word)
+            for word in rest
+        )
+
+
+def _is_usual(word: str) -> bool:
+    """Whether this is a word such as `homework3`."""
+    return word[-1:].isdecimal() and word.rstrip("0123456789") in _USUAL
+
+
+def _words(text: str) -> list[str]:
+    signs = unicodedata.normalize("NFC", text)
+    spaced = "".join(sign if sign.isalnum() or is_mark(sign) else " " for sign in signs)
+    return re.sub(r"(?<=[a-z])(?=[A-Z])", " ", spaced).split()
+
+
+def _spellings(text: str) -> set[str]:
+    """`muller` and `mueller` for `Müller`. Zeros at the beginning do not count, as in an ID."""
+    replaced = unicodedata.normalize("NFC", text).lower().translate(_UMLAUTS)
+    return {plain(form).lstrip("0") for form in (text, replaced)} - {""}
+
+
+def _texts(student: Entry) -> Iterator[str]:
+    """The IDs, the address, and the name with each of its parts first."""
+    yield from (*student.identity.ids, student.identity.mail)
+    parts = student.identity.name.split()
+    yield from ("".join(parts[first:] + parts[:first]) for first in range(len(parts)))
+
+
+def _short_names(student: Entry) -> Iterator[str]:
+    """The first name before or after later words: any of them may be the last name."""
+    first, *rest = student.identity.name.split()
+    for start, end in combinations(range(len(rest) + 1), 2):
+        last = "".join(rest[start:end])
+        yield from _spellings(first + last) | _spellings(last + first)
+
+
+def _group_keys(name: str) -> list[str]:
+    key = plain(name)
+    return [key, f"group{key}", f"team{key}"]
+
+
+def _has_id(text: str, student: Entry) -> bool:
+    """Whether the text has an ID or a user name with exactly its signs."""
+    forms = (rf"(?<![^\W_]){re.escape(each)}(?![^\W_])" for each in student.identity.ids)
+    return any(re.search(each, text.casefold()) for each in forms)
+
+
+def _listed(students: Sequence[Entry]) -> str:
+    return " and ".join(f"{each.identity.name} (row {each.row})" for each in students[:3])
+
+
+def _submitters(path: Path) -> dict[str, list[Identity]]:
+    """The students of each folder.
+
+    Gradescope writes these lines in one fixed form, and the rest of the file is large.
+    """
+    text = read_text(path, METADATA_BYTES_MAX) if path.exists() else ""
+    return {
+        folder: [_identity(each) for each in re.split(r"\n(?=  - )", students)]
+        for folder, students in _SUBMITTERS.findall(text)
+    }
+
+
+def _identity(lines: str) -> Identity:
+    fields = defaultdict(str, _FIELD.findall(lines))
+    return Identity.of(fields["name"], fields["sid"], fields["email"])

@@ -1,0 +1,161 @@
+"""The file with marks that a course system imports, for a contest and for homework.
+
+It has no column but those that the system needs: Canvas makes an assignment of each other one. A
+student without a mark has no row, because an empty cell deletes the mark that the system has.
+"""
+
+from __future__ import annotations
+
+import codecs
+import re
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from typing import NamedTuple
+
+from nonsuch.basics.numerals import real_numeral
+from nonsuch.class_lists.class_list import ClassList
+from nonsuch.class_lists.course_systems import END_OF_LINE, NUMBER, System, system_of, worksheet_of
+from nonsuch.class_lists.rows import Entry
+from nonsuch.errors import LocalError
+from nonsuch.text.csv_files import folded, table_bytes
+from nonsuch.text.formatting import plural
+from nonsuch.text.tables import markup
+
+GRADEBOOK = "gradebook.csv"
+
+_POINTS_POSSIBLE = "Points Possible"
+_POINTS_GRADE = " Points Grade"
+_ADDED = re.compile(rf"^Assignment: (?=.*\(Real\)$)| \((Real|\d+)\)$|{_POINTS_GRADE}( <.*>)?$")
+"""What Moodle, Canvas and Brightspace add to the name of an assignment."""
+
+_EXCUSED = "EX"
+_LIKE_FORMULA = re.compile(r"(?<=[,;|])\s*[-=+@][-=+@\s]*")
+
+
+def plain_rows(
+    columns: Sequence[str], title: str, marks: Iterable[tuple[Sequence[str], str]]
+) -> list[Sequence[str]]:
+    """The identifying `columns` and one assignment. `marks` has each student's cells and points."""
+    return [(*columns, title), *((*cells, points) for cells, points in marks)]
+
+
+def gradebook_bytes(rows: Iterable[Sequence[str]]) -> bytes:
+    """The file is for programs, and always has commas and a decimal point.
+
+    Canvas knows no tabs, and Moodle takes no decimal comma for a new grade item.
+    """
+    data = table_bytes(",", rows)
+    bare = data.removeprefix(codecs.BOM_UTF8)  # Canvas compares the header `LastName` exactly.
+    return bare if bare.startswith(b"LastName,FirstName,ID,") else data
+
+
+class Grade(NamedTuple):
+    """A student's points, and paragraphs of feedback."""
+
+    points: float
+    feedback: Sequence[str] = ()
+
+
+class Gradebook:
+    """The file for the system of a list, for an assignment with this `title`.
+
+    If the list has the assignment and its maximum, the points are scaled from `points_max` to that.
+    Raises `LocalError` if the title fits several columns.
+    """
+
+    def __init__(self, listed: ClassList, title: str, points_max: float) -> None:
+        self._listed, self._points_max = listed, points_max
+        self._system, self._sheet = system_of(listed), worksheet_of(listed)
+        self._place = self._sheet.grade if self._sheet else _place_of(listed, title)
+        self._title = title if self._place is None else listed.titles[self._place]
+        self._maximum = None if self._place is None else self._maximum_of(self._place)
+
+    def _maximum_of(self, place: int) -> float | None:
+        if self._sheet:
+            texts = [self._listed.students[0].cells[place + 1]]
+        else:
+            texts = re.findall(f"MaxPoints:({NUMBER})", self._title)
+            texts += (e.cells[place] for e in self._listed.rows if _POINTS_POSSIBLE in e.cells[0])
+        # Canvas separates thousands: 1,000.00 or 1.000,00.
+        return real_numeral(texts[0], decimal_comma=True) if texts else None
+
+    @property
+    def remarks(self) -> Iterator[str]:
+        """What an import will do."""
+        points = f"{self._points_max:g} points"
+        if self._place is None:
+            yield (
+                f'It has a new assignment "{self._title}" with {points}. To fill an assignment of'
+                " your list, add --assignment with its name."
+            )
+            return
+        if self._maximum:
+            yield f'It fills "{self._title}": {points} count as {self._maximum:g}.'
+        elif self._sheet:
+            yield "It has only feedback, because the assignment in Moodle has no points."
+        else:
+            yield f'It fills "{self._title}": check that this assignment has {points}.'
+        if count := sum(self._earlier(e) not in ("", "-", _EXCUSED) for e in self._listed.students):
+            yield f"The list has {plural(count, 'mark')} there, which an import may replace."
+        if count := sum(self._earlier(each) == _EXCUSED for each in self._listed.students):
+            yield f"It leaves out {plural(count, 'excused student')}."
+
+    def _earlier(self, student: Entry) -> str:
+        return "" if self._place is None else student.cells[self._place].strip()
+
+    def file(self, grades: Mapping[Entry, Grade]) -> bytes:
+        """The content of the file."""
+        if self._sheet:
+            return gradebook_bytes(self._worksheet_rows(grades))
+        titles, places, title = self._listed.titles, self._listed.places, self._title
+        if self._system is System.BRIGHTSPACE:  # Its manual forbids names and mail addresses.
+            places = [
+                at for at, e in enumerate(titles) if folded(e) in ("orgdefinedid", "username")
+            ]
+            title += _POINTS_GRADE * (_POINTS_GRADE not in title)
+        marks = [
+            ([student.cells[at] for at in places], self._number(grade.points))
+            for student, grade in grades.items()
+            if self._earlier(student) != _EXCUSED
+        ]
+        if self._system is System.CANVAS and self._place is None:
+            cells = [_POINTS_POSSIBLE, *[""] * (len(places) - 1)]
+            marks.insert(0, (cells, self._number(self._points_max)))
+        rows = plain_rows([titles[at] for at in places], title, marks)
+        if self._system is System.BRIGHTSPACE:
+            rows = [(*row, "#" if at else END_OF_LINE) for at, row in enumerate(rows)]
+        return gradebook_bytes(rows).removeprefix(codecs.BOM_UTF8 if self._system else b"")
+
+    def _worksheet_rows(self, grades: Mapping[Entry, Grade]) -> Iterator[Sequence[str]]:
+        """Moodle needs its own headers, and the time by which it protects a newer mark."""
+        assert self._sheet is not None
+        feedback = self._sheet.graded + 1
+        yield (titles := self._listed.titles[: feedback + 1])
+        for student, grade in grades.items():
+            cells = [*student.cells[:feedback], "".join(map(_paragraph, grade.feedback))]
+            if self._maximum:
+                cells[self._sheet.grade] = self._number(grade.points)
+            yield cells[: len(titles)]
+
+    def _number(self, points: float) -> str:
+        if self._maximum and self._points_max:  # Moodle skips a mark above the maximum.
+            points = min(round(points / self._points_max * self._maximum, 2), self._maximum)
+        return f"{points:.5f}".rstrip("0").removesuffix(".")
+
+
+def _place_of(listed: ClassList, title: str) -> int | None:
+    """The column of an assignment, by its whole header or its name."""
+    others = {at: each for at, each in enumerate(listed.titles) if at not in listed.places}
+    wanted = title.strip().casefold()
+    found = [
+        at for at, e in others.items() if wanted in (e.casefold(), _ADDED.sub("", e).casefold())
+    ]
+    if len(found) > 1:
+        headers = ", ".join(f'"{others[at]}"' for at in found)
+        raise LocalError(f"--assignment {title} matches several columns: give one of {headers}")
+    return found[0] if found else None
+
+
+def _paragraph(text: str) -> str:
+    """Moodle shows feedback as HTML. As an entity, a sign begins no formula in a spreadsheet."""
+    safe = _LIKE_FORMULA.sub(lambda found: "".join(f"&#{ord(e)};" for e in found[0]), markup(text))
+    return f"<p>{safe}</p>"

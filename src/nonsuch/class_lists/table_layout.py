@@ -1,0 +1,192 @@
+"""Where the table of students is in a file: its separator, its header, and its last row."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Sequence
+from functools import partial
+from itertools import takewhile, zip_longest
+from pathlib import Path
+from typing import NamedTuple
+
+from nonsuch.class_lists.cells import (
+    cleaned,
+    digits_in,
+    is_name,
+    is_whole_name,
+    mail_in,
+    mostly,
+)
+from nonsuch.class_lists.headers import NAMES, Kind, exact_kind, header_of
+from nonsuch.errors import LocalError
+from nonsuch.text.csv_files import (
+    SEPARATORS,
+    Reading,
+    Row,
+    Table,
+    find_header,
+    folded,
+    is_workbook,
+    readings_of,
+    too_large,
+)
+
+LINES_MAX = 20_000
+"""Ten for each student of the largest class: a report of attendance has one for each visit."""
+
+COLUMNS_MAX = 2**14
+"""The width of a spreadsheet. A gradebook may have several columns for each assignment."""
+
+NUMBER_DIGITS_MIN = 4
+"""Shorter numbers are more often those of groups than of students."""
+
+_NAME_SCORE = 10
+"""A row that has the header of names wins against a title that has other known words."""
+
+_CHOSEN_SCORE = 100
+
+
+class LeftOut(NamedTuple):
+    """A row that gives no student. `name` is what it has in place of one."""
+
+    row: int
+    why: str
+    name: str = ""
+
+
+class Layout(NamedTuple):
+    """The table, and the rows around it. Without a header, the names of its columns are empty."""
+
+    table: Table
+    left_out: Sequence[LeftOut] = ()
+    remarks: Sequence[str] = ()
+
+
+def layout_of(path: Path, chosen: Collection[str] = ()) -> Layout:
+    """Find the table. `chosen` are headers that the lecturer has named. Raises `LocalError`."""
+    score = partial(_score, {folded(each) for each in chosen if not each.isdigit()} - {""})
+    if not is_workbook(path):
+        return _layout(path.name, readings_of(path, lines_max=LINES_MAX), score)
+    from nonsuch.class_lists.workbooks import read_sheet
+
+    def has_header(rows: Sequence[Row]) -> bool:
+        return any(score(rows, place) > _NAME_SCORE for place in range(len(rows)))
+
+    rows, remarks = read_sheet(path, has_header, LINES_MAX)
+    return _layout(path.name, [Reading(SEPARATORS[0], rows, "")], score)._replace(remarks=remarks)
+
+
+def _layout(
+    file: str, readings: Sequence[Reading], score: Callable[[Sequence[Row], int], int]
+) -> Layout:
+    if not any(each.rows or each.broken for each in readings):
+        raise LocalError(f"{file} is empty: write one name on each line")
+    if any(len(row.cells) > COLUMNS_MAX for each in readings for row in each.rows):
+        raise too_large(file, COLUMNS_MAX, "columns")
+    found = find_header(readings, score)
+    if found is None:
+        reading = _by_separators(readings)
+        place = _header_by_contents(reading.rows)
+        if place is None:
+            return _without_header(file, reading)
+        found = reading, place
+    reading, place = found
+    header = reading.rows[place]
+    above = [LeftOut(row.number, "above the header") for row in reading.rows[:place]]
+    rows, below = _until_next_table(header, reading.rows[place + 1 :])
+    return Layout(reading.table(file, header.cells, rows), above + below)
+
+
+def _without_header(file: str, reading: Reading) -> Layout:
+    width = max((len(row.cells) for row in reading.rows), default=1)
+    titles: list[Row] = []
+    if any(len(_filled(row)) > 1 for row in reading.rows):
+        titles += takewhile(lambda row: len(_filled(row)) == 1 and _is_title(row), reading.rows)
+    table = reading.table(file, [""] * width, reading.rows[len(titles) :])
+    return Layout(table, [LeftOut(row.number, "a title") for row in titles])
+
+
+def _score(chosen: Collection[str], rows: Sequence[Row], place: int) -> int:
+    """How much the row at this place looks like a header.
+
+    A word that a row beside it has too is a value, such as the role `Student`. A word above a
+    number is no header of names: Zoom begins with a count of `Participants`.
+    """
+    cells = rows[place].cells
+    if any(mail_in(each.strip()) for each in cells):
+        return 0
+    above, below = (rows[at].cells if 0 <= at < len(rows) else () for at in (place - 1, place + 1))
+    known = [
+        (kind, under.strip())
+        for cell, over, under in zip_longest(cells, above, below, fillvalue="")
+        if (kind := exact_kind(cell)) and (cell not in (over, under) or cells in (above, below))
+    ]
+    has_names = any(kind in NAMES and not under.isdigit() for kind, under in known)
+    named = sum(folded(each) in chosen for each in cells) if chosen else 0
+    return len(known) + _NAME_SCORE * has_names + _CHOSEN_SCORE * named
+
+
+def _by_separators(readings: Sequence[Reading]) -> Reading:
+    """The reading that splits the most rows. A comma loses a tie, because names have commas too."""
+    split = {each.separator: [row for row in each.rows if row.cells[1:]] for each in readings}
+    best = max(readings, key=lambda each: (len(split[each.separator]), each.separator != ","))
+    rows = split[best.separator]
+    if rows and best.separator == "," and _are_turned_names([row.cells for row in rows]):
+        return readings[0]
+    return best if rows else readings[0]
+
+
+def _are_turned_names(rows: Sequence[Sequence[str]]) -> bool:
+    """Whether these are lines such as `Berg, Anna`."""
+    return all(
+        len(cells) == 2 and cells[1].startswith(" ") and all(map(is_name, cells)) for cells in rows
+    ) and mostly(lambda last: " " not in last, (cells[0] for cells in rows))
+
+
+def _header_by_contents(rows: Sequence[Row]) -> int | None:
+    """The place of a header in unknown words: it has text above numbers or mail addresses."""
+    place = next((at for at, row in enumerate(rows) if len(_filled(row)) > 1), None)
+    if place is None:
+        return None
+    first, *below = ([cleaned(cell) for cell in row.cells] for row in rows[place:])
+    if any(mail_in(each) or digits_in(each) >= NUMBER_DIGITS_MIN for each in first):
+        return None
+    for at, cell in enumerate(first):
+        column = [cells[at] for cells in below if at < len(cells)]
+        has_values = mostly(lambda each: mail_in(each) or digits_in(each), column)
+        if (is_name(cell) and has_values) or header_of(cell).kind in NAMES:
+            return place
+    return None
+
+
+def _filled(row: Row) -> list[str]:
+    return [each for each in row.cells if each.strip()]
+
+
+def _until_next_table(header: Row, rows: Sequence[Row]) -> tuple[list[Row], list[LeftOut]]:
+    """The rows that belong to this header, and the others. Teams writes several tables."""
+    own: list[Row] = []
+    others: list[LeftOut] = []
+    for place, row in enumerate(rows):
+        is_again = _filled(row) == _filled(header)
+        if not is_again and not _is_header(row):
+            own.append(row)
+            continue
+        if own and len(_filled(own[-1])) == 1 < len(_filled(row)) and _is_title(own[-1]):
+            others.append(LeftOut(own.pop().number, "a title"))
+        if not is_again:
+            why = "part of another table, with other columns"
+            return own, others + [LeftOut(each.number, why) for each in rows[place:]]
+        others.append(LeftOut(row.number, "the header again"))
+    return own, others
+
+
+def _is_header(row: Row) -> bool:
+    """Whether the row names a column of names, and one more. `Student` may also be a role."""
+    headers = (each for each in row.cells if exact_kind(each) not in (None, Kind.NUMBER))
+    known = [each for each in headers if is_name(each) and folded(each) != "student"]
+    return len(known) > 1 and _score((), [row], 0) > _NAME_SCORE
+
+
+def _is_title(row: Row) -> bool:
+    text = cleaned(_filled(row)[0])
+    return not (is_name(text) and is_whole_name(text)) or header_of(text).kind is Kind.OTHER

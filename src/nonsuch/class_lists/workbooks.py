@@ -1,0 +1,174 @@
+"""One sheet of a workbook (.xlsx), as rows of text.
+
+Import this module only for a workbook, because openpyxl is slow to load.
+"""
+
+from __future__ import annotations
+
+import re
+import warnings
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from datetime import datetime
+from itertools import islice
+from pathlib import Path
+from typing import NamedTuple, TypeAlias, cast
+
+from openpyxl.cell.read_only import ReadOnlyCell
+from openpyxl.reader.excel import ExcelReader
+from openpyxl.styles.stylesheet import apply_stylesheet
+from openpyxl.utils.escape import unescape
+from openpyxl.worksheet._read_only import ReadOnlyWorksheet
+
+from nonsuch.class_lists.workbook_parts import UNPACKED_BYTES_MAX, Parts
+from nonsuch.errors import LocalError
+from nonsuch.text.csv_files import (
+    CELLS_MAX,
+    FILE_BYTES_MAX,
+    HEADER_ROWS_MAX,
+    ROW_NUMBER_MAX,
+    Row,
+    filled_rows,
+    fitted,
+    too_large,
+)
+from nonsuch.text.encodings import read_bytes
+
+SHEETS_MAX = 100
+"""The table is in one of the first sheets."""
+
+_ZEROS = re.compile(r"0{2,30}")
+"""The number format that shows 1234 as `0001234`."""
+
+_Cells: TypeAlias = Sequence[ReadOnlyCell]
+
+
+class Sheet(NamedTuple):
+    """The rows that are not empty, and what the user should know about them."""
+
+    rows: Sequence[Row]
+    remarks: Sequence[str]
+
+
+def read_sheet(path: Path, is_wanted: Callable[[Sequence[Row]], bool], rows_max: int) -> Sheet:
+    """The first visible sheet whose first rows are wanted; else the first one that is not empty.
+
+    Raises `LocalError`.
+    """
+    content = read_bytes(path, FILE_BYTES_MAX)
+    try:
+        with warnings.catch_warnings(action="ignore"):  # They are about styles and extensions.
+            return _read(path.name, Parts(path.name, content), is_wanted, rows_max)
+    except LocalError:
+        raise
+    except Exception as error:  # For a damaged file, openpyxl raises errors of all types.
+        raise LocalError(
+            f"{path.name} is damaged, has a password, or is not a workbook: open it in a"
+            ' spreadsheet program, and save it as "CSV UTF-8"'
+        ) from error
+
+
+def _read(
+    file: str, parts: Parts, is_wanted: Callable[[Sequence[Row]], bool], rows_max: int
+) -> Sheet:
+    sheets = _sheets(parts, results=True)
+    tops = {name: _rows(_cells(file, each), HEADER_ROWS_MAX) for name, each in sheets.items()}
+    filled = [name for name, rows in tops.items() if rows]
+    if not filled:
+        return Sheet((), ())
+    name = next((each for each in filled if is_wanted(tops[each])), filled[0])
+    cells = list(_cells(file, sheets[name]))
+    rows = _rectangle(file, _rows(cells, rows_max + 1), rows_max)
+    remarks = []
+    if others := ", ".join(f'"{each}"' for each in filled if each != name):
+        remarks.append(
+            f'the sheet "{name}" is read, and not {others}; to read another sheet, hide the rest'
+        )
+    if cell := _without_result(file, parts, name, cells):
+        remarks.append(
+            f"formulas such as that in {cell} have no saved result, and count as empty; open the"
+            " workbook in a spreadsheet program, and save it"
+        )
+    return Sheet(rows, remarks)
+
+
+def _sheets(parts: Parts, *, results: bool) -> dict[str, ReadOnlyWorksheet]:
+    """The visible sheets by name. With `results`, a formula gives the value that was saved."""
+    # `load_workbook` would also read all charts, names and hidden sheets.
+    reader = ExcelReader(parts.stream, read_only=True, data_only=results, keep_links=False)
+    reader.archive = parts
+    reader.read_manifest()
+    reader.read_strings()
+    reader.read_workbook()
+    apply_stylesheet(parts, reader.wb)
+    present = set(reader.valid_files)
+    titles = {
+        link.target: sheet.name
+        for sheet, link in reader.parser.find_sheets()
+        if sheet.state == "visible" and "chartsheet" not in link.Type and link.target in present
+    }
+    return {
+        title: ReadOnlyWorksheet(reader.wb, title, part, reader.shared_strings)
+        for part, title in islice(titles.items(), SHEETS_MAX)
+    }
+
+
+def _cells(file: str, sheet: ReadOnlyWorksheet) -> Iterator[_Cells]:
+    """The cells that the file has for each row."""
+    sheet.reset_dimensions()  # Some programs state a wrong size, which would hide students.
+    count = characters = 0
+    for number, cells in enumerate(cast("Iterable[Sequence[object]]", sheet), 1):
+        if (count := count + len(cells)) > CELLS_MAX:
+            raise too_large(file, CELLS_MAX, "cells")
+        if number > ROW_NUMBER_MAX:
+            raise too_large(file, ROW_NUMBER_MAX, "rows")
+        present = [cell for cell in cells if isinstance(cell, ReadOnlyCell)]
+        # The file has a text only once, however many cells show it.
+        characters += sum(len(cell.value) for cell in present if isinstance(cell.value, str))
+        if characters > UNPACKED_BYTES_MAX:
+            raise too_large(file, UNPACKED_BYTES_MAX, "characters")
+        yield present
+
+
+def _rows(rows: Iterable[_Cells], count: int) -> list[Row]:
+    """The first `count` rows that are not empty."""
+    return list(islice(filled_rows(map(_texts, rows)), count))
+
+
+def _rectangle(file: str, rows: Sequence[Row], rows_max: int) -> list[Row]:
+    """The rows with equal widths, as a spreadsheet exports them: a note may have no header."""
+    width = max(len(row.cells) for row in rows)
+    if len(rows) > rows_max:
+        raise too_large(file, rows_max, "rows")
+    if len(rows) * width > CELLS_MAX:
+        raise too_large(file, CELLS_MAX, "cells")
+    return [fitted(file, row, width) for row in rows]
+
+
+def _texts(cells: _Cells) -> list[str]:
+    texts = {each.column: text for each in cells if (text := _text(each))}
+    return [texts.get(column, "") for column in range(1, max(texts, default=0) + 1)]
+
+
+def _text(cell: ReadOnlyCell) -> str:
+    match value := cell.value:
+        case None:
+            return ""
+        case bool():
+            return str(value).upper()
+        case int() | float():
+            # Spreadsheets keep 15 digits. A longer ID gets an exponent, and so counts as rounded.
+            zeros = _ZEROS.fullmatch(cell.number_format or "")
+            return f"{value:.15G}".zfill(len(zeros[0]) if zeros else 0)
+        case datetime():
+            return str(value).removesuffix(" 00:00:00")
+        case _:
+            return unescape(str(value)).replace("\r\n", "\n")
+
+
+def _without_result(file: str, parts: Parts, name: str, rows: Iterable[_Cells]) -> str:
+    """The address of the first formula that was never computed, as when a script has written it."""
+    # The type tells these cells from formulas whose result is an empty text.
+    empty = {c.coordinate for row in rows for c in row if c.value is None and c.data_type == "n"}
+    again = _cells(file, _sheets(parts, results=False)[name]) if empty else ()
+    formulas = (cell.coordinate for row in again for cell in row if cell.data_type == "f")
+    return next((each for each in formulas if each in empty), "")

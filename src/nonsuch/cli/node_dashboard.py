@@ -1,0 +1,260 @@
+"""`--dashboard`: a page for browsers that shows what one node knows of its network.
+
+The dashboard runs in the process of its node. It gets every fact that the node logs, and asks the
+node once a second for what it does not log (`nonsuch.web.node_reports`). It cannot stop nodes or cut
+links, as that of `nonsuch up` can: the other nodes belong to other people. With `--control` it can
+give the node work.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import time
+from collections.abc import Callable, Iterable, Iterator
+from importlib import import_module
+from pathlib import Path
+from typing import TYPE_CHECKING, NamedTuple, TypeVar
+
+from msgspec import structs
+
+from nonsuch import LocalError
+from nonsuch.chain.block import Block
+from nonsuch.chain.facts import BlockAccepted, BlockContent
+from nonsuch.chain.tree import BlockTree
+from nonsuch.cli.access import read_token
+from nonsuch.cli.join_instructions import typed_elsewhere
+from nonsuch.cli.logs import Logger
+from nonsuch.cli.terminal import errors, printable
+from nonsuch.live.driver import Node
+from nonsuch.reporting import Fact
+from nonsuch.text.addresses import PORT_MAX, THIS_MACHINE, Place, is_loopback, own_host
+from nonsuch.text.quantities import check_bounds, parse_number
+from nonsuch.web.fleet import Fleet, ProcessStarted
+from nonsuch.web.observations import observed_fact
+from nonsuch.web.rows import About
+
+if TYPE_CHECKING:
+    from nonsuch.cli.dashboards import Dashboards
+    from nonsuch.web.feed import Feed
+    from nonsuch.web.mining import Mining
+
+LOOK_SECONDS = 1.0
+"""How often the dashboard asks its node for what it does not log."""
+
+BLOCKS_SHOWN = 100
+"""Blocks of a chain that are compared each second, and with which a dashboard begins."""
+
+Look = Callable[[float], Iterable[object]]
+"""Returns what a node knows at a time of the event loop, as facts."""
+
+Public = Callable[[object], Iterable[object]]
+"""Returns what readers without the token may know of a fact, as facts."""
+
+B = TypeVar("B", bound=Block)
+
+FleetAt = Callable[[About, Place], Fleet]
+"""Makes the fleet of a page. The place is where this process reaches its own node."""
+
+
+MiningAt = Callable[[Place], "Mining | None"]
+"""Makes what lets browsers mine for the pool at this place; None for other nodes."""
+
+
+class DashboardServed(Fact, frozen=True):
+    """Browsers can open the dashboard at this address."""
+
+    url: str
+
+
+class DashboardFailed(Fact, frozen=True):
+    """The node runs without the dashboard that it would have by default."""
+
+    why: str
+
+
+class Page(NamedTuple):
+    """A dashboard to open. The node `reporter`, which has this role, reports what it shows.
+
+    It listens on the node's `host`. Without a token, only this machine can reach it. Everybody may
+    read a page that `is_open`, and only the person with the token can change anything. With
+    `public`, only that person sees everything.
+    """
+
+    network: str
+    reporter: str
+    role: str
+    title: str
+    host: str
+    token: str
+    control: bool = False
+    json: bool = False
+    is_open: bool = False
+    public: Public | None = None
+
+
+class Watching:
+    """The dashboard of a node, if `--dashboard` asks for one; otherwise it does nothing.
+
+    The node's `Service` gets `log` as its logger, and `serve` as a job. If the dashboard
+    `is_optional`, the node also runs where no port is free for it.
+    """
+
+    def __init__(
+        self,
+        option: str | None,
+        page: Page,
+        log: Logger,
+        *,
+        look: Look = lambda _now: (),
+        fleet: FleetAt = lambda about, _place: Fleet(about),
+        mining: MiningAt = lambda _place: None,
+        is_optional: bool = False,
+    ) -> None:
+        self.log: Logger = log
+        self._tell = log
+        self._page = page
+        self._look = look
+        self._fleet = fleet
+        self._mining = mining
+        self._is_optional = is_optional
+        self._opened: tuple[Feed, Dashboards] | None = None
+        if option is not None:
+            port = parse_number(option, "--dashboard") if option else None
+            self._opened = _feed(page), _dashboards(page, port)
+            self.log = self._hear
+
+    def _hear(self, fact: object) -> None:
+        self._tell(fact)
+        self._observe(fact)
+
+    @property
+    def counted(self) -> Logger | None:
+        """What gets the counts of the node's hashes; None without a dashboard."""
+        return None if self._opened is None else self._observe
+
+    def _observe(self, fact: object) -> None:
+        if self._opened is not None:
+            feed, _dashboards = self._opened
+            page, now = self._page, time.time()
+            feed.observe(observed_fact(fact, page.reporter, now))
+            if feed.public is not None and page.public is not None:
+                for each in page.public(fact):
+                    feed.public.observe(observed_fact(each, page.reporter, now))
+
+    async def serve(self, node: Node) -> None:
+        """Serve the dashboard until the node stops. Raises `LocalError` if no port is free."""
+        try:
+            await self._serve(node)
+        except LocalError as error:
+            if not self._is_optional:
+                raise
+            self._tell(DashboardFailed(str(error)))
+
+    async def _serve(self, node: Node) -> None:
+        if self._opened is None:
+            return
+        feed, dashboards = self._opened
+        for each in filter(None, (feed, feed.public)):
+            each.describe(structs.replace(each.picture.about, join=self._typed(node)))
+        host, port = node.addresses[0]
+        place = Place(own_host(host), port)
+        fleet = self._fleet(feed.picture.about, place)
+        served = await dashboards.open(feed, fleet, self._mining(place))
+        try:
+            if self._page.json:
+                self._tell(DashboardServed(served.url))
+            else:
+                dashboards.tell(served)
+            await self._look_often()
+        finally:
+            await served.close()
+
+    def _typed(self, node: Node) -> str:
+        """What people type to take part; empty if they cannot."""
+        return typed_elsewhere(node.addresses)
+
+    async def _look_often(self) -> None:
+        """Observe what the node knows whenever that has changed."""
+        clock = asyncio.get_running_loop().time
+        known: dict[type, object] = {}
+        while True:
+            for fact in self._look(clock()):
+                if known.get(type(fact)) != fact:
+                    known[type(fact)] = fact
+                    self._observe(fact)
+            await asyncio.sleep(LOOK_SECONDS)
+
+
+class ChainView:
+    """The best chain of a node, for its dashboard.
+
+    A node does not log every block that joins its chain: those from its journal, and those that it
+    has fetched from others. `new` reports the blocks since the last call.
+    """
+
+    def __init__(self) -> None:
+        self._shown: dict[int, bytes] = {}
+
+    def new(
+        self, tree: BlockTree[B], content: Callable[[B, int], BlockContent] | None = None
+    ) -> Iterator[object]:
+        """Facts about the new blocks of the best chain, the tip last; of many, only the last.
+
+        `content` describes a block at a height.
+        """
+        first = max(tree.lowest, tree.height + 1 - BLOCKS_SHOWN)
+        best = {height: tree.best(height).block for height in range(first, tree.height + 1)}
+        before, self._shown = self._shown, {height: each.id for height, each in best.items()}
+        for height, block in best.items():
+            if before.get(height) != block.id:
+                if content is not None:
+                    yield content(block, height)
+                is_tip = height == tree.height
+                yield BlockAccepted(block.id.hex(), height, block.parent.hex(), best=is_tip)
+
+
+def check_dashboard(
+    option: str | None, *, control: bool = False, token_file: Path | None = None
+) -> None:
+    """Check the options of a dashboard. Raises `LocalError`, also if they have no effect."""
+    if option is None and (control or token_file is not None):
+        useless = "--control" if control else "--token-file"
+        raise LocalError(f"{useless} is for the dashboard: add --dashboard")
+    if option:
+        check_bounds(parse_number(option, "--dashboard"), "--dashboard", 0, PORT_MAX)
+
+
+def dashboard_token(option: str | None, token_file: Path | None, *, control: bool = False) -> str:
+    """Check the options likewise, and read the token of a dashboard that has one of its own."""
+    check_dashboard(option, control=control, token_file=token_file)
+    return "" if option is None else read_token(token_file)
+
+
+def _feed(page: Page) -> Feed:
+    now = time.time()
+    about = About(
+        page.network, title=page.title, control=page.control, started=now, reporter=page.reporter
+    )
+    feed = _begun(about, page.role)
+    if page.public is not None:
+        feed.public = _begun(structs.replace(about, control=False, public=True), page.role)
+    return feed
+
+
+def _begun(about: About, role: str) -> Feed:
+    from nonsuch.web.feed import Feed
+    from nonsuch.web.picture import Picture
+
+    picture = Picture(about)
+    picture.fold(observed_fact(ProcessStarted(about.reporter, role), "", about.started))
+    return Feed(picture, clock=time.time)
+
+
+def _dashboards(page: Page, port: int | None) -> Dashboards:
+    from nonsuch.cli.dashboards import Dashboards
+    from nonsuch.web.access_settings import Access
+
+    import_module("nonsuch.web.server")  # This takes a second, in which no node could answer.
+    host = page.host if page.token or is_loopback(page.host) else THIS_MACHINE
+    access = Access(host, token=page.token, control=page.control, is_open=page.is_open)
+    return Dashboards(access, port, lambda text: errors.print(printable(text)))

@@ -1,0 +1,281 @@
+"""Commands as Typer parses them: with their values, their misplaced words, and their help.
+
+The type of a function's parameter says how its value is read (`parameter_types.py`). Typer's own readers
+would refuse `--port 7,270` in other words than `--upto 7,270`, and import pydantic, which takes
+longer than a short search. Typer imports it even for a text, or for a `parser` of our own.
+
+So this file, and no other, uses the classes of commands and parameters that Typer does not
+document. pyproject.toml has an upper bound for its version.
+"""
+
+from __future__ import annotations
+
+import functools
+import inspect
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import AbstractContextManager
+from contextvars import ContextVar
+from types import FunctionType
+from typing import Annotated, Protocol, cast, get_args, get_origin, get_type_hints
+
+import typer
+from typer.core import TyperCommand, TyperGroup
+from typer.main import get_command
+
+from nonsuch import LocalError
+from nonsuch.cli import parameter_types, usage_hints
+from nonsuch.cli.inputs import check_threads
+from nonsuch.cli.options import Context, Declared, refuse_stray
+
+running: ContextVar[typer.Context] = ContextVar("running")
+"""The command that runs, with its parameters."""
+
+Ending = Callable[[Sequence[str]], str]
+"""Makes the end of a command's help from its arguments."""
+
+
+class _Parameter(Protocol):
+    """What the readers use of a parameter. Typer does not publish its class."""
+
+    name: str
+    metavar: str | None
+    min: float | None
+    max: float | None
+    param_type_name: str
+
+
+class Reading(TyperCommand):
+    """A command whose arguments are read by this file.
+
+    Typer does not publish the class of `ctx` either; it has all that `typer.Context` has.
+    """
+
+    def parse_args(self, ctx: typer.Context, args: list[str]) -> list[str]:  # type: ignore[override]
+        """Read the arguments into `ctx.params`; words that are left over become `ctx.args`."""
+        kinds = get_type_hints(inspect.unwrap(self.callback)) if self.callback else {}
+        names = {parameter.name for parameter in self.params}
+        try:
+            given, ctx.args, typed = self.make_parser(ctx).parse_args(args)
+        except typer.TyperException as error:
+            unknown = getattr(error, "option_name", "") if hasattr(error, "possibilities") else ""
+            if advice := usage_hints.advice_on_option(unknown, names):
+                raise LocalError(f"No such option: {unknown[:40]}: {advice}") from None
+            raise
+        _take_words(ctx, given, names)
+        parameters = dict.fromkeys([*typed, *self.get_params(ctx)])
+        for each in sorted(parameters, key=lambda each: not each.is_eager):
+            value, source = each.consume_value(ctx, given)
+            if each.required and each.value_is_missing(value):
+                each.handle_parse_result(ctx, given, ctx.args)  # It raises Typer's error.
+                continue
+            ctx.set_parameter_source(each.name, source)
+            value = _read(value, cast(_Parameter, each), kinds.get(each.name))
+            if each.callback is not None:
+                value = each.callback(ctx, each, value)
+            if each.expose_value:
+                ctx.params[each.name] = value
+        return ctx.args
+
+    def invoke(self, ctx: typer.Context) -> object:  # type: ignore[override]
+        """Call the function of the command, unless a command below it follows."""
+        if ctx.invoked_subcommand is not None:
+            refuse_stray(ctx)
+            return 0
+        _check_words(ctx)
+        check_threads(ctx.params.get("threads"))
+        before = running.set(ctx)
+        try:
+            return super().invoke(ctx)
+        finally:
+            running.reset(before)
+
+
+class _Formatter(Protocol):
+    """What writes a help text. Typer does not publish its class."""
+
+    def section(self, name: str) -> AbstractContextManager[None]: ...
+
+    def write_dl(self, rows: Sequence[tuple[str, str]]) -> None: ...
+
+
+def _write_parameters(command: Reading, context: typer.Context, formatter: _Formatter) -> None:
+    lists: dict[str, list[tuple[str, str]]] = {"Arguments": [], "Options": []}
+    for each in command.get_params(context):
+        if (row := each.get_help_record(context)) is None:
+            continue
+        if each.param_type_name == "argument":
+            lists["Arguments"].append((f"{each.metavar}", row[1]))
+        else:
+            lists["Options"].append(row)
+    for title, rows in lists.items():
+        if rows:
+            with formatter.section(title):
+                formatter.write_dl(rows)
+
+
+class _Single(Reading):
+    """A command without others below it. Its help shows an argument by its name: `POOL`.
+
+    Typer would write `{POOL}` and `POOL <str>`.
+    """
+
+    ending: Ending | None = None
+
+    def parse_args(self, ctx: typer.Context, args: list[str]) -> list[str]:  # type: ignore[override]
+        """Parse the arguments. The end of the help takes time, so it is made only for the help."""
+        if self.ending and (ctx.resilient_parsing or not {"-h", "--help"}.isdisjoint(args)):
+            self.epilog = self.ending(args)
+        return super().parse_args(ctx, args)
+
+    def collect_usage_pieces(self, ctx: object) -> list[str]:
+        """What follows the name of the command in the first line of the help."""
+        arguments = [each for each in self.params if each.param_type_name == "argument"]
+        names = (f"{each.metavar}" if each.required else f"[{each.metavar}]" for each in arguments)
+        return ["[OPTIONS]", *names]
+
+    def format_options(self, ctx: typer.Context, formatter: _Formatter) -> None:  # type: ignore[override]
+        """Write the lists of arguments and options."""
+        _write_parameters(self, ctx, formatter)
+
+
+class Listed(Protocol):
+    """Commands by name. `sections` has their summaries by name, under the headings of the help."""
+
+    sections: dict[str, dict[str, str]]
+
+    def __getitem__(self, name: str) -> Reading: ...
+
+    def __iter__(self) -> Iterator[str]: ...
+
+
+class Group(TyperGroup, Reading):
+    """`nonsuch`, or a command that has others below it."""
+
+    commands: Listed  # type: ignore[assignment]
+
+    def prepare(self, arguments: Sequence[str]) -> None:
+        """Called before the arguments are read."""
+
+    def parse_args(self, ctx: typer.Context, args: list[str]) -> list[str]:  # type: ignore[override]
+        """Parse the arguments."""
+        self.prepare(args)
+        args = usage_hints.with_dashes(args, [*self.commands])
+        if args and args[0] not in [*self.commands]:
+            names = {parameter.name for parameter in self.params}
+            if advice := usage_hints.advice_on_command(args[0], names):
+                raise LocalError(f"No such command {args[0][:80]!r}: {advice}")
+        return super().parse_args(ctx, args)
+
+    def format_options(self, ctx: typer.Context, formatter: _Formatter) -> None:  # type: ignore[override]
+        """Write the list of commands, without importing them, and then the options."""
+        width = max(map(len, self.commands))
+        for title, summaries in self.commands.sections.items():
+            with formatter.section(title):
+                formatter.write_dl([(name.ljust(width), text) for name, text in summaries.items()])
+        _write_parameters(self, ctx, formatter)
+
+
+def typer_of(name: str, text: str, kind: type[Group] = Group) -> typer.Typer:
+    """An application of Typer with this help, whose command has the class `kind`."""
+    return typer.Typer(
+        name=name,
+        help=text,
+        cls=kind,
+        invoke_without_command=kind is Group,
+        add_completion=False,
+        pretty_exceptions_enable=False,
+        context_settings={"help_option_names": ["-h", "--help"]},
+        rich_markup_mode=None,  # Plain help fits any width.
+    )
+
+
+def group_of(name: str, text: str, function: FunctionType, below: Listed) -> Reading:
+    """The command of a function, with other commands `below` it."""
+    commands = typer_of(name, text)
+    commands.callback()(_for_typer(function))
+    made = get_command(commands)
+    assert isinstance(made, Group)
+    made.commands = below
+    return made
+
+
+def command_of(
+    name: str, text: str, function: FunctionType, ending: Ending | None, *, takes_unknown: bool
+) -> Reading:
+    """The command of a function. If it `takes_unknown` options, they are in `Context.args`."""
+    commands = typer_of(name, text)
+    commands.command(name, cls=_Single, help=text)(_for_typer(function))
+    made = get_command(commands)
+    assert isinstance(made, _Single)
+    made.ignore_unknown_options, made.ending = takes_unknown, ending
+    return made
+
+
+def _take_words(context: typer.Context, given: dict[str, object], names: set[str]) -> None:
+    """Give a word that is left over to the option that it must be meant for.
+
+    If an option has the text, the word in the place of the message is left over too.
+    """
+    has_text = not given.keys().isdisjoint(("template", "file"))
+    message = given.get("message")
+    words = [message, *context.args] if has_text and isinstance(message, str) else context.args
+    if name := usage_hints.meant_parameter(f"{context.info_name}", words, names - given.keys()):
+        given[name], context.args = words[0], []
+        if has_text:
+            given.pop("message", None)
+
+
+def _check_words(context: typer.Context) -> None:
+    """Raise `LocalError` for arguments that the command does not take."""
+    if context.args and not context.ignore_unknown_options:
+        advice = usage_hints.advice_on_words(context.args, context.params)
+        advice = advice or f"see {context.command_path} --help"
+        raise LocalError(f"extra argument {' '.join(context.args)[:80]!r}: {advice}")
+
+
+def _read(value: object, parameter: _Parameter, kind: object) -> object:
+    """A plug-in may have declared the parameter with Typer itself."""
+    declared = Declared(
+        metavar=parameter.metavar,
+        least=parameter.min,
+        most=parameter.max,
+        is_argument=parameter.param_type_name != "option",
+    )
+    return parameter_types.read(value, parameter.name, declared, kind)
+
+
+def _for_typer(function: FunctionType) -> FunctionType:
+    """The same function, with Typer's classes in its annotations."""
+
+    @functools.wraps(function)
+    def command(**arguments: object) -> object:
+        return function(**arguments)
+
+    hints, signature = get_type_hints(function, include_extras=True), inspect.signature(function)
+    command.__annotations__ = {name: _annotation(hint) for name, hint in hints.items()}
+    # Some versions of Typer read the signature, which would be that of the wrapped function.
+    parameters = [
+        parameter.replace(annotation=command.__annotations__.get(name, parameter.empty))
+        for name, parameter in signature.parameters.items()
+    ]
+    command.__signature__ = signature.replace(parameters=parameters)  # type: ignore[attr-defined]
+    return cast(FunctionType, command)
+
+
+def _annotation(hint: object) -> object:
+    if get_origin(hint) is not Annotated:
+        return typer.Context if hint is Context else hint
+    kind, *marks = get_args(hint)
+    return Annotated[kind, *(_info(mark) if isinstance(mark, Declared) else mark for mark in marks)]
+
+
+def _info(declared: Declared) -> object:
+    return (typer.Argument if declared.is_argument else typer.Option)(
+        *declared.flags,
+        metavar=declared.metavar,
+        help=declared.help,
+        min=declared.least,
+        max=declared.most,
+        show_default=declared.usual,
+        callback=declared.check,
+    )

@@ -1,0 +1,61 @@
+"""A person's own node in a simulated network, as in `samples/quiet.py`.
+
+Its file has a class `Node`. That is a core, and is made with the core that the member would have
+had. So a few lines can change one habit of a miner, in any network.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from pathlib import Path
+from typing import TypeVar
+
+from nonsuch.errors import LocalError
+from nonsuch.node import Core, Effect, Event
+from nonsuch.text.user_scripts import failure, load_script
+
+T = TypeVar("T")
+
+
+class OwnNode:
+    """The class `Node` of a file, for the member `name`. Raises `LocalError` if it is unusable."""
+
+    def __init__(self, path: Path, name: str) -> None:
+        self.name, self.file = name, path.name
+        kind = getattr(load_script(path), "Node", None)
+        if not isinstance(kind, type):
+            raise LocalError(f"{self.file} needs a class Node")
+        for method in ("__init__", "handle", "deadline"):
+            if getattr(kind, method, None) is getattr(object, method, None):
+                raise LocalError(f"the class Node of {self.file} needs a method {method}")
+        self._make: Callable[[Core], Core] = kind
+
+    def around(self, honest: Core) -> Core:
+        """The person's core for one start of the member."""
+        return _Guarded(_called(self._make, honest))
+
+
+class _Guarded:
+    """A core whose mistakes become a `LocalError`, with their line."""
+
+    def __init__(self, core: Core) -> None:
+        self._core = core
+
+    def handle(self, event: Event, now: float) -> list[Effect]:
+        effects: object = _called(self._core.handle, event, now)
+        if isinstance(effects, list) and all(isinstance(each, Effect) for each in effects):
+            return effects
+        raise LocalError(f"Node.handle must return a list of effects, not {effects!r:.80}")
+
+    def deadline(self) -> float | None:
+        at: object = _called(self._core.deadline)
+        if at is None or isinstance(at, int | float):
+            return at
+        raise LocalError(f"Node.deadline must return a time or None, not {at!r:.80}")
+
+
+def _called(function: Callable[..., T], *arguments: object) -> T:  # type: ignore[explicit-any]
+    try:
+        return function(*arguments)
+    except Exception as error:
+        raise LocalError(failure(error)) from error

@@ -1,0 +1,179 @@
+"""Outgoing connections: an address, its protocol, and the choice among a host's IP addresses.
+
+All IP addresses of a name are tried in parallel, each a quarter of a second after the one before,
+and the first that answers is used (RFC 8305, "happy eyeballs"). So an address that does not answer
+costs a quarter of a second. asyncio's loop can do that and uvloop cannot; therefore the sockets are
+connected here, and either loop gets the connected one.
+
+If no address answers, all are tried again every second. The system itself would repeat the packets
+that were lost after ever longer pauses, and find a cable that is back only seconds later.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import socket
+import ssl
+from collections.abc import Awaitable, Callable, Iterable, Sequence
+from dataclasses import dataclass
+from itertools import zip_longest
+
+from nonsuch.node import Wire
+from nonsuch.protocols.service_detection import QUESTION, Service, service_of
+from nonsuch.text.addresses import PORT_MAX, Place, is_number, own_host
+
+ATTEMPT_SECONDS = 0.25
+"""How long one address may take before the next one is tried as well: RFC 8305, section 5."""
+
+AGAIN_SECONDS = 1.0
+"""How long all addresses may be silent before they are tried again."""
+
+ATTEMPTS_MAX = 32
+"""Attempts for one connection. Connecting times out after ten seconds
+(`connections.DIAL_SECONDS`)."""
+
+ANSWER_BYTES = 2**16
+"""How much to read of a server's answer to `services.QUESTION`, or to a probe."""
+
+Found = tuple[int, int, int, str, tuple[str | int, ...] | tuple[int, bytes]]
+"""One result of `getaddrinfo`: family, type, protocol, name, address."""
+
+Resolve = Callable[[str, int], Awaitable[Iterable[Found]]]
+
+
+@dataclass(frozen=True, slots=True)
+class Address:
+    """Where to call, and with which wire. A node ends if a `needed` service is not there.
+
+    If the node never sends a token there, `has_token=False` saves the round trip of `tls_probe.py`.
+    """
+
+    host: str
+    port: int
+    wire: Callable[[], Wire]
+    tls: ssl.SSLContext | None = None
+    needed: bool = False
+    has_token: bool = True
+
+    def __str__(self) -> str:
+        return str(Place(self.host, self.port))
+
+    @property
+    def service(self) -> Service | None:
+        """The service that the wire belongs to, if it has one."""
+        return service_of(self.wire())
+
+
+async def transport_of(
+    raw: socket.socket, address: Address, protocol: Callable[[], asyncio.BaseProtocol]
+) -> asyncio.Transport:
+    """Give a connection to the event loop, with a TLS handshake if the address has `tls`."""
+    name = None if address.tls is None else address.host
+    loop = asyncio.get_running_loop()
+    transport, _ = await loop.create_connection(
+        protocol, sock=raw, ssl=address.tls, server_hostname=name
+    )
+    return transport
+
+
+def checked_port(port: int) -> int:
+    """Raise `OverflowError` for an invalid port: uvloop would use its low 16 bits."""
+    if not 0 <= port <= PORT_MAX:
+        raise OverflowError(f"{port} is not a port: ports are 0 to {PORT_MAX}")
+    return port
+
+
+# One of a name's addresses.
+
+
+async def resolved(host: str, port: int) -> Iterable[Found]:
+    """All addresses of a host, as the system orders them. Raises `OSError` if it has no address."""
+    if is_number(host):
+        raise OSError(f"{host} is a number, not a host")
+    loop = asyncio.get_running_loop()
+    try:
+        return await loop.getaddrinfo(host, port, type=socket.SOCK_STREAM)
+    except (RuntimeError, UnicodeError) as error:  # No thread is left, or two dots stand in a row.
+        raise OSError(str(error)) from None
+
+
+async def connected(host: str, port: int, resolve: Resolve) -> socket.socket:
+    """A connection to the first address that answers. Raises the last `OSError` if none does."""
+    # Linux takes a call to 0.0.0.0 for one to this machine, and Windows refuses it.
+    found = _interleaved(list(await resolve(own_host(host), checked_port(port))))
+    waiting = list(found)
+    attempts: list[asyncio.Task[socket.socket]] = []
+    error: BaseException = OSError(f"{host} has no address")
+    refusals = 0
+    try:
+        while waiting or attempts:
+            if waiting:
+                attempts.append(asyncio.create_task(connect_to(waiting.pop(0))))
+            patience = ATTEMPT_SECONDS if waiting else AGAIN_SECONDS
+            done, _ = await asyncio.wait(
+                attempts, timeout=patience, return_when=asyncio.FIRST_COMPLETED
+            )
+            if not done and not waiting and len(attempts) + len(found) <= ATTEMPTS_MAX:
+                waiting = list(found)
+            for attempt in [each for each in attempts if each.done()]:
+                attempts.remove(attempt)
+                if (failed := attempt.exception()) is None:
+                    return attempt.result()
+                error = failed
+                refusals += isinstance(failed, ConnectionRefusedError)
+            if refusals >= len(found):  # Windows needs 2 s for a refusal; more attempts wait then.
+                break
+        raise error
+    finally:
+        await _end(attempts)
+
+
+def _interleaved(found: Sequence[Found]) -> list[Found]:
+    """IPv6 and IPv4 in turn, beginning with the system's first choice: RFC 8305, section 4."""
+    first = [each for each in found if each[0] == found[0][0]]
+    others = [each for each in found if each[0] != found[0][0]]
+    return [each for pair in zip_longest(first, others) for each in pair if each is not None]
+
+
+async def connect_to(found: Found) -> socket.socket:
+    """A connection to this one address."""
+    family, kind, protocol, _name, address = found
+    raw = socket.socket(family, kind, protocol)
+    try:
+        raw.setblocking(False)
+        await asyncio.get_running_loop().sock_connect(raw, address)
+    except BaseException:
+        raw.close()
+        raise
+    return raw
+
+
+async def _end(attempts: Sequence[asyncio.Task[socket.socket]]) -> None:
+    """End the attempts that are no longer needed, and close what they have opened."""
+    for attempt in attempts:
+        attempt.cancel()
+    for ended in await asyncio.gather(*attempts, return_exceptions=True):
+        if isinstance(ended, socket.socket):
+            ended.close()
+
+
+# What does a server say that waits for another protocol?
+
+
+async def first_words(address: Address, seconds: float, resolve: Resolve) -> bytes:
+    """The first bytes that a server answers to an HTTP request; empty if it does not answer."""
+    reader = asyncio.StreamReader()
+    transport: asyncio.Transport | None = None
+    try:
+        async with asyncio.timeout(seconds):
+            raw = await connected(address.host, address.port, resolve)
+            transport = await transport_of(
+                raw, address, lambda: asyncio.StreamReaderProtocol(reader)
+            )
+            transport.write(QUESTION)
+            return await reader.read(ANSWER_BYTES)
+    except (OSError, TimeoutError):
+        return b""
+    finally:
+        if transport is not None:
+            transport.abort()

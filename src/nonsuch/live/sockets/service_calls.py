@@ -1,0 +1,231 @@
+"""Connections to other services, and the check that the right service answers.
+
+The first bytes of a server show which service it is (`protocols/service_detection.py`). If another service
+answers at the first contact, a node that needs the right one ends with an error; any other node
+gets the error as the reason of a `Disconnected`. If a server accepts the connection and sends
+nothing, the node sends it an HTTP request on a second connection, to find out what it is.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import errno
+import socket
+import ssl
+from collections.abc import Callable, Coroutine, Iterable, Mapping
+
+from nonsuch.errors import LocalError
+from nonsuch.live.sockets.connections import (
+    DIAL_SECONDS,
+    Connection,
+    ConnectionHandler,
+    is_plain,
+    reason_of,
+)
+from nonsuch.live.sockets.outgoing import Address, Resolve, connected, first_words, transport_of
+from nonsuch.live.sockets.tls_probe import Unconfirmed, needs_probe, probed
+from nonsuch.node import Disconnected, Event
+from nonsuch.protocols import service_detection
+from nonsuch.system.timers import timeout
+from nonsuch.text.addresses import is_loopback
+
+SILENT_SECONDS = 3.0
+"""How long a server may be silent before it is asked what it is."""
+
+ANSWER_SECONDS = 3.0
+"""How long it may take to answer that."""
+
+PROBE_SECONDS = 2 * DIAL_SECONDS
+"""How long a probe may take, with a second connection if the server is of an earlier release."""
+
+
+class OtherService(LocalError):
+    """The service `found` has answered in place of the one that the node needs."""
+
+    def __init__(self, why: str, found: service_detection.Service) -> None:
+        super().__init__(why)
+        self.found = found
+
+
+class _Failed(Exception):
+    """A call has failed. If that `is_final`, the next call will fail too."""
+
+    def __init__(
+        self, why: str, *, is_final: bool = False, found: service_detection.Service | None = None
+    ) -> None:
+        super().__init__(why)
+        self.is_final = is_final
+        self.found = found
+
+
+class Calls:
+    """The calls of a node to the addresses of its `book`, by their names.
+
+    `handler` gets the connections, `deliver` the calls that fail, and `fail` an error if another
+    service answers in place of one that the node needs.
+    """
+
+    def __init__(
+        self,
+        handler: ConnectionHandler,
+        book: Mapping[str, Address],
+        *,
+        deliver: Callable[[Iterable[Event]], None],
+        fail: Callable[[LocalError], None],
+        resolve: Resolve,
+    ) -> None:
+        self._handler = handler
+        self._book = book
+        self._deliver = deliver
+        self._fail = fail
+        self._resolve = resolve
+        self._reached: set[str] = set()
+        self._dialling: set[str] = set()
+        self._tasks: set[asyncio.Task[None]] = set()
+        self._closing = False
+
+    def close(self) -> set[asyncio.Task[None]]:
+        """Make no more calls, and return those that are still to end."""
+        self._closing = True
+        for task in self._tasks:
+            task.cancel()
+        return set(self._tasks)
+
+    def dial(self, name: str) -> None:
+        """Call the address of this name. An event tells the core how the call ended."""
+        address = self._book.get(name)
+        assert address is not None, f"the core dials {name!r}, which has no address"
+        if name not in self._dialling and not self._closing:
+            self._dialling.add(name)
+            self._begin(self._dial(name, address))
+
+    def _begin(self, call: Coroutine[None, None, None]) -> None:
+        task = asyncio.create_task(call)
+        self._tasks.add(task)
+        task.add_done_callback(self._tasks.discard)
+
+    async def _dial(self, name: str, address: Address) -> None:
+        try:
+            await self._connect(name, address)
+        except _Failed as failure:
+            self._dialling.discard(name)
+            why = str(failure)
+            if not (failure.is_final and self._ends_with(name, why, failure.found)):
+                self._deliver((Disconnected(0, why, name),))
+
+    async def _connect(self, name: str, address: Address) -> None:
+        """Make the connection, or raise `_Failed`."""
+        silence = f"no answer from {address}: {_advice(TimeoutError(), address)}"
+        try:
+            async with timeout(DIAL_SECONDS):
+                raw = await connected(address.host, address.port, self._resolve)
+            if needs_probe(address):
+                silence = service_detection.unanswered_probe(str(address), "it is silent")
+                async with timeout(PROBE_SECONDS):
+                    raw = await probed(raw, address.wire())
+            silence = f"cannot reach {address}: it does not finish the TLS handshake"
+            async with timeout(DIAL_SECONDS):
+                await transport_of(
+                    raw, address, lambda: Connection(self._handler, address.wire(), name)
+                )
+        except TimeoutError:
+            raise _Failed(silence) from None
+        except Unconfirmed as error:
+            raise _unconfirmed(error.answer, address) from None
+        except (OSError, OverflowError) as error:
+            wrong = _wrong_tls(error, address)
+            raise _Failed(wrong or _unreached(error, address), is_final=bool(wrong)) from None
+
+    # Is it the right service?
+
+    def stood(self, name: str) -> None:
+        """A connection to this address was made: it may be called again."""
+        self._dialling.discard(name)
+
+    def greet(self, connection: Connection, name: str) -> None:
+        """See that the server answers, if it is one that greets its callers."""
+        service = connection.service
+        if service is not None and service.greets and name not in self._reached:
+            self._begin(self._ask(connection, self._book[name]))
+
+    async def _ask(self, connection: Connection, address: Address) -> None:
+        """If the server stays silent, ask what it is: perhaps it waits for another protocol."""
+        await asyncio.sleep(SILENT_SECONDS)
+        if connection.is_heard or connection.transport is None:
+            return
+        beginning = await first_words(address, ANSWER_SECONDS, self._resolve)
+        if not connection.is_heard:
+            self.is_other(connection, beginning)
+
+    def is_other(self, connection: Connection, beginning: bytes) -> bool:
+        """Whether these bytes are of another service than the wanted one; then hang up."""
+        name, wanted, found = connection.dialled, connection.service, None
+        if name is not None and wanted is not None:
+            found = service_detection.recognised(beginning)
+        if name is None or wanted is None or found in (None, wanted):
+            return False
+        why = service_detection.wrong_service(str(self._book[name]), found, wanted)
+        if not self._ends_with(name, why, found):
+            self._handler.hang_up(connection.number, why)
+        return True
+
+    def understood(self, name: str) -> None:
+        """The right service has answered at this address."""
+        self._reached.add(name)
+
+    def _ends_with(
+        self, name: str, why: str, found: service_detection.Service | None = None
+    ) -> bool:
+        """Whether the node ends because this address is not what it needs.
+
+        If the right service has answered there before, the node calls again: it may come back.
+        """
+        ends = self._book[name].needed and name not in self._reached
+        if ends:
+            self._fail(LocalError(why) if found is None else OtherService(why, found))
+        return ends
+
+
+def _unconfirmed(answer: bytes, address: Address) -> _Failed:
+    """The failure of a call whose probe got this answer, which is no message."""
+    found, wanted = service_detection.recognised(answer), address.service
+    if wanted is not None and found not in (None, wanted):
+        why = service_detection.wrong_service(str(address), found, wanted)
+        return _Failed(f"{why}; the token was not sent", is_final=True, found=found)
+    fault = "its answer is invalid" if answer else "it hung up"
+    return _Failed(service_detection.unanswered_probe(str(address), fault))
+
+
+def _unreached(error: BaseException, address: Address) -> str:
+    """Why a call failed, and what a person can check."""
+    advice = _advice(error, address)
+    return f"cannot reach {address}: {reason_of(error)}{advice and f'; {advice}'}"
+
+
+def _advice(error: BaseException, address: Address) -> str:
+    """What to check after an error of the system; empty if nothing is known."""
+    no_firewall = f"that no firewall there blocks port {address.port}"
+    match error:
+        case TimeoutError():
+            return f"check that the node runs, and {no_firewall}"
+        case ConnectionRefusedError() if is_loopback(address.host):
+            return "check that the node runs"
+        case ConnectionRefusedError():
+            return "check that the node runs, and that it listens for other machines (--host)"
+        case socket.gaierror():
+            return "type the machine's address in place of its name"
+        case OSError(errno=errno.EHOSTUNREACH):  # Some firewalls answer this.
+            return f"check that both machines are in one network, and {no_firewall}"
+        case OSError(errno=errno.ENETUNREACH):
+            return "check that this machine is in a network"
+        case _:
+            return ""
+
+
+def _wrong_tls(error: BaseException, address: Address) -> str:
+    """What to do about a handshake that will always fail; empty for other errors."""
+    if isinstance(error, ssl.SSLCertVerificationError):
+        return service_detection.wrong_certificate(
+            str(address), error.verify_message, error.verify_code
+        )
+    return service_detection.wrong_tls(str(address)) if is_plain(error) else ""

@@ -1,0 +1,134 @@
+"""The requests of clients and of the node's own user. Each request has one answer.
+
+`tx` submits a transaction, `pb` shows blocks, `hb` shows the peer's state, `gp` and `up` are for
+miners, and `cc` stops the peer. Only a client on the same machine may stop it.
+
+A client may send its next request before it has the last answer. So a request above the rate limit
+gets an answer in its place too: a refusal.
+"""
+
+from __future__ import annotations
+
+import msgspec
+
+from nonsuch.chain.mempool import TransactionKnown, TransactionRefused
+from nonsuch.networks.peer import facts, messages
+from nonsuch.networks.peer.block import MICROSECONDS, Block, Transaction
+from nonsuch.networks.peer.clock_skew import Clocks
+from nonsuch.networks.peer.consensus_rules import WrongTransaction
+from nonsuch.networks.peer.ledger import TransactionConfirmed
+from nonsuch.networks.peer.mining import Mining
+from nonsuch.networks.peer.propagation import Relay
+from nonsuch.networks.peer.shared_state import QUESTIONS_BURST, QUESTIONS_RATE, State
+from nonsuch.text.addresses import is_loopback
+
+TOO_FAST = (
+    "too many requests: wait a second, and send this request again"
+    f" (limit: {QUESTIONS_RATE:g} a second, {QUESTIONS_BURST:g} at once, fewer for requests that"
+    " ask for blocks)"
+)
+
+
+class Commands:
+    """Answers requests. `take` returns the answer, after it has carried the request out."""
+
+    def __init__(self, peer: State, relay: Relay, mining: Mining, clocks: Clocks) -> None:
+        self._peer = peer
+        self._relay = relay
+        self._mining = mining
+        self._clocks = clocks
+        self._stamp = 0
+        self._shown: tuple[object, messages.Chain] | None = None
+
+    def take(self, request: messages.Request, address: str, *, may_stop: bool) -> messages.Message:
+        """Answer a request that came from `address`."""
+        match request:
+            case messages.SubmitTransaction():
+                return self._submit(request, address)
+            case messages.AskTemplate():
+                return self._mining.template()
+            case messages.OfferProof():
+                reward = self._mining.offer(request)
+                return messages.Reward(True, self._clocks.warning) if reward.accepted else reward
+            case messages.AskChain():
+                return self._chain(request)
+            case messages.AskStatus():
+                return self._status()
+            case messages.Stop():
+                return self._stop(address, may_stop=may_stop)
+
+    def _submit(self, request: messages.SubmitTransaction, address: str) -> messages.Verdict:
+        timestamp = request.timestamp or self._next_stamp()
+        transaction = Transaction(request.sender, request.content, timestamp)
+        try:
+            self._relay.take_transaction(transaction, address)
+        except (TransactionKnown, TransactionConfirmed):
+            return messages.Verdict(True, "it was accepted before")
+        except (TransactionRefused, WrongTransaction) as error:
+            self._peer.counts["refused"] += 1
+            said = request.sender[: messages.TEXT_MAX], request.content[: messages.TEXT_MAX]
+            self._peer.emit(facts.TransactionRefused(*said, str(error), address))
+            return messages.Verdict(False, str(error))
+        return messages.Verdict(True, self._clocks.warning)
+
+    def _status(self) -> messages.Status:
+        """The statistics, with the neighbours that fit into the message."""
+        statistics = self._peer.statistics(self._peer.now)
+        described = statistics.neighbours_described
+        while (
+            len(data := msgspec.json.encode(statistics)) > messages.STATUS_BYTES_MAX and described
+        ):
+            described = described[:-1]
+            statistics = msgspec.structs.replace(statistics, neighbours_described=described)
+        return messages.Status(data)
+
+    def _next_stamp(self) -> int:
+        """A timestamp that was not used before: two equal transactions may both be meant."""
+        here = int(self._peer.unix * MICROSECONDS)
+        was_set_back = self._stamp > here + MICROSECONDS
+        self._stamp = here if was_set_back else max(self._stamp + 1, here)
+        return self._stamp
+
+    def shown_bytes(self, request: messages.Request) -> int:
+        """How many bytes of the chain the answer will contain."""
+        blocks = self._blocks(request) if isinstance(request, messages.AskChain) else []
+        return sum(block.size for block in blocks)
+
+    def _blocks(self, request: messages.AskChain) -> list[Block]:
+        tree = self._peer.ledger.tree
+        stop = min(request.start + min(request.count, messages.CHAIN_BLOCKS_MAX), tree.height + 1)
+        return [tree.best(height).block for height in range(request.start, stop)]
+
+    def _chain(self, request: messages.AskChain) -> messages.Chain:
+        """Equal requests get the same message object, which the wire has then already encoded."""
+        asked = request, self._peer.ledger.tip.block.id
+        if self._shown is None or self._shown[0] != asked:
+            height = self._peer.ledger.tree.height
+            forms = tuple(block.form for block in self._blocks(request))
+            chain = messages.Chain(min(request.start, height + 1), height, forms)
+            self._shown = asked, chain
+        return self._shown[1]
+
+    def _stop(self, address: str, *, may_stop: bool) -> messages.Stopped:
+        if not may_stop:
+            return messages.Stopped("only a client on the same machine may stop a peer")
+        self._peer.emit(facts.StopAsked(address))
+        return messages.Stopped()
+
+
+def refusal(request: messages.Request) -> messages.Message:
+    """The answer to a request above the rate limit: the request's own "no", or `Refused`."""
+    match request:
+        case messages.SubmitTransaction():
+            return messages.Verdict(False, TOO_FAST)
+        case messages.OfferProof():
+            return messages.Reward(False, TOO_FAST)
+        case messages.Stop():
+            return messages.Stopped(TOO_FAST)
+        case _:
+            return messages.Refused(TOO_FAST)
+
+
+def is_near(address: str) -> bool:
+    """Whether `host:port` is an address of this machine."""
+    return is_loopback(address.rpartition(":")[0].strip("[]"))

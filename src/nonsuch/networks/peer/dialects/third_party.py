@@ -1,0 +1,143 @@
+"""How each transaction gets into the chain once, although neighbours may be third-party peers.
+
+**Not twice.** A third-party peer mines everything that it gets, even if the transaction is in the
+chain by then. So it gets none while this peer can make blocks. Otherwise, in `text`, it gets those
+that a user has given to this peer, as third-party peers do it, and does not pass them on. In
+`pickle` a heartbeat shows what waits. One of our own peers gets all that wait, in `pickle` with
+their times: it knows which of them it has, or are in the chain. A mark in its heartbeats identifies
+it. A `pickle` peer of an earlier release gets texts alone, and sends them (`KEEPS_TIMES`).
+
+**Which transactions came from a user?** A third-party peer that sends us a transaction disconnects
+after the answer. `nonsuch ask` sends `gp` before it disconnects (`client.py` says why).
+
+**Not lost.** A third-party peer asks for our chain with a heartbeat, replaces its own if ours is
+longer, and forgets what was in it. So this peer first reads the chains of all neighbours that are
+not known to have its last block; what only they have waits here then. Meanwhile the heartbeat has
+no answer, for a second at most. Our own peers lose nothing when they replace a chain, so they are
+not read again.
+"""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Iterable
+
+from nonsuch.networks.peer.dialects.messages import (
+    Block,
+    Entry,
+    GetProof,
+    Relayed,
+    Transaction,
+    parse_request,
+)
+from nonsuch.networks.peer.dialects.transaction_identity import key_of
+from nonsuch.networks.peer.shared_state import BasePeer, Session
+from nonsuch.node import LOCAL
+
+WAIT_SECONDS = 1.0
+"""The longest time for which a heartbeat waits: much longer than one question and its answer."""
+
+
+class PublishedPeers:
+    """What neighbours were sent, which of them are being read, and which callers wait for that.
+
+    Only accepted transactions are listed, so their number is limited by the pool and the chain.
+    `names` are the addresses of the neighbours that have not shown the mark of ours.
+    """
+
+    def __init__(self, peer: BasePeer, dialect: str) -> None:
+        self._peer = peer
+        self._dialect = dialect
+        self._unread: dict[str, None] = {}
+        self._callers: dict[int, Session] = {}
+        self.names: set[str] = set()
+        self._typed: set[str] = set()
+        self._sent_keys: dict[str, set[str]] = {}
+
+    # Transactions for neighbours.
+
+    def typed(self, session: Session, request: object) -> str | None:
+        """The transaction that a user gave to this peer, if this request proves one."""
+        given, session.given = session.given, None
+        if isinstance(request, Transaction):
+            if session.number == LOCAL:
+                return request.text
+            session.given = request.text
+        return given if isinstance(request, GetProof) else None
+
+    def tell(self, texts: Iterable[str]) -> None:
+        """Send these transactions to published neighbours too, as if a user had typed them here."""
+        self._typed.update(texts)
+
+    def met(self, neighbour: str) -> None:
+        """A neighbour has connected. A third-party peer forgets everything when it restarts."""
+        self.names.add(neighbour)
+        self._sent_keys.pop(neighbour, None)
+
+    def next_for(self, session: Session, waiting: Iterable[Entry]) -> Transaction | Relayed | None:
+        """The next waiting transaction to send to a neighbour."""
+        sent_keys = self._sent_keys.setdefault(session.place, set())
+        for text, time in waiting:
+            key = key_of((text, time), self._dialect)
+            if key in sent_keys or not (session.nonsuch or text in self._typed):
+                continue
+            sent_keys.add(key)
+            if session.keeps_times:
+                return Relayed(text, time)
+            request = parse_request(text)
+            if isinstance(request, Transaction):
+                return request
+        return None
+
+    # The chains of neighbours.
+
+    def read(self, tip: Block, *, is_new: bool) -> list[Session]:
+        """Begin to read the neighbours that may have another last block than `tip`.
+
+        Returns those that must be asked. For a new caller, lost neighbours are called at once: the
+        caller may be one of them.
+        """
+        peer = self._peer
+        behind = [
+            each for each in peer.peers() if each.link and not each.nonsuch and each.tip != tip
+        ]
+        lost = [link for link in peer.links.values() if is_new and not link.peer]
+        for link in lost:
+            if peer.planned_at(link.dial) < math.inf:
+                link.dial()
+        self._unread.update(dict.fromkeys(each.place for each in behind))
+        self._unread.update(dict.fromkeys(link.name for link in lost))
+        return behind
+
+    def is_unread(self, session: Session) -> bool:
+        """Whether a neighbour must still show its chain."""
+        return session.place in self._unread
+
+    def end_reading(self, address: str) -> None:
+        """A neighbour has shown its chain, or cannot be read."""
+        self._unread.pop(address, None)
+
+    # Callers.
+
+    def postpone(self, session: Session) -> bool:
+        """Let a caller's heartbeat wait, unless all neighbours are read."""
+        if self._unread:
+            self._callers[session.number] = session
+            if self._peer.planned_at(self._give_up) == math.inf:
+                self._peer.at(self._peer.now + WAIT_SECONDS, self._give_up)
+        return bool(self._unread)
+
+    def _give_up(self) -> None:
+        self._unread.clear()
+
+    def release(self, session: Session) -> bool:
+        """Whether this caller's heartbeat waits. It must be answered now."""
+        return self._callers.pop(session.number, None) is not None
+
+    def take_ready(self) -> Iterable[Session]:
+        """The callers whose heartbeats can be answered now."""
+        if self._unread:
+            return ()
+        self._peer.cancel(self._give_up)
+        ready, self._callers = self._callers, {}
+        return ready.values()

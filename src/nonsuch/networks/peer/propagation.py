@@ -1,0 +1,183 @@
+"""Passing on what is new: blocks, transactions and the state of this peer.
+
+A block that becomes the tip is announced to all peers except the one that sent it. A transaction is
+passed on when it first arrives. Heartbeats show what was lost on the way, or what two peers missed
+while they were not connected: they contain the tip and the work of the chain, a digest of all
+waiting transactions, and the time. Two peers that agree exchange some two hundred bytes every five
+seconds, however long the chain is. A peer that sees another tip with more work fetches that chain
+(`sync.py`). A peer that sees another digest sends eight bytes for each transaction that it has, and
+gets the others.
+
+Only the client that submits a transaction or a proof must wait for the disk. Events are reported to
+people before that.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from nonsuch.chain.mempool import TransactionRefused
+from nonsuch.chain.tree import Change, Extended, Invalid, Reorged, SideBranch, branch
+from nonsuch.chain.validation import TimestampTooNew
+from nonsuch.networks.peer import facts, messages, records
+from nonsuch.networks.peer.block import Block, Transaction
+from nonsuch.networks.peer.clock_skew import Clocks
+from nonsuch.networks.peer.consensus_rules import WrongTransaction
+from nonsuch.networks.peer.shared_state import Session, State
+from nonsuch.node import LOCAL
+
+
+class Relay:
+    """Sends everything that was not asked for."""
+
+    def __init__(self, peer: State, clocks: Clocks) -> None:
+        self._peer = peer
+        self._clocks = clocks
+        self._reported = b""
+        self._joined = 0
+
+    # Heartbeats.
+
+    def start(self) -> None:
+        """Begin to send heartbeats."""
+        self._peer.at(self._peer.now + self._peer.settings.heartbeat_seconds, self._beat)
+
+    def _beat(self) -> None:
+        self.start()
+        self.tell(self._peer.peers(), self.heartbeat())
+
+    def heartbeat(self) -> messages.Heartbeat:
+        """The current state of this peer."""
+        ledger = self._peer.ledger
+        tip = ledger.tip
+        return messages.Heartbeat(
+            tip.height,
+            work_bytes(tip.chainwork),
+            tip.block.id,
+            len(ledger.waiting),
+            ledger.digest,
+            max(0, int(self._peer.unix)),
+        )
+
+    def tell(self, sessions: Iterable[Session], message: messages.Message) -> None:
+        """Send a message to several peers."""
+        for session in sessions:
+            self._peer.send(session.number, message)
+
+    def _others(self, session: Session | None) -> list[Session]:
+        return [each for each in self._peer.peers() if each is not session]
+
+    # Blocks.
+
+    def take_block(
+        self, block: Block, session: Session | None, *, announces: bool = True
+    ) -> list[Change[Block]]:
+        """Add a block that was checked by itself to the tree, announce it, and write it to disk.
+
+        `session` is the peer that sent it; None for our own block.
+        """
+        peer = self._peer
+        source = LOCAL if session is None else session.number
+        before = peer.ledger.tip
+        # A peer can announce a block any number of times; only our own and requested ones are
+        # wanted.
+        wanted = session is None or not announces
+        changes = peer.ledger.connect(block, source, peer.unix, wanted=wanted)
+        if peer.ledger.tip is not before and announces:
+            self.tell(self._others(session), messages.AnnounceBlock(peer.ledger.tip.block.form))
+        for change in changes:
+            self._follow(change)
+        if session is not None and announces and isinstance(changes[0], Extended):
+            name, parent, height = block.id.hex(), block.parent.hex(), peer.ledger.tip.height
+            peer.emit(facts.BlockAccepted(name, parent, height, session.address))
+        for key in peer.ledger.take_confirmed():
+            peer.replace(records.transaction_subject(key), None)  # Its block is on disk.
+        return changes
+
+    def _follow(self, change: Change[Block]) -> None:
+        match change:
+            case Invalid(error=error, source=source):
+                offender = self._peer.sessions.get(source)
+                if offender is not None:
+                    self._peer.charge(offender, error.cost, str(error))
+                    if isinstance(error, TimestampTooNew):
+                        self._clocks.refused(offender, change.block.timestamp)
+            case Extended() | Reorged() | SideBranch():
+                self._peer.keep(records.CHAIN_SUBJECT, records.BlockKept.of(change.block))
+                self._joined += isinstance(change, Extended)
+                if isinstance(change, Reorged):
+                    self._joined += len(change.connected)
+                    self._tell_reorg(change)
+            case _:
+                pass
+
+    def _tell_reorg(self, change: Reorged[Block]) -> None:
+        assert change.fork is not None, "all branches have the same genesis"
+        left, joined, fork = len(change.disconnected), len(change.connected), change.fork.height
+        tip = change.block.id.hex()
+        self._peer.emit(facts.Reorganised(left, joined, fork, tip, fork + joined))
+
+    def report_tip(self) -> None:
+        """After each event: report a new tip, and the content of the blocks that have joined."""
+        peer, tip = self._peer, self._peer.ledger.tip
+        if tip.block.id == self._reported:
+            return
+        for entry in reversed([*branch(tip, min(self._joined, facts.CONTENTS_MAX))]):
+            peer.emit(facts.content_of(entry.block, entry.height))
+        self._reported, self._joined = tip.block.id, 0
+        peer.emit(facts.TipMoved(tip.block.id.hex(), tip.height, len(peer.ledger.waiting)))
+
+    # Transactions.
+
+    def take_transaction(self, transaction: Transaction, address: str) -> None:
+        """Accept, pass on and store a client's transaction. Raises what `Ledger.submit` raises."""
+        key = self._peer.ledger.submit(transaction, self._peer.unix)
+        self.tell(self._peer.peers(), messages.Transactions((transaction,)))
+        self._accepted(key, transaction, address, from_client=True)
+
+    def take_transactions(self, session: Session, message: messages.Transactions) -> None:
+        """Accept transactions from a peer. Those above its rate limit are ignored."""
+        peer = self._peer
+        if not session.transactions.spend(peer.now, len(message.transactions)):
+            return
+        new: dict[bytes, Transaction] = {}
+        for transaction in message.transactions:
+            try:
+                new[peer.ledger.submit(transaction, peer.unix)] = transaction
+            except WrongTransaction as error:
+                peer.charge(session, error.cost, str(error))
+                break
+            except TransactionRefused:
+                continue
+        if new:
+            self.tell(self._others(session), messages.Transactions(tuple(new.values())))
+        for key, transaction in new.items():
+            self._accepted(key, transaction, session.address, from_client=False)
+        if new and len(message.transactions) == messages.TRANSACTIONS_MAX:
+            self.ask_transactions(session)  # The message was full, so there may be more.
+
+    def _accepted(
+        self, key: bytes, transaction: Transaction, address: str, *, from_client: bool
+    ) -> None:
+        peer = self._peer
+        peer.counts["accepted"] += 1
+        peer.replace(records.transaction_subject(key), records.TransactionPooled(transaction))
+        said, waiting = (transaction.sender, transaction.content), len(peer.ledger.waiting)
+        peer.emit(facts.TransactionAccepted(*said, waiting, address, key.hex(), from_client))
+
+    def ask_transactions(self, session: Session) -> None:
+        """Ask a peer for the waiting transactions that we do not have."""
+        self._peer.send(session.number, messages.AskTransactions(self._peer.ledger.known))
+
+    def answer_transactions(self, session: Session, message: messages.AskTransactions) -> None:
+        """Send a peer some of the waiting transactions that it does not have."""
+        if not session.questions.spend(self._peer.now):
+            return
+        missing = self._peer.ledger.unknown_to(message.known, messages.TRANSACTIONS_MAX)
+        if missing:
+            self._peer.send(session.number, messages.Transactions(missing))
+
+
+def work_bytes(work: int) -> bytes:
+    """A number of hashes as it is sent."""
+    return work.to_bytes((work.bit_length() + 7) // 8, "big")

@@ -1,0 +1,269 @@
+"""What the parts of a peer share: its settings, its connections and its chain.
+
+`BasePeer` is the base of all peers: those with our own wire, and those that speak a dialect.
+`State` adds what the parts of a peer with our own wire need. Each part gets the core as its `peer`.
+
+**Neighbours** are configured. The peer tries to connect to each, and again when the connection is
+lost. Each neighbour has its own wait between attempts, which doubles up to a maximum. The peer
+reports once that a neighbour is gone and once that it is back. So peers can be started in any
+order. If a neighbour turns out to be the peer itself, the peer reports that once, and forgets it.
+
+**Two peers that call each other** have two connections, and keep both. To close one, a peer would
+have to believe that an unknown caller is that neighbour.
+
+**Errors** are charged to a budget that fills again within an hour. An honest peer with an
+occasional error stays; one that is wrong all the time is disconnected.
+"""
+
+from __future__ import annotations
+
+import math
+import random
+from typing import NamedTuple
+
+import msgspec
+
+from nonsuch import core
+from nonsuch.basics.token_buckets import Budget
+from nonsuch.core import Link, Server
+from nonsuch.networks.peer import facts, messages
+from nonsuch.networks.peer.dialects import messages as dialect
+from nonsuch.networks.peer.ledger import Ledger
+from nonsuch.networks.peer.settings import PeerSettings
+from nonsuch.networks.peer.statistics import NeighbourStatistics, PeerStatistics, Standing
+from nonsuch.node import Connected
+
+BLOCKS_RATE, BLOCKS_BURST = 20_000.0, 40_000.0
+"""Headers and blocks a second that are sent to one peer: more than any peer can check."""
+
+TRANSACTIONS_RATE, TRANSACTIONS_BURST = 2000.0, 10_000.0
+"""Transactions a second that are accepted from one connection; further ones are ignored."""
+
+QUESTIONS_RATE, QUESTIONS_BURST = 20.0, 200.0
+"""Requests a second that are answered: those of a client, and a peer's for the mempool."""
+
+SHOWN_RATE = SHOWN_BURST = 4.0 * 2**20
+"""Bytes of the chain that one client is sent, a second and at once. The longest chain of a dialect
+fits. The limit for unread data is twice as high, so no client is disconnected for its requests."""
+
+NEIGHBOURS_DESCRIBED_MAX = 20
+"""Neighbours that the statistics list one by one: about as many as fit into a status message."""
+
+REFUSAL_COST = 1
+"""What a client's request above these rates costs: after a thousand the connection ends."""
+
+
+def _budget(rate: float, burst: float) -> Budget:
+    """A field that gives each connection its own budget."""
+    return msgspec.field(default_factory=lambda: Budget(rate, burst))
+
+
+class Claim(NamedTuple):
+    """The work and the tip of the best chain that a peer claims to have."""
+
+    work: int
+    tip: bytes
+
+
+class Session(core.Session, eq=False, kw_only=True):
+    """One connection. `stalls` counts how often it did not send what it claimed to have.
+
+    `node` is the random number of the peer at the other end, and `clock` the Unix time there when
+    our own monotonic clock showed 0; None if it is not known. `is_compared` is set once the peer's
+    ID was compared with others.
+
+    The last fields are for dialects. `nonsuch` is set for one of our own peers. A neighbour was
+    `asked` and has not answered yet; `tip` is the last block that it has shown, and `pool_at` is
+    when it has shown its waiting transactions. A caller has seen our chain up to the hash `told`;
+    `late` is its request that is answered later, and `given` the transaction that it sent last.
+    It `is_client` if it has begun with another request than `hb`, which no peer's heartbeat does.
+    `refused` is its last invalid proof that was examined, after the proof that it should follow.
+    """
+
+    link: Neighbour | None = None
+    name: str = ""
+    node: bytes = b""
+    clock: float | None = None
+    is_compared: bool = False
+    claim: Claim | None = None
+    stalls: float = 0.0
+    asks_at: float = -math.inf
+    blocks: Budget = _budget(BLOCKS_RATE, BLOCKS_BURST)
+    transactions: Budget = _budget(TRANSACTIONS_RATE, TRANSACTIONS_BURST)
+    questions: Budget = _budget(QUESTIONS_RATE, QUESTIONS_BURST)
+    shown: Budget = _budget(SHOWN_RATE, SHOWN_BURST)
+    nonsuch: bool = False
+    keeps_times: bool | None = None
+    asked: bool = False
+    tip: dialect.Block | None = None
+    pool_at: float | None = None
+    told: str | None = None
+    late: dialect.Request | None = None
+    given: str | None = None
+    is_client: bool = False
+    refused: tuple[int, int] | None = None
+
+    @property
+    def place(self) -> str:
+        """Where people find the peer: the configured address, or else where it called from."""
+        return self.address if self.link is None else self.link.name
+
+    def may_ask(self, now: float, chain_bytes: int) -> bool:
+        """Whether a client's request may be answered, with `chain_bytes` of the chain.
+
+        If not, the caller refuses it, in its place among the answers, and charges the client.
+        """
+        return self.questions.spend(now) and self.shown.spend(now, chain_bytes)
+
+
+class Neighbour(Link):
+    """The connection to a configured neighbour.
+
+    `configured_id` may be empty. `known_as` is the same until the neighbour has named itself.
+    """
+
+    def __init__(self, peer: BasePeer, address: str, configured_id: str) -> None:
+        super().__init__(
+            peer,
+            peer.rng,
+            reached=lambda _, tries: facts.NeighbourReached(address, self.known_as, tries),
+            lost=lambda why: facts.NeighbourLost(address, why, self.known_as),
+            name=address,
+        )
+        self.configured_id = self.known_as = configured_id
+
+
+class BasePeer(Server[Session]):
+    """A core with configured neighbours. `rng`, a random generator, spreads waits and searches."""
+
+    def __init__(self, settings: PeerSettings, rng: random.Random, origin_seconds: float) -> None:
+        super().__init__(
+            settings.connections_max,
+            settings.error_budget,
+            dropped=facts.PeerDropped,
+            hello_seconds=settings.hello_seconds,
+            origin_seconds=origin_seconds,
+        )
+        self.settings = settings
+        self.rng = rng
+        self.began = 0.0
+        ids = dict(zip(settings.neighbours, settings.neighbour_names, strict=False))
+        self.links = {
+            each: Neighbour(self, each, ids.get(each, "")) for each in settings.neighbours
+        }
+
+    def peers(self) -> list[Session]:
+        """The connections to peers that have said hello."""
+        return [each for each in self.sessions.values() if each.role == "peer"]
+
+    # Connections begin and end.
+
+    def on_connected(self, event: Connected) -> None:
+        """A neighbour has answered, or another peer or client has called."""
+        session = Session(event.peer, event.address, self.now)
+        if not self.admit(session):
+            return
+        if event.is_self:
+            self.met_itself(session)
+        else:
+            self.opened(session)
+
+    def met_itself(self, session: Session) -> None:
+        """A configured neighbour is this peer: end the connection, and forget the neighbour."""
+        link, why = session.link, "this peer has connected to itself"
+        assert link is not None
+        self._remove(session, why)
+        self.unlink(link, why)
+        del self.links[link.name]
+        advice = "the peer ignores its own address; correct it if you meant another peer"
+        self.emit(facts.NeighbourIsSelf(link.name, link.configured_id, advice))
+
+    def opened(self, session: Session) -> None:
+        """A connection is open."""
+
+    def left(self, session: Session, why: str) -> None:
+        """Nothing more can be fetched from this peer."""
+        session.claim = None
+
+    def silence_allowed(self, session: Session) -> float:
+        """A client has no heartbeat, so it may be silent for longer."""
+        settings = self.settings
+        return settings.silent_seconds if session.role == "peer" else settings.client_seconds
+
+    def reached(self, session: Session) -> None:
+        """A peer has said hello: report it."""
+        self.greeted(session, "peer")
+        if session.link is None:
+            self.emit(facts.PeerJoined(session.name, session.address))
+        else:
+            session.link.known_as = session.name
+            session.link.welcomed()
+
+    def settled(self, session: Session) -> None:
+        """The peer works as it should."""
+        if session.link is not None:
+            session.link.settled()
+
+    # For users of the peer.
+
+    def standing(self) -> Standing:
+        """How far the peer is."""
+        raise NotImplementedError
+
+    def statistics(self, now: float) -> PeerStatistics:
+        """The state of the peer at this moment."""
+        neighbours = self.neighbours()
+        return PeerStatistics(
+            name=self.settings.name,
+            seconds=now - self.began,
+            connections=len(self.sessions),
+            peers=len(self.peers()),
+            neighbours=len(self.links),
+            neighbours_reached=sum(each.link is not None for each in self.peers()),
+            mined=self.counts["mined"],
+            accepted=self.counts["accepted"],
+            refused=self.counts["refused"],
+            errors=self.counts["errors"],
+            dropped=self.counts["dropped"],
+            callers=len(neighbours) - len(self.links),
+            neighbours_described=tuple(neighbours[:NEIGHBOURS_DESCRIBED_MAX]),
+            **msgspec.structs.asdict(self.standing()),
+        )
+
+    def neighbours(self) -> list[NeighbourStatistics]:
+        """The configured neighbours, and then other peers that have called this one.
+
+        A neighbour that has also called this peer is listed once.
+        """
+        peers = self.peers()
+        reached = {each.place: each for each in peers if each.link is not None}
+        listed = {_identity(session) for session in reached.values()}
+        callers = [each for each in peers if each.link is None and _identity(each) not in listed]
+        configured = [
+            self._described(link.known_as, link.name, reached.get(link.name))
+            for link in self.links.values()
+        ]
+        return [*configured, *(self._described(each.name, each.address, each) for each in callers)]
+
+    def _described(self, name: str, address: str, session: Session | None) -> NeighbourStatistics:
+        tip = b"" if session is None or session.claim is None else session.claim.tip
+        height = self.height_of(tip) if tip else None
+        return NeighbourStatistics(name, address, session is not None, tip.hex(), height)
+
+    def height_of(self, block: bytes) -> int | None:
+        """The height of a block, if it is known."""
+        return None
+
+
+class State(BasePeer):
+    """Everything that a peer with our own wire knows."""
+
+    def __init__(self, settings: PeerSettings, rng: random.Random, origin_seconds: float) -> None:
+        super().__init__(settings, rng, origin_seconds)
+        self.node = rng.randbytes(messages.NODE_BYTES)
+        self.ledger = Ledger(settings)  # It is replaced if our clock is corrected.
+
+
+def _identity(session: Session) -> tuple[str, str]:
+    """The name and the host of a peer: its two connections have different ports."""
+    return session.name, session.address.rpartition(":")[0]

@@ -1,0 +1,133 @@
+"""The way of one transaction through the peers: which mempools and which chains have it.
+
+Peers report a transaction when it arrives, the blocks that join their chains, and their tips. The
+rest follows from the rule of `ledger.py`: a peer that has had a transaction keeps it either in its
+chain or in its mempool.
+"""
+
+from __future__ import annotations
+
+from collections import Counter, deque
+from collections.abc import Collection, Mapping
+
+from nonsuch.basics.bounded_dict import Recent
+from nonsuch.networks.peer.web.rows import OwnTransaction, State
+from nonsuch.text.formatting import plural
+from nonsuch.web.pictures.board import NODES_MAX
+from nonsuch.web.rows import Block
+
+STEPS_MAX = 16
+"""The latest steps of a transaction. One reorganisation adds two."""
+
+BLOCKS_MAX = 100
+"""The latest blocks that contain a transaction: each branch of a fork may have one."""
+
+TIPS_MAX = 64
+"""Tips for which the result of a search is kept. Most searches end at the last of them."""
+
+MEMPOOL = ""
+"""The location of a transaction that waits. Any other location is the id of a block."""
+
+
+class Trail:
+    """What is known of a transaction of the user. `locations` says where each peer has it."""
+
+    def __init__(self, number: int, content: str, at: float, refusal: str = "") -> None:
+        self.number = number
+        self.locations = Recent[str, str](NODES_MAX)
+        self._content = content
+        self._at = at
+        self._refusal = refusal
+        self._state: State = "refused" if refusal else "waiting"
+        self._steps = deque[str | Block]([self._state], STEPS_MAX)
+        self._blocks = Recent[str, Block](BLOCKS_MAX)
+        self._left = Recent[str, None](BLOCKS_MAX)
+        self._found = Recent[str, str](TIPS_MAX)
+
+    def arrive(self, node: str) -> None:
+        """Note that a peer has put the transaction into its mempool."""
+        self.locations[node] = MEMPOOL
+        if self._state == "waiting" and len(self.locations) > 1 and not self._blocks:
+            self._state = "passed on"
+            self._steps.append(self._state)
+
+    def include(self, block: Block) -> bool:
+        """Note that a block contains the transaction. Returns whether that is new."""
+        is_new = block.id not in self._blocks
+        self._blocks[block.id] = block
+        if is_new:
+            self._found.clear()
+            self._steps.append(block)
+        return is_new
+
+    def move(self, node: str, tip: str, blocks: Mapping[str, Block]) -> Block | None:
+        """Note the new tip of a peer.
+
+        Returns the block that the transaction has left for the mempool, for the first such peer.
+        """
+        location, before = self._search(tip, blocks), self.locations.get(node, MEMPOOL)
+        if location is None or location == before:
+            return None
+        self.locations[node] = location
+        if location != MEMPOOL or before in self._left:
+            return None
+        self._left[before] = None
+        self._state = "back in the mempool"
+        self._steps.append(self._state)
+        return self._blocks.get(before)
+
+    def _search(self, tip: str, blocks: Mapping[str, Block]) -> str | None:
+        """The location of the transaction for a peer with this tip; None if a block is unknown."""
+        if not self._blocks:
+            return MEMPOOL
+        lowest = min(block.height for block in self._blocks.values())
+        block = blocks.get(tip)
+        while block is not None:
+            block_id = block.id if block.id in self._blocks else self._found.get(block.id)
+            if block_id is not None or block.height <= lowest:
+                self._found[tip] = block_id or MEMPOOL
+                return self._found[tip]
+            parent = blocks.get(block.parent)
+            block = parent if parent is not None and parent.height == block.height - 1 else None
+        return None
+
+    def row(self, running: Collection[str], best_height: int) -> OwnTransaction:
+        """The present state, if these peers run and the best chain has this height."""
+        steps = tuple(map(_worded, self._steps))
+        row = OwnTransaction(
+            self.number, self._content, self._at, self._state, self._refusal, steps
+        )
+        if self._refusal:
+            return row
+        locations = {node: self.locations[node] for node in self.locations if node in running}
+        chains = Counter(location for location in locations.values() if location in self._blocks)
+        if best := next((block for block in self._blocks.values() if block.best), None):
+            row.state, row.block, row.height = "confirmed", best.id, best.height
+            row.confirmations = max(1, best_height - best.height + 1)
+            confirmations = plural(row.confirmations, "confirmation")
+            row.text = f"In block {best.height:,} of the best chain, with {confirmations}."
+        elif chains:
+            block = self._blocks[chains.most_common(1)[0][0]]
+            row.state, row.block, row.height = "in a block", block.id, block.height
+            peers = _some([node for node in locations if locations[node] == block.id], running)
+            row.text = f"In block {block.height:,} of {peers}, which is not on the best chain."
+        elif locations:
+            row.text = f"In the mempool of {_some(locations, running)}."
+        else:
+            row.text = "No running peer has it."
+        return row
+
+
+def _worded(step: str | Block) -> str:
+    """A miner reports its block when that is on disk, so other peers may report it earlier."""
+    if isinstance(step, str):
+        return step
+    return f"block {step.height:,} by {step.miner}" if step.miner else f"block {step.height:,}"
+
+
+def _some(names: Collection[str], running: Collection[str]) -> str:
+    """The name of one peer, or the number of several."""
+    if len(names) == 1:
+        return next(iter(names))
+    every = plural(len(running), "peer")
+    return f"all {every}" if len(names) == len(running) else f"{len(names):,} of {every}"

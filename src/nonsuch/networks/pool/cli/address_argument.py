@@ -1,0 +1,167 @@
+"""Whether the first argument of a command is the pool's address, which may be left out.
+
+If a word can be the address and leaves the command complete, it is the address: scripts rely on
+that. Only the ids that Nonsuch makes are known by their form. A command says what it has guessed.
+"""
+
+from __future__ import annotations
+
+import re
+import threading
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
+
+import msgspec
+
+from nonsuch.cli.access import parse_address, without_key
+from nonsuch.cli.inputs import MessageMissing
+from nonsuch.cli.terminal import note
+from nonsuch.errors import LocalError, PoolUnavailable, check_text
+from nonsuch.live.sockets.interfaces import resolved
+from nonsuch.networks.pool.cli.options import LOCAL_POOL
+from nonsuch.networks.pool.client import SHORT_JOB_BYTES
+from nonsuch.networks.pool.messages import JobId
+from nonsuch.networks.pool.submitting.requests import JOB_BYTES
+from nonsuch.system import quoting
+from nonsuch.text.program_name import program
+from nonsuch.work.questions import Subject
+
+WORD_CHARACTERS_SHOWN = 40
+
+INPUT_SECONDS = 1.0
+"""After this time, `submit WORD` says that it waits for standard input, which may never end."""
+
+_Read = Callable[[str | None], Subject]
+
+_JOB = re.compile(f"[0-9a-f]{{{2 * JOB_BYTES}}}")
+_SHORT_JOB = re.compile(f"[0-9a-f]{{{2 * SHORT_JOB_BYTES}}}")
+_ADDRESS = re.compile(
+    r"""
+    localhost | [0-9]{1,5} | \w+://\S+
+    | [\w-]+ (\.[\w-]+)+ \.? ([:/]\S*)?       # 192.0.2.7, pool.example
+    | [\w.-]+ : [0-9]* (/\S*)?                # lab:7270
+    | \[ \S*:\S* \] (:[0-9]*)?                # [::1]:7270
+    | [0-9a-f]* (:[0-9a-f.]*){2,} (%\S+)?     # ::1
+    | \S+ @ [\w.:%\[\]-]+ | \S+ \? (\S*&)? (key|token) = \S*
+    """,
+    re.VERBOSE | re.IGNORECASE,
+)
+
+
+def _is_address(word: str) -> bool:
+    """Whether a word has the form of an address, even with a mistake, and is not a bare name."""
+    return bool(_ADDRESS.fullmatch(word.strip()))
+
+
+def _is_name(word: str) -> bool:
+    """Whether a word can be the name of a host as well as a message or a job's id."""
+    return not _is_address(word) and bool(_host_in(word))
+
+
+def _host_in(word: str) -> str:
+    """Empty if a word is not a valid address."""
+    try:
+        return parse_address(without_key(word)[0], "POOL").host
+    except LocalError:
+        return ""
+
+
+def split_jobs(words: Sequence[str], *, needs_job: bool) -> tuple[str, list[str]]:
+    """The address and the ids in `[POOL] JOB…`. Raises `LocalError` for an invalid id."""
+    if words and _is_pool(words[0], is_job_missing=needs_job and len(words) == 1):
+        pool, *jobs = words
+    else:
+        pool, jobs = LOCAL_POOL, [*words]
+    for job in jobs:
+        _check_job(job)
+    if jobs and len(jobs) == len(words) and not _is_generated(jobs[0]):
+        note(f"{_quoted(jobs[0])} is taken for a job of the pool at {pool}")
+    return pool, jobs
+
+
+def _is_pool(word: str, *, is_job_missing: bool) -> bool:
+    if _is_address(word):
+        return True
+    if is_job_missing or not _is_name(word) or _JOB.fullmatch(word):
+        return False
+    # A dashboard's id looks like the names that some sites give their machines: ad123456.
+    return not _SHORT_JOB.fullmatch(word) or bool(resolved(word))
+
+
+def _is_generated(job: str) -> bool:
+    return bool(_JOB.fullmatch(job) or _SHORT_JOB.fullmatch(job))
+
+
+def _check_job(job: str) -> None:
+    """The pool would close the connection after an invalid id."""
+    check_text(job, "JOB")
+    try:
+        msgspec.convert(job, JobId)
+    except msgspec.ValidationError:
+        fault = f"{_quoted(job)}, with {len(job)} characters, is too long" if job else "it is empty"
+        raise LocalError(f"JOB must be an id that `submit` printed; {fault}") from None
+
+
+@contextmanager
+def unknown_host_explained(pool: str, what: str) -> Iterator[None]:
+    """If no host has the name `pool`, add to the error how to type the word as `what`."""
+    try:
+        yield
+    except PoolUnavailable as error:
+        if not _is_name(pool) or resolved(_host_in(pool)):
+            raise
+        raise PoolUnavailable(f"{error}; {how_to_type(pool, what)}") from None
+
+
+def how_to_type(word: str, what: str) -> str:
+    """Advice for a word that was taken for the address, but may be `what`."""
+    taken = f"{_quoted(word)} is taken for the pool's address"
+    return f"{taken}; if it is {what}, type an address such as {LOCAL_POOL} before it"
+
+
+def split_submit(
+    first: str | None, second: str | None, read: _Read, *, has_source: bool
+) -> tuple[str, Subject]:
+    """The address and the subject in `[POOL] [MESSAGE]`. With `has_source`, an option has the text.
+
+    `read` makes the subject of a message; of None it reads that option, or standard input.
+    """
+    if first is None:
+        return LOCAL_POOL, read(None)
+    if second is not None or has_source:
+        return first, read(second)
+    return _split_word(first, read)
+
+
+def _split_word(word: str, read: _Read) -> tuple[str, Subject]:
+    if word == "-":
+        return LOCAL_POOL, read(word)
+    if _is_address(word) or _is_name(word):
+        try:
+            return word, _read_input(word, read)
+        except MessageMissing as error:
+            if _is_address(word):
+                raise LocalError(f"{error}; {how_to_type(word, 'the message')}") from None
+    subject = read(word)
+    if _is_name(word) or len(word.split()) == 1:  # Other texts are not even mistyped addresses.
+        note(f"{_quoted(word)} is taken for the message, and {LOCAL_POOL} for the pool")
+    return LOCAL_POOL, subject
+
+
+def _read_input(pool: str, read: _Read) -> Subject:
+    if not _is_name(pool):
+        return read(None)
+    command = f"{program()} {quoting.join(['submit', LOCAL_POOL, pool])}"
+    waiting = f"waiting for a message on standard input; if {_quoted(pool)} is the message, type"
+    timer = threading.Timer(INPUT_SECONDS, note, [f"{waiting}: {command} …"])
+    timer.start()
+    try:
+        subject = read(None)
+    finally:
+        timer.cancel()
+    note(f"{_quoted(pool)} is taken for the pool's address, and standard input for the message")
+    return subject
+
+
+def _quoted(word: str) -> str:
+    return repr(word[:WORD_CHARACTERS_SHOWN])

@@ -1,0 +1,333 @@
+"""The audits of a pool: those that wait, those that miners do, and the one that the pool does.
+
+An audit searches a shard, or a piece of one, again under the same limit. `trust` decides which
+shards are audited and what the outcome means.
+
+**Who audits.** Another miner whose results carry enough evidence. A miner that would need minutes
+gets the audit only if no faster one took it in time. After `LOSSES_MAX` lost auditors the pool does
+the audit itself.
+
+**Pieces.** An audit should take its auditor as long as a shard. If the suspect was faster, or its
+lease was as long as many shards (a relay's is), the auditor searches only a piece. Audits are then
+more frequent, so that each nonce is as likely to be searched again as any other. If the settings
+ask for everything to be searched again, an audit is always the whole shard. If auditors are too
+slow for their part, less is searched again, because jobs wait for their audits. If only a much
+slower auditor has time, it gets a part of the piece that takes it no longer. Toward the end of a
+job pieces shrink, so that it does not wait for the audits of a miner with a GPU. And while all
+auditors together need that long for the open audits of a miner, it gets no further one.
+"""
+
+from __future__ import annotations
+
+import math
+import random
+from collections import deque
+from collections.abc import Iterator
+from typing import NamedTuple
+
+import msgspec
+
+from nonsuch.basics.bounded_dict import Recent
+from nonsuch.networks.pool.server.connected_miners import Roster
+from nonsuch.networks.pool.server.job import Job
+from nonsuch.networks.pool.server.miner_record import KINDS_MAX, MinerRecord, Unaudited
+from nonsuch.networks.pool.server.result_validation import Quota, Scan
+from nonsuch.networks.pool.settings import PoolSettings
+from nonsuch.work.puzzle import Merit
+from nonsuch.work.shares import expected_shares
+
+AUDITS_MAX = 4096
+"""Audits that wait at once. While this many wait, no further shard is chosen for an audit."""
+
+AUDITS_LOOK_MAX = 16
+"""How many waiting audits the pool considers for one miner that asks for work."""
+
+LOSSES_MAX = 3
+"""Auditors that an audit may lose before the pool does it itself."""
+
+SHARDS_AN_AUDIT_MAX = 3
+"""An audit should start, and then finish, within this many shard times."""
+
+OWN_RATE = 1.5e6
+"""The pool's assumed hash rate until it has done an audit: the rate of `hashlib`."""
+
+WORTH_SHARES = 16
+"""With a slow function a shard has few shares or none, and an audit that finds none says nothing.
+Audits that have confirmed this many count as the audit of one shard."""
+
+LAST_AUDIT_PART = 0.25
+"""The same at the end of a job, as a part of a shard time. The last shards of a job are shorter, so
+this makes pieces only of those of much faster miners."""
+
+RATE_PART_MIN = 1e-6
+"""Below this part of the pool's rate, auditors count as absent: it is a rounding error."""
+
+
+class Verdict(NamedTuple):
+    """How many nonces the suspect left out, and how many the auditor left out."""
+
+    suspect_missed: int = 0
+    auditor_missed: int = 0
+
+
+class Audit(msgspec.Struct, eq=False):
+    """The nonces [start, stop) of a shard, `entry`, that are to be searched again.
+
+    `scan` is what the suspect reported for them. `testimony` is an auditor that found nothing
+    wrong, and its result; if one of the two results is doubtful, the pool repeats the audit. If
+    the audit `holds` the suspect, that gets no work until the audit has ended.
+    """
+
+    entry: Unaudited
+    suspect: MinerRecord
+    scan: Scan
+    quota: Quota
+    start: int
+    stop: int
+    since: float
+    losses: int = 0
+    testimony: tuple[MinerRecord, Scan] | None = None
+    holds: bool = False
+
+    @property
+    def job(self) -> Job:
+        """The job that waits for this audit."""
+        return self.entry.job
+
+    @property
+    def count(self) -> int:
+        """How many nonces are to be searched again."""
+        return self.stop - self.start
+
+    def narrow(self, nonces: range) -> None:
+        """Have only these nonces searched again."""
+        self.start, self.stop = nonces.start, nonces.stop
+        self.scan = self.scan.within(nonces)
+        expected = expected_shares(self.count, self.quota.limit)
+        self.quota = self.quota._replace(expected=expected)
+
+    def shorten(self, count: int, rng: random.Random) -> None:
+        """Have only `count` of these nonces searched again. No miner can tell which."""
+        start = self.start + rng.randrange(self.count - count + 1)
+        self.narrow(range(start, start + count))
+
+    @property
+    def part(self) -> float:
+        """What it is worth if it passes, in shards: 1.0 if a usual one is searched again."""
+        if self.job.is_slow:
+            return len(self.scan.shares) / WORTH_SHARES
+        return self.count / (self.entry.stop - self.entry.start)
+
+    @property
+    def is_whole(self) -> bool:
+        """Whether the suspect's whole shard is searched again."""
+        return (self.start, self.stop) == (self.entry.start, self.entry.stop)
+
+    def verdict(self, again: Scan, *, blind: bool) -> Verdict:
+        """Compare with the auditor's result, which is `blind` if it names only the best nonce."""
+        if blind or not self.suspect.evidence:
+            return self._blind_verdict(self.scan.best, again.best)
+        if again.stop < self.stop:
+            # The auditor ended at a proof; the suspect went on past it.
+            return Verdict(suspect_missed=1)
+        said, found = set(self.scan.named), set(again.named)
+        return Verdict(len(found - said), len(said - found))
+
+    def left_out(self, witness: MinerRecord, said: Scan, truth: Scan) -> int:
+        """How many nonces the pool found that this auditor did not name."""
+        if not witness.evidence:
+            return self._blind_verdict(said.best, truth.best).suspect_missed
+        return len(set(truth.named) - set(said.named))
+
+    def _blind_verdict(self, claim: Merit | None, best: Merit | None) -> Verdict:
+        if claim is None or best is None:
+            return Verdict()
+        nonce, claimed = best[1], claim[1]
+        rank, claimed_rank = (self.job.puzzle.prove(each).rank for each in (nonce, claimed))
+        # Compare ranks only: if two are equal, a miner of that wire may name either. Some of these
+        # miners also search `stop` itself, so a nonce there proves nothing.
+        if rank < claimed_rank:
+            return Verdict(int(self.start <= nonce < self.stop))
+        missed = claimed_rank < rank and self.start <= claimed < self.stop
+        return Verdict(0, int(missed))
+
+
+class AuditDesk:
+    """The audits that wait, in order; those `given` to miners, by lease; and the pool's `own`.
+
+    The pool does its `own` audit as the search `task`, since `own_began_at`. `own_rates` has the
+    rate of its latest one in hashes a second, by `Job.function`.
+    """
+
+    def __init__(self, settings: PoolSettings, roster: Roster) -> None:
+        self._settings = settings
+        self._roster = roster
+        self.waiting: deque[Audit] = deque()
+        self.given: dict[int, Audit] = {}
+        self.own: Audit | None = None
+        self.own_began_at = 0.0
+        self.own_rates = Recent[str, float](KINDS_MAX)
+        self.task = 0
+
+    def __iter__(self) -> Iterator[Audit]:
+        """All open audits."""
+        yield from self.waiting
+        yield from self.given.values()
+        if self.own is not None:
+            yield self.own
+
+    @property
+    def full(self) -> bool:
+        """Whether no further audit may wait."""
+        return len(self.waiting) >= AUDITS_MAX
+
+    def add(self, audit: Audit, *, is_urgent: bool = False) -> None:
+        """Add an audit; its job waits for it. The pool does an urgent one if no miner is idle."""
+        audit.job.audits += 1
+        # It passes no audit that has waited too long, or urgent ones could starve the others.
+        is_behind = bool(self.waiting) and self.patient_until(self.waiting[0]) <= audit.since
+        self.waiting.insert(0 if is_urgent and not is_behind else len(self.waiting), audit)
+        if is_urgent:
+            audit.since = -math.inf
+        self._doubt(audit, 1)
+
+    def done(self, audit: Audit) -> None:
+        """End an audit. Its job no longer waits for it."""
+        audit.job.audits -= 1
+        self._doubt(audit, -1)
+
+    def _doubt(self, audit: Audit, more: int) -> None:
+        """A miner whose result looks unsearched gets no work until its audit has ended."""
+        if audit.holds:
+            audit.suspect.standing.doubted += more
+            self._roster.place(audit.suspect)
+
+    def put_back(self, audit: Audit) -> None:
+        """The auditor was lost, or is not believed: this audit is the next again."""
+        audit.losses += 1
+        self.waiting.appendleft(audit)
+
+    def keep(self, audit: Audit, witness: MinerRecord, testimony: Scan) -> None:
+        """A miner found nothing wrong, but a result is doubtful: the pool repeats the audit."""
+        audit.testimony = witness, testimony
+        audit.losses = LOSSES_MAX
+        self.waiting.appendleft(audit)
+
+    def drop(self, job: Job | None = None, suspect: MinerRecord | None = None) -> list[Audit]:
+        """Drop the waiting audits of a job that is over, or of a miner that is already caught."""
+        dropped = [each for each in self.waiting if each.job is job or each.suspect is suspect]
+        for audit in dropped:
+            self.waiting.remove(audit)
+            self.done(audit)
+        return dropped
+
+    # Which miner does an audit.
+
+    def take_for(self, miner: MinerRecord, now: float) -> Audit | None:
+        """The next audit that this miner can and should do; never one of its own shards."""
+        for _ in range(min(len(self.waiting), AUDITS_LOOK_MAX)):
+            audit = self.waiting[0]
+            wanted = now >= self.patient_until(audit) or self.suits(miner, audit)
+            if wanted and self.can_audit(miner, audit):
+                return self.waiting.popleft()
+            self.waiting.rotate(-1)
+        return None
+
+    def needs_the_pool(self, audit: Audit, now: float) -> bool:
+        """Whether no miner can do the audit, or none has taken it in time."""
+        suspect = audit.suspect
+        others = self._roster.has_other(suspect, evidence=suspect.evidence)
+        if audit.job.function:  # The other miners may lack it.
+            others &= self._roster.able_for(audit.job) > 1
+        return not others or audit.losses >= LOSSES_MAX or now >= self.patient_until(audit)
+
+    def patient_until(self, audit: Audit) -> float:
+        """From this time on, any miner may do the audit, however slow it is."""
+        return audit.since + SHARDS_AN_AUDIT_MAX * self._settings.shard_seconds
+
+    def suits(self, miner: MinerRecord, audit: Audit) -> bool:
+        """Whether this miner would finish soon, or sooner than most other miners."""
+        if self._settings.shard_nonces is not None:
+            return True  # A shard of fixed size takes it as long.
+        speed, usual = miner.speed, self._others_rate(audit.suspect, audit.job)
+        if not usual or speed.by_function.get(audit.job.function, 0.0) >= usual:
+            return True
+        seconds_max = SHARDS_AN_AUDIT_MAX * self._settings.shard_seconds
+        return speed.measured and audit.count <= seconds_max * speed.pace(audit.job)
+
+    def own_rate(self, job: Job) -> float:
+        """What the pool is taken to hash of this job in a second."""
+        usual = 1 / job.hash_seconds if job.is_slow else OWN_RATE
+        return self.own_rates.get(job.function, usual)
+
+    def fit(self, audit: Audit, rate: float, rng: random.Random) -> None:
+        """Shorten an audit if an auditor of this rate would need too long.
+
+        Not if everything is to be searched again, or if a miner has done this audit before.
+        """
+        count = max(1, int(rate * SHARDS_AN_AUDIT_MAX * self._settings.shard_seconds))
+        is_fixed = self._settings.shard_nonces is not None or self.fraction(audit.suspect) >= 1
+        if rate and count < audit.count and not is_fixed and audit.testimony is None:
+            audit.shorten(count, rng)
+
+    def fraction(self, suspect: MinerRecord) -> float:
+        """The part of this miner's nonces that should be searched again."""
+        settings = self._settings
+        return settings.audit_fraction if suspect.evidence else settings.blind_audit_fraction
+
+    @staticmethod
+    def can_audit(miner: MinerRecord, audit: Audit) -> bool:
+        """Whether this is another miner, with enough evidence, that can search the job."""
+        enough = miner.evidence or not audit.suspect.evidence
+        other = miner is not audit.suspect and audit.losses < LOSSES_MAX
+        return other and enough and miner.can_search(audit.job)
+
+    def pieces(self, suspect: MinerRecord, job: Job, count: int, fraction: float) -> int:
+        """Into how many pieces to cut `count` nonces of a job; an auditor searches one of them.
+
+        One piece should take an auditor as long as a shard. `fraction` of all nonces should be
+        searched again; if auditors are too slow for that, a piece may take them up to
+        `SHARDS_AN_AUDIT_MAX` times as long, but not much longer than the rest of the job.
+        """
+        if self._settings.shard_nonces is not None or fraction >= 1:
+            return 1
+        rate = self._others_rate(suspect, job) or self.own_rates.get(job.function)
+        rate = rate or suspect.speed.pace(job)
+        if not rate:
+            return 1
+        shards = count / (rate * self._settings.shard_seconds)
+        least = shards / self._longest(job)
+        wanted = max(1 / max(fraction, 1 / count), least)
+        return max(1, int(min(max(shards, least), wanted, count)))
+
+    def is_behind(self, suspect: MinerRecord, job: Job, count: int) -> bool:
+        """Whether the auditors would need too long for `count` more nonces of this miner.
+
+        If there is only the pool beside a miner with a GPU, the job would wait for it.
+        """
+        own = (audit for audit in self if audit.suspect is suspect)
+        open_nonces = sum(audit.count for audit in own if audit.job.function == job.function)
+        rate = self._others(suspect, job)[0] or self.own_rates.get(job.function, 0.0)
+        seconds = self._longest(job) * self._settings.shard_seconds
+        return open_nonces > 0 and open_nonces + count > rate * seconds
+
+    def _longest(self, job: Job) -> float:
+        """How many shard times an audit may take, for the nonces that its job has left to lease."""
+        free, rate = job.book.free, self._roster.crew(job.function).rate
+        shards_left = free / (rate * self._settings.shard_seconds) if rate else math.inf
+        # It may have to wait for an audit that is as long, so it gets half of the time.
+        return min(SHARDS_AN_AUDIT_MAX, max(LAST_AUDIT_PART, shards_left / 2))
+
+    def _others_rate(self, suspect: MinerRecord, job: Job) -> float:
+        """Average hashes a second of one slot of the other miners; 0.0 if none is measured."""
+        rate, slots = self._others(suspect, job)
+        return rate / slots if rate else 0.0
+
+    def _others(self, suspect: MinerRecord, job: Job) -> tuple[float, int]:
+        """Hashes a second and slots of all other miners together; 0.0 if none is measured."""
+        crew, speed = self._roster.crew(job.function), suspect.speed
+        rate, slots, own = crew.rate, crew.slots, speed.by_function.get(job.function)
+        if self._roster.miners.get(suspect.peer) is suspect and own:
+            rate, slots = rate - own * speed.slots, slots - speed.slots
+        shown = slots > 0 and rate > RATE_PART_MIN * crew.rate
+        return (rate, slots) if shown else (0.0, 0)

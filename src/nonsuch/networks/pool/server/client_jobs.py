@@ -1,0 +1,422 @@
+"""Jobs of clients: their requests, the journal, and the restart after a crash.
+
+The client chooses the job's id, so every request can be repeated. A `Submit` that arrives again,
+because the connection broke before the pool answered, is the same job. `finished_jobs.py` keeps the
+answers for clients that come back.
+
+A job of the journal that this pool would refuse, because it lacks the hash function or has lower
+limits now, is *set aside*: its records stay, until a later start continues it or a client cancels
+it.
+
+A job is accepted once its record is on disk, and answered once its answer is. A finished shard need
+not be on disk: if its record is lost, the shard is searched again.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+
+from msgspec.structs import replace
+
+from nonsuch.errors import LocalError, RemoteError
+from nonsuch.networks.pool import facts, messages, records
+from nonsuch.networks.pool.liteminer.adapter import adapt_job
+from nonsuch.networks.pool.records import JOB_SUBJECT, LIFE_SUBJECT
+from nonsuch.networks.pool.server.connected_miners import Peer
+from nonsuch.networks.pool.server.finished_jobs import Answers
+from nonsuch.networks.pool.server.job import Job
+from nonsuch.networks.pool.server.job_lifecycle import REASON_CHARACTERS_MAX, State
+from nonsuch.networks.pool.server.lease_reports import best_so_far, described, wanted_by
+from nonsuch.networks.pool.server.slow_hashes import for_journal, learn
+from nonsuch.networks.pool.settings import PoolSettings
+from nonsuch.work.hashes import MissingHash
+from nonsuch.work.puzzle import Puzzle
+from nonsuch.work.ranges import RangeSet
+
+SNAPSHOT_RECORDS = 10_000
+"""Fewest records of a running job on disk that a snapshot replaces."""
+
+SNAPSHOT_FACTOR = 4
+"""The same for each range of done nonces, because a snapshot grows with their number."""
+
+RANK_BITS_MIN = 64
+"""As many as LiteMiner compares: precise enough for the share limit of the longest shard."""
+
+NOT_YOURS = (
+    "another person has submitted this job: with a key, you can cancel jobs of your own; with its"
+    " token, the owner of the pool can cancel all"
+)
+
+CANCELLED = "this job was cancelled"
+
+EXPIRED = (
+    "the job has finished, but its answer has expired: the pool keeps only its latest answers, so"
+    " submit the job again"
+)
+
+_OfJob = messages.Submit | messages.Watch | messages.Schedule | messages.Withdraw
+
+
+class RequestRefused(RemoteError):
+    """A well-formed request that the pool cannot grant. A peer may send a few of them."""
+
+    cost = 50
+
+
+class NotNow(RequestRefused):
+    """A request that may be granted later, or whose job has ended meanwhile.
+
+    A thousand of them within an hour end the connection.
+    """
+
+    cost = 1
+
+
+class Jobs:
+    """Everything that clients can ask for."""
+
+    def __init__(self, pool: State) -> None:
+        self.pool = pool
+        self.open: dict[str, ClientJob] = {}
+        self.answers = Answers(pool)
+        self.aside: dict[str, tuple[records.JobOpened, str]] = {}
+        """The jobs that are set aside, with the reasons."""
+
+    # Requests of clients. Each method raises `RemoteError` if it refuses the request.
+
+    def submit(self, peer: Peer, submit: messages.Submit) -> None:
+        """Accept a job, or watch it if it is already known."""
+        pool = self.pool
+        if pool.settings.refuses_jobs:
+            raise self.refusal(peer, submit, pool.settings.refuses_jobs)
+        opened = _opened(peer, submit)
+        self._check_not_aside(peer, submit)
+        known = pool.jobs.get(submit.job) or self.answers.kept.get(submit.job)
+        if known is not None:
+            if (known.opened.question, known.opened.stays) != (opened.question, opened.stays):
+                raise self.refusal(peer, submit, "another job already has this id")
+            self.watch(peer, messages.Watch(submit.job))
+            return
+        if submit.again and (gone := self.answers.gone.get(submit.job)) and not gone.expired:
+            raise self.refusal(peer, submit, CANCELLED, "cancelled")
+        if len(pool.jobs) >= pool.settings.jobs_max:
+            reason = f"job limit reached ({len(pool.jobs)}); try again later"
+            raise self.refusal(peer, submit, reason, "later")
+        if peer.jobs >= pool.settings.jobs_per_client_max:
+            reason = f"job limit for one client reached ({peer.jobs}); try again later"
+            raise self.refusal(peer, submit, reason, "later")
+        try:
+            puzzle = check_job(opened, pool.settings)
+        except LocalError as error:
+            raise self.refusal(peer, submit, str(error)) from None
+        peer.jobs += 1
+        if self.answers.gone.pop(submit.job, None):
+            pool.replace(JOB_SUBJECT + submit.job, None)
+        job = self.open[submit.job] = ClientJob(self, opened, owner=peer.number, puzzle=puzzle)
+        prepare(job, {})
+        pool.open_job(job, opened)
+
+    def watch(self, peer: Peer, watch: messages.Watch) -> None:
+        """Send progress and the answer of a job to this peer; at once if the job is done."""
+        pool = self.pool
+        job = self.answers.kept.get(watch.job) or self._open_job(peer, watch)
+        if watch.describe:
+            pool.send(peer.number, job.opened.question)
+        if isinstance(job, records.JobClosed):
+            pool.send(peer.number, job.status)
+            pool.send(peer.number, job.answer)
+            self.answers.mark_fetched(watch.job)
+        else:
+            job.watchers[peer.number] = None
+            pool.send(peer.number, job.status(proofs_from=0))
+            pool.wake()
+
+    def schedule(self, peer: Peer, request: messages.Schedule) -> None:
+        """Pause or resume a job, or change its priority. That is on disk before the answer."""
+        job = self._open_job(peer, request)
+        self._check_right(peer, request, job.opened)
+        paused = job.paused if request.paused is None else request.paused
+        priority = job.priority if request.priority is None else request.priority
+        if (paused, priority) != (job.paused, job.priority):
+            self.pool.schedule(job, paused=paused, priority=priority)
+            job.keep(job.scheduled)
+            self.pool.emit(facts.JobScheduled(job.id, paused, priority, peer.name, peer.address))
+        self.watch(peer, messages.Watch(job.id))
+
+    def withdraw(self, peer: Peer, withdraw: messages.Withdraw) -> None:
+        """End a job that its client no longer needs."""
+        if withdraw.job in self.aside:
+            self._withdraw_aside(peer, withdraw)
+            return
+        job = self._open_job(peer, withdraw)
+        self._check_right(peer, withdraw, job.opened)
+        job.watchers[peer.number] = None
+        job.ended_by = peer.name, peer.address
+        self.pool.end_job(job, "withdrawn")
+
+    def _withdraw_aside(self, peer: Peer, withdraw: messages.Withdraw) -> None:
+        pool, name = self.pool, withdraw.job
+        self._check_right(peer, withdraw, self.aside[name][0])
+        del self.aside[name]
+        self.answers.bury(records.JobGone(name, expired=False))
+        pool.send(peer.number, messages.Ended(name, "withdrawn", "cancelled"))
+        pool.emit(facts.JobEnded(name, "withdrawn", peer.name, peer.address))
+
+    def _check_right(self, peer: Peer, request: _OfJob, job: records.JobOpened) -> None:
+        if peer.right != "all" and not (peer.person and peer.person == job.person):
+            self.pool.emit(facts.WithdrawalRefused(job.job, peer.name, peer.address))
+            is_withdrawal = isinstance(request, messages.Withdraw)
+            reason = NOT_YOURS if is_withdrawal else NOT_YOURS.replace("cancel", "change")
+            raise self.refusal(peer, request, reason, "forbidden")
+
+    def _check_not_aside(self, peer: Peer, request: _OfJob) -> None:
+        if request.job in self.aside:
+            reason = f"the job is kept for a later start: {self.aside[request.job][1]}"
+            raise self.refusal(peer, request, reason, "aside")
+
+    def _open_job(self, peer: Peer, request: _OfJob) -> ClientJob:
+        """The open job that a client names. Raises `RequestRefused` if clients have no such job."""
+        if job := self.open.get(request.job):
+            return job
+        self._check_not_aside(peer, request)
+        if request.job in self.answers.kept:
+            raise self.refusal(peer, request, "this job is already done", "done")
+        gone = self.answers.gone.get(request.job)
+        if gone is None:
+            raise self.refusal(peer, request, "this pool has no job with this id", "unknown")
+        if gone.expired:
+            raise self.refusal(peer, request, EXPIRED, "expired")
+        raise self.refusal(peer, request, CANCELLED, "cancelled")
+
+    def left(self, peer: Peer) -> None:
+        """A client's connection has ended."""
+        for job in self.open.values() if peer.miner is None else ():
+            job.watchers.pop(peer.number, None)
+            if job.owner == peer.number and not job.opened.stays:
+                self.pool.end_job(
+                    job, "its client disconnected and cannot come back for the answer"
+                )
+
+    def refusal(
+        self, peer: Peer, request: messages.Request, reason: str, cause: messages.Cause = "refused"
+    ) -> RequestRefused:
+        """Refuse a request in the order of the answers. Returns the error to raise."""
+        reason = reason[:REASON_CHARACTERS_MAX]
+        if isinstance(request, messages.Ask):
+            self.pool.send(peer.number, messages.Refused(reason))
+        else:
+            self.pool.send(peer.number, messages.Ended(request.job, reason, cause))
+        is_mistake = cause in ("refused", "unknown", "forbidden")
+        return RequestRefused(reason) if is_mistake else NotNow(reason)
+
+    # Restart.
+
+    def restore(self, replay: records.Replay) -> None:
+        """Restore the jobs and answers that are on disk."""
+        pool = self.pool
+        pool.replace(LIFE_SUBJECT, records.Life(replay.life + 1))
+        self.answers.gone.update(replay.gone)
+        for closed in replay.closed.values():
+            self.answers.keep(closed, pool.next_order())
+        for left in replay.open.values():
+            if not left.opened.stays:
+                pool.replace(JOB_SUBJECT + left.opened.job, None)
+                continue
+            try:
+                check_job(left.opened, pool.settings)
+            except LocalError as error:
+                self.aside[left.opened.job] = left.opened, str(error)
+                pool.emit(facts.JobSetAside(left.opened.job, str(error)))
+            else:
+                self._continue(left)
+        pool.record_and_answer()
+        if replay.count:
+            pool.emit(facts.Restored(len(pool.jobs), len(self.answers.kept), replay.count))
+
+    def _continue(self, left: records.OpenJob) -> None:
+        job = self.open[left.opened.job] = ClientJob(self, left.opened, left.done)
+        job.written = left.records
+        job.began_at -= left.seconds
+        if left.scheduled is not None:
+            job.paused, job.priority = left.scheduled.paused, left.scheduled.priority
+        prepare(job, left.nonces)
+        self.pool.reports.continued(job)
+        self.pool.open_job(job)
+
+
+class ClientJob(Job):
+    """A job that the connection `owner` has submitted. It has `written` records in the journal."""
+
+    def __init__(
+        self,
+        jobs: Jobs,
+        opened: records.JobOpened,
+        done: Iterable[range] = (),
+        owner: int = 0,
+        puzzle: Puzzle | None = None,
+    ) -> None:
+        super().__init__(opened, jobs.pool.now, done, puzzle)
+        self._jobs, self._pool = jobs, jobs.pool
+        self._subject = JOB_SUBJECT + self.id
+        self.owner = owner
+        self.watchers: dict[int, None] = {}
+        self.ended_by = ("", "")
+        self.written = 0
+        self._reported: list[int] = []
+
+    @property
+    def scheduled(self) -> records.JobScheduled:
+        """The record of its pause and its priority."""
+        return records.JobScheduled(self.id, self.paused, self.priority)
+
+    def keep(self, record: records.Record) -> None:
+        """Write one more record, or a snapshot that replaces them all."""
+        self.written += 1
+        if SNAPSHOT_RECORDS <= self.written >= SNAPSHOT_FACTOR * len(self.book.done):
+            self.written = 0
+            self._pool.replace(self._subject, self._snapshot())
+        else:
+            self._pool.keep(self._subject, record)
+        if record is self.opened:
+            self._announce()
+
+    def _snapshot(self) -> records.JobSnapshot:
+        """What a restart needs. A shard that waits for an audit, even of a piece, is not done."""
+        done = RangeSet(self.book.done)
+        for audit in self._pool.desk:
+            if audit.job is self:
+                done.remove(audit.entry.start, audit.entry.stop)
+        parts = tuple((part.start, part.stop - part.start) for part in done)
+        seconds = self._pool.now - self.began_at
+        nonce, digest, more = for_journal(self, self.to_keep(0, self.opened.last + 1))
+        return records.JobSnapshot(self.opened, parts, nonce, digest, seconds, more, self.scheduled)
+
+    def _announce(self) -> None:
+        """Tell people and the client of the new job."""
+        pool, opened = self._pool, self.opened
+        pool.counts["jobs"] += 1
+        client, (message, preset) = pool.sessions[self.owner], described(self.puzzle)
+        accepted = facts.JobAccepted(
+            self.id,
+            opened.first,
+            opened.last,
+            miners=len(pool.roster.miners),
+            message=message,
+            preset=preset,
+            client=client.name,
+            address=client.address,
+            function=self.function,
+            wanted=wanted_by(self),
+            owner=opened.owner,
+            count=opened.count,
+            priority=opened.priority,
+        )
+        pool.emit(accepted)
+        self._jobs.watch(client, messages.Watch(self.id))
+
+    def report_best(self) -> None:
+        """See `Job`."""
+        if self.best_shown is not None:
+            self._pool.emit(best_so_far(self))
+
+    def report_progress(self) -> None:
+        """See `Job`."""
+        before = self._reported
+        if self.opened.count > 1:
+            self._reported = self._settled_proofs()
+        if self.watchers:
+            # The list changes further down only if a cheater has hidden a proof.
+            is_kept = self._reported[: len(before)] == before
+            self._tell(self.status(proofs_from=len(before) * is_kept))
+            self._pool.wake()
+
+    def _settled_proofs(self) -> list[int]:
+        """The proofs before the first nonce that is not searched, or whose audit is open."""
+        book = self.book
+        audited = (audit.entry.start for audit in self._pool.desk if audit.job is self)
+        gap = next(iter(book.done.gaps(book.start, book.stop)), range(book.stop, book.stop))
+        return list(self.so_far_in(book.start, min([gap.start, *audited])))
+
+    def status(self, *, proofs_from: int) -> messages.Status:
+        """Its progress, with the reported proofs from this index on."""
+        status = self._pool.reports.status(self)
+        if not self._reported:
+            return status
+        return replace(status, proofs_from=proofs_from, proofs=tuple(self._reported[proofs_from:]))
+
+    def report_end(self) -> None:
+        """The answer, or the end without one, is on disk before it is sent."""
+        pool = self._pool
+        del self._jobs.open[self.id]
+        if owner := pool.sessions.get(self.owner):
+            owner.jobs -= 1
+            # The limit on requests is for those that the pool's work does not limit.
+            owner.words.refund(0 if self.ended else 1)
+        if self.ended:
+            self._jobs.answers.bury(records.JobGone(self.id, expired=False))
+            self._tell(messages.Ended(self.id, self.ended, "cancelled"))
+            pool.emit(facts.JobEnded(self.id, self.ended, *self.ended_by))
+        else:
+            self._answer()
+
+    def _answer(self) -> None:
+        pool, hashes = self._pool, min(messages.COUNT_MAX, self.done)
+        nonce, more = next(iter(self.so_far), None), self.so_far[1:]
+        seconds, fetched = pool.now - self.began_at, bool(self.watchers)
+        closed = records.JobClosed(self.opened, nonce, hashes, seconds, tuple(more), fetched)
+        pool.replace(self._subject, closed)
+        pool.counts["finished"] += 1
+        self._jobs.answers.keep(closed, self.order)
+        status = closed.status
+        self._tell(status, closed.answer)
+        digest = "" if nonce is None else self.hasher.prove(nonce).hexdigest
+        work = hashes, seconds
+        pool.emit(facts.JobFinished(self.id, nonce, *work, digest, status.characters, len(more)))
+
+    def _tell(self, *news: object) -> None:
+        for watcher in self.watchers:
+            for message in news:
+                self._pool.send(watcher, message)
+
+
+def _opened(peer: Peer, submit: messages.Submit) -> records.JobOpened:
+    question = submit.job, submit.puzzle, submit.first, submit.last, submit.target
+    owner = peer.can_return, peer.person, peer.owner
+    return records.JobOpened(*question, *owner, submit.count, submit.priority)
+
+
+def check_job(opened: records.JobOpened, settings: PoolSettings) -> Puzzle:
+    """The job's puzzle. Raises `LocalError` if it or the range is invalid, or too costly."""
+    try:
+        puzzle = opened.puzzle.puzzle()
+    except MissingHash as error:
+        raise LocalError(f"the pool lacks the job's hash function; there, {error}") from None
+    settings.hash_limits.check(puzzle, "pool")
+    if not opened.first <= opened.last < puzzle.nonce.count:
+        raise LocalError(
+            f"nonces {opened.first} to {opened.last} are not a range within"
+            f" [0, {puzzle.nonce.count - 1}]"
+        )
+    if puzzle.function.is_slow and opened.last == messages.COUNT_MAX < 2 * opened.first:
+        # A result cannot say that it ends behind this nonce. No miner gets there from afar.
+        raise LocalError(f"with a slow function, end the range before nonce {opened.last}")
+    if (bits := min(puzzle.rank_bits, 8 * puzzle.function.size)) < RANK_BITS_MIN:
+        raise LocalError(
+            f"the puzzle compares {bits} bits; a pool needs at least"
+            f" {RANK_BITS_MIN}, or miners would have to send too many shares"
+        )
+    if opened.target is not None:
+        messages.target_of(opened.target, puzzle.origin)
+    elif opened.count > 1:
+        raise LocalError(f"a job for {opened.count} proofs needs a target")
+    return puzzle
+
+
+def prepare(job: Job, best: Mapping[int, bytes]) -> None:
+    """Make a job ready to be opened. `best` has its best nonces and digests from the journal."""
+    if job.is_slow:
+        learn(job, best)
+    else:
+        adapt_job(job)
+    for nonce in sorted(best):
+        job.merge((), job.hasher.prove(nonce).merit)

@@ -1,0 +1,120 @@
+"""Whose turn it is at a miner: first the user, then the priority, then the job.
+
+**Users.** Each miner divides its time equally between the users whose jobs it can search, by *fair
+queuing* (Demers, Keshav and Shenker, 1989). Its `Account` has the seconds that it has spent on each
+user, and its next lease is for the user with the fewest. A lease costs its expected time at once,
+and the difference to its true time when it ends. A user that arrives starts at the account's
+`clock`, which is what an equal part would be by now. So a user that was away has saved nothing.
+
+**Priorities** order only the jobs of one user: the miner takes the highest that it can search.
+
+**Jobs** of one user and one priority take turns by *deficit round robin* (Shreedhar and Varghese,
+1996). Each visit gives a job a credit of one shard time, and each lease costs its expected time. A
+miner does not visit a job that it cannot search, so a job earns no credit while it waits for a
+suitable miner.
+
+**A new user or job** gets its first lease out of turn, as new flows do in FQ-CoDel (RFC 8290). The
+next lease is then in turn again, so that a stream of new ones cannot starve the others.
+"""
+
+from __future__ import annotations
+
+from bisect import bisect_left, bisect_right, insort
+from operator import attrgetter
+
+from nonsuch.networks.pool.server.job import Job
+from nonsuch.networks.pool.server.miner_record import MinerRecord
+from nonsuch.networks.pool.server.user_accounts import Usage
+
+FIRST_CREDIT = 0.5
+"""A job's credit at the first visit, in shard times. With 1, a shard that is a little too short
+would earn a second one."""
+
+COST_MIN = 0.125
+COST_MAX = 8.0
+"""Limits for what a lease costs its job, in shard times: its expected time may be wrong."""
+
+order_of = attrgetter("order")
+
+
+class Tier:
+    """The queued `jobs` of one user with one priority, oldest first. Those in `new` had no turn."""
+
+    def __init__(self) -> None:
+        self.jobs: list[Job] = []
+        self.new: dict[Job, bool] = {}
+        self._latest_turn = 0
+
+    def next_job(self, miner: MinerRecord, usage: Usage) -> Job | None:
+        """The job whose turn it is at this miner; None if it can search none."""
+        if len(self.jobs) == 1:
+            return self.jobs[0] if miner.can_search(self.jobs[0]) else None
+        new = None if usage.was_out_of_turn else next(filter(miner.can_search, self.new), None)
+        return new or self._next_in_turn(miner, usage)
+
+    def _next_in_turn(self, miner: MinerRecord, usage: Usage) -> Job | None:
+        """Visit the jobs from newer to older ones: so arrivals cannot make a cycle endless."""
+        jobs, passed = self.jobs, 0
+        # New miners begin with different jobs.
+        index = bisect_right(jobs, usage.turn or self._latest_turn - 1, key=order_of)
+        while passed < len(jobs):
+            index, passed = (index - 1) % len(jobs), passed + 1
+            if miner.can_search(job := jobs[index]):
+                if miner.credits.get(job.id, FIRST_CREDIT) > 0:
+                    usage.turn = self._latest_turn = job.order
+                    return job
+                miner.credits[job.id] += 1
+                passed = 0
+        return None
+
+
+class Turns:
+    """The queued jobs: `users` has the tiers of each user by priority, the highest first."""
+
+    def __init__(self) -> None:
+        self.users: dict[str, dict[int, Tier]] = {}
+
+    def add(self, job: Job) -> None:
+        """Queue a job, as a new one."""
+        tiers = self.users.get(job.user, {})
+        if job.priority not in tiers:
+            tiers[job.priority] = Tier()
+            tiers = self.users[job.user] = dict(sorted(tiers.items(), reverse=True))
+        insort(tiers[job.priority].jobs, job, key=order_of)
+        tiers[job.priority].new[job] = True
+
+    def remove(self, job: Job) -> None:
+        """Take a job out of the queue."""
+        tiers = self.users[job.user]
+        tier = tiers[job.priority]
+        del tier.jobs[bisect_left(tier.jobs, job.order, key=order_of)]
+        tier.new.pop(job, None)
+        if not tier.jobs:
+            del tiers[job.priority]
+        if not tiers:
+            del self.users[job.user]
+
+    def rivals(self, job: Job) -> int:
+        """How many other jobs take turns with this queued one."""
+        return len(self.users[job.user][job.priority].jobs) - 1
+
+    def is_outranked(self, job: Job) -> bool:
+        """Whether the user of this queued job has one of a higher priority in the queue."""
+        return next(iter(self.users[job.user])) > job.priority
+
+    def next_job(self, miner: MinerRecord) -> Job | None:
+        """The job of this miner's next lease; None if it can search none."""
+        for user, usage in miner.account.in_turn(self.users):
+            for tier in self.users[user].values():
+                if job := tier.next_job(miner, usage):
+                    return job
+        return None
+
+    def take_turn(self, job: Job, miner: MinerRecord, shards: float) -> None:
+        """The miner gets a lease of its `next_job`, for this many shard times."""
+        is_new = self.users[job.user][job.priority].new.pop(job, False)
+        has_rivals = self.rivals(job) > 0
+        miner.account.take_turn(job.user, shards).was_out_of_turn = is_new and has_rivals
+        if has_rivals:  # A lone job pays nothing.
+            credit = miner.credits.get(job.id, FIRST_CREDIT) - max(COST_MIN, shards)
+            miner.credits[job.id] = max(-COST_MAX, credit)

@@ -1,0 +1,88 @@
+"""What the pool remembers of jobs that have ended, for clients that come back.
+
+It keeps `PoolSettings.finished_max` answers. If there are more, it deletes the oldest one that a
+client has fetched, and only without such answers the oldest of the others. It then still knows that
+the answer has expired, as it knows that a job was cancelled.
+"""
+
+from __future__ import annotations
+
+from collections import OrderedDict
+from collections.abc import Iterator
+
+from msgspec.structs import replace
+
+from nonsuch.networks.pool.records import JOB_SUBJECT, JobClosed, JobGone
+from nonsuch.networks.pool.server.job_lifecycle import State
+
+ANSWERS_BYTES_MAX = 2**26
+"""Bytes of the puzzles and proofs in all kept answers. Whatever their size, the pool keeps as many
+answers as it accepts jobs."""
+
+PROOF_BYTES = 40
+"""The memory for one proof: a number of Python, and its place in a tuple."""
+
+GONE_MAX = 20_000
+"""Cancelled jobs and expired answers whose ids the pool remembers."""
+
+
+class Answers:
+    """The `kept` answers by job, and the jobs that are `gone`."""
+
+    def __init__(self, pool: State) -> None:
+        self._pool = pool
+        self.kept: dict[str, JobClosed] = {}
+        self.gone = OrderedDict[str, JobGone]()
+        # The orders of the jobs, by the time of their answers. A `dict` is slow to give its first
+        # entry after many were deleted.
+        self._fetched = OrderedDict[str, int]()
+        self._unfetched = OrderedDict[str, int]()
+        self._bytes = 0
+
+    def keep(self, closed: JobClosed, order: int) -> None:
+        """Keep an answer that is in the journal."""
+        job = closed.opened.job
+        self.kept[job] = closed
+        (self._fetched if closed.fetched else self._unfetched)[job] = order
+        self._bytes += _bytes_of(closed)
+        while self._is_full:
+            oldest, _ = (self._fetched or self._unfetched).popitem(last=False)
+            self._bytes -= _bytes_of(self.kept.pop(oldest))
+            self.bury(JobGone(oldest, expired=True))
+
+    @property
+    def _is_full(self) -> bool:
+        settings, count = self._pool.settings, len(self.kept)
+        is_large = count > settings.jobs_max and self._bytes > ANSWERS_BYTES_MAX
+        return is_large or count > settings.finished_max
+
+    def mark_fetched(self, job: str) -> None:
+        """A client was sent this answer."""
+        if job in self._unfetched:
+            self._fetched[job] = self._unfetched.pop(job)
+            self.kept[job] = replace(self.kept[job], fetched=True)
+            self._pool.replace(JOB_SUBJECT + job, self.kept[job])
+
+    def unfetched(self, user: str) -> Iterator[tuple[int, JobClosed]]:
+        """The answers that wait for this user, each with the order of its job: O(n)."""
+        for job, order in self._unfetched.items():
+            if self.kept[job].opened.user == user:
+                yield order, self.kept[job]
+
+    def bury(self, gone: JobGone) -> None:
+        """Replace all records of a job by this one."""
+        self._pool.replace(JOB_SUBJECT + gone.job, gone)
+        self.gone[gone.job] = gone
+        while len(self.gone) > GONE_MAX:
+            self._pool.replace(JOB_SUBJECT + self.gone.popitem(last=False)[0], None)
+
+    def check_invariants(self) -> None:
+        """Assert every invariant."""
+        assert len(self.kept) == len(self._fetched) + len(self._unfetched)
+        assert self.kept.keys().isdisjoint(self._pool.jobs)
+        assert self.gone.keys().isdisjoint(self._pool.jobs)
+
+
+def _bytes_of(closed: JobClosed) -> int:
+    puzzle = closed.opened.puzzle
+    return len(puzzle.prefix) + len(puzzle.suffix) + PROOF_BYTES * len(closed.more)

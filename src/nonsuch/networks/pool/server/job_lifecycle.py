@@ -1,0 +1,451 @@
+"""The life of a job: every change of its state is a method of `State`, in this order.
+
+    open_job ──▶ free ── lease_next ──▶ leased ── merge ──▶ done ──▶ answer (record_and_answer)
+                  ▲                       │                  │
+                  ├────── give_back ──────┘                  │
+                  └────────────── search_again ──────────────┘
+
+1. **Cut and lease.** A miner with room gets a shard of a job's free nonces. `fair_share.py` chooses
+   the job, `job_queue.py` the size, and `job.py` keeps the nonces.
+2. **Give back.** A lease is lost if its miner disconnects, is silent for `patience_seconds`, omits
+   it in a heartbeat, declines the job, or takes far too long. Its nonces are then free again, and
+   the pool ignores a later result for it.
+3. **Merge.** The pool hashes every nonce that a result names. If all are shares, the shard is done,
+   and the job keeps the best nonce.
+4. **Search again.** Random shards, and those with too few shares, get an *audit*: another miner or
+   the pool searches them too. If a miner has lied, its unconfirmed shards are free again.
+5. **Answer.** When all needed nonces are done and no audit is open, the job has its answer.
+
+Its owner may pause a job (`schedule`) or cancel it (`end_job`) at any time.
+
+Other files only decide when to call these methods: `client_jobs.py` for clients, `scheduler.py` for miners
+with room, and `audit_policy.py` for results.
+"""
+
+from __future__ import annotations
+
+import math
+import random
+from collections import Counter, deque
+from collections.abc import Iterable
+
+from nonsuch.core import Server
+from nonsuch.errors import RemoteProtocolError
+from nonsuch.networks.pool import facts, messages
+from nonsuch.networks.pool.records import JobOpened, Record, ShardVoided
+from nonsuch.networks.pool.server.audit_queue import Audit, AuditDesk
+from nonsuch.networks.pool.server.connected_miners import Peer, Roster
+from nonsuch.networks.pool.server.job import Job, Shard
+from nonsuch.networks.pool.server.job_queue import Dispatcher
+from nonsuch.networks.pool.server.lease_reports import Reports
+from nonsuch.networks.pool.server.miner_record import LeaseRecord, MinerRecord
+from nonsuch.networks.pool.server.result_validation import Scan
+from nonsuch.networks.pool.server.slow_hashes import OWN, Checks
+from nonsuch.networks.pool.settings import PoolSettings
+from nonsuch.node import Cancel, Search
+from nonsuch.work.goals import Goal
+from nonsuch.work.puzzle import Puzzle
+
+REASON_CHARACTERS_MAX = 500
+
+WAKE_SECONDS = 0.5
+"""How often watchers get progress reports, and idle miners are compared with slow ones."""
+
+OVERDUE_FACTOR = 10.0
+"""A lease is lost if it takes this many times as long as it should, in spite of heartbeats."""
+
+
+class State(Server[Peer]):
+    """The open `jobs` and `leases` of a pool. `number` is that of the latest lease.
+
+    `roster` has the miners, `desk` the open audits, and `checks` the results not yet hashed.
+
+    `changes` are the jobs that the present event has changed, each with its new record, if any.
+    """
+
+    def __init__(self, settings: PoolSettings, rng: random.Random) -> None:
+        super().__init__(
+            settings.connections_max,
+            settings.error_budget,
+            dropped=facts.PeerDropped,
+            hello_seconds=settings.hello_seconds,
+        )
+        self.settings = settings
+        self.rng = rng
+        self.roster = Roster(settings.name)
+        self.dispatcher = self._new_dispatcher()
+        self.desk = AuditDesk(settings, self.roster)
+        self.checks = Checks(self.roster, self.search)
+        self.jobs: dict[str, Job] = {}
+        self.leases: dict[int, LeaseRecord] = {}
+        self.reports = Reports(
+            self, self.roster, self.dispatcher, self.leases, is_watched=settings.watched
+        )
+        self.number = self._task = self._order = 0
+        self.requeues: Counter[str] = Counter()
+
+        self._departures: deque[tuple[MinerRecord, str]] = deque()
+        self.changes: list[tuple[Job, Record | None]] = []
+        self._round_at = math.inf
+
+    def _new_dispatcher(self) -> Dispatcher:
+        return Dispatcher(self.settings, self.roster)
+
+    def open_job(self, job: Job, record: JobOpened | None = None) -> None:
+        """Add a job. Miners may get leases of it before its record is on disk."""
+        job.order = self.next_order()
+        self.jobs[job.id] = job
+        self.dispatcher.update(job)
+        self.changes.append((job, record))
+
+    def next_order(self) -> int:
+        """The number of the next job, in the order of arrival."""
+        self._order += 1
+        return self._order
+
+    def schedule(self, job: Job, *, paused: bool, priority: int) -> None:
+        """Pause or resume a job, and set its priority.
+
+        A paused job loses no work: miners finish the shards that they have begun.
+        """
+        job.paused = True  # It leaves the queue with its old priority.
+        self.dispatcher.update(job)
+        job.paused, job.priority = paused, priority
+        if paused:
+            for lease in [self.leases[number] for number in job.book.open]:
+                if lease.began_at is None:
+                    self.revoke(lease.number)
+                    job.book.give_back(lease.number)
+                    self.reports.released(lease)
+        self.dispatcher.update(job)
+
+    # 1. Cut and lease.
+
+    def lease_next(self, miner: MinerRecord) -> bool:
+        """Lease a shard of the job whose turn it is. Returns whether the miner has got one.
+
+        `Serving.refill` calls this: after a message of the miner, and for each idle miner at the
+        end of an event.
+        """
+        dispatcher = self.dispatcher
+        job = dispatcher.next_job(miner)
+        if job is None:
+            return False
+        count = self.checks.checkable(job, miner, dispatcher.shard_nonces(job, miner.speed))
+        if not miner.has_room and not dispatcher.is_plenty(job, miner.speed, count):
+            return False
+        dispatcher.take_turn(job, miner, count)
+        self._send(job, self._cut(job, count), miner)
+        return True
+
+    def lease_express(self, job: Job, miner: MinerRecord) -> None:
+        """Lease a small shard of a short job. The miner searches it at once, even if it is busy."""
+        count = self.checks.checkable(job, miner, self.dispatcher.express_nonces(job, miner.speed))
+        self._send(job, self._cut(job, count), miner, is_express=True)
+
+    def _cut(self, job: Job, count: int) -> Shard:
+        """Cut at most `count` free nonces, for a lease with a new number."""
+        if not job.book.returned:
+            job.progressed_at = self.now
+        self.number += 1
+        shard = job.book.lease(self.number, count)
+        assert shard is not None, "a job in the queue has free nonces"
+        self.dispatcher.update(job)
+        return shard
+
+    def lease_copy(
+        self, lease: LeaseRecord, miner: MinerRecord, *, is_express: bool = False
+    ) -> None:
+        """Lease the shard of a slow miner to this one too: the first result of the two counts."""
+        self.number += 1
+        self.counts["copies"] += 1
+        shard = lease.job.book.copy(self.number, lease.number)
+        self._send(lease.job, shard, miner, is_express=is_express)
+
+    def lease_audit(self, audit: Audit, miner: MinerRecord) -> None:
+        """Let a miner search nonces again. They stay done meanwhile."""
+        self.number += 1
+        self.desk.given[self.number] = audit
+        self._send(audit.job, Shard(audit.start, audit.stop, []), miner, audit)
+
+    def _send(
+        self,
+        job: Job,
+        shard: Shard,
+        miner: MinerRecord,
+        audit: Audit | None = None,
+        *,
+        is_express: bool = False,
+    ) -> None:
+        """Record the lease under the latest number, and send it to its miner."""
+        number, now, start, count = self.number, self.now, shard.start, shard.count
+        seconds, quota = miner.speed.slot_seconds(job, count), None
+        if miner.evidence:
+            quota = self.checks.quota(job, count) if audit is None else audit.quota
+        if audit is not None:
+            # An audit gets no copy, and the job waits for it: so it gets no more time than the
+            # first search had.
+            seconds = min(seconds, audit.suspect.speed.slot_seconds(job, count))
+        if not miner.leases and now + self.settings.lease_seconds < self.planned_at(miner.peer):
+            self.look_at(self.sessions[miner.peer], now + self.settings.lease_seconds)
+        lease = self.leases[number] = LeaseRecord(
+            number, job, shard, miner, quota, now, start, shard.stop, seconds, audit is not None
+        )
+        lease.is_express = is_express
+        miner.hold(lease)
+        self.dispatcher.charge(lease)
+        miner.spoken_at = now
+        bits = 0 if quota is None else quota.bits
+        puzzle = job.opened.puzzle if miner.learn(job, number) else None
+        kind = messages.Express if is_express else messages.Lease
+        until = None if job.until is None else job.opened.target
+        self.send(miner.peer, kind(number, job.id, start, count, bits, until, puzzle))
+        self.reports.leased(lease)
+
+    # 2. Give back.
+
+    def give_back(self, lease: LeaseRecord, cause: str) -> None:
+        """A lease is lost: its shard is free again, or its audit waits again."""
+        job, miner = lease.job, lease.miner
+        audit = self.close_lease(lease)
+        if audit is None:
+            job.book.give_back(lease.number)
+            self.dispatcher.update(job)
+        else:
+            self.desk.put_back(audit)
+        miner.owed += 1  # Its result may still arrive.
+        # The message with the puzzle may be lost, so the next lease sends the puzzle again.
+        miner.known.pop(job.id, None)
+        self.requeues[cause] += 1
+        self.emit(facts.LeaseLost(miner.name, cause, job.id, lease.start, lease.stop))
+
+    def patience_seconds(self, miner: MinerRecord) -> float:
+        """How long this miner may be silent about a lease: longer on a slow line."""
+        return self.settings.lease_seconds + 2 * miner.speed.delay_seconds
+
+    def give_back_abandoned(self) -> None:
+        """Give back all leases of the miners that have left."""
+        while self._departures:
+            miner, cause = self._departures.popleft()
+            for lease in (*miner.leases.values(), *miner.returned.values()):
+                self.give_back(lease, cause)
+
+    def _take_back(self, leases: Iterable[LeaseRecord], cause: str) -> None:
+        """Give these leases back, and tell their miners."""
+        for lease in list(leases):
+            self.send(lease.miner.peer, messages.Revoke(lease.number))
+            self.give_back(lease, cause)
+
+    def take_decline(self, miner: MinerRecord, decline: messages.Decline) -> bool:
+        """A miner declines a job, which may have ended meanwhile. Returns whether it had leases."""
+        job = self.jobs.get(decline.job)
+        if job is None or not self.roster.decline(miner, job):
+            return False
+        if decline.cause != "code" or not job.cause:  # Users can mend the other causes.
+            job.cause = decline.cause
+        leases = [each for each in miner.leases.values() if each.job is job]
+        self._take_back(leases, "declined")
+        return bool(leases)
+
+    def take_away(self, miner: MinerRecord, cause: str, reason: str) -> None:
+        """Take all leases from a connected miner that makes no progress."""
+        if miner.can_stop:
+            self._take_back(miner.leases.values(), cause)
+        else:
+            # The pool could not tell its late result from the result of its next lease.
+            self.drop(self.sessions[miner.peer], reason, cause=cause)
+
+    def take_overdue(self, miner: MinerRecord) -> None:
+        """Take leases that run far too long from a miner, even if it sends its beats.
+
+        The miner then goes behind all idle miners.
+        """
+        miner.begin_next(self.now)
+        begun = [lease for lease in miner.leases.values() if lease.began_at is not None]
+        overdue = [lease for lease in begun if self._is_overdue(lease)]
+        if not overdue:
+            return
+        for lease in overdue:
+            self.roster.slow_down(lease, self.now)
+        if len(overdue) < len(begun):
+            self._take_back(overdue, "overdue")
+        else:
+            miner.state = "overdue"
+            seconds = self.now - overdue[0].since
+            self.take_away(miner, "overdue", f"no result for {seconds:.0f} s")
+        miner.begin_next(self.now)
+        self.roster.place_last(miner)
+
+    def _is_overdue(self, lease: LeaseRecord) -> bool:
+        # The limit follows the measured rate, so that a slow honest miner has enough time.
+        settings = self.settings
+        least = max(settings.shard_seconds, lease.job.shard_seconds_min)
+        seconds = OVERDUE_FACTOR * max(lease.expected_seconds, least)
+        since = max(lease.since, self.resumed_at)
+        return self.now - since > seconds + self.patience_seconds(lease.miner)
+
+    def ignore_late(self, miner: MinerRecord, number: int) -> bool:
+        """Ignore the result of a lease that has ended. Returns whether the miner owed one."""
+        self.counts["late"] += 1
+        if number > self.number:
+            raise RemoteProtocolError(f"lease {number} was never given")
+        miner.draining = max(0, miner.draining - 1)
+        due, miner.owed = miner.owed > 0, max(0, miner.owed - 1)
+        return due
+
+    # 3. Merge.
+
+    def merge(self, lease: LeaseRecord, scan: Scan) -> Audit | None:
+        """End a lease with its checked result. Returns the audit that it was for, if any."""
+        job, audit = lease.job, self.close_lease(lease)
+        if audit is None:
+            job.progressed_at = self.now
+            self.counts["results"] += 1
+            self.reports.searched(lease, scan.stop)
+            for copy in job.book.finish(lease.number, scan.stop):
+                self.revoke(copy)
+        self.merge_nonces(job, scan)
+        return audit
+
+    def merge_nonces(self, job: Job, scan: Scan) -> None:
+        """Keep the best nonce. Leases behind the first nonce that meets the target end."""
+        before = job.best_shown
+        job.has_shares |= scan.best is not None
+        needless = job.merge(scan.shares, scan.best)
+        self.dispatcher.update(job)
+        if job.best_shown is not before:
+            job.report_best()
+        for number in needless:
+            self.revoke(number)
+
+    def revoke(self, number: int) -> Audit | None:
+        """Tell a miner to stop a lease whose result is not needed any more."""
+        lease = self.leases[number]
+        audit, miner = self.close_lease(lease), lease.miner
+        self.roster.follow_lag(lease, self.now, is_done=False)
+        if miner.state == "gone" or lease.returned_at is not None:
+            return audit
+        miner.owed += 1
+        self.send(miner.peer, messages.Revoke(number))
+        if miner.can_stop:
+            self.roster.place(miner)
+        else:
+            miner.draining += 1  # It gets no lease until it has finished this one.
+        return audit
+
+    def close_lease(self, lease: LeaseRecord) -> Audit | None:
+        """Forget a lease, except in the job's book. Returns the audit that it was for, if any."""
+        del self.leases[lease.number]
+        if lease.tried:
+            lease.count_tried(0)
+        if lease.returned_at is not None:
+            self.checks.remove(lease.number)
+        lease.miner.release(lease)
+        self.dispatcher.settle_charge(lease, self.now)
+        if lease.is_express and lease.job.queued:
+            self.dispatcher.note_if_short(lease.job)
+        return self.desk.given.pop(lease.number) if lease.is_audit else None
+
+    # 4. Search again.
+
+    def search_again(self, job: Job, start: int, stop: int) -> int:
+        """Free the nonces of a result that the pool no longer believes. Returns how many."""
+        count = job.book.redo(start, stop)
+        self.dispatcher.update(job)
+        return count
+
+    def stop_own_audit(self, audit: Audit) -> Audit:
+        """Stop the audit that the pool does itself: a miner does it now, or it is not needed."""
+        self.desk.own = None
+        if not self.checks.remove(OWN):  # Otherwise the search has ended.
+            self.do(Cancel(self.desk.task))
+        return audit
+
+    # 5. Answer.
+
+    def record_and_answer(self) -> None:
+        """Write the new records to the journal, and answer the jobs that are complete."""
+        changes, self.changes = self.changes, []
+        for job, record in changes:
+            if record is not None:
+                job.keep(record)
+        for job, _ in changes:
+            if not job.queued and job.complete and self.jobs.get(job.id) is job:
+                self._close_job(job)
+
+    def report_progress(self) -> None:
+        """Measure the rate of each job, and tell its owner."""
+        for job in self.jobs.values():
+            job.measure(self.now, len(self.jobs), has_miners=self.roster.able_for(job) > 0)
+            job.report_progress()
+        self.reports.outline(self.jobs)
+
+    def _close_job(self, job: Job) -> None:
+        if job.best is None and job.target is None and job.share_limit is None and not job.ended:
+            # A job has at least about 32 shares. No miner has named one, so none has searched.
+            count = self.search_again(job, job.book.start, job.book.stop)
+            self.wake(0.0)
+            job.keep(ShardVoided(job.id, job.book.start, count))
+            return
+        job.report_end()
+        del self.jobs[job.id]
+        for miner in self.roster.forget(job):
+            self.send(miner.peer, messages.Retire(job.id))
+
+    def end_job(self, job: Job, reason: str) -> None:
+        """End a job without an answer: revoke its leases and audits, so that it is complete."""
+        desk, job.ended = self.desk, reason
+        desk.drop(job=job)
+        if desk.own is not None and desk.own.job is job:
+            desk.done(self.stop_own_audit(desk.own))
+        for number in job.book.truncate(job.book.start):
+            self.revoke(number)
+        for number in [each for each, lease in self.leases.items() if lease.job is job]:
+            if audit := self.revoke(number):
+                desk.done(audit)
+        self.dispatcher.update(job)
+        self.changes.append((job, None))
+
+    # The driver.
+
+    def send(self, peer: int, message: object, *, at_once: bool = False) -> None:
+        """Nothing that a miner gets depends on a record, so it does not wait for the disk."""
+        super().send(peer, message, at_once=at_once or peer in self.roster.miners)
+
+    def search(self, puzzle: Puzzle, nonces: range, goal: Goal) -> int:
+        """Have the driver search these nonces. Returns the number of the task."""
+        self._task += 1
+        self.do(Search(self._task, puzzle, nonces, goal))
+        return self._task
+
+    def wake(self, seconds: float = WAKE_SECONDS) -> None:
+        """Start the next round within this time."""
+        if self.now + seconds < self._round_at:
+            self._round_at = self.now + seconds
+            self.at(self._round_at, self._start_round)
+
+    def _start_round(self) -> None:
+        self._round_at = math.inf
+        self.run_round()
+
+    def run_round(self) -> None:
+        """Look at all jobs; `Pool` says how."""
+
+    # Connections.
+
+    def remove_miner(self, miner: MinerRecord, cause: str) -> None:
+        """A miner has left, or must. Its leases follow at the end of the event."""
+        self.roster.remove_miner(miner)
+        self._departures.append((miner, cause))
+
+    def drop(
+        self, session: Peer, reason: str, *, final: bool = False, cause: str = "dropped"
+    ) -> None:
+        """Disconnect a peer and tell it the reason; `cause` says why a miner's leases are lost."""
+        if session.miner is not None and session.miner.state != "gone":
+            self.remove_miner(session.miner, cause)
+        super().drop(session, reason, final=final)
+
+    def last_word(self, reason: str, *, final: bool) -> messages.Refused:
+        """The reason, for the other end."""
+        return messages.Refused(reason[:REASON_CHARACTERS_MAX], final)

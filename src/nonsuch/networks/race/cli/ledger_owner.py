@@ -1,0 +1,155 @@
+"""The owner of a race's ledger file, for a node or a keeper. File access runs in a thread.
+
+The questions of a core are answered in order; all that wait are answered under one lock of the
+file. While a race runs, the owner checks the file for changes by other processes, so that a node
+that has lost can stop its search. If the ledger cannot be used at the start, the node ends. If that
+happens later, the owner tries again and keeps the waiting questions. Their number is bounded: a
+keeper tells further nodes to ask again later.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import threading
+from pathlib import Path
+
+import msgspec
+
+from nonsuch.cli.logs import Logger
+from nonsuch.errors import LocalError
+from nonsuch.live.driver import Node
+from nonsuch.networks.race.facts import LedgerUnusable as LedgerUnusable
+from nonsuch.networks.race.facts import LedgerUsable
+from nonsuch.networks.race.ledger import POSTING_SECONDS
+from nonsuch.networks.race.ledger_requests import Overfull, RaceLedger, asker_of
+from nonsuch.networks.race.ledgers import open_ledger
+from nonsuch.networks.race.messages import Asked, Claim, Question
+from nonsuch.node import LOCAL, Received
+from nonsuch.system.durable_files import discard
+
+LOOK_SECONDS = 0.02
+"""Time between two checks for a winner in another process."""
+
+AGAIN_SECONDS = 1.0
+"""Time between two attempts to use a ledger that failed."""
+
+SERVED_MAX = 256
+"""Questions that are answered under one lock; then other processes get a turn."""
+
+
+class LedgerOwner:
+    """Answers the questions of one core. Raises `LocalError` if the ledger cannot be used now.
+
+    `RaceLedger` decides the answers. A thread runs `RaceLedger.serve` and uses the file; there is
+    one such thread at a time. The event loop does all the rest. `log` hears when the ledger
+    becomes unusable, and usable again. With `tells_core`, the core hears that too.
+    """
+
+    def __init__(self, name: str, log: Logger, *, tells_core: bool = False) -> None:
+        self._file = open_ledger(name)
+        self._name = name.removeprefix("sqlite:")
+        self._log = log
+        self._tells_core = tells_core
+        self._ledger = RaceLedger()
+        self._using = threading.Lock()
+        self._asked = asyncio.Event()
+        self._posted: dict[Question | Asked, Path] = {}
+        self._told_reason = ""
+        self._node: Node | None = None
+        try:
+            self._serve(self._ledger.begin(0))
+            self._ledger.finish()
+        except BaseException:
+            self.close()
+            raise
+
+    def hear(self, message: object) -> None:
+        """Take a question that the core has sent to `LOCAL`."""
+        assert isinstance(message, Question | Asked)
+        if isinstance(message, Claim) and message not in self._posted:
+            self._posted[message] = self._file.post(msgspec.msgpack.encode(message))
+        if self._ledger.ask(message):
+            self._asked.set()
+        elif isinstance(message, Asked):
+            asyncio.get_running_loop().call_soon(self._turn_away, message.connection)
+
+    def _turn_away(self, connection: int) -> None:
+        if self._node is not None:
+            self._node.deliver([Received(LOCAL, Overfull(connection))])
+
+    async def serve(self, node: Node) -> None:
+        """Answer questions until the node stops, and then close the file."""
+        self._node = node
+        try:
+            while True:
+                await self._wait()
+                try:
+                    await self._turn(node)
+                except LocalError as error:
+                    await self._bear(error)
+        finally:
+            self._file.interrupt()
+            await asyncio.to_thread(self.close)
+
+    @property
+    def _has_work(self) -> bool:
+        """Whether questions wait, or the last turn has failed."""
+        return bool(self._ledger.questions or self._told_reason)
+
+    async def _wait(self) -> None:
+        """Wait for a question, or for the time of the next check."""
+        if not self._has_work:
+            self._asked.clear()
+            with contextlib.suppress(TimeoutError):
+                async with asyncio.timeout(LOOK_SECONDS if self._ledger.watches else None):
+                    await self._asked.wait()
+
+    async def _turn(self, node: Node) -> None:
+        """Answer the waiting questions, or check the file. Answers wait until they are on disk."""
+        if not self._has_work and not self._file.changed():
+            return
+        questions = self._ledger.begin(SERVED_MAX)
+        own_claims = self._posted.keys() & questions
+        if own_claims:
+            await asyncio.sleep(POSTING_SECONDS)
+        await asyncio.to_thread(self._serve, questions)
+        for claim in own_claims:
+            discard(self._posted.pop(claim))
+        if self._told_reason:
+            self._told_reason = ""
+            self._tell(LedgerUsable())
+        node.deliver([Received(LOCAL, answer) for answer in self._ledger.finish()])
+
+    async def _bear(self, error: LocalError) -> None:
+        if str(error) != self._told_reason:
+            self._told_reason = str(error)
+            self._tell(LedgerUnusable(str(error)))
+        await asyncio.sleep(AGAIN_SECONDS)
+
+    def _tell(self, fact: LedgerUnusable | LedgerUsable) -> None:
+        self._log(fact)
+        if self._tells_core and self._node is not None:
+            self._node.deliver([Received(LOCAL, fact)])
+
+    def _serve(self, questions: list[Question | Asked]) -> None:
+        """In a thread: read the new winners and answer the questions, under one lock."""
+        has_claim = any(isinstance(asker_of(each)[1], Claim) for each in questions)
+        with self._using, self._file.locked() as entries:
+            posted = []
+            for data in self._file.posted() if has_claim else ():
+                with contextlib.suppress(ValueError):  # Its process may still be writing it.
+                    posted.append(msgspec.msgpack.decode(data, type=Claim))
+            try:
+                added = self._ledger.serve(entries, posted)
+            except LocalError as error:
+                raise LocalError(f"{self._name}: {error}") from None
+            for entry in added:
+                entries.append(entry)
+
+    def close(self) -> None:
+        """Close the file when the thread has finished."""
+        with self._using:
+            self._file.close()
+        while self._posted:
+            discard(self._posted.popitem()[1])

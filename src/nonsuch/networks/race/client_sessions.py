@@ -1,0 +1,239 @@
+"""The clients of a node: where a transaction begins and ends, and what a client is answered.
+
+A client sends text, in any pieces, and the wire does not mark its end. A transaction ends
+
+* at the end of input, when the client has closed its half of the connection;
+* at a pause, for clients that keep it open. The pause is short after a newline, and longer after
+  anything else, because more of the line may follow.
+
+If a client disconnects in the middle of a transaction, the node ignores what it has sent.
+
+A new node first reads the ledger. Until then it holds transactions back and does not answer them.
+
+So text that arrives in two segments stays one transaction, and nothing is cut off. An invalid
+transaction is refused, with the reason as the reply. Every reply ends its connection.
+
+A text file is the same transaction on every system: a byte-order mark is removed, and lines end
+with a line feed.
+
+Browsers, health checks and monitoring take a node for a web server. The node recognises them by
+their first bytes, and sends an answer that a browser can show. A text that only begins like a
+request, such as `GET rich`, is a transaction.
+"""
+
+from __future__ import annotations
+
+import math
+import re
+from functools import partial
+
+import msgspec
+
+from nonsuch.errors import LocalError
+from nonsuch.networks.race import facts
+from nonsuch.networks.race.ledger_link import State
+from nonsuch.networks.race.messages import ACCEPTED, TRANSACTION_BYTES_MAX, Reply
+from nonsuch.networks.race.races import Races
+from nonsuch.text.encodings import decode_text
+
+PAUSE_SECONDS = 0.2
+"""Pause that ends a transaction after a newline, with which people and `echo` end a text."""
+
+UNFINISHED_PAUSE_SECONDS = 1.0
+"""The same after any other character. A lost segment usually arrives again within a second."""
+
+HELD_SECONDS = 5.0
+"""How long a transaction may wait until the ledger has been read. A file takes milliseconds."""
+
+HELD_MAX = 100
+"""Transactions that wait for that at once."""
+
+_TOO_LONG = f"The transaction is longer than {TRANSACTION_BYTES_MAX} bytes."
+
+
+_TLS_HANDSHAKE = b"\x16\x03"
+_REQUEST_LINE = re.compile(rb"[A-Z]{1,20} [!-~]{1,8000} HTTP/\d(\.\d)?\r?\n")
+
+_BODY = (
+    "This is a node of a Nonsuch race, not a web server.\n"
+    "It takes a transaction as plain text, for example from nonsuch race send.\n"
+)
+
+BAD_REQUEST = (
+    "HTTP/1.1 400 Bad Request\r\n"
+    "Content-Type: text/plain; charset=utf-8\r\n"
+    f"Content-Length: {len(_BODY)}\r\n"
+    f"Connection: close\r\n\r\n{_BODY}"
+)
+"""The answer to HTTP and TLS. A client that speaks TLS fails at once too."""
+
+
+class _Client(msgspec.Struct, eq=False):
+    """A connection. It has time `until` then, and is `done` once it has its reply."""
+
+    number: int
+    address: str
+    until: float
+    done: bool = False
+    data: bytearray = msgspec.field(default_factory=bytearray)
+
+
+class Clients:
+    """All connections to clients."""
+
+    def __init__(self, node: State, races: Races) -> None:
+        self._node = node
+        self._races = races
+        self._clients: dict[int, _Client] = {}
+        self._held: dict[_Client, str] = {}
+        self._protocols_told: set[str] = set()
+
+    def __len__(self) -> int:
+        return len(self._clients)
+
+    def connected(self, number: int, address: str) -> None:
+        """A client has connected."""
+        settings = self._node.settings
+        client = _Client(number, address, self._node.now + settings.transaction_seconds)
+        if len(self._clients) >= settings.connections_max:
+            self._refuse(client, f"Connection limit reached ({settings.connections_max}).")
+            return
+        self._clients[number] = client
+        self._node.emit(facts.ClientConnected(address))
+        self._wait(client, settings.silent_seconds)
+
+    def disconnected(self, number: int) -> None:
+        """A client has disconnected."""
+        client = self._clients.pop(number, None)
+        if client is None or client.done:
+            return
+        self._node.cancel(client)
+        if client.data:
+            self._node.counts["refused"] += 1
+            reason = "The client disconnected in the middle."
+            self._node.emit(facts.TransactionRefused(reason, client.address))
+
+    def fragment(self, number: int, data: bytes) -> None:
+        """Add more bytes to a client's transaction."""
+        client = self._clients.get(number)
+        if client is None or client.done:
+            return
+        if len(client.data) + len(data) > TRANSACTION_BYTES_MAX:
+            self._refuse(client, _TOO_LONG)
+            return
+        client.data += data
+        if protocol := protocol_of(client.data):
+            self._turn_away(client, protocol)
+            return
+        ends = client.data.endswith(b"\n")
+        self._wait(client, PAUSE_SECONDS if ends else UNFINISHED_PAUSE_SECONDS)
+
+    def end(self, number: int) -> None:
+        """The client has closed its half: the transaction is complete."""
+        client = self._clients.get(number)
+        if client is not None and not client.done:
+            self._complete(client)
+
+    def ledger_read(self) -> None:
+        """The ledger has been read: accept the transactions that waited for it."""
+        for client in list(self._held):
+            self._take_held(client)
+
+    def _take_held(self, client: _Client) -> None:
+        self._take(client, self._held.pop(client))
+
+    def _wait(self, client: _Client, seconds: float) -> None:
+        """Wait for more data, but only until the client's time is over."""
+        when = min(self._node.now + seconds, client.until)
+        self._node.at_silence(when, partial(self._end_wait, client), key=client)
+
+    def _end_wait(self, client: _Client) -> None:
+        """Complete a transaction after a pause, or refuse one that takes too long."""
+        settings = self._node.settings
+        if self._node.now >= client.until:
+            limit = settings.transaction_seconds
+            self._refuse(client, f"The transaction did not end within {limit:g} s.")
+        elif client.data:
+            self._complete(client)
+        else:
+            self._refuse(client, f"Nothing arrived within {settings.silent_seconds:g} s.")
+
+    # The end of a transaction.
+
+    def _complete(self, client: _Client) -> None:
+        if protocol := protocol_of(client.data + b"\n"):
+            self._turn_away(client, protocol)
+            return
+        try:
+            text = transaction_of(bytes(client.data))
+        except LocalError as error:
+            self._refuse(client, str(error))
+            return
+        if self._races.history.known or len(self._held) >= HELD_MAX:
+            self._take(client, text)
+        else:
+            client.done = True
+            self._held[client] = text
+            self._node.at(self._node.now + HELD_SECONDS, partial(self._take_held, client), client)
+
+    def _take(self, client: _Client, text: str) -> None:
+        waiting, most = self._races.waiting.total(), self._node.settings.open_max
+        if not self._races.history.known:
+            # A race for what arrives now might be in the ledger before the node has read it.
+            self._refuse(client, "This node has not read the ledger yet. Try again soon.")
+        elif self._node.outage:
+            self._refuse(client, "This node cannot use the ledger. Try again later.")
+        elif waiting >= most:
+            self._refuse(client, f"{most} transactions are already waiting. Try again later.")
+        else:
+            self._races.arrived(text)  # It is on disk before its client gets the reply.
+            self._say(client, ACCEPTED, "taken")
+            self._node.counts["accepted"] += 1
+            self._node.emit(facts.TransactionReceived(text, client.address, waiting + 1))
+
+    def _refuse(self, client: _Client, reason: str) -> None:
+        self._say(client, reason, reason)
+        self._node.counts["refused"] += 1
+        self._node.emit(facts.TransactionRefused(reason, client.address))
+
+    def _turn_away(self, client: _Client, protocol: str) -> None:
+        """Refuse a browser or a health check. Each protocol is only reported once."""
+        reason = f"this is {protocol}, and a transaction is plain text"
+        self._say(client, BAD_REQUEST, reason)
+        self._node.counts["refused"] += 1
+        if protocol not in self._protocols_told:
+            self._protocols_told.add(protocol)
+            self._node.emit(facts.TransactionRefused(reason, client.address))
+
+    def _say(self, client: _Client, text: str, why: str) -> None:
+        client.done = True
+        client.data.clear()
+        self._node.cancel(client)
+        self._node.send(client.number, Reply(text))
+        self._node.close(client.number, why)
+
+    def check(self) -> None:
+        """Assert every invariant."""
+        assert len(self._clients) <= self._node.settings.connections_max
+        assert len(self._held) <= HELD_MAX
+        assert not self._held or not self._races.history.known, "held after the ledger was read"
+        for client in self._clients.values():
+            assert client.done or self._node.planned_at(client) < math.inf, "never checked"
+            assert len(client.data) <= TRANSACTION_BYTES_MAX
+
+
+def transaction_of(data: bytes) -> str:
+    """The text that a client has sent. Raises `LocalError` if it is not a valid transaction."""
+    text = decode_text(data, "The transaction").strip()
+    if not text:
+        raise LocalError("The transaction is empty.")
+    if len(text.encode()) > TRANSACTION_BYTES_MAX:  # It may have been shorter in UTF-16.
+        raise LocalError(_TOO_LONG)
+    return text
+
+
+def protocol_of(beginning: bytes | bytearray) -> str:
+    """`HTTP` or `TLS` if a connection begins with its request line or handshake; else empty."""
+    if beginning.startswith(_TLS_HANDSHAKE):
+        return "TLS"
+    return "HTTP" if _REQUEST_LINE.match(beginning) else ""

@@ -1,0 +1,186 @@
+"""Generated code that is in memory, and code that is got beside the search.
+
+To load code from disk takes some 0.1 s, and to compile it up to a second. So no search waits
+for code: it uses what is in memory, and a thread gets what is missing. That costs processor time
+too, and an interpreter that exits waits for it. So it begins when it pays: once as many nonces were
+searched without the code as could have been hashed in the time that it takes to get it.
+"""
+
+from __future__ import annotations
+
+import os
+import threading
+from collections.abc import Callable, Hashable
+from typing import Generic, TypeVar
+
+from nonsuch.basics.bounded_dict import Recent
+from nonsuch.errors import KernelUnavailable, LocalError
+from nonsuch.search.backends import (
+    COMPILED_MAX,
+    FEATURES_VARIABLE,
+    Kernel,
+    best_kernel,
+    calibration,
+    first_kernel,
+)
+from nonsuch.search.generators.generic_kernel import GeneralCode
+from nonsuch.search.generators.hashes.algorithm import Algorithm, State
+from nonsuch.search.generators.hashes.sha256 import SHA256
+from nonsuch.search.generators.midstates import midstate
+from nonsuch.search.generators.trace import Layout
+from nonsuch.search.machine import start_if_allowed
+
+CODE_WORTH_NONCES = 150_000
+"""What `hashlib` hashes in 0.1 s, and what is worth getting faster code."""
+
+FIRST_KERNEL_WORTH_NONCES = 1_000_000
+"""What the general code hashes in the time that it takes to get a kernel."""
+
+CALIBRATION_WORTH_NONCES = 2**28
+"""Some seconds of a kernel. A calibration takes about a second, and may raise the rate by 20 %."""
+
+K = TypeVar("K", bound=Hashable)
+T = TypeVar("T")
+
+
+class _Entry(Generic[T]):
+    """What is known of one key."""
+
+    def __init__(self) -> None:
+        self.nonces = 0
+        self.value: T | None = None
+        self.error: LocalError | None = None
+
+
+class CodeLoader(Generic[K, T]):
+    """Code by key, made by `make`, for the processor features that the environment allows.
+
+    It is worth making once `worth_nonces` were searched without it. The program waits at its end
+    for code that is being made, unless that `may_be_cut`: an interpreter that exits under a running
+    compiler would crash.
+    """
+
+    def __init__(
+        self,
+        make: Callable[[K], T],
+        worth_nonces: int = CODE_WORTH_NONCES,
+        *,
+        may_be_cut: bool = False,
+    ) -> None:
+        self._make = make
+        self._may_be_cut = may_be_cut
+        self._worth_nonces = worth_nonces
+        self._entries = Recent[tuple[K, str | None], _Entry[T]](COMPILED_MAX)
+        self._lock = threading.Lock()
+        self._making = threading.Lock()
+
+    def get(self, key: K) -> T | None:
+        """The code, if it is in memory.
+
+        Raises `LocalError` for features that make no sense, once that is known.
+        """
+        entry = self._entries.get((key, os.environ.get(FEATURES_VARIABLE)))
+        if entry is None:
+            return None
+        if entry.error is not None and not isinstance(entry.error, KernelUnavailable):
+            raise entry.error
+        return entry.value
+
+    @property
+    def is_loading(self) -> bool:
+        """Whether code is loaded or compiled now, which takes a processor."""
+        return self._making.locked()
+
+    def missed(self, key: K, nonces: int, ahead: int) -> None:
+        """`nonces` are searched without this code, and `ahead` more are likely to follow."""
+        entry = self._entry(key)
+        entry.nonces += nonces
+        if entry.nonces + ahead < self._worth_nonces or entry.value or entry.error:
+            return
+        if self._making.acquire(blocking=False):  # Else it is asked for again, a stripe later.
+            thread = threading.Thread(
+                target=self._load_and_release,
+                args=(key, entry),
+                name="nonsuch-compile",
+                daemon=self._may_be_cut,
+            )
+            if not start_if_allowed(thread):
+                self._load_and_release(key, entry)
+
+    def load(self, key: K) -> T:
+        """The code, when it is there. Raises `LocalError`, or `KernelUnavailable`."""
+        entry = self._entry(key)
+        if entry.value is None:
+            with self._making:
+                self._load(key, entry)
+        if entry.value is None:
+            assert entry.error is not None
+            raise entry.error
+        return entry.value
+
+    def _entry(self, key: K) -> _Entry[T]:
+        with self._lock:
+            full_key = key, os.environ.get(FEATURES_VARIABLE)
+            entry = self._entries[full_key] = self._entries.get(full_key) or _Entry()
+            return entry
+
+    def _load_and_release(self, key: K, entry: _Entry[T]) -> None:
+        try:
+            self._load(key, entry)
+        finally:
+            self._making.release()
+
+    def _load(self, key: K, entry: _Entry[T]) -> None:
+        try:
+            entry.value = entry.value or self._make(key)
+        except LocalError as error:
+            entry.error = error
+
+
+class _Kernels(CodeLoader[Layout, Kernel]):
+    """A search gets the `first_kernel` soon, and the `best_kernel` if it is long."""
+
+    def __init__(self) -> None:
+        super().__init__(best_kernel, CALIBRATION_WORTH_NONCES)
+        self._first = CodeLoader(first_kernel, FIRST_KERNEL_WORTH_NONCES)
+
+    def get(self, key: Layout) -> Kernel | None:
+        return super().get(key) or self._first.get(key)
+
+    @property
+    def is_loading(self) -> bool:
+        return super().is_loading or self._first.is_loading
+
+    def missed(self, key: Layout, nonces: int, ahead: int) -> None:
+        if self.get(key) is None:
+            self._first.missed(key, nonces, ahead)
+        else:
+            super().missed(key, nonces, ahead)
+
+
+kernels = _Kernels()
+"""The fastest code for each layout."""
+
+general_code: CodeLoader[Algorithm, GeneralCode] = CodeLoader(GeneralCode)
+"""The code for all puzzles with one hash function."""
+
+
+def after_prefix(algorithm: Algorithm, prefix: bytes) -> State:
+    """The midstate after the whole blocks of a prefix, by generated code if that is in memory."""
+    code = general_code.get(algorithm)
+    if code is not None:
+        return code.after_prefix(prefix)
+    return midstate(algorithm, prefix[: len(prefix) - len(prefix) % algorithm.block_size])
+
+
+def load_kernel() -> str | None:
+    """Prepare, once for the process, what every search of SHA-256 with a kernel needs.
+
+    Returns the reason if no kernel works here, and otherwise None. A search would report the same.
+    """
+    try:
+        general_code.load(SHA256)
+        calibration(False)
+    except LocalError as reason:
+        return str(reason)
+    return None

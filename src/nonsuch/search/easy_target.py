@@ -1,0 +1,116 @@
+"""The first proof of an easy target, found in the calling thread without a `Searcher`.
+
+A `Searcher` prepares for threads, reports, a halt and the best miss, and takes as long for that as
+some hundred hashes by `hashlib`. A caller that only waits for one proof needs none of this. Each
+nonce has the same chance, so the target alone says whether the search is likely to be short.
+"""
+
+from __future__ import annotations
+
+from math import isqrt
+
+from nonsuch.search.code_loader import general_code
+from nonsuch.search.generators.generic_kernel import GeneralCode
+from nonsuch.search.halt import Halt
+from nonsuch.search.hash_cost import is_costly, is_worth_midstate, weight_of
+from nonsuch.search.machine import THREADS_MAX
+from nonsuch.search.scanner_choice import Choice
+from nonsuch.search.searcher import leading_word
+from nonsuch.work.puzzle import Proof, Puzzle
+from nonsuch.work.questions import Question
+from nonsuch.work.target import Target
+
+WORK_MAX = 2**16
+"""Up to this expected work, one thread is done before others would help.
+
+The general code has four fifths of a kernel's rate, so it is not worth setting one up.
+"""
+
+BESIDE_SHA_WORK_MAX = 2**13
+"""Above this, a kernel with SHA instructions is worth it: it has twice the rate of that code."""
+
+LIBRARY_WORK_MAX = 2**9
+"""Up to this, `hashlib` is done before a `Searcher`, which may have faster code, is ready."""
+
+LIBRARY_CALL_NONCES = 8
+"""What `hashlib` hashes in the time that Python needs to begin a step."""
+
+WORK_FACTOR = 8
+"""A search gives up after this many times its expected work. One in 3,000 needs more."""
+
+
+def easy_proofs(question: Question, threads: int | None) -> list[Proof] | None:
+    """The first proof, or none if the range has none. None if a `Searcher` should search it all.
+
+    A `Searcher` also raises the error for an invalid number of `threads`.
+    """
+    _, puzzle, target, nonces = question
+    is_valid = threads is None or (type(threads) is int and 1 <= threads <= THREADS_MAX)
+    if target is None or not is_valid:
+        return None
+    if not nonces:
+        return []
+    expected, weight = target.work, weight_of(puzzle)
+    algorithm = GeneralCode.serving(puzzle) if is_worth_midstate(puzzle, expected) else None
+    work, code = expected * weight, algorithm and general_code.get(algorithm)
+    start, stop = nonces.start, min(nonces.stop, nonces.start + WORK_FACTOR * expected)
+    if code and work <= (BESIDE_SHA_WORK_MAX if code.lacks_sha else WORK_MAX):
+        proof = _by_code(code, puzzle, target, start, stop)
+    elif code and work <= WORK_MAX:
+        proof = _by_kernels(puzzle, target, start, stop)
+    elif work <= LIBRARY_WORK_MAX and not is_costly(puzzle):
+        proof = _by_library(puzzle, target, range(start, stop))
+        if algorithm:
+            end = stop if proof is None else proof.nonce + 1
+            general_code.missed(algorithm, weight * (end - start), 0)
+    else:
+        return None
+    if proof is None:
+        return [] if stop == nonces.stop else None
+    return [proof]
+
+
+def _by_code(
+    code: GeneralCode, puzzle: Puzzle, target: Target, start: int, stop: int
+) -> Proof | None:
+    plans, limit = code.plans(puzzle), leading_word(puzzle, target.value)
+    while found := code.candidates(plans, start, stop, limit, 1):
+        digest = puzzle.digest(nonce := found[0])
+        if target.admits(puzzle.rank(digest)):
+            return Proof(puzzle, nonce, digest)
+        start = nonce + 1
+    return None
+
+
+def _by_kernels(puzzle: Puzzle, target: Target, start: int, stop: int) -> Proof | None:
+    """The general code takes the place of a kernel that is not in memory."""
+    choice = Choice(puzzle, range(start, stop), target, threads=1, gpus=None)
+    halt, limit = Halt(), leading_word(puzzle, target.value)
+    while start < stop:
+        segment = choice.segments.at(start)
+        kind = choice.kind(segment, None)
+        if isinstance(kind, GeneralCode):
+            if segment.field is not None:
+                choice.missed(kind, segment, range(start, min(segment.stop, start + target.work)))
+            proof = _by_code(kind, puzzle, target, start, segment.stop)
+        else:
+            scanner = choice.scanner(kind, segment, halt)
+            hashed = map(puzzle.prove, scanner.candidates(start, segment.stop, lambda: limit))
+            proof = next((hit for hit in hashed if target.admits(hit.rank)), None)
+        if proof is not None:
+            return proof
+        start = segment.stop
+    return None
+
+
+def _by_library(puzzle: Puzzle, target: Target, nonces: range) -> Proof | None:
+    # With this square root, the hashes behind the proof take as long as to begin the steps.
+    count = isqrt(2 * LIBRARY_CALL_NONCES * target.work)
+    while step := nonces[:count]:
+        digests = puzzle.digests(step)
+        ranks = puzzle.ranks(digests)
+        if target.admits(min(ranks)):
+            index = [*map(target.admits, ranks)].index(True)
+            return Proof(puzzle, step[index], digests[index])
+        nonces = nonces[count:]
+    return None

@@ -1,0 +1,99 @@
+"""An event loop beside a program that has none, or that is busy.
+
+Dask gets one because its own would not end if there is no scheduler. The dashboard of a study gets
+one because the study itself waits for its processes. `submit` gets one because its caller may have
+a loop that runs already, as a notebook has.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import signal
+import threading
+from collections import deque
+from collections.abc import Callable, Coroutine
+from concurrent.futures import Future
+from functools import partial
+from typing import ParamSpec, TypeVar
+
+from nonsuch.search.machine import refusals_told
+from nonsuch.system.event_loop import new_loop, run_in_loop
+from nonsuch.system.interruptible_waits import Latch, result_of
+from nonsuch.system.signals import blocked
+
+P = ParamSpec("P")
+T = TypeVar("T")
+R = TypeVar("R")
+
+REPORTS_MAX = 64
+"""Reports that wait for a slow observer; older ones are dropped."""
+
+
+class Loop:
+    """An event loop in a thread with this name."""
+
+    def __init__(self, name: str) -> None:
+        self._loop = new_loop()
+        self._over = asyncio.Event()
+        self._thread = threading.Thread(target=self._run, name=name, daemon=True)
+        with refusals_told():
+            self._thread.start()
+
+    def _run(self) -> None:
+        # Ctrl-C is for the main thread. Processes that start here inherit the mask, so their parent
+        # ends them. Dask does that with SIGTERM, which stays allowed.
+        with blocked([signal.SIGINT]):
+            run_in_loop(self._over.wait(), lambda: self._loop)
+
+    def run(self, work: Coroutine[object, object, T], seconds: float) -> T:
+        """Run a coroutine and wait for it. Raises `TimeoutError` if it takes longer."""
+        future = self.start(work)
+        try:
+            return result_of(future, seconds)
+        finally:
+            future.cancel()
+
+    def attempt(self, work: Coroutine[object, object, object], seconds: float) -> None:
+        """Like `run`, but ignore a peer that is gone or silent."""
+        with contextlib.suppress(OSError):
+            self.run(work, seconds)
+
+    def start(self, work: Coroutine[object, object, T]) -> Future[T]:
+        """Run a coroutine without waiting. It is cancelled if the loop ends first."""
+        try:
+            return asyncio.run_coroutine_threadsafe(work, self._loop)
+        except RuntimeError:  # The loop is closed.
+            work.close()
+            return Future()
+
+    def call(self, function: Callable[P, object], *args: P.args, **kwargs: P.kwargs) -> None:
+        """Call a function soon, without waiting."""
+        self._loop.call_soon_threadsafe(partial(function, *args, **kwargs))
+
+    def close(self) -> None:
+        """End the loop and its thread. Safe to call twice."""
+        with contextlib.suppress(RuntimeError):
+            self._loop.call_soon_threadsafe(self._over.set)
+        self._thread.join()
+
+
+def run_beside(
+    begin: Callable[[Callable[[R], None]], Coroutine[object, object, T]],
+    observe: Callable[[R], None] | None = None,
+) -> T:
+    """Run a coroutine in a loop of its own, and wait for it, also if this thread runs a loop.
+
+    `begin` gets a function for its reports, which reach `observe` in this thread. Ctrl-C, or what
+    `observe` raises, cancels the coroutine, and is passed on when the coroutine has ended.
+    """
+    reports: deque[R] = deque(maxlen=REPORTS_MAX)
+    with contextlib.closing(Loop("nonsuch-loop")) as loop:
+        future = loop.start(begin(reports.append))
+        latch = Latch(future)
+        while True:
+            is_done = latch.wait()
+            while reports and observe is not None:
+                observe(reports.popleft())
+            if is_done:
+                return future.result()

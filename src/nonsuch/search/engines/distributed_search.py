@@ -1,0 +1,359 @@
+"""Searches on an engine: sending pieces, collecting answers, and repeating lost pieces.
+
+For all searches together, twice as many pieces as slots are in flight: each slot works on one, and
+another one waits for it. So a slot is never idle, and a lost slot costs little. `pieces.py` cuts
+the searches, and checks and merges the answers.
+
+**A piece that does not come back is sent to another slot.** Executors themselves repeat pieces that
+they know to be lost. They do not notice a worker that is frozen or hangs. So a piece that takes ten
+times as long as expected is sent again, and the first answer counts. A piece whose answer is
+invalid is sent again too.
+
+If the workers share this machine's memory, all pieces in flight must fit into `hash_memory`.
+"""
+
+from __future__ import annotations
+
+import functools
+import secrets
+import threading
+from collections.abc import Callable
+from concurrent.futures import Future, InvalidStateError
+from concurrent.futures import TimeoutError as NotYet
+from contextlib import suppress
+
+from nonsuch.basics.bounded_dict import Recent
+from nonsuch.errors import LocalError
+from nonsuch.search.engines.engine import (
+    SLOTS_MAX,
+    Answer,
+    Piece,
+    PieceEngine,
+    can_send,
+    check_carried,
+    perform,
+    reason_of,
+    submitted,
+)
+from nonsuch.search.engines.pieces import WINDOW, Flight, Spread, WorkerSpeed, checked
+from nonsuch.search.findings import Findings, Outcome
+from nonsuch.search.halt import Halt
+from nonsuch.search.machine import hash_memory
+from nonsuch.search.progress import Progress
+from nonsuch.search.scrypt import memory_for, tables_for
+from nonsuch.search.searcher import PROGRESS_SECONDS, Searcher
+from nonsuch.search.segments import notify_once
+from nonsuch.system.clock import monotonic
+from nonsuch.work.goals import Goal
+from nonsuch.work.nonce import NonceEncoding
+from nonsuch.work.puzzle import Puzzle
+from nonsuch.work.questions import check_range
+
+PROBES_MAX = 64
+"""Pieces in flight while they still grow: more would only keep a scheduler busy."""
+
+OVERDUE_A_SLOT_MAX = 4
+"""Overdue pieces per slot that may be sent again. If all pieces are overdue, probably the scheduler
+is frozen and not its workers; it must not get more and more pieces."""
+
+FAILURES_MAX = 10
+"""A search fails after more failed pieces in a row than this."""
+
+REVIEW_SECONDS = 1.0
+"""How often `Spreader.review` should be called."""
+
+HALT_SECONDS = 1.0
+"""How long a halted search waits for the last answers of its workers, beside two hashes."""
+
+SPEEDS_MAX = 1024
+"""Kinds of puzzles whose speed is kept. Each salt of a function makes another kind."""
+
+
+class Spreader:
+    """All searches on one engine. Every method may be called from any thread.
+
+    `clock` gives monotonic seconds; pieces become overdue by it.
+    """
+
+    def __init__(self, engine: PieceEngine, clock: Callable[[], float] = monotonic) -> None:
+        self._engine = engine
+        self._clock = clock
+        self._lock = threading.Lock()
+        self._searches: dict[str, Spread] = {}
+        self._ready: dict[str, Spread] = {}
+        self._speeds = Recent[tuple[str, object], WorkerSpeed](SPEEDS_MAX)
+        self._memory = 0
+        self._flying = 0
+        self._overdue = 0
+        self._is_filling = False
+        self._is_to_fill = False
+
+    def serves(self, puzzle: Puzzle) -> bool:
+        """False if the workers cannot get the class of its nonce: this process must search then."""
+        kind = type(puzzle.nonce)
+        if kind in NonceEncoding.__args__ or can_send(self._engine, puzzle.nonce):
+            return True
+        reason = f"workers cannot import the class {kind.__name__}; define it in a module"
+        notify_once(reason, "this process alone")
+        return False
+
+    def start(self, puzzle: Puzzle, nonces: range, goal: Goal) -> Spread:
+        """Begin a search, which ends early if its outcome is cancelled.
+
+        Raises `LocalError` for nonces that the puzzle cannot hold, and for a function that the
+        workers cannot get.
+        """
+        check_range(puzzle, nonces)
+        check_carried(self._engine, puzzle)
+        with self._lock:
+            job = f"nonsuch-{secrets.token_hex(12)}"
+            merged = Findings(nonces.start, max(nonces.start, nonces.stop), goal)
+            kind = puzzle.kind, puzzle.hash  # Functions of the program's own may have one name.
+            speed = self._speeds[kind] = self._speeds.get(kind) or WorkerSpeed(puzzle)
+            search = Spread(job, puzzle, merged, speed, self._lock, nonces.start)
+            search.memory = memory_for(puzzle, tables_for(puzzle))
+            self._searches[job] = self._ready[job] = search
+            is_over = search.is_over
+        search.outcome.add_done_callback(lambda _: self._end(search, lambda _: None))
+        if is_over:
+            self.stop(search)
+        self._fill()
+        return search
+
+    def halt(self, search: Spread) -> None:
+        """Stop a search. It ends once its workers have sent what they have found."""
+        with self._lock:
+            search.is_halted = True
+            is_over = search.is_over
+        self._engine.halt(search.job)
+        if is_over:
+            self.stop(search)
+
+    def stop(self, search: Spread) -> None:
+        """End a search with the answers so far."""
+        self._end(search, search.outcome.set_result)
+
+    def review(self) -> None:
+        """Send overdue pieces again, and more pieces if there are more slots."""
+        now, overdue_max = self._clock(), OVERDUE_A_SLOT_MAX * self._slots()
+        with self._lock:
+            for search in self._searches.values():
+                for flight in search.flights.values():
+                    if self._overdue >= overdue_max:
+                        break
+                    if not flight.is_overdue and search.is_overdue(flight, now):
+                        flight.is_overdue = True
+                        self._flying -= 1
+                        self._overdue += 1
+                        search.again.append(flight.piece)
+                        self._ready[search.job] = search
+        self._fill()
+
+    def close(self) -> None:
+        """Cancel all searches."""
+        with self._lock:
+            self._ready.clear()
+            searches = list(self._searches.values())
+        for search in searches:
+            search.outcome.cancel()
+
+    # Sending pieces.
+
+    def _fill(self) -> None:
+        """Send as many pieces as there is room for.
+
+        If another call is already doing that, it is told to check once more. So an answer that
+        comes while its piece is being sent does not cause a recursion.
+        """
+        with self._lock:
+            self._is_to_fill = True
+            if self._is_filling:
+                return
+            self._is_filling = True
+        try:
+            while self._goes_on_filling():
+                while (cut := self._next_piece()) is not None:
+                    self._give_out(*cut)
+        except BaseException:
+            self._is_filling = False
+            raise
+
+    def _goes_on_filling(self) -> bool:
+        with self._lock:
+            self._is_filling, self._is_to_fill = self._is_to_fill, False
+            return self._is_filling
+
+    def _give_out(self, search: Spread, piece: Piece) -> None:
+        try:
+            future = submitted(self._engine.executor, perform, piece)
+        except Exception as error:  # noqa: BLE001  # set in the outcome
+            with self._lock:
+                self._flying -= 1
+                self._memory -= self._memory_of(search)
+            self._fail(search, error)
+            return
+        if self._has_flown(search, piece, future):
+            future.add_done_callback(functools.partial(self._back, search))
+        elif not future.cancel():
+            self._engine.halt(search.job)
+        if memory := self._memory_of(search):  # A piece of an ended search needs it until it ends.
+            future.add_done_callback(lambda _: self._free(memory))
+
+    def _memory_of(self, search: Spread) -> int:
+        """What a piece needs of the memory of this machine."""
+        return search.memory if getattr(self._engine, "shares_memory", False) else 0
+
+    def _free(self, memory: int) -> None:
+        with self._lock:
+            self._memory -= memory
+        self._fill()
+
+    def _slots(self) -> int:
+        return min(self._engine.slots(), SLOTS_MAX)
+
+    def _next_piece(self) -> tuple[Spread, Piece] | None:
+        """The next piece. Searches take turns."""
+        slots = self._slots()
+        with self._lock:
+            while self._flying < slots * WINDOW and (search := self._next_ready()) is not None:
+                del self._ready[search.job]
+                piece = search.cut(slots)
+                if piece is not None:
+                    self._flying += 1
+                    self._memory += self._memory_of(search)
+                    self._ready[search.job] = search
+                    return search, piece
+        return None
+
+    def _next_ready(self) -> Spread | None:
+        may_probe, is_full = self._flying < PROBES_MAX, False
+        for search in self._ready.values():
+            if not (may_probe or search.speed.is_known):
+                continue
+            if not (memory := self._memory_of(search)) or not self._memory:
+                return search  # If a function does not fit even alone, a worker says so.
+            # If a search waits for memory, those behind it must not take what becomes free.
+            is_full = is_full or self._memory + memory > hash_memory()
+            if not is_full:
+                return search
+        return None
+
+    def _has_flown(self, search: Spread, piece: Piece, future: Future[Answer]) -> bool:
+        """Record that a piece was sent. False if its search has ended meanwhile."""
+        with self._lock:
+            if search.job not in self._searches or search.is_halted:
+                self._flying -= 1
+                return False
+            search.flights[future] = Flight(piece, self._clock())
+            return True
+
+    # Answers.
+
+    def _back(self, search: Spread, future: Future[Answer]) -> None:
+        with self._lock:
+            flight = search.flights.pop(future, None)
+            if flight is None:
+                return  # The search has ended.
+            self._land(flight)
+        error = None if future.cancelled() else future.exception()
+        if isinstance(error, LocalError):
+            self._fail(search, error)
+        else:
+            answer = None if future.cancelled() or error is not None else future.result()
+            self._take(search, flight.piece, answer, error)
+        self._fill()
+
+    def _land(self, flight: Flight) -> None:
+        self._flying -= not flight.is_overdue
+        self._overdue -= flight.is_overdue
+
+    def _take(
+        self, search: Spread, piece: Piece, answer: Answer | None, error: BaseException | None
+    ) -> None:
+        claim = checked(piece, answer)
+        with self._lock:
+            search.take(piece, claim)
+            if search.again:
+                self._ready[search.job] = search
+            is_over, failures, beyond = search.is_over, search.failures, search.beyond()
+        for each in beyond:
+            each.cancel()
+        if is_over:
+            self.stop(search)
+        elif failures > FAILURES_MAX:
+            self._fail(search, error)
+
+    def _fail(self, search: Spread, error: BaseException | None) -> None:
+        """End a search whose engine fails, with this error or with invalid answers."""
+        if isinstance(error, LocalError):
+            told = error
+        else:
+            reason = "its answers are invalid" if error is None else reason_of(error)
+            told = LocalError(f"the engine {self._engine.name} fails: {reason}")
+        self._end(search, lambda _: search.outcome.set_exception(told))
+
+    def _end(self, search: Spread, tell: Callable[[Outcome], None]) -> None:
+        with self._lock:
+            if self._searches.pop(search.job, None) is None:
+                return
+            self._ready.pop(search.job, None)
+            outcome = search.result()
+            flights, search.flights = search.flights, {}
+            for flight in flights.values():
+                self._land(flight)
+        with suppress(InvalidStateError):  # It was cancelled meanwhile.
+            tell(outcome)
+        if flights:
+            self._engine.halt(search.job)
+        for future in flights:
+            future.cancel()
+        self._fill()
+
+
+def search_on(
+    engine: PieceEngine,
+    puzzle: Puzzle,
+    nonces: range,
+    goal: Goal,
+    *,
+    progress: Callable[[Progress], None] | None = None,
+    halt: Halt | None = None,
+) -> Outcome:
+    """`nonsuch.search.searcher.search`, on an engine.
+
+    `halt.set()`, from any thread, ends the search within about a second and a hash: the outcome has
+    what the workers have found until then.
+
+    Raises the same as `search`, and `LocalError` if the engine fails.
+    """
+    spreader = Spreader(engine)
+    if not spreader.serves(puzzle):
+        return Searcher(puzzle, nonces, goal, halt=halt).run(progress)
+    search = spreader.start(puzzle, nonces, goal)
+    try:
+        outcome = _waited(spreader, search, progress, Halt() if halt is None else halt)
+    finally:
+        spreader.close()
+    if progress is not None:
+        progress(search.snapshot())
+    return outcome
+
+
+def _waited(
+    spreader: Spreader, search: Spread, progress: Callable[[Progress], None] | None, halt: Halt
+) -> Outcome:
+    review_at, stop_at = 0.0, None
+    while True:
+        with suppress(NotYet):
+            return search.outcome.result(PROGRESS_SECONDS)
+        if progress is not None:
+            progress(search.snapshot())
+        now = monotonic()
+        if now >= review_at:
+            review_at = now + REVIEW_SECONDS
+            spreader.review()
+        if halt and stop_at is None:
+            stop_at = now + HALT_SECONDS + 2 * search.puzzle.function.seconds
+            spreader.halt(search)
+        elif stop_at is not None and now >= stop_at:
+            spreader.stop(search)

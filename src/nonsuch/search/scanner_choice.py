@@ -1,0 +1,337 @@
+"""The choice of the scanner for each stripe of a search, and of the number of its threads.
+
+Each stripe is searched with the fastest code that is in memory when it begins. What is missing is
+loaded or compiled beside the search (`code_loader.py`), and the next stripe has it.
+
+Some threads may have a GPU, which is faster code for their stripes, once it is open (`gpus.py`).
+
+scrypt has code of its own, which needs several tables for each thread (`scrypt.py`).
+
+Without generated code, `hashlib` searches, and hashes no nonce twice. A costly function has all
+threads from the start, as far as its memory allows. Unless the function is very slow, the threads
+of a long search send their stripes to worker processes (`hash_workers.py`).
+"""
+
+from __future__ import annotations
+
+import contextlib
+import itertools
+from collections.abc import Iterator
+
+from nonsuch.errors import KernelUnavailable, LocalError, shown
+from nonsuch.search.backends import Kernel, feature_groups
+from nonsuch.search.code_loader import CODE_WORTH_NONCES, general_code, kernels
+from nonsuch.search.generators.generic_kernel import GeneralCode
+from nonsuch.search.generators.scrypt import ScryptCode
+from nonsuch.search.generators.trace import Layout
+from nonsuch.search.gpus import Gpu, Gpus, GpuScanner, gpus_of, gpus_serve
+from nonsuch.search.halt import Halt
+from nonsuch.search.hash_cost import at_first, is_costly, is_worth_midstate, weight_of
+from nonsuch.search.hash_workers import (
+    HASHER_BYTES,
+    WORTH_NONCES,
+    HasherScanner,
+    hashers,
+    hashers_serve,
+)
+from nonsuch.search.machine import (
+    THREADS_MAX,
+    WORKER_FILES,
+    default_threads,
+    hash_memory,
+    hashes_at_once,
+)
+from nonsuch.search.scanners import (
+    GeneralScanner,
+    HashlibScanner,
+    KernelScanner,
+    Scanner,
+    in_turn,
+    is_dense,
+)
+from nonsuch.search.scrypt import (
+    ScryptScanner,
+    is_worth_tables,
+    memory_for,
+    scrypt_code,
+    tables_for,
+)
+from nonsuch.search.segments import Segment, Segments, notify_once
+from nonsuch.system.open_files import count_with_files
+from nonsuch.work.nonce import NONCE_COUNT_MAX
+from nonsuch.work.puzzle import Puzzle
+from nonsuch.work.target import Target
+
+THREADS_A_PROCESSOR_MAX = 32
+"""With more, a thread waits seconds for its turn, and so do Ctrl-C and the saving of a search. A
+program's own hash function may wait for a device, so it has no such limit."""
+
+KERNEL_WORTH_NONCES = 4_096
+"""Below this many nonces of one width, the general code is done before a kernel is set up."""
+
+KERNEL_WEIGHT_MAX = 8
+"""A long suffix lowers that number, but only by this factor: its table takes time too."""
+
+GENERAL_WORTH_NONCES = 128
+"""Below this many nonces, hashlib is done before the general code is set up."""
+
+SHORT_NONCES = 131_072
+"""What the calling thread searches alone: in 2 to 6 ms with generated code, in 70 ms without."""
+
+Kind = Gpu | Kernel | GeneralCode | ScryptCode | type[HashlibScanner]
+"""What searches a stripe: a GPU, generated code, or a scanner that needs no such code."""
+
+_FIRST_STRIPE: dict[type, int] = {Gpu: 262_144, Kernel: 262_144, GeneralCode: 65_536}
+_FIRST_HASHLIB_STRIPE = 8_192
+"""Nonces of a stripe while the speed is not known: some milliseconds."""
+
+
+class Choice:
+    """The choices of one search, which the first proof of `until` ends.
+
+    `share_word` is the highest leading word of a share, or 0. Easy shares get no kernel, unless
+    GPUs should search alone, or `kernel_worth_nonces` says from how many nonces on one is used.
+
+    `segments` and `missed` are for one thread at a time. Raises `LocalError` for a number of
+    threads that makes no sense, and if the memory is too small for one hash.
+    """
+
+    def __init__(
+        self,
+        puzzle: Puzzle,
+        nonces: range,
+        until: Target | None,
+        *,
+        share_word: int = 0,
+        threads: int | None,
+        gpus: Gpus | None,
+        kernel_worth_nonces: int | None = None,
+    ) -> None:
+        self._puzzle = puzzle
+        self._start, self._stop = nonces.start, nonces.stop
+        self._until = until
+        self._algorithm = GeneralCode.serving(puzzle.versions[0])
+        likely = self._likely_stop(self._start) - self._start
+        if kernel_worth_nonces is None and threads != 0 and not is_worth_midstate(puzzle, likely):
+            self._algorithm, kernel_worth_nonces = None, NONCE_COUNT_MAX + 1
+        self._weight = weight_of(puzzle)
+        self._is_costly = is_costly(puzzle)
+        if kernel_worth_nonces is None:
+            is_easy = threads != 0 and is_dense(puzzle, share_word)
+            usual = KERNEL_WORTH_NONCES // min(self._weight, KERNEL_WEIGHT_MAX)
+            kernel_worth_nonces = NONCE_COUNT_MAX + 1 if is_easy else usual
+        # A proof may come so soon that to set up a kernel, or even to plan one, takes longer.
+        may_end = until is not None and threads != 0 and self._algorithm is not None
+        self._general_stop = min(self._stop, self._start + may_end * kernel_worth_nonces)
+        self.segments = Segments(
+            puzzle, self._start, self._general_stop, self._stop, kernel_worth_nonces
+        )
+        self._gpus = gpus_of() if gpus is None and threads is None else gpus
+        asked = self._asked_threads(threads)
+        if self._gpus is not None and not gpus_serve(puzzle):
+            self._gpus = None
+        is_worth = is_worth_tables(puzzle, likely, asked)
+        self._tables = tables_for(puzzle, asked) if is_worth else 0
+        has_code = self._can_have_code()
+        self.wants_hashers = not has_code and hashers_serve(puzzle)
+        self._uses_hashers = False
+        # hashlib holds the interpreter lock for short messages: more threads would only quarrel.
+        is_parallel = has_code or self.wants_hashers or self._is_costly
+        self.threads = self._useful_threads(asked if is_parallel else min(asked, 1))
+        """How many threads without a GPU are useful."""
+
+    # The scanner of a stripe.
+
+    def kind(self, segment: Segment, gpu: Gpu | None) -> Kind:
+        """The fastest that can begin now, in a thread that has this GPU."""
+        if segment.field is not None:
+            layout = segment.field.layout
+            if gpu is not None and gpu.kernels.get(layout) is not None:
+                return gpu
+            if (kernel := kernels.get(segment.shared(layout))) is not None:
+                return kernel
+        if self._stop - self._start >= GENERAL_WORTH_NONCES and (code := self._general_code()):
+            return code
+        return self._scrypt_code() or (HasherScanner if self._uses_hashers else HashlibScanner)
+
+    def scanner(self, kind: Kind, segment: Segment, halt: Halt) -> Scanner:
+        """A new scanner for one thread. Raises `GpuFailed`."""
+        puzzle, field = self._puzzle, segment.field
+        if isinstance(kind, type):
+            return kind(puzzle, halt)
+        if isinstance(kind, ScryptCode):
+            return ScryptScanner(puzzle, halt, kind, self._tables)
+        if isinstance(kind, GeneralCode):
+            return in_turn(puzzle, halt, lambda one: GeneralScanner(one, halt, kind))
+        assert field is not None, "only a field has a kernel"
+        if isinstance(kind, Gpu):
+            return in_turn(puzzle, halt, lambda one: GpuScanner(field.of(one), halt, kind))
+        if kind.backend.shares_words and segment.shared(field.layout).versions > 1:
+            return KernelScanner(field, halt, kind, puzzle)
+        return in_turn(puzzle, halt, lambda one: KernelScanner(field.of(one), halt, kind))
+
+    def memory(self, kind: Kind) -> int:
+        """The bytes that a thread holds while it searches a stripe."""
+        return memory_for(self._puzzle, self._tables if isinstance(kind, ScryptCode) else 0)
+
+    def stripe_stop(self, kind: Kind, segment: Segment, start: int, wanted: int | None) -> int:
+        """The end of a stripe of about `wanted` nonces. Without a number, it is a short one."""
+        if wanted is None:
+            count = at_first(self._puzzle, _FIRST_STRIPE.get(type(kind), _FIRST_HASHLIB_STRIPE))
+        else:
+            count = max(segment.alignment, wanted)
+        if isinstance(kind, ScryptCode):  # An unused table takes the same time.
+            count = max(1, count // self._tables) * self._tables
+        return min(segment.stop, max(start + 1, segment.row_of(start + count)))
+
+    def open_gpus(self) -> tuple[Gpu, ...]:
+        """The GPUs that can search now, or as soon as they have code."""
+        gpus = None if self._gpus is None else self._gpus.get(None)
+        return () if gpus is None else tuple(gpu for gpu in gpus if not gpu.failure)
+
+    def _general_code(self) -> GeneralCode | None:
+        """The code for all puzzles of this one's function, if it is in memory."""
+        return general_code.get(self._algorithm) if self._algorithm else None
+
+    def _scrypt_code(self) -> ScryptCode | None:
+        """The code for scrypt, if it serves this search and is in memory."""
+        return scrypt_code.get(None) if self._tables else None
+
+    # Threads and worker processes.
+
+    def short_nonces(self) -> int:
+        """How many nonces take so little time that the calling thread searches them alone."""
+        if self._is_costly:
+            return 0
+        has_help = self.wants_hashers and self.threads > 1 and len(hashers) > 1
+        return (_FIRST_HASHLIB_STRIPE if has_help else SHORT_NONCES) // self._weight
+
+    def threads_now(self, threads: int, position: int) -> int:
+        """How many of `threads` should run, now that the search has reached `position`.
+
+        One is enough until there is code that lets go of the interpreter, or a hasher. One less
+        than asked for begins while a kernel is compiled: with a processor to itself that takes half
+        the time.
+        """
+        if self.wants_hashers and threads > 1:
+            self._ask_for_hashers(threads, position)
+        if self._is_costly or not threads or self._scrypt_code():
+            return threads
+        if self.wants_hashers:
+            return max(1, min(threads, len(hashers)))
+        return 1 if self._general_code() is None else max(1, threads - kernels.is_loading)
+
+    def _ask_for_hashers(self, threads: int, position: int) -> None:
+        """Start them if the search is long, and use them once they are faster than the threads."""
+        if (self._likely_stop(position) - self._start) * self._weight >= WORTH_NONCES:
+            wanted = min(threads, hash_memory() // HASHER_BYTES)
+            hashers.want(count_with_files(wanted, WORKER_FILES))
+        self._uses_hashers = len(hashers) >= (threads if self._is_costly else 1)
+
+    def _asked_threads(self, threads: int | None) -> int:
+        """How many threads have no GPU. If the GPUs should search alone but have failed, all do."""
+        if threads == 0 and self._gpus is not None:
+            self._gpus.load(None)
+            return 0 if self.open_gpus() else default_threads()
+        return threads_or_default(threads)
+
+    def _useful_threads(self, asked: int) -> int:
+        """Without generated code, no GPU searches. Raises `LocalError` if memory is too small."""
+        if self._gpus is None and not asked:
+            notify_once("GPUs have no code for this puzzle", "processors")
+            asked = default_threads()
+        if asked > THREADS_A_PROCESSOR_MAX and isinstance(self._puzzle.hash, str):
+            asked = min(asked, THREADS_A_PROCESSOR_MAX * default_threads())
+        if self._puzzle.function.memory:
+            asked = min(asked, hashes_at_once(self._puzzle.function))
+        return min(asked, max(1, self._stop - self._start)) if self._is_costly else asked
+
+    # Code that is not in memory yet.
+
+    def load_code(self) -> None:
+        """Have all generated code in memory that can serve this search.
+
+        Raises `LocalError` for processor features that make no sense.
+        """
+        layouts = {each.field.layout: each for each in self.segments if each.field is not None}
+        with contextlib.suppress(KernelUnavailable):
+            if self._tables:
+                scrypt_code.load(None)
+            if self._algorithm:
+                general_code.load(self._algorithm)
+            for layout, segment in layouts.items():
+                kernels.load(segment.shared(layout))
+        if self._gpus is not None and layouts:
+            with contextlib.suppress(KernelUnavailable):
+                self._gpus.load(None)
+            for gpu, layout in itertools.product(self.open_gpus(), layouts):
+                with contextlib.suppress(KernelUnavailable):
+                    gpu.kernels.load(layout)
+
+    def _can_have_code(self) -> bool:
+        """Whether generated code serves this search, now or later."""
+        if self._algorithm is None and not self._tables:
+            return False
+        is_missing = (self._general_code() or self._scrypt_code()) is None
+        work = (self._likely_stop(self._start) - self._start) * self._weight
+        if is_missing and work >= CODE_WORTH_NONCES:
+            try:
+                feature_groups()
+            except KernelUnavailable as reason:
+                notify_once(str(reason))
+                return False
+        return True
+
+    def missed(self, kind: Kind, segment: Segment, stripe: range) -> None:
+        """A stripe begins. Ask for faster code for its segment and the next, if it is worth it."""
+        self._miss_gpus(segment, stripe)
+        if not isinstance(kind, Gpu):
+            self._miss_code(segment, stripe)
+
+    def _miss_code(self, segment: Segment, stripe: range) -> None:
+        """The general code comes first: it serves all segments, and kernels are set up with it."""
+        hashes, ahead = stripe.stop - stripe.start, self._likely_stop(stripe.stop) - stripe.stop
+        if self._tables:
+            scrypt_code.missed(None, hashes * self._weight, ahead * self._weight)
+        if self._algorithm is None:
+            return
+        if self._general_code() is None:
+            general_code.missed(self._algorithm, hashes * self._weight, ahead * self._weight)
+            return
+        for layout, ahead in self._layouts_ahead(segment, stripe):
+            kernels.missed(segment.shared(layout), hashes * layout.blocks, ahead * layout.blocks)
+            hashes = 0
+
+    def _miss_gpus(self, segment: Segment, stripe: range) -> None:
+        """The more threads search meanwhile, the more nonces it takes until a GPU is worth it."""
+        if self._gpus is None:
+            return
+        threads = max(1, self.threads)
+        hashes = (stripe.stop - stripe.start) // threads
+        for layout, ahead in self._layouts_ahead(segment, stripe):
+            self._gpus.missed(None, hashes, ahead // threads)
+            for gpu in self.open_gpus():
+                gpu.kernels.missed(layout, hashes, ahead // threads)
+            hashes = 0
+
+    def _layouts_ahead(self, segment: Segment, stripe: range) -> Iterator[tuple[Layout, int]]:
+        """What kernels this segment and the next have, and how many of their nonces are ahead."""
+        if stripe.start < self._general_stop:
+            return
+        stop = self._likely_stop(stripe.stop)
+        for each in self.segments.with_next(segment):
+            if each.field is not None:
+                yield each.field.layout, max(0, min(stop, each.stop) - max(stripe.stop, each.start))
+
+    def _likely_stop(self, position: int) -> int:
+        """Where the search is likely to end, if it has found no proof before `position`."""
+        return self._stop if self._until is None else min(self._stop, position + self._until.work)
+
+
+def threads_or_default(threads: int | None) -> int:
+    """As many as asked for. Raises `LocalError` for a number that makes no sense."""
+    if threads is None:
+        return default_threads()
+    if not 1 <= threads <= THREADS_MAX:
+        raise LocalError(f"threads must lie between 1 and {THREADS_MAX}; {shown(threads)} does not")
+    return threads

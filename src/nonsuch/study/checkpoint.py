@@ -1,0 +1,102 @@
+"""The results of an interrupted study: one line for each run, a checksum and then JSON.
+
+The same command reads them, and goes on from there. The file's name depends on the code, so results
+of an older version are not used. If two equal commands run at the same time, both write the same.
+The checksum covers the name too, so that no result gets into the table of another study.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import hashlib
+import json
+from collections.abc import Iterator, Mapping, Sequence
+from pathlib import Path
+from zlib import crc32
+
+import msgspec
+
+from nonsuch.errors import os_errors_told
+from nonsuch.study.experiment import Run, Value
+from nonsuch.study.runs import Done, Job, Task, TimedRun
+from nonsuch.system.files import MOMENT_SECONDS, patiently, remove
+
+NAME_CHARACTERS_MAX = 40
+
+
+class _Line(msgspec.Struct, frozen=True):
+    point: Mapping[str, Value]
+    seed: int
+    run: Run
+    seconds: float
+
+
+def kept_path(folder: Path, jobs: Sequence[Job], seed: int, code: str) -> Path:
+    """The file for these points and this seed, played by this code."""
+    name = jobs[0].experiment.name
+    stated = json.dumps([name, code, seed, *(job.point for job in jobs)])
+    safe = "".join(c if c.isalnum() else "-" for c in name)[:NAME_CHARACTERS_MAX]
+    return folder / f"study-{safe}-{hashlib.sha256(stated.encode()).hexdigest()[:12]}.jsonl"
+
+
+class Kept:
+    """The file with the results of a study. Use it in a `with` block."""
+
+    def __init__(self, path: Path, jobs: Sequence[Job]) -> None:
+        self.path = path
+        self._jobs = jobs
+        with os_errors_told(f"cannot write {path}"):
+            path.parent.mkdir(parents=True, exist_ok=True)
+            self._file = patiently(lambda: path.open("a+b"), path)
+        self.damaged = 0
+        """The number of lines that have changed since they were written. They are left out."""
+        self.results = list(self._read())
+        """The results of an earlier start."""
+        self.found = len(self.results)
+        """The number of runs of an earlier start."""
+        self.count = self.found
+        """The number of runs in the file."""
+
+    def __enter__(self) -> Kept:
+        return self
+
+    def __exit__(self, *_error: object) -> None:
+        self._file.close()
+        if not self.count:
+            self.remove()
+
+    def _read(self) -> Iterator[Done]:
+        numbers = {_key(job.point): number for number, job in enumerate(self._jobs)}
+        self._file.seek(0)
+        content = self._file.read()
+        *lines, cut = content.split(b"\n")  # A crash can cut the last line.
+        for text in lines:
+            checksum, _, result = text.partition(b" ")
+            if checksum != self._checksum(result):
+                self.damaged += 1
+                continue
+            line = msgspec.json.decode(result, type=_Line)
+            yield Task(numbers[_key(line.point)], line.seed), TimedRun(line.run, line.seconds)
+        if cut:
+            self._file.truncate(len(content) - len(cut))
+
+    def _checksum(self, result: bytes) -> bytes:
+        return b"%08x" % crc32(result, crc32(self.path.name.encode()))
+
+    def add(self, task: Task, played: TimedRun) -> None:
+        """Write a result."""
+        line = _Line(self._jobs[task.job].point, task.seed, played.run, played.seconds)
+        result = msgspec.json.encode(line)
+        self._file.write(b"%s %s\n" % (self._checksum(result), result))
+        self._file.flush()
+        self.count += 1
+
+    def remove(self) -> None:
+        """Delete the file: the study is complete."""
+        self._file.close()
+        with contextlib.suppress(OSError):  # On Windows, an equal command may have it open.
+            remove(self.path, MOMENT_SECONDS)
+
+
+def _key(point: Mapping[str, Value]) -> str:
+    return json.dumps(point, sort_keys=True)

@@ -1,0 +1,213 @@
+"""An executor of worker processes, for the engine `processes`, studies and `simulate`.
+
+Each worker belongs to a thread here, its *slot*, which gives it one call at a time and waits. If a
+worker is lost, the thread starts another one and sends the same call again. A frozen worker delays
+no other. A standard `ProcessPoolExecutor` would break as a whole, cannot even be closed with a
+frozen process, and has at most 61 processes on Windows.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import logging
+import queue
+import threading
+from collections.abc import Callable
+from concurrent.futures import Executor, Future, InvalidStateError
+from functools import partial
+from typing import ParamSpec, TypeVar, cast
+
+from nonsuch.search.machine import (
+    ThreadsRefused,
+    refusals_told,
+    start_if_allowed,
+    tell_of_fewer,
+    workers_possible,
+)
+from nonsuch.subprocesses.worker import Call, Reply, Worker, WorkerLost
+from nonsuch.system.interruptible_waits import result_of
+
+REPEATS_MAX = 2
+"""How often a call is sent again. If it ends three workers, the call itself is the likely cause."""
+
+RETRY_SECONDS = 0.1
+"""How long to wait after a second loss in a row before a process is started again."""
+
+LOST = "lost a worker process, starting another: %s"
+
+P = ParamSpec("P")
+T = TypeVar("T")
+
+_log = logging.getLogger(__name__)
+
+
+class WorkerPool(Executor):
+    """`count` workers, each of which calls `prepare` first. `close` ends them.
+
+    If the system refuses threads, processes or files, there are fewer. If it refuses all threads,
+    this raises `ThreadsRefused`.
+    """
+
+    def __init__(self, count: int, prepare: Call = int, repeats_max: int = REPEATS_MAX) -> None:
+        self._prepare, self._repeats_max = partial(prepare), repeats_max
+        self._calls = queue.SimpleQueue[tuple[Future[object], partial[object]] | None]()
+        self._lock = threading.Lock()
+        self._closed = threading.Event()
+        self._workers: dict[int, Worker] = {}
+        self._starts: dict[threading.Thread, Future[None]] = {}
+        count = workers_possible(count)
+        try:
+            with self._lock:  # A thread that gives up waits until `_size` is known.
+                self._size = 0
+                while self._size < count and self._add_slot(self._size):
+                    self._size += 1
+        except KeyboardInterrupt:
+            self.close()
+            raise
+
+    def _add_slot(self, slot: int) -> bool:
+        start: Future[None] = Future()
+        name = f"nonsuch-slot-{slot}"
+        thread = threading.Thread(target=self._serve, args=(slot, start), name=name, daemon=True)
+        if slot == 0:
+            with refusals_told():
+                thread.start()
+        elif not start_if_allowed(thread):
+            return False
+        self._starts[thread] = start
+        return True
+
+    def slots(self) -> int:
+        """How many calls run at the same time."""
+        return self._size
+
+    def wait_until_ready(self) -> None:
+        """Wait for the start of all workers. Raises the error of `prepare`, or `WorkerLost`."""
+        for start in self._starts.values():
+            result_of(start)
+        result_of(self.submit(int))
+
+    def submit(self, fn: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> Future[T]:
+        """Have `fn(*args, **kwargs)` called in the next worker that is free.
+
+        The future fails with `WorkerLost` if the call loses too many workers, or after `close`.
+        """
+        future: Future[object] = Future()
+        with self._lock:
+            if self._closed.is_set():
+                raise RuntimeError("the worker processes were closed")
+            self._calls.put((future, cast("partial[object]", partial(fn, *args, **kwargs))))
+        return cast("Future[T]", future)
+
+    def close(self) -> None:
+        """Stop all calls, which then fail, and wait for the processes. Safe to call twice."""
+        with self._lock:
+            self._closed.set()
+            self._calls.put(None)
+            for worker in self._workers.values():
+                worker.kill()  # All at once: a second Ctrl-C may end the wait below.
+        for thread in self._starts:
+            thread.join()
+
+    # In the thread of a slot.
+
+    def _serve(self, slot: int, start: Future[None]) -> None:
+        try:
+            self._worker_of(slot)
+        except ThreadsRefused as reason:
+            if self._gives_up(reason):
+                return
+        except WorkerLost as reason:  # The first call tries again.
+            if not self._closed.is_set():
+                _log.warning(LOST, reason)
+        except BaseException as error:  # noqa: BLE001  # raised by `wait_until_ready`
+            start.set_exception(error)
+        finally:
+            settle(start, lambda: None)
+        for future, call in iter(self._calls.get, None):
+            if future.set_running_or_notify_cancel():
+                settle(future, partial(self._carry_out, slot, call))
+        self._calls.put(None)  # For the next thread.
+        self._end(slot)
+
+    def _gives_up(self, reason: ThreadsRefused) -> bool:
+        """Leave the work to the other slots, unless this is the last one."""
+        with self._lock:
+            if self._size == 1:
+                return False
+            self._size -= 1
+        tell_of_fewer(reason)
+        return True
+
+    def _carry_out(self, slot: int, call: partial[object]) -> object:
+        """Send the call to the slot's worker, and if that is lost, to the next one."""
+        losses = 0
+        while True:
+            try:
+                reply = self._ask(self._worker_of(slot), call)
+            except (WorkerLost, ThreadsRefused) as reason:
+                self._end(slot)
+                losses += 1
+                if self._closed.is_set():
+                    raise WorkerLost("the worker processes were closed") from None
+                if losses > self._repeats_max:
+                    raise WorkerLost(f"lost {losses} worker processes in a row: {reason}") from None
+                _log.warning(LOST, reason)
+            else:
+                return reply.value()
+            if losses > 1:
+                self._closed.wait(RETRY_SECONDS)
+
+    def _ask(self, worker: Worker, call: partial[object]) -> Reply:
+        worker.send(call)
+        while not (reply := worker.receive()).is_last:
+            self._hear(reply.result)
+        return reply
+
+    def _hear(self, note: object) -> None:
+        """For subclasses: take what a call has passed to `workers.tell`."""
+
+    def _worker_of(self, slot: int) -> Worker:
+        """The running worker, or a new one once it is prepared."""
+        if slot in self._workers:
+            return self._workers[slot]
+        if self._closed.is_set():
+            raise WorkerLost
+        worker = Worker()  # Not under the lock: an event loop may wait for it in `submit`.
+        with self._lock:
+            self._workers[slot] = worker
+            if self._closed.is_set():
+                worker.kill()
+        try:
+            self._ask(worker, self._prepare).value()
+        except BaseException:
+            self._end(slot)
+            raise
+        return worker
+
+    def _end(self, slot: int) -> None:
+        with self._lock:
+            worker = self._workers.pop(slot, None)
+        if worker is not None:
+            worker.end()
+
+
+def result_of_seed(future: Future[T], seed: int) -> T:
+    """Wait for the call that plays a seed. If it loses too many workers, say what to do."""
+    try:
+        return result_of(future)
+    except WorkerLost as reason:
+        raise WorkerLost(f"seed {seed}: {reason}; ask for fewer with --processes") from None
+
+
+def settle(future: Future[T], work: Callable[[], T]) -> None:
+    """Set the result or the error of `work` in a future, unless that was cancelled."""
+    if future.cancelled():
+        return
+    with contextlib.suppress(InvalidStateError):  # It was cancelled or settled meanwhile.
+        try:
+            result = work()
+        except BaseException as error:  # noqa: BLE001  # raised where the result is asked for
+            future.set_exception(error)
+        else:
+            future.set_result(result)

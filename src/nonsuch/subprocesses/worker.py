@@ -1,0 +1,241 @@
+"""A worker: a Python process that carries out calls for this one. This file has both ends.
+
+The engine `processes`, studies and `simulate` use workers through `subprocesses/executor.py`. A hasher
+(`hash_workers.py`) and the process of a GPU (`gpu/process.py`) are workers too. Calls and replies are
+pickles, which is safe because both ends are one program of one user.
+
+**If a worker ends, only its current call is lost.** The caller gets `WorkerLost`, logs the reason,
+and has the work done again: by a new worker, or by the other threads of its search.
+
+**No worker outlives its parent.** Ctrl-C in a terminal and a service manager send their signals to
+all processes of a program. Workers ignore them, because their parent ends them. If the parent is
+killed, the worker's standard input ends, and the thread that reads it ends the process.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import functools
+import gc
+import io
+import os
+import pickle
+import signal
+import subprocess
+import sys
+import threading
+import weakref
+from collections.abc import Callable
+from typing import TYPE_CHECKING, NamedTuple
+
+from nonsuch.errors import LocalError
+from nonsuch.search.machine import ThreadsRefused, refusal, refusals_told
+from nonsuch.subprocesses.interpreters import command_of, environment
+from nonsuch.system.console import take_input
+from nonsuch.system.interruptible_waits import ready
+from nonsuch.system.processes import KILLED, ending_of, wake_when_orphaned
+from nonsuch.system.worker_start import after_fork, ignore_keys, inherited_pipe, shut, start_python
+
+if TYPE_CHECKING:
+    from nonsuch.system.interruptible_waits import Pipe
+
+END_SECONDS = 5.0
+"""How long to wait for the end of a killed worker. One that a driver holds may never end."""
+
+_EXIT_REFUSED = 71
+"""The exit status of a worker that cannot start its threads: EX_OSERR of sysexits.h."""
+
+Call = Callable[[], object]
+
+
+class WorkerLost(LocalError):
+    """A worker has ended, or does not answer. The message says why."""
+
+
+class Reply(NamedTuple):
+    """The result or the error of a call. Replies that are not the last one come from `tell`."""
+
+    result: object
+    error: BaseException | None = None
+    is_last: bool = True
+
+    def value(self) -> object:
+        """Return the result, or raise the error."""
+        if self.error is not None:
+            raise self.error
+        return self.result
+
+
+class Worker:
+    """A process with `calls_max` pipes. Each pipe is for one call at a time.
+
+    `output` takes all that it prints, as in `subprocess`. If the system refuses the process or its
+    threads, this class, `send` or `receive` raises `ThreadsRefused`.
+    """
+
+    subject = "it"
+    """What the message of `WorkerLost` calls the process."""
+
+    def __init__(self, calls_max: int = 1, output: int | None = None) -> None:
+        try:
+            self.process, self._pipes = start_python(
+                command_of(__name__), environment(), calls_max, output
+            )
+        except BlockingIOError:  # The limit on threads holds for processes too.
+            raise refusal() from None
+        except OSError as error:
+            raise ThreadsRefused(f"cannot start a process: {error.strerror}") from None
+        assert self.process.stdin is not None
+        self._input = self.process.stdin
+        self._why_killed = ""
+        _workers.add(self)
+
+    def send(self, call: Call, pipe: int = 0) -> None:
+        """Have a function called there. Raises `WorkerLost`."""
+        data = pickle.dumps(call)
+        try:
+            self._pipes[pipe].send_bytes(data)
+        except OSError:
+            raise self._loss() from None
+
+    def has_reply(self, seconds: float, pipe: int = 0) -> bool:
+        """Wait a short time for a reply. Also true if the worker is lost: `receive` says why."""
+        with contextlib.suppress(OSError):
+            return ready(self._pipes[pipe], seconds)
+        return True
+
+    def receive(self, pipe: int = 0) -> Reply:
+        """Wait for the next reply. Raises `WorkerLost`."""
+        try:
+            data = self._pipes[pipe].recv_bytes()
+        except (EOFError, OSError):
+            raise self._loss() from None
+        reply: Reply = pickle.loads(data)
+        return reply
+
+    def interrupt(self, call: Call) -> None:
+        """Have a short function called at once, beside the current call. It gets no reply."""
+        with contextlib.suppress(OSError, ValueError):  # `receive` notices a lost process.
+            os.write(self._input.fileno(), pickle.dumps(call))
+
+    def kill(self, reason: str = "its process was ended") -> None:
+        """Kill the process; all calls fail with this reason. Any thread may call this."""
+        self._why_killed = self._why_killed or reason
+        self.process.kill()
+        for pipe in self._pipes:
+            shut(pipe)  # The system cannot end a process while a driver holds it.
+
+    def end(self) -> None:
+        """Kill the process, and wait for its end."""
+        self.kill()
+        self._status()
+        self._input.close()
+
+    def _status(self) -> int | None:
+        with contextlib.suppress(subprocess.TimeoutExpired):
+            self.process.wait(END_SECONDS)
+        return self.process.returncode
+
+    def _loss(self) -> WorkerLost | ThreadsRefused:
+        if self._why_killed or (status := self._status()) is None:
+            return WorkerLost(self._why_killed or f"{self.subject} has closed the connection")
+        if status == _EXIT_REFUSED:
+            return refusal()
+        if status == KILLED:
+            return WorkerLost(f"{self.subject} was killed, perhaps for lack of memory")
+        return WorkerLost(f"{self.subject} has ended with {ending_of(status)}{self._cause()}")
+
+    def _cause(self) -> str:
+        """What else a subclass knows about the end of the process."""
+        return ""
+
+
+def _leave_to_parent() -> None:
+    """In a process that was forked: close the pipes whose end tells workers of the parent's end."""
+    for worker in _workers:
+        worker._input.close()
+        for pipe in worker._pipes:
+            pipe.close()
+
+
+_workers: weakref.WeakSet[Worker] = weakref.WeakSet()
+after_fork(_leave_to_parent)
+
+
+# In the worker.
+
+
+_pipes: list[Pipe] = []
+
+
+def main() -> None:
+    """Carry out calls from the pipes in the arguments until the parent has ended."""
+    gc.disable()  # Until `_end_imports`.
+    ignore_keys()
+    signal.signal(signal.SIGTERM, signal.SIG_IGN)
+    wake_when_orphaned()
+    while os.open(os.devnull, os.O_WRONLY) < 2:  # In place of streams that the parent has closed.
+        pass
+    _pipes.extend(inherited_pipe(int(number)) for number in sys.argv[1:])
+    try:
+        with refusals_told():
+            threading.Thread(target=_follow_parent, args=(take_input(),), daemon=True).start()
+            for pipe in _pipes[1:]:
+                threading.Thread(target=_serve, args=(pipe,), daemon=True).start()
+    except ThreadsRefused:
+        os._exit(_EXIT_REFUSED)
+    sys.stdin = io.StringIO()  # Or `input` and `breakpoint` would wait for ever.
+    _serve(_pipes[0])
+
+
+def tell(note: object) -> None:
+    """In a call of a `WorkerPool`: send the parent something before the result."""
+    _pipes[0].send_bytes(pickle.dumps(Reply(note, is_last=False)))
+
+
+def _follow_parent(descriptor: int) -> None:
+    """Carry out what `Worker.interrupt` sends, and end the process when the parent has ended."""
+    try:
+        stream = os.fdopen(descriptor, "rb", closefd=False)
+        while True:
+            pickle.load(stream)()
+    finally:
+        os._exit(0)  # Also if a call never returns.
+
+
+def _serve(pipe: Pipe) -> None:
+    with contextlib.suppress(EOFError, OSError):
+        while True:
+            pipe.send_bytes(_pickled(_carry_out(pipe.recv_bytes())))
+    os._exit(0)  # Python would flush the output, and the parent is not there to take it.
+
+
+def _carry_out(data: bytes) -> Reply:
+    try:
+        call: Call = pickle.loads(data)
+        _end_imports()
+        return Reply(call())
+    except BaseException as error:  # noqa: BLE001  # raised again where the call came from
+        return Reply(None, error)
+    finally:
+        with contextlib.suppress(OSError, ValueError, AttributeError):  # It is closed, or None.
+            sys.stdout.flush()  # A call may print, and the worker is killed at the end.
+
+
+@functools.cache
+def _end_imports() -> None:
+    """The first call has imported its modules: many objects, and hardly any garbage to collect."""
+    gc.freeze()
+    gc.enable()
+
+
+def _pickled(reply: Reply) -> bytes:
+    """A reply as bytes. Results and errors that cannot be pickled become a `LocalError`."""
+    try:
+        data = pickle.dumps(reply)
+        if reply.error is not None:
+            pickle.loads(data)
+    except Exception as reason:  # noqa: BLE001  # a foreign class may raise anything
+        error = reply.error or reason
+        return pickle.dumps(Reply(None, LocalError(f"{type(error).__name__}: {error}")))
+    return data

@@ -1,0 +1,289 @@
+"""Sentences about what happened: one for each event, even if many nodes report it.
+
+A hundred nodes may refuse the same liar, and all agents notice when their coordinator dies. So
+reports with the same cause are merged into one sentence while they continue: only its number and
+its time change. It names up to `NAMED_MAX` nodes, and counts them if there are more. By default the
+cause is the kind of fact and the text without the names.
+
+If one node reports the same again and again, the sentence says how often. Frequent events, such as
+blocks, share one sentence until an event of another kind comes, so that they do not push out
+faults.
+
+At most `TOLD_MAX` sentences are kept, ordered by their latest report.
+
+A terminal cannot change a line that it has printed. It gets a line for each of the first few nodes,
+and then a line with the count each time that it has doubled.
+"""
+
+from __future__ import annotations
+
+import re
+from collections import deque
+from typing import NamedTuple
+
+import msgspec
+
+from nonsuch.basics.bounded_dict import Recent
+from nonsuch.text.formatting import plural
+from nonsuch.web.rows import Kind, Told, Weight
+from nonsuch.web.tables import Table
+
+TOLD_MAX = 300
+"""Sentences to keep."""
+
+TOLD_CHARACTERS_MAX = 400
+"""Longer sentences are cut. They may quote a peer."""
+
+PAUSE_SECONDS = 12.0
+"""Reports within this time are merged. A gossip miner repeats its report every ten seconds."""
+
+REPEATED_SECONDS_MAX = 60.0
+"""After this time a new sentence begins, even if the event continues."""
+
+CAUSES_MAX = 50
+"""Sentences that may still be merged. If there are more, the one with the oldest report ends."""
+
+MEMBERS_MAX = 1_000
+"""Nodes counted in one sentence; a picture has no more."""
+
+NAME_CHARACTERS_MAX = 128
+"""Longer names are cut. Our own have a dozen characters."""
+
+NAMED_MAX = 3
+"""Names in one sentence. More nodes are counted instead."""
+
+HASH_DIGITS_MIN = 32
+HASH_DIGITS_SHOWN = 10
+HASH_DIGITS_BEHIND_ZEROS = 6
+"""Digits of a hash to show after its leading zeros, if that is more than usual."""
+
+_HASH = re.compile(rf"\b(?:0x)?[0-9a-fA-F]{{{HASH_DIGITS_MIN},}}\b")
+_NUMBER = re.compile(r"\b[0-9a-fA-F]*[0-9][0-9a-fA-F.,:]*")
+
+
+_VERBS_OF_SEVERAL = {"was": "were", "has": "have", "is": "are"}
+
+
+def shortened(text: str) -> str:
+    """The text with shortened hashes."""
+    return _HASH.sub(_shortened, text).replace("….", "…")
+
+
+def general(reason: str) -> str:
+    """A reason without the hashes, numbers and addresses, to recognise the same reason again."""
+    return _NUMBER.sub("#", reason)
+
+
+def _shortened(found: re.Match[str]) -> str:
+    digits = found[0]
+    zeros = len(digits) - len(digits.lstrip("0x"))
+    return f"{digits[: max(HASH_DIGITS_SHOWN, zeros + HASH_DIGITS_BEHIND_ZEROS)]}…"
+
+
+class Again(NamedTuple):
+    """Text for repeated events: `what` happened, the number of times, and then the `rest`."""
+
+    what: str
+    rest: str = "."
+
+
+class Words:
+    """The text that follows the name in a sentence about one node, or the names of several.
+
+    `again` is the text for repeated events, without details that hold for one time only. Sentences
+    with the same `cause` are merged; by default the cause is `again`, or else the text. " was"
+    becomes " were" for several nodes, and so on.
+    """
+
+    __slots__ = ("after", "again", "cause")
+
+    def __init__(self, after: str, cause: str | None = None, again: Again | None = None) -> None:
+        self.after = _cut(after)
+        usual = after if again is None else "".join(again)
+        self.cause = (usual if cause is None else cause)[:TOLD_CHARACTERS_MAX]
+        self.again = None if again is None else Again(_cut(again.what), _cut(again.rest))
+
+    def text(self, who: str, members: int = 1, times: int = 1) -> str:
+        """The sentence about `members` nodes, reported `times` times."""
+        after = self.after
+        if self.again is not None and times > 1:
+            often = f" {times:,} times" if times > members else ""
+            after = f"{self.again.what}{often}{self.again.rest}"
+        if members > 1:
+            verb, space, rest = after[1:].partition(" ")
+            after = f" {_VERBS_OF_SEVERAL.get(verb, verb)}{space}{rest}"
+        return f"{who}{after}"[:TOLD_CHARACTERS_MAX]
+
+
+def _cut(words: str) -> str:
+    return shortened(words[: 2 * TOLD_CHARACTERS_MAX])
+
+
+class _Repeated(msgspec.Struct):
+    """A sentence that may still be merged: its key, times, nodes and number of reports."""
+
+    key: str
+    began: float
+    until: float
+    members: Recent[str, None] = msgspec.field(default_factory=lambda: Recent(MEMBERS_MAX))
+    times: int = 0
+
+    def takes(self, at: float) -> bool:
+        """Whether a report at this time belongs to the sentence."""
+        is_soon = abs(at - self.until) <= PAUSE_SECONDS
+        return is_soon and abs(at - self.began) <= REPEATED_SECONDS_MAX
+
+    def counts_on(self, name: str) -> bool:
+        """Whether the sentence stays clear with one more report about this node.
+
+        It counts either the nodes or the reports of one node: "3 miners joined" or "a joined 3
+        times". So a node that joins again does not change an earlier sentence about others.
+        """
+        if name in self.members:
+            return len(self.members) == 1
+        return self.times == len(self.members)
+
+    def add(self, name: str, at: float) -> None:
+        """Add a report about this node."""
+        self.members[name] = None
+        self.times += 1
+        self.until = max(self.until, at)
+
+    def who(self, noun: str) -> str:
+        """The names of the nodes, the latest last."""
+        names = list(self.members)
+        if len(names) > NAMED_MAX:
+            return plural(len(names), noun)
+        *others, last = names
+        return f"{', '.join(others)} and {last}" if others else last
+
+
+class _Frequent(NamedTuple):
+    """The latest sentence about a frequent event: its key and the number of events."""
+
+    key: str
+    what: str
+    times: int
+
+
+class Sentences:
+    """The sentences of a picture. `count` is how many were begun; their keys are 1 to `count`.
+
+    `reports` also counts those that were merged into an earlier sentence. `lines` are new lines for
+    a terminal. The reader removes them.
+    """
+
+    def __init__(self) -> None:
+        self.table = Table("told", Told, TOLD_MAX)
+        self.count = 0
+        self.reports = 0
+        self.lines: deque[str] = deque(maxlen=TOLD_MAX)
+        self._repeated = Recent[tuple[str, ...], _Repeated](CAUSES_MAX)
+        self._in_a_row: _Frequent | None = None
+
+    def tell(
+        self, at: float, node: str, text: str, kind: Kind = "info", weight: Weight | None = None
+    ) -> str:
+        """Add a sentence that is never merged. Returns its key.
+
+        Without a `weight`, successes and faults are notable, and all other sentences are routine.
+        """
+        text = shortened(text)[:TOLD_CHARACTERS_MAX]
+        self.reports += 1
+        self.lines.append(text)
+        return self._begin(at, node, text, kind, weight)
+
+    def _begin(self, at: float, node: str, text: str, kind: Kind, weight: Weight | None) -> str:
+        if weight is None:
+            weight = Weight.NOTABLE if kind in ("good", "fault") else Weight.ROUTINE
+        self.count += 1
+        key = str(self.count)
+        self.table.put(key, Told(at, node, text, kind, at, weight))
+        return key
+
+    def tell_of(
+        self,
+        at: float,
+        fact: str,
+        name: str,
+        noun: str,
+        words: Words,
+        kind: Kind = "info",
+        *,
+        weight: Weight | None = None,
+    ) -> None:
+        """Add a sentence about `name`, or add `name` to the sentence with the same cause.
+
+        `fact` is the kind of event, and `noun` the singular word for such nodes.
+        """
+        self.reports += 1
+        name = name[:NAME_CHARACTERS_MAX]
+        cause = (fact, noun, words.cause)
+        goes_on = self._repeated.pop(cause, None)
+        row = None if goes_on is None else self.table.get(goes_on.key)
+        is_counted = goes_on is None or words.again is None or goes_on.counts_on(name)
+        if goes_on is None or row is None or not (is_counted and goes_on.takes(at)):
+            goes_on = _Repeated(self._begin(at, name, "", kind, weight), at, at)
+            row = self.table.rows[goes_on.key]
+        count = len(goes_on.members)
+        goes_on.add(name, at)
+        self._repeated[cause] = goes_on
+        row.node = name
+        members = len(goes_on.members)
+        row.text = words.text(goes_on.who(noun), members, goes_on.times)
+        row.last = words.text(name) if words.again and goes_on.times > members else ""
+        row.until = goes_on.until
+        self.table.renew(goes_on.key)
+        if words.again is not None:
+            self._say(words.text(name), row.text, goes_on.times)
+        elif members > count:
+            self._say(words.text(name), row.text, members)
+
+    def tell_frequent(
+        self, at: float, node: str, text: str, what: str, kind: Kind = "info"
+    ) -> None:
+        """Add a sentence, or merge it into the latest one if that is about the same kind of event.
+
+        `what` is the text for several events, such as "blocks were solved".
+        """
+        self.reports += 1
+        text = shortened(text)
+        last = self._in_a_row
+        row = None if last is None else self.table.get(last.key)
+        if last is None or row is None or last.what != what or last.key != str(self.count):
+            key = self._begin(at, node, text[:TOLD_CHARACTERS_MAX], kind, Weight.ROUTINE)
+            last, row = _Frequent(key, what, 0), self.table.rows[key]
+        self._in_a_row = last = last._replace(times=last.times + 1)
+        if last.times > 1:
+            row.node, row.until = node, max(row.until, at)
+            row.text = f"{last.times:,} {what}; the last: {text}"[:TOLD_CHARACTERS_MAX]
+            row.last = text[:TOLD_CHARACTERS_MAX]
+            self.table.renew(last.key)
+        self._say(text[:TOLD_CHARACTERS_MAX], row.text, last.times)
+
+    def end(self) -> None:
+        """Merge nothing into the present sentences any more."""
+        self._repeated.clear()
+        self._in_a_row = None
+
+    def _say(self, own: str, text: str, count: int) -> None:
+        if count <= NAMED_MAX:
+            self.lines.append(own)
+        elif not count & (count - 1):
+            self.lines.append(f"So far, {text}")
+
+    def came(self, key: str, consequence: str) -> str:
+        """Add a consequence to a sentence. Returns the new text, or "" if the sentence is gone."""
+        row = self.table.get(key)
+        if row is None:
+            return ""
+        row.text = f"{row.text.removesuffix('.')}: {consequence}."[:TOLD_CHARACTERS_MAX]
+        self.reports += 1
+        self.table.touch(key)
+        self.lines.append(row.text)
+        return row.text
+
+    def check_invariants(self) -> None:
+        """Assert every invariant."""
+        for each in self._repeated.values():
+            assert 0 < len(each.members) <= each.times
