@@ -31,6 +31,9 @@
                                    stratum2, study, tabs, variants and web
     python3 dev.py files [FOLDER]  list the source files, and what each is for
     python3 dev.py docs            build the website in docs/_build; warnings are errors
+    python3 dev.py reference [--check]
+                                   write commands, limits, routes and Python names into the
+                                   Markdown files of docs; --check only lists the stale pages
     python3 dev.py wheel [FOLDER]  build a wheel in this folder (otherwise in dist)
     python3 dev.py version [X.Y.Z] print the version; or set it, and date the changelog
     python3 dev.py package [--tag vX.Y.Z]
@@ -888,7 +891,7 @@ def processes(arguments: list[str]) -> list[str]:
     if "no:xdist" in arguments or any(each.startswith(own_choice) for each in arguments):
         return []
     usable = len(os.sched_getaffinity(0)) if hasattr(os, "sched_getaffinity") else os.cpu_count()
-    given = os.environ.get("SLURM_CPUS_PER_TASK", "")  # As in nonsuch/system/limits.py.
+    given = os.environ.get("SLURM_CPUS_PER_TASK", "")  # As in nonsuch/system/resource_limits.py.
     usable = min(usable or 1, int(given)) if given.isdecimal() else usable
     # One more than there are processors, since many tests wait.
     count = min((usable or 1) + 1, TEST_PROCESSES_MAX)
@@ -970,6 +973,11 @@ def docs(arguments: list[str]) -> int:
     server = f"{'py' if WINDOWS else 'python3'} -m http.server -b 127.0.0.1 -d docs/_build/html"
     say(f"its folder play/ needs a server, such as: {server}")
     return 0
+
+
+def reference(arguments: list[str]) -> int:
+    """Write the generated parts of the documentation into its Markdown files."""
+    return become([enter(DEVELOPER), str(ROOT / "docs" / "generate.py"), *arguments])
 
 
 def wheel(arguments: list[str]) -> int:
@@ -1069,6 +1077,7 @@ COMMANDS: dict[str, Callable[[list[str]], int]] = {
     "bench": bench,
     "files": files,
     "docs": docs,
+    "reference": reference,
     "wheel": wheel,
     "version": version,
     "package": package,

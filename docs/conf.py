@@ -23,7 +23,7 @@ extensions = [
     "sphinx.ext.autodoc",
     "sphinx.ext.viewcode",
     "sphinx_copybutton",
-    "generated",
+    "plain_pages",
     "notebooks",
 ]
 exclude_patterns = ["_build"]

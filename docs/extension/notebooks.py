@@ -1,6 +1,6 @@
 """The notebooks of `examples/notebooks` on pages, with the results of a real kernel.
 
-These stand in comments, as the directives of `generated.py` do:
+These stand in comments, as directives do (`plain_pages.py`):
 
     {notebook} NAME         the notebook's cells, without its title
     {answer} NAME NUMBER    what the answer above it and the exercise's check print

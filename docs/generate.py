@@ -1,0 +1,468 @@
+"""Writes the reference into the Markdown files: `python3 dev.py reference [--check]`.
+
+It fills each block between `<!-- generated: KIND -->` and `<!-- /generated -->`. The kinds are:
+
+    overview        the commands, each with its summary
+    commands        their help, arguments and options
+    limits NAME     the settings and constants that `limits.py` has under this name
+    routes          the dashboard's API
+    names           the Python names of the `{eval-rst}` comment above the block
+    members         the same, with the methods and fields of classes
+
+The text is the same on every machine, because a test compares it with the files.
+"""
+
+from __future__ import annotations
+
+import argparse
+import ast
+import functools
+import importlib
+import inspect
+import itertools
+import os
+import re
+import sys
+from collections.abc import Iterable, Iterator, Sequence
+from pathlib import Path
+from typing import Any, NamedTuple
+from unittest import mock
+
+import limits
+import msgspec
+from typer.core import TyperGroup
+from typer.main import get_command
+
+from nonsuch import registry
+from nonsuch.cli.commands import app
+from nonsuch.settings import declared
+from nonsuch.text.program_name import program
+from nonsuch.web.actions import ACTIONS
+from nonsuch.web.openapi import description
+
+DOCS = Path(__file__).resolve().parent
+SOURCES = DOCS.parent / "src"
+COMMAND = "python3 dev.py reference"
+
+BLOCK = re.compile(r"(<!-- generated: (.+?) -->\n).*?(<!-- /generated -->)", re.DOTALL)
+
+
+# Markdown.
+
+
+def table(header: Sequence[str], rows: Iterable[Sequence[str]]) -> str:
+    """A table; each cell becomes one line."""
+    first, *others = (
+        "| " + " | ".join(one_line(cell).replace("|", "\\|") for cell in row) + " |"
+        for row in (header, *rows)
+    )
+    return "\n".join([first, "|" + "---|" * len(header), *others])
+
+
+def one_line(text: str) -> str:
+    """A text without line breaks."""
+    return " ".join(text.split())
+
+
+def escaped(text: str) -> str:
+    """A text of the program, whose only markup is `code` and *emphasis*."""
+    special = r"(`[^`]*`|\B\*[a-z]+\*\B)|\*|<(?=[\w/])"
+    return re.sub(special, lambda found: found[1] or f"\\{found[0]}", text)
+
+
+def number(value: float) -> str:
+    """A number with its digits in groups."""
+    return f"{int(value):,}" if value == int(value) and abs(value) < 1e16 else f"{value:g}"
+
+
+def quantity(name: str, value: float) -> str:
+    """A number with the unit that its name has."""
+    words = name.lower().split("_")
+    if "bytes" in words:
+        units = (("MiB", 2**20), ("KiB", 2**10), ("bytes", 1))
+        return next(f"{number(value // size)} {unit}" for unit, size in units if value % size == 0)
+    if "mebibytes" in words:
+        return f"{number(value)} MiB"
+    return f"{number(value)} s" if "seconds" in words else number(value)
+
+
+def bounds(least: float | None, most: float | None) -> str:
+    """The range of a number, or an empty text."""
+    if least is None:
+        return "" if most is None else f"at most {number(most)}"
+    return f"at least {number(least)}" if most is None else f"{number(least)} to {number(most)}"
+
+
+# The source. Only it has the docstrings of constants and fields.
+
+
+class Definition(NamedTuple):
+    """A name, and the statement of a module that defines it."""
+
+    module: str
+    name: str
+    statement: ast.stmt
+    docstring: str
+
+
+def file_of(module: str) -> Path:
+    """The file of a module of the package, in this checkout."""
+    path = SOURCES.joinpath(*module.split("."))
+    return path / "__init__.py" if (path / "__init__.py").exists() else path.with_suffix(".py")
+
+
+@functools.cache
+def parsed(path: Path) -> ast.Module:
+    """The syntax tree of a file."""
+    return ast.parse(path.read_bytes())
+
+
+def definitions(module: str, body: list[ast.stmt]) -> dict[str, Definition]:
+    """The names that some statements define. Assignments on adjacent lines share a docstring."""
+    found: dict[str, Definition] = {}
+    undocumented: list[str] = []
+    for before, statement in itertools.pairwise([None, *body]):
+        if before and statement.lineno != before.end_lineno + 1:
+            undocumented = []
+        match statement:
+            case ast.FunctionDef() | ast.AsyncFunctionDef() | ast.ClassDef():
+                # A property is documented at its getter, and overloads at their implementation.
+                if statement.name not in found or not found[statement.name].docstring:
+                    text = ast.get_docstring(statement) or ""
+                    found[statement.name] = Definition(module, statement.name, statement, text)
+            case ast.Assign(targets=[target]) | ast.AnnAssign(target=target):
+                names = [node.id for node in ast.walk(target) if isinstance(node, ast.Name)]
+                found |= {name: Definition(module, name, statement, "") for name in names}
+                undocumented += names
+            case ast.Expr(value=ast.Constant(value=str() as text)):
+                for name in undocumented:
+                    found[name] = found[name]._replace(docstring=inspect.cleandoc(text))
+                undocumented = []
+    return found
+
+
+def imports(tree: ast.Module) -> dict[str, tuple[str, str]]:
+    """For each name that a file imports with `from`: the module, and its name there."""
+    return {
+        alias.asname or alias.name: (node.module, alias.name)
+        for node in ast.walk(tree)
+        if isinstance(node, ast.ImportFrom)
+        for alias in node.names
+    }
+
+
+def definition(module: str, name: str) -> Definition:
+    """Where a name of a module comes from. It may be imported, or be a module itself."""
+    tree = parsed(file_of(module))
+    if found := definitions(module, tree.body).get(name):
+        return found
+    if origin := imports(tree).get(name):
+        return definition(*origin)
+    below = parsed(file_of(f"{module}.{name}"))
+    return Definition(f"{module}.{name}", name, below.body[0], ast.get_docstring(below))
+
+
+def members(found: Definition) -> dict[str, Definition]:
+    """The methods and fields of a class; none for anything else."""
+    is_class = isinstance(found.statement, ast.ClassDef)
+    return definitions(found.module, found.statement.body) if is_class else {}
+
+
+# Commands. Typer does not publish the classes of contexts and parameters.
+
+
+class Command(NamedTuple):
+    """A command as it is typed after `nonsuch`, its section of the help, and Typer's objects."""
+
+    name: str
+    section: str
+    summary: str
+    parser: Any
+    context: Any
+
+
+@functools.cache
+def all_commands() -> dict[str, Command]:
+    """The commands in the order of the help, without those of installed plug-ins."""
+    top = get_command(app())
+    with mock.patch.object(registry, "plug_ins", dict):
+        context = top.make_context("nonsuch", [], resilient_parsing=True)
+        return {command.name: command for command in commands_below(top, context)}
+
+
+def commands_below(group: Any, context: Any, above: Command | None = None) -> Iterator[Command]:
+    """The commands of a group, each followed by those below it."""
+    for section, summaries in group.commands.sections.items():
+        for word, summary in summaries.items():
+            parser = group.commands[word]
+            inner = parser.make_context(word, [], parent=context, resilient_parsing=True)
+            name = f"{above.name} {word}" if above else word
+            command = Command(name, above.section if above else section, summary, parser, inner)
+            yield command
+            if isinstance(parser, TyperGroup):
+                yield from commands_below(parser, inner, command)
+
+
+def command_link(name: str, page: str = "") -> str:
+    """A link to the part about a command."""
+    return f"[`nonsuch {name}`]({page}#nonsuch-{name.replace(' ', '-')})"
+
+
+def overview() -> Iterator[str]:
+    """A table for each section of the help."""
+    for section, group in itertools.groupby(all_commands().values(), lambda one: one.section):
+        rows = [(command_link(command.name), command.summary) for command in group]
+        yield table((section, "What it does"), rows)
+
+
+def commands() -> Iterator[str]:
+    """The help of all commands."""
+    for command in all_commands().values():
+        usage = " ".join(command.parser.collect_usage_pieces(command.context))
+        yield f"## nonsuch {command.name}"
+        yield f"```text\nnonsuch {command.name} {usage}\n```"
+        yield f"{command.summary}."
+        # Typer's text has the name of the program and the paths of this machine.
+        for paragraph in inspect.getdoc(inspect.unwrap(command.parser.callback)).split("\n\n"):
+            example = re.fullmatch(r"Example: (.+)", one_line(paragraph))
+            yield f"```sh\n{example[1]}\n```" if example else escaped(one_line(paragraph))
+        yield from parameter_tables(command.parser.get_params(command.context))
+        if epilog := one_line((command.parser.epilog or "").replace("\b", "")):
+            yield "The presets are [above](#presets)." if epilog.startswith("Presets") else epilog
+
+
+def parameter_tables(parameters: Sequence[Any]) -> Iterator[str]:
+    """The arguments and the options that the help shows."""
+    for kind in ("argument", "option"):
+        rows = [
+            (spelling(parameter), meaning(parameter), default(parameter))
+            for parameter in parameters
+            if parameter.param_type_name == kind and not parameter.hidden
+        ]
+        if rows:
+            yield table((kind.title(), "Meaning", "Default"), rows)
+
+
+def spelling(parameter: Any) -> str:
+    """A parameter as it is typed."""
+    if parameter.param_type_name == "argument":
+        return f"`{parameter.metavar}`"
+    flags = ", ".join([*sorted(parameter.opts, key=len), *parameter.secondary_opts])
+    return f"`{flags}`" if parameter.is_flag else f"`{flags}` {escaped(parameter.metavar)}"
+
+
+def meaning(parameter: Any) -> str:
+    """The help of a parameter, with its range."""
+    limit = bounds(getattr(parameter, "min", None), getattr(parameter, "max", None))
+    text = (parameter.help or "").replace(f"`{program()} ", "`nonsuch ")
+    return escaped(text) + (f" ({limit})" if limit else "")
+
+
+def default(parameter: Any) -> str:
+    """What counts if a parameter is left out."""
+    value = parameter.default
+    if parameter.required:
+        return "required"
+    if isinstance(parameter.show_default, str):
+        return escaped(parameter.show_default)
+    if parameter.secondary_opts:
+        return f"`{(parameter.opts if value else parameter.secondary_opts)[0]}`"
+    if not parameter.show_default or value is None or value is False or value in ("", (), []):
+        return ""
+    if isinstance(value, int | float):
+        return f"`{value:g}`" if value >= 1e16 else f"`{str(value).removesuffix('.0')}`"
+    return f"`{value}`"
+
+
+# Limits.
+
+
+def limit_tables(name: str) -> Iterator[str]:
+    """The settings of a network's nodes, and its constants."""
+    for command, settings in limits.SETTINGS.get(name, {}).items():
+        title = f"Setting of {command_link(command, '../reference/commands.md')}"
+        yield table((title, "Default", "Meaning"), setting_rows(command, settings))
+    yield table(("Fixed limit", "Value", "Explanation"), constant_rows(name))
+
+
+def setting_rows(command: str, settings: type) -> Iterator[tuple[str, str, str]]:
+    """The documented numbers of a class, each under the name of its option if it has one."""
+    fields = members(definition(settings.__module__, settings.__name__))
+    parameters = all_commands()[command].parser.params
+    options = {option.help: option.opts for option in parameters if option.help}
+    numbers = [
+        field
+        for field in msgspec.structs.fields(settings)
+        if type(field.default) in (int, float) and field.name not in limits.NOT_LIMITS
+        if field.name in fields and fields[field.name].docstring
+    ]
+    for text, group in itertools.groupby(numbers, lambda field: fields[field.name].docstring):
+        names, values = [], []
+        for field in group:
+            setting = declared(settings).get(field.name)
+            names.append(max(options.get(setting and setting.help, [field.name]), key=len))
+            values.append(quantity(field.name, field.default))
+        yield " and ".join(f"`{name}`" for name in names), " and ".join(values), escaped(text)
+
+
+def constant_rows(name: str) -> Iterator[tuple[str, str, str]]:
+    """The constants that `limits.FIXED` has under a name."""
+    tree = parsed(DOCS / "limits.py")
+    blocks = definitions("limits", tree.body)["FIXED"].statement.value
+    chosen = blocks.values[list(limits.FIXED).index(name)]
+    for label, written in zip(limits.FIXED[name], chosen.values, strict=True):
+        aliases = [node.id for node in ast.walk(written) if isinstance(node, ast.Name)]
+        found = [definition(*imports(tree)[alias]) for alias in aliases]
+        values = [
+            quantity(constant.name, getattr(limits, alias))
+            for constant, alias in zip(found, aliases, strict=True)
+        ]
+        if not found[0].docstring:
+            sys.exit(f"{found[0].module}.{found[0].name} needs a docstring for the reference")
+        yield label, " and ".join(values), escaped(found[0].docstring)
+
+
+# Routes.
+
+
+def routes() -> Iterator[str]:
+    """The routes that read, and those that act."""
+    document = description("pool")
+    schemas = document["components"]["schemas"]
+    reading, acting = [], []
+    for path, methods in document["paths"].items():
+        if operation := methods.get("get"):
+            reading.append((f"`GET {path}`", escaped(operation["description"])))
+        if operation := methods.get("post"):
+            needs = "yes" if ACTIONS[path].changes else "no"
+            request = request_text(operation, schemas)
+            acting.append((f"`POST {path}`", escaped(operation["description"]), request, needs))
+    yield table(("Route", "Answer"), reading)
+    yield table(("Route", "Effect", "Fields", "Needs `--control`"), acting)
+
+
+def request_text(operation: dict, schemas: dict) -> str:
+    """The fields in the path or the body of a request."""
+    if parts := operation.get("parameters"):
+        return "In the path: " + "; ".join(field_text(one["name"], one["schema"]) for one in parts)
+    if "requestBody" not in operation:
+        return ""
+    reference = operation["requestBody"]["content"]["application/json"]["schema"]["$ref"]
+    body = schemas[reference.rpartition("/")[2]]
+    fields = [
+        field_text(name, schema, is_optional=name not in body.get("required", ()))
+        for name, schema in body["properties"].items()
+    ]
+    return f"{'; '.join(fields)}. {escaped(body['description'])}"
+
+
+def field_text(name: str, schema: dict, *, is_optional: bool = False) -> str:
+    """A field with its type, or with the values that it may have."""
+    schema = next(one for one in schema.get("anyOf", [schema]) if one.get("type") != "null")
+    least, most = schema.get("minimum"), schema.get("maximum", 2**64)
+    if "enum" in schema:
+        words = [f"`{value}`" for value in sorted(schema["enum"])]
+    else:
+        words = [schema["type"], *([bounds(least, most)] if most < 2**32 else [])]
+    return f"`{name}` ({', '.join(words + ['optional'] * is_optional)})"
+
+
+# Python names.
+
+_DIRECTIVE = re.compile(r"^\.\. auto(\w+):: (\S+)(?:\n +:members: (.+))?", re.MULTILINE)
+
+
+def name_tables(page: Path, above: str, *, has_members: bool) -> Iterator[str]:
+    """What the website shows with autodoc, by the directives of the last comment above a block."""
+    tables: dict[str, dict[str, Definition]] = {}
+    for kind, path, chosen in _DIRECTIVE.findall(above.rpartition("<!-- {eval-rst}")[2]):
+        module, _, name = (path, "", "") if kind == "module" else path.rpartition(".")
+        names = [name] if name else chosen.split(", ") if chosen else public_names(module)
+        tables.setdefault(module, {}).update({one: definition(module, one) for one in names})
+    for module, found in tables.items():
+        rows = [row for one in found.items() for row in name_rows(page, *one, has_members)]
+        if rows:
+            yield table((f"`{module}`", "Summary"), rows)
+
+
+def public_names(module: str) -> list[str]:
+    """The names of `__all__`; without it, those that the module defines."""
+    defined = definitions(module, parsed(file_of(module)).body)
+    if "__all__" in defined:
+        return sorted(importlib.import_module(module).__all__, key=str.lower)
+    return [name for name in defined if not name.startswith("_")]
+
+
+def name_rows(
+    page: Path, name: str, found: Definition, has_members: bool
+) -> Iterator[tuple[str, str]]:
+    """A documented name with a link to its file, and perhaps its members."""
+    if found.docstring:
+        link = Path(os.path.relpath(file_of(found.module), page.parent)).as_posix()
+        yield f"[`{name}`]({link})", summary(found)
+    for member in members(found).values() if has_members else ():
+        if member.docstring and not member.name.startswith("_"):
+            yield f"`{name}.{member.name}`", summary(member)
+
+
+def summary(found: Definition) -> str:
+    """The first paragraph of a docstring."""
+    return escaped(found.docstring.partition("\n\n")[0])
+
+
+# Pages.
+
+
+def paragraphs(page: Path, block: re.Match[str]) -> Iterator[str]:
+    """The content of a block."""
+    match block[2].split():
+        case ["overview"]:
+            return overview()
+        case ["commands"]:
+            return commands()
+        case ["limits", name] if name in limits.FIXED:
+            return limit_tables(name)
+        case ["routes"]:
+            return routes()
+        case ["names" | "members" as kind]:
+            return name_tables(page, block.string[: block.start()], has_members=kind == "members")
+    sys.exit(f"{page.name}: unknown block {block[2]!r}; see the kinds in docs/generate.py")
+
+
+def renewed(page: Path, text: str) -> str:
+    """The text of a page, with all its blocks written again."""
+    if (
+        not text.count("<!-- generated:")
+        == text.count("<!-- /generated")
+        == len(BLOCK.findall(text))
+    ):
+        sys.exit(f"{page.name}: each <!-- generated: KIND --> needs one <!-- /generated --> below")
+
+    def filled(block: re.Match[str]) -> str:
+        return "\n\n".join([block[1].strip(), *paragraphs(page, block), block[3]])
+
+    return BLOCK.sub(filled, text)
+
+
+def main() -> int:
+    """Renew the pages, or only compare them. The result is the exit code."""
+    parser = argparse.ArgumentParser(prog=COMMAND, description="Write the generated reference.")
+    parser.add_argument("--check", action="store_true", help="only list the pages that are stale")
+    parser.add_argument("pages", nargs="*", type=Path, help="Markdown files; default: all in docs")
+    arguments = parser.parse_args()
+    is_stale = False
+    for page in arguments.pages or sorted(set(DOCS.rglob("*.md")) - set(DOCS.glob("_build/**/*"))):
+        text = page.read_text(encoding="utf-8")
+        if (wanted := renewed(page.resolve(), text)) == text:
+            continue
+        if arguments.check:
+            is_stale = True
+            print(f"{page} differs from the code; run `{COMMAND}`")
+        else:
+            page.write_text(wanted, encoding="utf-8", newline="\n")
+            print(f"wrote {page}")
+    return int(is_stale)
+
+
+if __name__ == "__main__":
+    sys.exit(main())
