@@ -18,7 +18,7 @@ import pytest
 
 SLOW = {
     "browsers and notebooks": ("browser", "notebooks", "web/test_tab.py"),
-    "the website and the manual": ("test_documentation.py", "test_pasting.py", "test_site.py"),
+    "the website and the manual": ("test_manual.py", "test_pasting.py", "test_site.py"),
     "installations and services": ("lab", "test_dev.py", "test_release.py"),
     "other systems": ("macos", "search/test_emulated.py", "windows"),
     "clusters and GPU drivers": ("search/engines", "search/test_gpu_process.py"),

@@ -8,7 +8,7 @@ from hashlib import sha256
 
 import pytest
 
-from tests.test_docs import ROOT
+from tests.test_readme import ROOT
 
 
 def nonce_for(challenge, *, has_work=True):

@@ -16,8 +16,8 @@ import pytest
 
 from tests.browser.conftest import CHROMIUM
 from tests.needs import lacks
-from tests.test_docs import OPTIONS, ROOT
-from tests.test_documentation import DOCS, PAGES
+from tests.test_manual import DOCS, PAGES
+from tests.test_readme import OPTIONS, ROOT
 
 BUILD_SECONDS_MAX = 300
 """Sphinx takes a quarter of a minute, and a whole one on a busy machine."""

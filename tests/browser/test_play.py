@@ -25,13 +25,13 @@ import pytest
 from playwright.sync_api import Browser, Frame, FrameLocator, Locator, Page, expect
 
 from nonsuch import registry
-from nonsuch.play.shows import network_show
+from nonsuch.play.launcher import network_show
 from nonsuch.study.experiments import EXPERIMENTS
 from tests.browser.conftest import NO_STORAGE, TWO_ROWS
 from tests.browser.test_access import AXE, _violations
 from tests.browser.test_pool_jobs import press_each_button, submit_endless
 from tests.needs import lacks
-from tests.test_docs import ROOT
+from tests.test_readme import ROOT
 
 WAIT_MS = 120_000
 SANDBOX = "allow-scripts allow-same-origin allow-forms allow-modals allow-downloads"

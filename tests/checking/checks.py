@@ -9,9 +9,9 @@ from pathlib import Path
 import pytest
 
 from nonsuch.checking.results import PROGRAM, Message, Report, Result, Verdict, details
-from nonsuch.checking.running import Order, check
+from nonsuch.checking.runner import Order, check
 from nonsuch.cli.commands.check import role_named
-from tests.test_docs import ROOT
+from tests.test_readme import ROOT
 
 PROGRAMS = Path(__file__).parent / "programs"
 """A correct program for each role, written from its task, with a switch for each usual mistake."""

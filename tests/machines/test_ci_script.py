@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 
 from tests.macos.conftest import MODEL
-from tests.test_docs import ROOT
+from tests.test_readme import ROOT
 
 BASH = os.environ.get("NONSUCH_TESTS_BASH") or shutil.which("bash", path="/bin")
 SCRIPT = ROOT / ".ci" / "run"

@@ -20,7 +20,7 @@ from tests.cli.test_help import COMMANDS
 from tests.machines.models import Machine, python
 from tests.ports import free_ports
 from tests.processes.test_up import HAPPENS_SECONDS, Command
-from tests.test_docs import README, ROOT, TYPED
+from tests.test_readme import README, ROOT, TYPED
 
 pytestmark = [pytest.mark.linux, pytest.mark.slow, pytest.mark.timeout(900)]
 

@@ -11,7 +11,7 @@ import pytest
 from tests.machines.models import NO_QUOTA, Machine, python
 from tests.ports import free_port
 from tests.processes.test_up import HAPPENS_SECONDS, Command
-from tests.test_docs import ROOT
+from tests.test_readme import ROOT
 
 pytestmark = [pytest.mark.posix, pytest.mark.slow]
 
@@ -86,7 +86,7 @@ def test_eight_peers_get_their_marks(on, tmp_path: Path, limit, pace: str) -> No
 
 WORKERS = """
 import sys
-from nonsuch.search.workerpool import WorkerPool
+from nonsuch.subprocesses.executor import WorkerPool
 pool = WorkerPool(int(sys.argv[1]))
 pool.wait_until_ready()
 files = [open(sys.executable, "rb") for _ in range(32)]

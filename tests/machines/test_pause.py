@@ -26,7 +26,7 @@ from tests.machines.test_commands import CONTROLLED, STORIES, TROUBLE
 from tests.ports import free_ports
 from tests.processes.conftest import Network
 from tests.processes.test_up import HAPPENS_SECONDS, Command
-from tests.test_docs import ROOT
+from tests.test_readme import ROOT
 
 pytestmark = [pytest.mark.linux, pytest.mark.slow, pytest.mark.timeout(1800)]
 

@@ -7,10 +7,10 @@ import pytest
 from nonsuch.cli.commands import up
 from nonsuch.fleets.processes import NODES_MAX
 from nonsuch.search import machine
-from nonsuch.search.choice import threads_or_default
-from nonsuch.system.limits import SLURM_VARIABLE, processor_count
+from nonsuch.search.scanner_choice import threads_or_default
+from nonsuch.system.resource_limits import SLURM_VARIABLE, processor_count
 from tests.machines.models import NO_QUOTA, Machine, python
-from tests.test_docs import ROOT
+from tests.test_readme import ROOT
 
 COUNTED = "from nonsuch.search.machine import default_threads; print(default_threads())"
 

@@ -21,7 +21,7 @@ from tests.macos.conftest import MODEL
 from tests.needs import IPV6
 from tests.ports import free_port
 from tests.processes.test_up import ALIVE, HAPPENS_SECONDS, QUICK_WORK, Command, with_blocks_of
-from tests.test_docs import COMMANDS, ROOT, TYPED, stable
+from tests.test_readme import COMMANDS, ROOT, TYPED, stable
 
 pytestmark = [pytest.mark.posix, IPV6]  # Each Mac has the address ::1.
 

@@ -24,7 +24,7 @@ from tests.cli.conftest import run_here
 from tests.ports import free_port
 from tests.processes.conftest import EVENT_SECONDS, Network
 from tests.search.test_published import PUBLISHED
-from tests.test_docs import ROOT
+from tests.test_readme import ROOT
 from tests.work.test_formats import NOSTR
 
 TOKEN = "open sesame"

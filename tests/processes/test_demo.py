@@ -1,4 +1,4 @@
-"""`nonsuch up --demo`, the README's first command. `test_docs.py` compares its lines."""
+"""`nonsuch up --demo`, the README's first command. `test_readme.py` compares its lines."""
 
 from __future__ import annotations
 

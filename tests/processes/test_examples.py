@@ -25,7 +25,7 @@ import pytest
 from tests import controls
 from tests.ports import free_ports
 from tests.processes.conftest import EVENT_SECONDS
-from tests.test_docs import ROOT
+from tests.test_readme import ROOT
 
 VECTORS = json.loads((ROOT / "tests" / "data" / "race.json").read_text("utf-8"))["vectors"]
 

@@ -11,13 +11,13 @@ import sys
 import pytest
 
 import nonsuch
-from nonsuch.live.folders import remove_abandoned
-from nonsuch.networks.pool.fleets.supervised import Supervised
+from nonsuch.live.data_folders import remove_abandoned
+from nonsuch.networks.pool.fleets.local_processes import Supervised
 from nonsuch.system import fork_server
 from tests import controls
 from tests.processes.conftest import exact
 from tests.processes.local_pools import script, wait_until_gone
-from tests.test_docs import ROOT
+from tests.test_readme import ROOT
 from tests.windows import consoles
 
 FIRST_PROGRAM = """\

@@ -11,12 +11,12 @@ import runpy
 
 import pytest
 
-from nonsuch.basics.intervals import NORMAL_95
+from nonsuch.basics.confidence_intervals import NORMAL_95
 from nonsuch.study.experiments import EXPERIMENTS
-from nonsuch.study.finding import find
+from nonsuch.study.loading import find
+from nonsuch.study.parameter_values import Given, points_of
 from nonsuch.study.statistics import Estimate, distance
-from nonsuch.study.values import Given, points_of
-from tests.test_docs import ROOT
+from tests.test_readme import ROOT
 
 PAGES = ROOT / "docs" / "study"
 OWN_OPTIONS = ("--seed", "--precision", "--plot")

@@ -35,7 +35,7 @@ from tests.processes.test_up import (
     wait_until_dead,
     with_blocks_of,
 )
-from tests.test_docs import COMMANDS, ROOT, TYPED, stable
+from tests.test_readme import COMMANDS, ROOT, TYPED, stable
 from tests.windows import consoles
 
 pytestmark = [

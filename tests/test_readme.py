@@ -1,4 +1,4 @@
-"""What the documents say is so: their code runs, their commands answer, their lists are complete.
+"""The README and the documents beside it: their code runs, and their commands and links work.
 
 Blocks of the documents, by the word behind the three backquotes:
 
@@ -12,7 +12,6 @@ run: its commands must parse, and its nonces must have the hashes that it shows.
 
 from __future__ import annotations
 
-import doctest
 import re
 import shlex
 import subprocess
@@ -26,14 +25,10 @@ from typer.core import TyperGroup
 from typer.main import get_command
 
 import nonsuch
-from nonsuch import PRESETS
 from nonsuch.cli.commands import app
 
 ROOT = Path(__file__).parents[1]
 README = (ROOT / "README.md").read_text(encoding="utf-8")
-REFERENCE = (ROOT / "docs" / "reference" / "commands.md").read_text(encoding="utf-8")
-ARCHITECTURE = (ROOT / "ARCHITECTURE.md").read_text(encoding="utf-8")
-PACKAGE = ROOT / "src" / "nonsuch"
 
 PROGRAMS = ("nonsuch ", "python3 dev.py run ")
 DEV_OPTIONS = {"--without-llvmlite", "--lowest-versions", "--fix", "--all", "--macos", "--mutants"}
@@ -91,13 +86,6 @@ TYPED = re.findall(r"python3 dev\.py run ([^`\n]+)", README) + re.findall(
 """The arguments of all commands of the README, also in its sentences and tables."""
 
 
-def section(title: str) -> str:
-    """The part of the reference below a heading that begins with `title`, up to the next one."""
-    found = re.search(rf"^#+ {title}\b.*?$(.*?)(?=^#|\Z)", REFERENCE, re.MULTILINE | re.DOTALL)
-    assert found, f"the reference has no part {title!r}"
-    return found[1]
-
-
 # The README's code.
 
 
@@ -112,13 +100,6 @@ def test_the_pool_in_the_readme_gives_the_answer_of_the_demonstration(capsys) ->
     (block,) = blocks(README, "python")
     exec(block.text, {})
     assert f"nonce    {capsys.readouterr().out}" in README
-
-
-@pytest.mark.without_llvmlite
-def test_the_package_s_own_example_runs() -> None:
-    result = doctest.testmod(nonsuch)
-    assert result.attempted > 0
-    assert result.failed == 0
 
 
 # The README's commands.
@@ -149,7 +130,7 @@ def test_the_readme_has_a_command_with_its_output() -> None:
     assert any(command.is_run for command in COMMANDS)
 
 
-# The lists of the reference.
+# The options and links of the documents.
 
 
 SAID_ELSEWHERE = {"pool"}
@@ -197,66 +178,11 @@ def test_no_document_names_an_option_that_does_not_exist(document: str) -> None:
     assert named <= {"--version", *DEV_OPTIONS}.union(*OPTIONS.values())
 
 
-def test_the_reference_has_exactly_the_presets_that_there_are() -> None:
-    named = re.findall(r"^\| `([a-z]+)` \|", section("Presets"), re.MULTILINE)
-    assert named == list(PRESETS)
-
-
-@pytest.mark.parametrize("code", ["0", "1", "2", "130"])
-def test_the_reference_explains_every_exit_code(code: str) -> None:
-    assert re.search(rf"^\| {code}\b", section("Exit codes"), re.MULTILINE)
-
-
-def test_the_reference_names_every_environment_variable_that_the_package_reads() -> None:
-    sources = "".join(path.read_text(encoding="utf-8") for path in PACKAGE.rglob("*.py"))
-    assert set(re.findall(r"NONSUCH_[A-Z_]+", REFERENCE)) == set(
-        re.findall(r"NONSUCH_[A-Z_]+", sources)
-    )
-
-
 @pytest.mark.parametrize("document", ["README.md", "ARCHITECTURE.md", "CONTRIBUTING.md"])
 def test_every_link_to_a_file_leads_somewhere(document: str) -> None:
     text = (ROOT / document).read_text(encoding="utf-8")
     for target in re.findall(r"\]\(([^)#:]+)\)", text):
         assert (ROOT / target).exists(), target
-
-
-# The map.
-
-
-def folders(tree: str) -> list[str]:
-    """The paths of a drawn tree: names indented by two spaces a level, words behind them."""
-    found: list[str] = []
-    above: list[str] = []
-    for line in tree.splitlines():
-        name = line.split()[0]
-        level = (len(line) - len(line.lstrip())) // 2
-        above[level:] = [name]
-        found.append("".join(above))
-    return found
-
-
-def test_the_map_shows_exactly_the_folders_that_exist() -> None:
-    drawn = [block.text for block in blocks(ARCHITECTURE, "text")]
-    (mapped,) = (folders(text) for text in drawn if text.startswith("src/nonsuch/\n"))
-    there = {path.parent.relative_to(ROOT).as_posix() for path in PACKAGE.rglob("*.py")}
-    parts = re.compile(r".*/(networks/\w+|study)/(check|cli|fleets|scenarios|web)")  # In a table.
-    assert sorted(mapped) == sorted(f"{folder}/" for folder in there if not parts.fullmatch(folder))
-
-
-@pytest.mark.slow
-def test_the_list_of_files_says_what_each_is_for() -> None:
-    command = [sys.executable, str(ROOT / "dev.py"), "files"]
-    listed = subprocess.run(command, capture_output=True, encoding="utf-8", check=True).stdout
-    told = dict(line.split(maxsplit=1) for line in listed.splitlines())
-    assert set(told) == {path.relative_to(ROOT).as_posix() for path in PACKAGE.rglob("*.py")}
-
-
-def test_every_file_that_the_map_names_exists() -> None:
-    named = re.findall(r"(?:\w+/)+\w+\.(?:py|js)\b", ARCHITECTURE)
-    assert named
-    for name in named:
-        assert any((at / name).exists() for at in (PACKAGE, ROOT, PACKAGE / "networks/pool")), name
 
 
 def test_the_latest_release_in_the_changelog_has_this_version() -> None:

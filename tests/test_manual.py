@@ -1,6 +1,6 @@
-"""What the documentation says is so: its commands parse, and its scripts run.
+"""What the pages in `docs/` say is so: their commands parse, and their scripts run.
 
-Its fenced blocks are read as those of the README are (`test_docs.py`). Of a `console` block that is
+Fenced blocks are read as those of the README are (`test_readme.py`). Of a `console` block that is
 not marked as `not run`, every line that the command prints must stand below it, but for `work`. A
 `sh` block may hold other programs too; what it asks of nonsuch must parse. A `python` block is a
 doctest if it begins with `>>>`, else a program. A `py` block shows lines of a script that the page
@@ -30,7 +30,7 @@ from nonsuch.cli.commands import app
 from nonsuch.cli.commands.files import SAMPLES
 from nonsuch.system import quoting
 from tests.cli.conftest import run_here
-from tests.test_docs import ROOT, TYPED, Command, blocks, stable
+from tests.test_readme import ROOT, TYPED, Command, blocks, stable
 
 DOCS = ROOT / "docs"
 PAGES = sorted(path for path in DOCS.rglob("*.md") if "_build" not in path.parts)
@@ -271,7 +271,7 @@ def test_a_page_reads_well_as_a_plain_file(page: Path) -> None:
 @pytest.mark.parametrize("network", ["pool", "race", "peer"])
 def test_the_table_of_messages_has_each_tag_with_its_fields_in_order(network: str) -> None:
     text = (DOCS / "networks" / f"{network}.md").read_text(encoding="utf-8")
-    ((module, table),) = re.findall(r"<!-- \{messages\} (\S+) -->(.*?)<!-- end", text, re.DOTALL)
+    ((module, table),) = re.findall(r"<!-- messages of (\S+) -->(.*?)\n\n", text, re.DOTALL)
     rows = re.findall(r"^\| `(\S+)` \|([^|]*)\|", table, re.MULTILINE)
     assert {tag: tuple(re.findall(r"\w+", fields)) for tag, fields in rows} == {
         each.__struct_config__.tag: each.__struct_fields__
