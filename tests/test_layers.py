@@ -40,7 +40,7 @@ MAY_IMPORT = {
     "effects": {"node"},
     "tally": {"reporting", "node"},
     "class_lists": {"text", "basics", "errors"},
-    "subprocesses": {"system", "errors"},
+    "subprocesses": {"system", "basics", "errors"},
     "search": {"subprocesses", "system", "text", "basics", "work", "errors"},
     "chain": {"reporting", "basics", "work", "errors"},
     "core": {"basics", "reporting", "node", "errors"},

@@ -17,7 +17,7 @@ from nonsuch.errors import LocalError
 from nonsuch.search.arguments import first_question, subject_of
 from nonsuch.search.findings import Outcome
 from nonsuch.search.halt import Halt
-from nonsuch.search.machine import refusals_told
+from nonsuch.subprocesses.refused_threads import refusals_explained
 from nonsuch.search.progress import Progress
 from nonsuch.search.searcher import PROGRESS_SECONDS, search
 from nonsuch.search.shortcuts import first_proof
@@ -91,7 +91,7 @@ async def awaited(work: Callable[[Watching, Halt], T], progress: Watching, halt:
     if raised:
         searching.exception()  # It is only the effect of the halt.
         raise raised[0]
-    with refusals_told():
+    with refusals_explained():
         return searching.result()
 
 

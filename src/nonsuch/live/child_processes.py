@@ -23,7 +23,7 @@ from typing import cast
 
 from nonsuch.errors import LocalError
 from nonsuch.live.tcp import reason_of
-from nonsuch.search.machine import refusal, refusals_told
+from nonsuch.subprocesses.refused_threads import refusal_error, refusals_explained
 from nonsuch.subprocesses.interpreters import command_of, environment
 from nonsuch.system import fork_server
 from nonsuch.system.processes import PARENT_VARIABLE, Group, Lifeline, parent_waiter
@@ -115,12 +115,12 @@ class Children:
         group = Group(self._lifeline)
         process = self._processes[child.name] = _Process(child.name, group, self._hear, self._died)
         try:
-            with refusals_told():
+            with refusals_explained():
                 await self._spawn(child, group, process)
         except BaseException as error:
             process.ended.set()
             if isinstance(error, BlockingIOError):  # The limit on threads holds for processes too.
-                raise refusal() from None
+                raise refusal_error() from None
             if not isinstance(error, OSError | ValueError):
                 raise
             raise LocalError(f"cannot start {child.name}: {reason_of(error)}") from None
@@ -309,7 +309,7 @@ def end_with_parent() -> None:
     if (wait := parent_waiter()) is not None:
         watch = threading.Thread(target=_watch, args=(wait,), name="nonsuch-parent", daemon=True)
         _watches.append(watch)
-        with refusals_told():
+        with refusals_explained():
             watch.start()
 
 

@@ -22,7 +22,7 @@ from nonsuch.errors import LocalError
 from nonsuch.live.child_processes import end_with_parent
 from nonsuch.live.driver import Node
 from nonsuch.search.engines.background_loop import run_beside
-from nonsuch.search.machine import may_start
+from nonsuch.subprocesses.refused_threads import may_start_threads
 from nonsuch.system.event_loop import crowd_loop, new_loop, run_in_loop
 from nonsuch.system.open_files import open_files_max
 from nonsuch.system.signals import ENDING
@@ -63,7 +63,7 @@ def run(
     work = functools.partial(_run, make, beside, takes_signals=takes_signals)
     if _has_loop():  # As a notebook has. There Ctrl-C raises `KeyboardInterrupt`.
         return run_beside(lambda _: work())
-    return run_in_loop(work(), (lambda: crowd_loop(may_start)) if crowd else new_loop)
+    return run_in_loop(work(), (lambda: crowd_loop(may_start_threads)) if crowd else new_loop)
 
 
 def run_until_signal(work: Callable[[], Awaitable[object]]) -> int:

@@ -12,8 +12,8 @@ import os
 import time
 from typing import TypedDict
 
+from nonsuch.basics.once_log import log_once
 from nonsuch.errors import LocalError, shown, whole_number
-from nonsuch.search.once_log import log_once
 from nonsuch.search.target_options import Wanted, Wording
 from nonsuch.work import hashcash
 from nonsuch.work.hashes import OwnFunction

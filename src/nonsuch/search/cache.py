@@ -17,7 +17,7 @@ from pathlib import Path
 
 import platformdirs
 
-from nonsuch.search.once_log import log_once
+from nonsuch.basics.once_log import log_once
 from nonsuch.system.files import MOMENT_SECONDS, remove, replace
 from nonsuch.system.permissions import create_private, only_we_write, private_folder
 

@@ -28,7 +28,7 @@ from nonsuch.search.generators.hashes.algorithm import Algorithm, State
 from nonsuch.search.generators.hashes.sha256 import SHA256
 from nonsuch.search.generators.midstates import midstate
 from nonsuch.search.generators.trace import Layout
-from nonsuch.search.machine import start_if_allowed
+from nonsuch.subprocesses.refused_threads import start_if_allowed
 
 CODE_WORTH_NONCES = 150_000
 """What `hashlib` hashes in 0.1 s, and what is worth getting faster code."""

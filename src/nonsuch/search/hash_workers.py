@@ -20,12 +20,12 @@ from functools import partial
 from math import inf
 from typing import cast
 
+from nonsuch.basics.once_log import log_once
 from nonsuch.errors import LocalError
 from nonsuch.search.halt import Halt
-from nonsuch.search.machine import start_if_allowed
-from nonsuch.search.once_log import log_once
 from nonsuch.search.scanners import HASHLIB_STEP_NONCES, HashlibScanner, Hits, hits_of
 from nonsuch.search.semaphore import Stock
+from nonsuch.subprocesses.refused_threads import start_if_allowed
 from nonsuch.subprocesses.worker import Worker, WorkerLost
 from nonsuch.system.clock import monotonic
 from nonsuch.system.worker_start import after_fork

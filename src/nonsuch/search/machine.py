@@ -1,9 +1,8 @@
-"""How many threads and how much memory a search uses, and what if the system refuses a thread."""
+"""How many threads and how much memory a search uses."""
 
 from __future__ import annotations
 
 import contextlib
-import logging
 import math
 import os
 import threading
@@ -12,16 +11,9 @@ from collections.abc import Iterator
 
 from nonsuch.errors import LocalError
 from nonsuch.search.halt import Halt
-from nonsuch.search.once_log import log_once
 from nonsuch.search.semaphore import Stock
 from nonsuch.system.memory_pages import Pages
-from nonsuch.system.open_files import count_with_files, files_advice
-from nonsuch.system.resource_limits import (
-    memory_limit,
-    processor_count,
-    processor_quota,
-    thread_limits,
-)
+from nonsuch.system.resource_limits import memory_limit, processor_count, processor_quota
 from nonsuch.system.worker_start import after_fork
 from nonsuch.work.hashes import HashFunction
 
@@ -31,96 +23,16 @@ MEMORY_SHARE = 0.5
 THREADS_MAX = 1024
 """Few machines have more processors; a typing error should not exhaust a machine."""
 
-WORKER_FILES = 6
-"""The pipes of a worker process while it starts. Two of them stay."""
-
 THREAD_MEBIBYTES = 256
 """What a thread may take to compute several hashes at once, unless its node has another limit."""
 
 _THREAD_VARIABLE = "_NONSUCH_THREAD_MEBIBYTES"
 """That other limit is in the environment, so that worker processes inherit it."""
 
-_REFUSED = "can't start new thread"
-"""How Python says that the system refused a thread; the type of that error is RuntimeError."""
-
-_log = logging.getLogger(__name__)
-
-
-class ThreadsRefused(LocalError):
-    """The system starts no more threads or processes; the message names the limits."""
-
-
-# Threads.
-
-
-def refusal() -> ThreadsRefused:
-    """What to raise if the system refused a thread or a process."""
-    limits = ", ".join(f"{name} is {value}" for name, value in thread_limits().items())
-    return ThreadsRefused(
-        f"the system starts no more threads{f' ({limits})' if limits else ''}: raise its limit, or"
-        " ask for fewer with --threads"
-    )
-
-
-def is_refusal(error: RuntimeError) -> bool:
-    """Whether Python has raised it because the system refused a thread."""
-    return str(error) == _REFUSED
-
-
-@contextlib.contextmanager
-def refusals_told() -> Iterator[None]:
-    """Raise `ThreadsRefused` if a thread cannot be started in here."""
-    try:
-        yield
-    except RuntimeError as error:
-        if not is_refusal(error):
-            raise
-        raise refusal() from None
-
-
-def start_if_allowed(thread: threading.Thread) -> bool:
-    """Start a thread that can be done without; if the system refuses it, the log says so, once."""
-    try:
-        with refusals_told():
-            thread.start()
-    except ThreadsRefused as reason:
-        tell_of_fewer(reason)
-        return False
-    return True
-
-
-def may_start(count: int) -> bool:
-    """Whether the system starts `count` threads now."""
-    over = threading.Event()
-    threads = [threading.Thread(target=over.wait, daemon=True) for _ in range(count)]
-    try:
-        return all(map(start_if_allowed, threads))
-    finally:
-        over.set()
-
-
-def tell_of_fewer(reason: ThreadsRefused) -> None:
-    """Say, once, why fewer threads or processes are at work."""
-    log_once(_log.warning, f"going on with fewer: {reason}")
-
-
-# Processors.
-
 
 def default_threads() -> int:
     """The processors that this process may use: by number, and by time."""
     return math.ceil(min(processor_count(), processor_quota(), THREADS_MAX))
-
-
-def workers_possible(count: int, files_each: int = WORKER_FILES) -> int:
-    """`count` worker processes, or as many as this process has files for; the log says so, once."""
-    possible = count_with_files(count, files_each)
-    if possible < count:
-        tell_of_fewer(ThreadsRefused(f"{count} processes need more files; {files_advice()}"))
-    return possible
-
-
-# Memory.
 
 
 def hash_memory() -> int:

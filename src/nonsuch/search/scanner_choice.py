@@ -34,13 +34,7 @@ from nonsuch.search.hash_workers import (
     hashers,
     hashers_serve,
 )
-from nonsuch.search.machine import (
-    THREADS_MAX,
-    WORKER_FILES,
-    default_threads,
-    hash_memory,
-    hashes_at_once,
-)
+from nonsuch.search.machine import THREADS_MAX, default_threads, hash_memory, hashes_at_once
 from nonsuch.search.scanners import (
     GeneralScanner,
     HashlibScanner,
@@ -57,6 +51,7 @@ from nonsuch.search.scrypt import (
     tables_for,
 )
 from nonsuch.search.segments import Segment, Segments, notify_once
+from nonsuch.subprocesses.refused_threads import WORKER_FILES
 from nonsuch.system.open_files import count_with_files
 from nonsuch.work.nonce import NONCE_COUNT_MAX
 from nonsuch.work.puzzle import Puzzle

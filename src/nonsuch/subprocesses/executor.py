@@ -17,11 +17,11 @@ from concurrent.futures import Executor, Future, InvalidStateError
 from functools import partial
 from typing import ParamSpec, TypeVar, cast
 
-from nonsuch.search.machine import (
+from nonsuch.subprocesses.refused_threads import (
     ThreadsRefused,
-    refusals_told,
+    refusals_explained,
     start_if_allowed,
-    tell_of_fewer,
+    warn_of_fewer_workers,
     workers_possible,
 )
 from nonsuch.subprocesses.worker import Call, Reply, Worker, WorkerLost
@@ -70,7 +70,7 @@ class WorkerPool(Executor):
         name = f"nonsuch-slot-{slot}"
         thread = threading.Thread(target=self._serve, args=(slot, start), name=name, daemon=True)
         if slot == 0:
-            with refusals_told():
+            with refusals_explained():
                 thread.start()
         elif not start_if_allowed(thread):
             return False
@@ -136,7 +136,7 @@ class WorkerPool(Executor):
             if self._size == 1:
                 return False
             self._size -= 1
-        tell_of_fewer(reason)
+        warn_of_fewer_workers(reason)
         return True
 
     def _carry_out(self, slot: int, call: partial[object]) -> object:

@@ -29,8 +29,8 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING, NamedTuple
 
 from nonsuch.errors import LocalError
-from nonsuch.search.machine import ThreadsRefused, refusal, refusals_told
 from nonsuch.subprocesses.interpreters import command_of, environment
+from nonsuch.subprocesses.refused_threads import ThreadsRefused, refusal_error, refusals_explained
 from nonsuch.system.console import take_input
 from nonsuch.system.interruptible_waits import ready
 from nonsuch.system.processes import KILLED, ending_of, wake_when_orphaned
@@ -82,7 +82,7 @@ class Worker:
                 command_of(__name__), environment(), calls_max, output
             )
         except BlockingIOError:  # The limit on threads holds for processes too.
-            raise refusal() from None
+            raise refusal_error() from None
         except OSError as error:
             raise ThreadsRefused(f"cannot start a process: {error.strerror}") from None
         assert self.process.stdin is not None
@@ -140,7 +140,7 @@ class Worker:
         if self._why_killed or (status := self._status()) is None:
             return WorkerLost(self._why_killed or f"{self.subject} has closed the connection")
         if status == _EXIT_REFUSED:
-            return refusal()
+            return refusal_error()
         if status == KILLED:
             return WorkerLost(f"{self.subject} was killed, perhaps for lack of memory")
         return WorkerLost(f"{self.subject} has ended with {ending_of(status)}{self._cause()}")
@@ -178,7 +178,7 @@ def main() -> None:
         pass
     _pipes.extend(inherited_pipe(int(number)) for number in sys.argv[1:])
     try:
-        with refusals_told():
+        with refusals_explained():
             threading.Thread(target=_follow_parent, args=(take_input(),), daemon=True).start()
             for pipe in _pipes[1:]:
                 threading.Thread(target=_serve, args=(pipe,), daemon=True).start()

@@ -84,11 +84,11 @@ def _run(arguments: list[str]) -> int:
     except KeyboardInterrupt:
         return EXIT_SIGNAL + signal.SIGINT
     except RuntimeError as error:
-        from nonsuch.search.machine import is_refusal, refusal
+        from nonsuch.subprocesses.refused_threads import is_thread_refusal, refusal_error
 
-        if not is_refusal(error):
+        if not is_thread_refusal(error):
             raise
-        return _complain(str(refusal()))
+        return _complain(str(refusal_error()))
     except LocalError as error:
         return _complain(str(error))
     except MemoryError:  # A traceback would have the exit code of "the proof is invalid".

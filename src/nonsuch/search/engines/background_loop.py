@@ -17,7 +17,7 @@ from concurrent.futures import Future
 from functools import partial
 from typing import ParamSpec, TypeVar
 
-from nonsuch.search.machine import refusals_told
+from nonsuch.subprocesses.refused_threads import refusals_explained
 from nonsuch.system.event_loop import new_loop, run_in_loop
 from nonsuch.system.interruptible_waits import Latch, result_of
 from nonsuch.system.signals import blocked
@@ -37,7 +37,7 @@ class Loop:
         self._loop = new_loop()
         self._over = asyncio.Event()
         self._thread = threading.Thread(target=self._run, name=name, daemon=True)
-        with refusals_told():
+        with refusals_explained():
             self._thread.start()
 
     def _run(self) -> None:

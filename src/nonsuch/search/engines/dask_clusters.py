@@ -31,10 +31,11 @@ from tornado.iostream import SSLIOStream
 from nonsuch.errors import LocalError, extra_advice
 from nonsuch.search.engines.background_loop import Loop
 from nonsuch.search.engines.engine import Piece, perform, prepare_spawning, spawning
-from nonsuch.search.machine import default_threads, workers_possible
+from nonsuch.search.machine import default_threads
+from nonsuch.subprocesses.refused_threads import workers_possible
 from nonsuch.system.timers import timeout
 from nonsuch.system.worker_start import can_serve_forks, ignore_keys, start_fork_server
-from nonsuch.text.addresses import is_loopback, read_url
+from nonsuch.text.addresses import is_loopback, parse_url
 from nonsuch.work.goals import Lowest
 from nonsuch.work.puzzle import Puzzle
 
@@ -304,7 +305,7 @@ def _parsed(address: str) -> tuple[str, str, int]:
     """The scheme in Dask's own words, the host and the port."""
     # The address may have a password, so the message does not show it.
     advice = "the address of the Dask scheduler must be dask://HOST:PORT or tls://HOST:PORT"
-    found = read_url(address, dict.fromkeys(_SCHEMES, SCHEDULER_PORT), advice)
+    found = parse_url(address, dict.fromkeys(_SCHEMES, SCHEDULER_PORT), advice)
     if "://" not in address or found.login or found.path or found.query:
         raise LocalError(advice)
     return _SCHEMES[found.scheme], *found.place

@@ -25,9 +25,9 @@ from nonsuch.basics.bounded_dict import Recent
 from nonsuch.errors import LocalError
 from nonsuch.search.halt import Halt
 from nonsuch.search.hash_cost import is_costly
-from nonsuch.search.machine import refusals_told
 from nonsuch.search.searcher import run_search
 from nonsuch.subprocesses.interpreters import safe_path
+from nonsuch.subprocesses.refused_threads import refusals_explained
 from nonsuch.system.worker_start import spawned_as_workers, start_tracker
 from nonsuch.work.goals import Goal
 from nonsuch.work.puzzle import Puzzle
@@ -109,7 +109,7 @@ def submitted(
     executor: Executor, work: Callable[P, T], *args: P.args, **kwargs: P.kwargs
 ) -> Future[T]:
     """The result of `executor.submit`. Raises `LocalError` if that is not a future."""
-    with refusals_told(), spawning() if starts_processes(executor) else nullcontext():
+    with refusals_explained(), spawning() if starts_processes(executor) else nullcontext():
         future: object = executor.submit(work, *args, **kwargs)
     if not isinstance(future, Future):
         kind = type(executor).__name__

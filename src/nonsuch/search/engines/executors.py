@@ -47,7 +47,7 @@ from nonsuch.search.engines.engine import (
     submitted,
 )
 from nonsuch.search.engines.resilient_executor import Reopening, killer_of
-from nonsuch.search.machine import start_if_allowed
+from nonsuch.subprocesses.refused_threads import start_if_allowed
 
 CLOSE_SECONDS = 5.0
 """How long an executor may take to end after a halt; one of its processes may be frozen."""

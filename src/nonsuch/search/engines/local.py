@@ -23,12 +23,16 @@ from nonsuch.search.engines.resilient_executor import LOSSES_MAX
 from nonsuch.search.findings import Outcome
 from nonsuch.search.gpus import Gpus
 from nonsuch.search.halt import Halt
-from nonsuch.search.machine import ThreadsRefused, refusals_told, start_if_allowed
 from nonsuch.search.progress import Progress
 from nonsuch.search.scanner_choice import threads_or_default
 from nonsuch.search.searcher import Searcher
 from nonsuch.search.segments import notify_once
 from nonsuch.subprocesses.executor import WorkerPool, settle
+from nonsuch.subprocesses.refused_threads import (
+    ThreadsRefused,
+    refusals_explained,
+    start_if_allowed,
+)
 from nonsuch.subprocesses.worker import Reply, Worker, tell
 from nonsuch.work.goals import Goal
 from nonsuch.work.puzzle import Puzzle
@@ -116,7 +120,7 @@ class ThreadSearches:
         self._waiting[begun.outcome] = functools.partial(begun.run, make)
         begun.outcome.add_done_callback(functools.partial(self._over, begun.halt))
         try:
-            with refusals_told():
+            with refusals_explained():
                 self._pool.submit(self._run_next)
         except ThreadsRefused:
             if not self._has_thread:

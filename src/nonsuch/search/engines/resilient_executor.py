@@ -23,7 +23,7 @@ from typing import Generic, ParamSpec, TypeVar
 
 from nonsuch.errors import LocalError
 from nonsuch.search.engines.engine import submitted
-from nonsuch.search.machine import refusal, start_if_allowed
+from nonsuch.subprocesses.refused_threads import refusal_error, start_if_allowed
 from nonsuch.system.clock import monotonic
 
 LOSSES_MAX = 10
@@ -155,7 +155,7 @@ class Reopening(Executor):
             if start_if_allowed(thread):
                 self._thread = thread
                 return
-        self._give_up(refusal())
+        self._give_up(refusal_error())
 
     def _reopen(self, lost: Executor, error: BaseException) -> None:
         began = monotonic()

@@ -24,7 +24,7 @@ from typing import TYPE_CHECKING, TypeVar, cast
 from nonsuch.errors import KernelUnavailable, LocalError
 from nonsuch.search.gpu import webgpu
 from nonsuch.search.halt import Halt
-from nonsuch.search.machine import ThreadsRefused, refusals_told
+from nonsuch.subprocesses.refused_threads import ThreadsRefused, refusals_explained
 from nonsuch.subprocesses.worker import END_SECONDS, Call, Reply, Worker
 from nonsuch.system.clock import Stopwatch
 from nonsuch.system.interruptible_waits import read_within
@@ -82,7 +82,7 @@ class GpuProcess(Worker):
         self._written = b""
         self._watcher = threading.Thread(target=self._watch, name="nonsuch-gpu", daemon=True)
         try:
-            with refusals_told():
+            with refusals_explained():
                 self._watcher.start()
         except LocalError:
             self.end()

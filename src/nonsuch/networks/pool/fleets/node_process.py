@@ -35,10 +35,10 @@ from nonsuch.networks.pool.settings import HashLimits, PoolSettings
 from nonsuch.networks.pool.wire import PoolWire
 from nonsuch.protocols.tokens import TOKEN_VARIABLE
 from nonsuch.reporting import Fact
-from nonsuch.search.machine import mebibytes_possible, refusals_told, start_if_allowed
+from nonsuch.search.machine import mebibytes_possible; from nonsuch.subprocesses.refused_threads import refusals_explained, start_if_allowed
 from nonsuch.system.fork_server import arguments_of_fork
 from nonsuch.system.signals import handle
-from nonsuch.text.addresses import THIS_MACHINE, Place
+from nonsuch.text.addresses import THIS_MACHINE, HostPort
 from nonsuch.work.puzzle import Puzzle
 from nonsuch.work.shares import Extremes, Rehash, hashed_extremes
 
@@ -94,7 +94,7 @@ def main() -> None:
     order = _order(arguments_of_fork(_import_for))
     handle(signal.SIGTERM, _exit)  # An engine that is opening must still close its workers.
     try:
-        with refusals_told():
+        with refusals_explained():
             end_with_parent()
             log = write_fact if order.verbose else _write_start
             token = os.environ.get(TOKEN_VARIABLE, "")
@@ -165,7 +165,7 @@ def _run_pool(order: PoolOrder, token: str, log: Log) -> None:
     listeners = [Listener(THIS_MACHINE, order.port, lambda: PoolWire(accepts_puzzles=False))]
 
     def ready(_node: Node) -> None:
-        log(Listening(str(Place(THIS_MACHINE, order.port))))
+        log(Listening(str(HostPort(THIS_MACHINE, order.port))))
 
     def make() -> Node:
         return Node(core, listeners=listeners, journal=journal, threads=1, observe=log, ready=ready)
