@@ -513,7 +513,7 @@ def test_help_names_every_command(fresh: Checkout, arguments: tuple[str, ...]) -
     assert (code, errors) == (0, "")
     assert all(
         f"dev.py {command}" in output
-        for command in ("run", "test", "check", "bench", "files", "docs")
+        for command in ("run", "test", "check", "bench", "files", "docs", "reference")
     )
 
 
@@ -522,8 +522,8 @@ def test_an_unknown_command_is_answered_with_the_known_ones(fresh: Checkout) -> 
     assert (code, output) == (2, "")
     assert errors == (
         "dev.py: there is no command 'frobnicate'; there are run, test, torture, realnode,"
-        " windows, check, bench, files, docs, wheel, version, package, systems, constraints,"
-        " setup\n"
+        " windows, check, bench, files, docs, reference, wheel, version, package, systems,"
+        " constraints, setup\n"
     )
     assert not (fresh.folder / ".venv").exists()
 
