@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-given: dict[str, object] = {}
+logged: dict[str, object] = {}
 """The texts of the notices so far."""
 
 
 def log_once(log: Callable[[str], None], text: str) -> None:
     """Log this text, unless a thread has logged it or is just doing so."""
     claim = object()
-    if given.setdefault(text, claim) is claim:  # Atomic, without a lock that a fork could inherit.
+    if logged.setdefault(text, claim) is claim:  # Atomic, without a lock that a fork could inherit.
         log(text)

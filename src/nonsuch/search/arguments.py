@@ -14,7 +14,7 @@ from typing import TypedDict
 
 from nonsuch.basics.once_log import log_once
 from nonsuch.errors import LocalError, shown, whole_number
-from nonsuch.search.target_options import Wanted, Wording
+from nonsuch.search.target_options import TargetOptions, Wording
 from nonsuch.work import hashcash
 from nonsuch.work.hashes import OwnFunction
 from nonsuch.work.puzzle import Puzzle, as_bytes
@@ -25,14 +25,14 @@ RANDOM_SIZE = 12
 """Bytes of a stamp's random field, as the program `hashcash` has them."""
 
 
-def _warn(text: str) -> None:
+def _warn_once(text: str) -> None:
     """Once, because a program may make the same call in a loop."""
     import logging
 
     log_once(logging.getLogger(__name__).warning, text)
 
 
-ARGUMENTS = Wording(str, "=", _warn)
+ARGUMENTS = Wording(str, "=", _warn_once)
 """The wording of Python's functions."""
 
 
@@ -70,62 +70,68 @@ def question_from(
     """
     if not options.keys() <= QuestionOptions.__optional_keys__:
         unknown = min(options.keys() - QuestionOptions.__optional_keys__)
-        known = ", ".join(QuestionOptions.__annotations__)
-        raise TypeError(f"unexpected keyword argument {unknown!r}; a question has {known}")
+        names = ", ".join(QuestionOptions.__annotations__)
+        raise TypeError(f"unexpected keyword argument {unknown!r}; a question has {names}")
     start, upto = options.get("start"), options.get("upto")
-    question = wanted_of(options).ask(
-        _subject_from(subject, options),
-        None if start is None else _nonce(start, "start"),
+    question = target_options_of(options).ask(
+        _subject_of_options(subject, options),
+        None if start is None else _validate_nonce(start, "start"),
         None if upto is None else stop_after(upto),
         ARGUMENTS,
         has_count=has_count,
     )
     for text in question.warnings():
-        _warn(text)
+        _warn_once(text)
     return question
 
 
-def wanted_of(options: QuestionOptions) -> Wanted:
+def target_options_of(options: QuestionOptions) -> TargetOptions:
     """Those of the options that say which hashes count."""
-    return Wanted._make(map(options.get, Wanted._fields))
+    return TargetOptions._make(map(options.get, TargetOptions._fields))
 
 
-def _subject_from(given: Puzzle | bytes | str | None, options: QuestionOptions) -> Subject:
+def _subject_of_options(message: Puzzle | bytes | str | None, options: QuestionOptions) -> Subject:
     template, preset = options.get("template"), options.get("preset", "plain")
     if template is None:
-        if given is None:
+        if message is None:
             raise LocalError("no message: pass a text, bytes, a Puzzle or template=")
-        return subject_of(given, preset, options.get("hash"))
-    if given is not None:
+        return subject_of(message, preset, options.get("hash"))
+    if message is not None:
         raise LocalError("pass a message or template=, not both; a template has all the text")
     if preset != "plain":
         raise LocalError(f"template= takes plain text: remove preset={preset!r:.40}")
     return Subject(TEMPLATE, as_bytes(template, "a template"), options.get("hash"))
 
 
-def begun(subject: Subject) -> Subject:
+def with_stamp_fields(subject: Subject) -> Subject:
     """The subject of a new search: a stamp gets the date and the random field that it lacks."""
     if not subject.is_stamp:
         return subject
     random = binascii.b2a_base64(os.urandom(RANDOM_SIZE), newline=False).decode()
-    stamp = hashcash.unfinished(subject.message, time.strftime("%y%m%d", time.gmtime()), random)
+    stamp = hashcash.unfinished_stamp(
+        subject.message, time.strftime("%y%m%d", time.gmtime()), random
+    )
     return subject._replace(message=str(stamp).encode())
 
 
 def subject_of(
-    given: Puzzle | bytes | str, preset: str, function: str | OwnFunction | None
+    message: Puzzle | bytes | str, preset: str, function: str | OwnFunction | None
 ) -> Subject:
     """The subject of a call."""
-    if isinstance(given, Puzzle) and preset != "plain":
-        _warn(f"preset={preset!r:.40} has no effect on a Puzzle: remove it, or pass the message")
-    subject = Subject.of(given, preset, function)
+    if isinstance(message, Puzzle) and preset != "plain":
+        _warn_once(
+            f"preset={preset!r:.40} has no effect on a Puzzle: remove it, or pass the message"
+        )
+    subject = Subject.of(message, preset, function)
     if not subject.is_stamp:
         return subject
-    stamp = hashcash.unfinished(subject.message, "", "")
+    stamp = hashcash.unfinished_stamp(subject.message, "", "")
     if stamp.date and not stamp.random:
-        _warn("the stamp has a date, so its random field stays empty; nonsuch.stamp fills it in")
+        _warn_once(
+            "the stamp has a date, so its random field stays empty; nonsuch.stamp fills it in"
+        )
         return subject
-    return begun(subject)
+    return with_stamp_fields(subject)
 
 
 def question_of(
@@ -142,12 +148,12 @@ def question_of(
     """
     if target is not None:
         check_target(target)
-    start = None if start is None else _nonce(start, "start")
-    question = subject.ask(target, start, None if stop is None else _nonce(stop, "stop"))
+    start = None if start is None else _validate_nonce(start, "start")
+    question = subject.ask(target, start, None if stop is None else _validate_nonce(stop, "stop"))
     if is_checked and question.nonces:  # "No proof" is the true answer for an empty range.
         question.check()
     for text in question.warnings():
-        _warn(text)
+        _warn_once(text)
     return question
 
 
@@ -162,13 +168,13 @@ def first_question(
 
 def stop_after(upto: int) -> int:
     """The `stop` of a range whose last nonce is `upto`."""
-    upto = _nonce(upto, "upto")
+    upto = _validate_nonce(upto, "upto")
     if upto < 0:
         raise LocalError(f"the upper end of the range is a nonce, 0 or more; {shown(upto)} is not")
     return upto + 1
 
 
-def _nonce(value: object, what: str) -> int:
+def _validate_nonce(value: object, what: str) -> int:
     """An end of a range; `1e6` is one too."""
     if isinstance(value, Target):
         raise LocalError(f"{what} must be a nonce, not a target: write first(message, target)")

@@ -1,7 +1,7 @@
 """Which code to generate on this processor: the back ends, and a short calibration between them.
 
 Whether vector lanes or SHA instructions are faster, and how many streams to interleave, depends on
-the model in ways that no table of features tells. So the candidates are measured once for each hash
+the model in ways that no table of features shows. So the candidates are measured once for each hash
 function, some hundredths of a second each, with the very functions that a search calls; the result
 is kept in the cache. The candidates take turns, and the median of many short runs counts: on a
 shared core, the best run would be that of the luckiest candidate. To compile them all takes longer
@@ -38,7 +38,7 @@ from nonsuch.search.generators.hashes.keccak import KECCAK_FORMS
 from nonsuch.search.generators.hashes.sha256 import SHA256
 from nonsuch.search.generators.lanes import lanes_module
 from nonsuch.search.generators.layout import BATCH_MAX
-from nonsuch.search.generators.scan_loop import BLOCKS_MAX, Job
+from nonsuch.search.generators.scan_loop import BLOCKS_MAX, ScanJob
 from nonsuch.search.generators.sha_assembly import streams_module
 from nonsuch.search.generators.shaext import shaext_module
 from nonsuch.search.generators.trace import Layout
@@ -55,7 +55,7 @@ CALIBRATION_SECONDS = 0.001
 _CALIBRATION_LANES = 2_000
 _CALIBRATION_BYTES = 28
 
-_HOPELESS = 5
+_HOPELESS_FACTOR = 5
 """A candidate that is this many times slower than another in the probe is not measured further.
 On Zen 3, SHA instructions beside AVX2 instructions are 100 times slower than either alone."""
 
@@ -70,7 +70,7 @@ _WAYS_HANDICAP = 0.95
 """Several vectors in turn lose a close result. Their code is longer, so it is about a tenth slower
 than that of one vector once a second thread runs on the core."""
 
-_NEEDED: dict[str, dict[str, frozenset[str]]] = {
+_NEEDED_FEATURES: dict[str, dict[str, frozenset[str]]] = {
     "x86_64": {
         "avx512": frozenset({"avx512f", "avx512bw", "avx512dq", "avx512vl", "f16c", "fma"}),
         "avx2": frozenset({"avx2"}),
@@ -81,7 +81,7 @@ _NEEDED: dict[str, dict[str, frozenset[str]]] = {
 }
 """For each group, what LLVM must report of the processor."""
 
-_WITHOUT: dict[str, dict[str, str]] = {
+_DISABLED_FEATURE: dict[str, dict[str, str]] = {
     "x86_64": {"avx512": "avx512f", "avx2": "avx", "sha": "sha"},
     "aarch64": {"sha": "sha2"},
 }
@@ -166,53 +166,53 @@ class Backend:
         return lanes_module(layout, self.lanes, self.ways, self.is_ternary)
 
 
-def _lanes(group: str, lanes: int, ways: int = 1) -> Backend:
+def _lanes_backend(group: str, lanes: int, ways: int = 1) -> Backend:
     return Backend(f"{group}-{lanes * ways}", group, lanes, ways)
 
 
-def _more_ways(group: str, lanes: int, ways: int) -> Backend:
-    return replace(_lanes(group, lanes, ways), for_short_rounds=True)
+def _multiway_backend(group: str, lanes: int, ways: int) -> Backend:
+    return replace(_lanes_backend(group, lanes, ways), for_short_rounds=True)
 
 
-def _wide(group: str, lanes: int, ways: int = 1) -> Backend:
-    return replace(_lanes(group, lanes, ways), bits=2 * WORD_BITS)
+def _wide_backend(group: str, lanes: int, ways: int = 1) -> Backend:
+    return replace(_lanes_backend(group, lanes, ways), bits=2 * WORD_BITS)
 
 
-def _streams(group: str, streams: int) -> Backend:
+def _streams_backend(group: str, streams: int) -> Backend:
     return Backend(f"sha+{group}", group, LANES, 1, streams)
 
 
-_SHA = tuple(_lanes("sha", 1, streams) for streams in (2, 3, 4))
+_SHA = tuple(_lanes_backend("sha", 1, streams) for streams in (2, 3, 4))
 
 BACKENDS: dict[str, tuple[Backend, ...]] = {
     "x86_64": (
-        _streams("avx512", 6),
-        _streams("avx2", 4),  # More streams would leave too few registers for the vectors.
-        _lanes("avx512", 16),
-        _lanes("avx512", 16, 2),
-        _more_ways("avx512", 16, 3),
+        _streams_backend("avx512", 6),
+        _streams_backend("avx2", 4),  # More streams would leave too few registers for the vectors.
+        _lanes_backend("avx512", 16),
+        _lanes_backend("avx512", 16, 2),
+        _multiway_backend("avx512", 16, 3),
         *_SHA,
-        _lanes("avx2", 8),
-        _more_ways("avx2", 8, 2),
-        _more_ways("avx2", 8, 3),
-        _lanes("sse2", 4),
-        _wide("avx512", 8),
-        _wide("avx512", 8, 2),
+        _lanes_backend("avx2", 8),
+        _multiway_backend("avx2", 8, 2),
+        _multiway_backend("avx2", 8, 3),
+        _lanes_backend("sse2", 4),
+        _wide_backend("avx512", 8),
+        _wide_backend("avx512", 8, 2),
         Backend("avx2-sliced", "avx2", keccak_avx2.BATCH, 1, bits=2 * WORD_BITS, is_sliced=True),
-        _wide("avx2", 4),
-        _wide("sse2", 2),
+        _wide_backend("avx2", 4),
+        _wide_backend("sse2", 2),
     ),
     "aarch64": (
         *_SHA,
-        _lanes("neon", 4),
-        _lanes("neon", 4, 2),
-        _wide("neon", 2),
-        _wide("neon", 2, 2),
+        _lanes_backend("neon", 4),
+        _lanes_backend("neon", 4, 2),
+        _wide_backend("neon", 2),
+        _wide_backend("neon", 2, 2),
     ),
 }
 """All back ends of an architecture; a number after a hyphen is the batch."""
 
-_USUAL = "avx512-32", "sha-3", "avx2-16", "neon-8"
+_DEFAULT_NAMES = "avx512-32", "sha-3", "avx2-16", "neon-8"
 """Without a calibration, the first of these that can run is taken, or else the first of all."""
 
 _LAST_RESORT = ("sse2",)
@@ -242,13 +242,15 @@ def feature_groups() -> tuple[str, ...]:
 
 def _why_no_groups() -> str:
     architecture = processors.architecture()
-    if architecture not in _NEEDED:
+    if architecture not in _NEEDED_FEATURES:
         return f"there is no kernel for {architecture} processors"
-    return f"this {architecture} processor reports none of {', '.join(_NEEDED[architecture])}"
+    return (
+        f"this {architecture} processor reports none of {', '.join(_NEEDED_FEATURES[architecture])}"
+    )
 
 
 def _present_groups() -> tuple[str, ...]:
-    needed = _NEEDED.get(processors.architecture(), {})
+    needed = _NEEDED_FEATURES.get(processors.architecture(), {})
     if jit.target_model().startswith("apple-"):
         return tuple(needed)  # Every Apple arm64 has them; LLVM does not report features there.
     features = jit.host_features()
@@ -271,16 +273,18 @@ def host_processor() -> jit.Processor:
     features = jit.host_features()
     present = [f"+{name}" for name in sorted(features) if features[name]]
     absent = [f"-{name}" for name in sorted(features) if not features[name]]
-    return jit.Processor(jit.target_model(), ",".join(present + absent + _unwanted(groups)))
+    return jit.Processor(
+        jit.target_model(), ",".join(present + absent + _features_to_disable(groups))
+    )
 
 
-def _unwanted(groups: tuple[str, ...]) -> list[str]:
+def _features_to_disable(groups: tuple[str, ...]) -> list[str]:
     """What to take from LLVM so that it uses these groups alone. (AVX-512 needs AVX2.)"""
     if groups == ("sse2",):
         return ["-sse3"]
     if "avx512" in groups:
         return []
-    without = _WITHOUT[processors.architecture()]
+    without = _DISABLED_FEATURE[processors.architecture()]
     return [f"-{without[g]}" for g in _present_groups() if g not in groups and g in without]
 
 
@@ -296,7 +300,7 @@ COMPILED_MAX = 256
 
 
 @functools.lru_cache(COMPILED_MAX)
-def compiled(layout: Layout, backend: Backend, processor: jit.Processor) -> jit.Scan:
+def compiled_scan(layout: Layout, backend: Backend, processor: jit.Processor) -> jit.Scan:
     """The scan function for a layout on a processor; made once."""
     return jit.compile_module(backend.module(layout, processors.architecture()), processor)
 
@@ -327,21 +331,23 @@ def best_kernel(layout: Layout) -> Kernel:
 
     Raises as `feature_groups` does.
     """
-    return _kernel(layout, measures=True)
+    return _select_kernel(layout, measures=True)
 
 
 def first_kernel(layout: Layout) -> Kernel:
     """The same, but a good guess if the calibration is not known yet."""
-    return _kernel(layout, measures=False)
+    return _select_kernel(layout, measures=False)
 
 
-def _kernel(layout: Layout, *, measures: bool) -> Kernel:
+def _select_kernel(layout: Layout, *, measures: bool) -> Kernel:
     # Asked for once: code for features that are forbidden meanwhile would make LLVM abort.
-    processor, candidates = host_processor(), _candidates(layout.algorithm)
+    processor, candidates = host_processor(), _candidate_backends(layout.algorithm)
     sample = _calibration_layout(layout.double, layout.algorithm, zeros=layout.zero_words > 0)
     trial = _Trial(sample, processor, candidates)
-    known = trial.measured() if measures and len(candidates) > 1 else trial.known()
-    backend = _chosen([each for each in candidates if each.fits(layout)], known, processor)
+    rates = trial.cached_or_measured() if measures and len(candidates) > 1 else trial.cached()
+    backend = _choose_backend(
+        [backend for backend in candidates if backend.fits(layout)], rates, processor
+    )
     if backend in _SHA and layout.tail_blocks:  # A tail needs no registers for message words.
         backend = _SHA[-1]
     # All longer tails have the same code.
@@ -350,18 +356,20 @@ def _kernel(layout: Layout, *, measures: bool) -> Kernel:
         layout.versions if backend.shares_words else 1,
     )
     layout = replace(layout, blocks=blocks, versions=versions)
-    return Kernel(backend, compiled(layout, backend, processor))
+    return Kernel(backend, compiled_scan(layout, backend, processor))
 
 
-def _chosen(
-    backends: Sequence[Backend], known: Calibration | None, processor: jit.Processor
+def _choose_backend(
+    backends: Sequence[Backend], calibrated: Calibration | None, processor: jit.Processor
 ) -> Backend:
-    named = {each.name: each for each in backends}
-    if known:
-        rates = {name: known.rates.get(name, 0) for name in named}
-        return named[Calibration(rates, known.bits).best]
+    named = {backend.name: backend for backend in backends}
+    if calibrated:
+        rates = {name: calibrated.rates.get(name, 0) for name in named}
+        return named[Calibration(rates, calibrated.bits).best]
     # Only AMD's processors are known to be fastest with the assembly loop.
-    usual = ("sha+avx512", *_USUAL) if processor.model.startswith("znver") else _USUAL
+    usual = (
+        ("sha+avx512", *_DEFAULT_NAMES) if processor.model.startswith("znver") else _DEFAULT_NAMES
+    )
     return next((named[name] for name in usual if name in named), backends[0])
 
 
@@ -372,13 +380,15 @@ def shares_words() -> bool:
     except KernelUnavailable:
         return False
     # SHA instructions alone share nothing, and are faster than vectors that do.
-    return any(each.streams for each in backends) or all(each.shares_words for each in backends)
+    return any(backend.streams for backend in backends) or all(
+        backend.shares_words for backend in backends
+    )
 
 
 def calibration(double: bool, algorithm: Algorithm = SHA256) -> Calibration:
     """The rates on a single or double hash, from memory, from the cache, or measured now."""
     layout = _calibration_layout(double, algorithm)
-    return _Trial(layout, host_processor(), _candidates(algorithm)).measured()
+    return _Trial(layout, host_processor(), _candidate_backends(algorithm)).cached_or_measured()
 
 
 class _Trial(NamedTuple):
@@ -392,19 +402,19 @@ class _Trial(NamedTuple):
     def key(self) -> str:
         return repr((self, jit.compiler_version(), jit.OPTIONS))
 
-    def known(self) -> Calibration | None:
+    def cached(self) -> Calibration | None:
         """The calibration from memory or from the cache."""
         if self not in _calibrations:
             with contextlib.suppress(msgspec.DecodeError):
-                kept = read_cache("rates", self.key) or b""
-                _calibrations[self] = msgspec.json.decode(kept, type=Calibration)
+                cached = read_cache("rates", self.key) or b""
+                _calibrations[self] = msgspec.json.decode(cached, type=Calibration)
         return _calibrations.get(self)
 
-    def measured(self) -> Calibration:
+    def cached_or_measured(self) -> Calibration:
         """The known calibration, or a new one."""
         with _calibrating:
-            if self.known() is None:
-                _calibrations[self] = _measure(self.candidates, self.layout, self.processor)
+            if self.cached() is None:
+                _calibrations[self] = _measure_rates(self.candidates, self.layout, self.processor)
                 write_cache("rates", self.key, msgspec.json.encode(_calibrations[self]))
             return _calibrations[self]
 
@@ -413,12 +423,12 @@ _calibrations: dict[_Trial, Calibration] = {}
 _calibrating = threading.Lock()
 
 
-def _candidates(algorithm: Algorithm) -> tuple[Backend, ...]:
+def _candidate_backends(algorithm: Algorithm) -> tuple[Backend, ...]:
     """If only SHA instructions are allowed, other functions get the vectors of every model."""
     backends = available_backends(algorithm) or tuple(
-        each
-        for each in BACKENDS[processors.architecture()]
-        if each.group in ("sse2", "neon") and each.serves(algorithm)
+        backend
+        for backend in BACKENDS[processors.architecture()]
+        if backend.group in ("sse2", "neon") and backend.serves(algorithm)
     )
     return tuple(b for b in backends if b.group not in _LAST_RESORT) or backends
 
@@ -433,36 +443,38 @@ def _calibration_layout(double: bool, algorithm: Algorithm, *, zeros: bool = Tru
     return replace(layout, zero_words=algorithm.zero_words(_CALIBRATION_BYTES)) if zeros else layout
 
 
-def _measure(backends: Sequence[Backend], layout: Layout, processor: jit.Processor) -> Calibration:
-    scans = {backend.name: compiled(layout, backend, processor) for backend in backends}
+def _measure_rates(
+    backends: Sequence[Backend], layout: Layout, processor: jit.Processor
+) -> Calibration:
+    scans = {backend.name: compiled_scan(layout, backend, processor) for backend in backends}
     # The seconds of one row. The first run loads pages, and another may be interrupted.
-    probes = {name: min(_time(scan, 1) for _ in range(3)) for name, scan in scans.items()}
+    probes = {name: min(_time_scan(scan, 1) for _ in range(3)) for name, scan in scans.items()}
     rates = {name: [_CALIBRATION_LANES / seconds] for name, seconds in probes.items()}
     rows = {
         name: min(math.ceil(CALIBRATION_SECONDS / seconds), _CALIBRATION_ROWS_MAX)
         for name, seconds in probes.items()
-        if seconds < _HOPELESS * min(probes.values())
+        if seconds < _HOPELESS_FACTOR * min(probes.values())
     }
     for _ in range(CALIBRATION_ROUNDS):
         for name, count in rows.items():
-            rates[name].append(_CALIBRATION_LANES * count / _time(scans[name], count))
+            rates[name].append(_CALIBRATION_LANES * count / _time_scan(scans[name], count))
     medians = {name: sorted(runs)[len(runs) // 2] for name, runs in rates.items()}
     return Calibration(medians, layout.algorithm.bits)
 
 
 @functools.cache
-def _zeros() -> Words:
+def _zero_table() -> Words:
     """Room for each table. It is written, since all unwritten pages are one page in the cache."""
     table = aligned_words((_CALIBRATION_LANES + BATCH_MAX) * DERIVED_COLUMNS_MAX)
     ctypes.memset(table, 0, ctypes.sizeof(table))
     return table
 
 
-def _time(scan: jit.Scan, rows: int) -> float:
+def _time_scan(scan: jit.Scan, rows: int) -> float:
     """Seconds that a scan without candidates takes; zeros for tables cost the same."""
     halt = ctypes.c_uint32(0)
-    job = Job(limit=0, row_stop=rows, lane_stop=_CALIBRATION_LANES)
-    job.rows = job.low[0] = job.low[1] = job.derived = ctypes.addressof(_zeros())
+    job = ScanJob(limit=0, row_stop=rows, lane_stop=_CALIBRATION_LANES)
+    job.rows = job.low[0] = job.low[1] = job.derived = ctypes.addressof(_zero_table())
     job.halt = ctypes.addressof(halt)
     start, real_start = thread_ns(), time.perf_counter_ns()
     scan(ctypes.byref(job))

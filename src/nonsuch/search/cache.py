@@ -19,7 +19,7 @@ import platformdirs
 
 from nonsuch.basics.once_log import log_once
 from nonsuch.system.files import MOMENT_SECONDS, remove, replace
-from nonsuch.system.permissions import create_private, only_we_write, private_folder
+from nonsuch.system.permissions import create_private, ensure_private_folder, only_we_write
 
 CACHE_VARIABLE = "NONSUCH_CACHE"
 """Environment variable: another folder for the cache, or `off`."""
@@ -32,7 +32,7 @@ _FORMAT = 2
 
 _ENDING = ".nonsuch"
 
-_OURS = re.compile(rf".*{re.escape(_ENDING)}|[0-9a-f]{{32}}\.o|rates-[0-9a-f]{{32}}\.json")
+_ENTRY_NAME = re.compile(rf".*{re.escape(_ENDING)}|[0-9a-f]{{32}}\.o|rates-[0-9a-f]{{32}}\.json")
 """The names of entries, unfinished ones too. Those of format 1 had other endings."""
 
 _CHECKSUM_SIZE = 32
@@ -41,7 +41,7 @@ _log = logging.getLogger(__name__)
 
 
 def cache_folder() -> Path | None:
-    """Where entries are kept, created if need be; None if there is no safe place for them."""
+    """Where entries are kept, created if need be; None if there is no safe folder for them."""
     chosen = os.environ.get(CACHE_VARIABLE, "")
     if chosen == "off":
         return None
@@ -49,18 +49,18 @@ def cache_folder() -> Path | None:
         folder = Path(chosen or platformdirs.user_cache_dir("nonsuch", appauthor=False))
         if not chosen and not folder.is_absolute():
             raise RuntimeError("this user has no home folder")
-        private_folder(folder)
+        ensure_private_folder(folder)
         if only_we_write(folder):
             return folder
-        _tell_once(f"other users may write to {folder}")
+        _log_cache_unusable(f"other users may write to {folder}")
     except OSError as error:
-        _tell_once(f"{error.filename}: {error.strerror}")
+        _log_cache_unusable(f"{error.filename}: {error.strerror}")
     except RuntimeError as error:  # How platformdirs says that it finds no home folder.
-        _tell_once(str(error))
+        _log_cache_unusable(str(error))
     return None
 
 
-def _tell_once(reason: str) -> None:
+def _log_cache_unusable(reason: str) -> None:
     log_once(
         _log.info, f"compiled code is not kept: {reason}; set {CACHE_VARIABLE} to another folder"
     )
@@ -71,7 +71,7 @@ def read_cache(kind: str, key: str) -> bytes | None:
     folder = cache_folder()
     if folder is None:
         return None
-    identity = _identity(kind, key)
+    identity = _key_digest(kind, key)
     try:
         entry = (folder / _file_name(kind, identity)).read_bytes()
     except OSError:
@@ -88,12 +88,12 @@ def write_cache(kind: str, key: str, content: bytes) -> None:
     folder = cache_folder()
     if folder is None:
         return
-    identity = _identity(kind, key)
+    identity = _key_digest(kind, key)
     draft = folder / f"{os.urandom(8).hex()}{_ENDING}"
     try:
         file = create_private(draft)
     except OSError as error:
-        _tell_once(f"{folder}: {error.strerror}")
+        _log_cache_unusable(f"{folder}: {error.strerror}")
         return
     with contextlib.suppress(OSError):
         try:
@@ -102,10 +102,10 @@ def write_cache(kind: str, key: str, content: bytes) -> None:
             replace(draft, folder / _file_name(kind, identity), MOMENT_SECONDS)
         except OSError:
             remove(draft, MOMENT_SECONDS)
-        _evict(folder)
+        _evict_oldest(folder)
 
 
-def _identity(kind: str, key: str) -> bytes:
+def _key_digest(kind: str, key: str) -> bytes:
     return hashlib.sha256(repr((_FORMAT, kind, key)).encode()).digest()
 
 
@@ -118,9 +118,9 @@ def _checksum(identity: bytes, content: bytes) -> bytes:
     return hashlib.sha256(identity + content).digest()
 
 
-def _evict(folder: Path) -> None:
+def _evict_oldest(folder: Path) -> None:
     """Delete the oldest entries. People may have other files in a folder that they chose."""
-    files = (file for file in folder.iterdir() if _OURS.fullmatch(file.name))
+    files = (file for file in folder.iterdir() if _ENTRY_NAME.fullmatch(file.name))
     entries = [(file.stat().st_mtime, file.stat().st_size, file) for file in files]
     total = 0
     for _, size, file in sorted(entries, reverse=True):

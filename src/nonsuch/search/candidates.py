@@ -16,7 +16,7 @@ from nonsuch.work.target import Target
 Key = TypeVar("Key", bytes, int)
 
 
-class Verdict(NamedTuple):
+class StepResult(NamedTuple):
     """If `is_end`, then `best` ends the search, and the candidates behind it were left out."""
 
     best: Proof
@@ -24,15 +24,19 @@ class Verdict(NamedTuple):
     is_end: bool
 
 
-Judge = Callable[[Sequence[int], Sequence[bytes]], Verdict]
+Evaluator = Callable[[Sequence[int], Sequence[bytes]], StepResult]
 """Gets one or more ascending nonces, and the digests that a library has computed for them."""
 
 
-def judge_of(puzzle: Puzzle, limit: Target | None, until: Target | None) -> Judge:
+def make_evaluator(puzzle: Puzzle, limit: Target | None, until: Target | None) -> Evaluator:
     """`limit` admits the shares, and `until` the proofs that end the search."""
     if _sorts_as_bytes(puzzle):
-        return _judge(puzzle, lambda digests: digests, _bound(limit), _bound(until))
-    return _judge(puzzle, puzzle.ranks, limit.value if limit else -1, until.value if until else -1)
+        return _evaluator_by_keys(
+            puzzle, lambda digests: digests, _digest_bound(limit), _digest_bound(until)
+        )
+    return _evaluator_by_keys(
+        puzzle, puzzle.ranks, limit.value if limit else -1, until.value if until else -1
+    )
 
 
 def _sorts_as_bytes(puzzle: Puzzle) -> bool:
@@ -41,25 +45,25 @@ def _sorts_as_bytes(puzzle: Puzzle) -> bool:
     return is_whole and puzzle.prefers_low and puzzle.order == "big"
 
 
-def _bound(target: Target | None) -> bytes:
+def _digest_bound(target: Target | None) -> bytes:
     """What a digest of any length must not exceed. Without a target, every digest exceeds it."""
     return target.value.to_bytes(DIGEST_SIZE).ljust(SIZES.stop, b"\xff") if target else b""
 
 
-def _judge(
+def _evaluator_by_keys(
     puzzle: Puzzle, keys_of: Callable[[Sequence[bytes]], Sequence[Key]], limit: Key, until: Key
-) -> Judge:
-    def verdict(nonces: Sequence[int], digests: Sequence[bytes]) -> Verdict:
+) -> Evaluator:
+    def evaluate(nonces: Sequence[int], digests: Sequence[bytes]) -> StepResult:
         keys = keys_of(digests)
         lowest = min(keys)
         if is_end := lowest <= until:
-            place = next(place for place, key in enumerate(keys) if key <= until)
-            nonces, keys = nonces[: place + 1], keys[: place + 1]
+            index = next(index for index, key in enumerate(keys) if key <= until)
+            nonces, keys = nonces[: index + 1], keys[: index + 1]
         else:
-            place = keys.index(lowest)
-        best = Proof(puzzle, nonces[place], digests[place])
+            index = keys.index(lowest)
+        best = Proof(puzzle, nonces[index], digests[index])
         if max(keys) > limit:
             nonces = [nonce for nonce, key in zip(nonces, keys, strict=True) if key <= limit]
-        return Verdict(best, nonces, is_end)
+        return StepResult(best, nonces, is_end)
 
-    return verdict
+    return evaluate

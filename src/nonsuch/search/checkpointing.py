@@ -13,7 +13,7 @@ from itertools import pairwise
 from typing import TYPE_CHECKING, Protocol
 
 from nonsuch.errors import LocalError
-from nonsuch.search.proof_series import Saved, Series
+from nonsuch.search.proof_series import SavedProgress, Series
 from nonsuch.system.clock import monotonic
 
 if TYPE_CHECKING:
@@ -31,11 +31,11 @@ RUN_NONCES_MAX = 4096
 _log = logging.getLogger(__name__)
 
 
-class Store(Protocol):
+class CheckpointStore(Protocol):
     """An open file for one search. `saved` is what it had when it was opened."""
 
     path: Path
-    saved: Saved | None
+    saved: SavedProgress | None
 
     def write(self, series: Series, runs: Sequence[str]) -> None:
         """Add runs of proofs, and replace the rest. Raises `LocalError`."""
@@ -44,14 +44,16 @@ class Store(Protocol):
         """Close the file, and remove it unless the caller `keeps` it."""
 
 
-class Saver:
+class Checkpointer:
     """Saves a series in `store`. If that is a function, it is called once the search is long.
 
     Leave its `with` block only after the answer was delivered, and set `is_delivered` then. In all
     other cases the end of the block saves the series.
     """
 
-    def __init__(self, series: Series, store: Store | Callable[[], Store]) -> None:
+    def __init__(
+        self, series: Series, store: CheckpointStore | Callable[[], CheckpointStore]
+    ) -> None:
         self.is_delivered = False
         self.failure = ""
         """Why the last save has failed."""
@@ -64,9 +66,9 @@ class Saver:
         self._runs: list[str] = []
         self._is_changing = False
         """Stays true if `KeyboardInterrupt` comes in the middle of a change."""
-        self._tried = monotonic()
+        self._tried_at = monotonic()
 
-    def __enter__(self) -> Saver:
+    def __enter__(self) -> Checkpointer:
         return self
 
     def __exit__(self, *_: object) -> None:
@@ -90,12 +92,12 @@ class Saver:
             self._nonces.append(nonce)
         if len(self._nonces) >= RUN_NONCES_MAX:
             self._is_changing = True
-            self._pack()
+            self._pack_nonces()
             self._is_changing = False
 
     def save_if_due(self) -> None:
         """Call it some times a second."""
-        if monotonic() - self._tried >= SAVE_SECONDS:
+        if monotonic() - self._tried_at >= SAVE_SECONDS:
             self.save()
 
     def save_if_long(self) -> None:
@@ -105,12 +107,12 @@ class Saver:
 
     def save(self) -> None:
         """If that fails, the search is still worth its answer: warn once, and try again later."""
-        series, self._tried = self._series, monotonic()
+        series, self._tried_at = self._series, monotonic()
         is_restoring = self.saved is not None and series.next_nonce < self.saved.next_nonce
         if self._is_changing or is_restoring or self._packed + len(self._nonces) != series.found:
             return
         self._is_changing = True
-        self._pack()
+        self._pack_nonces()
         try:
             self.store = self.store or self._open()
             self.store.write(series, self._runs)
@@ -122,7 +124,7 @@ class Saver:
             self._runs, self.failure = [], ""
         self._is_changing = False
 
-    def _pack(self) -> None:
+    def _pack_nonces(self) -> None:
         """A run has its first nonce, and then the distance of each further one."""
         if self._nonces:
             distances = (later - earlier for earlier, later in pairwise([0, *self._nonces]))

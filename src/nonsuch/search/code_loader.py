@@ -13,7 +13,7 @@ import threading
 from collections.abc import Callable, Hashable
 from typing import Generic, TypeVar
 
-from nonsuch.basics.bounded_dict import Recent
+from nonsuch.basics.bounded_dict import BoundedDict
 from nonsuch.errors import KernelUnavailable, LocalError
 from nonsuch.search.backends import (
     COMPILED_MAX,
@@ -43,7 +43,7 @@ K = TypeVar("K", bound=Hashable)
 T = TypeVar("T")
 
 
-class _Entry(Generic[T]):
+class _CacheEntry(Generic[T]):
     """What is known of one key."""
 
     def __init__(self) -> None:
@@ -56,7 +56,7 @@ class CodeLoader(Generic[K, T]):
     """Code by key, made by `make`, for the processor features that the environment allows.
 
     It is worth making once `worth_nonces` were searched without it. The program waits at its end
-    for code that is being made, unless that `may_be_cut`: an interpreter that exits under a running
+    for code that is being made, unless that `is_daemon`: an interpreter that exits under a running
     compiler would crash.
     """
 
@@ -65,12 +65,12 @@ class CodeLoader(Generic[K, T]):
         make: Callable[[K], T],
         worth_nonces: int = CODE_WORTH_NONCES,
         *,
-        may_be_cut: bool = False,
+        is_daemon: bool = False,
     ) -> None:
         self._make = make
-        self._may_be_cut = may_be_cut
+        self._is_daemon = is_daemon
         self._worth_nonces = worth_nonces
-        self._entries = Recent[tuple[K, str | None], _Entry[T]](COMPILED_MAX)
+        self._entries = BoundedDict[tuple[K, str | None], _CacheEntry[T]](COMPILED_MAX)
         self._lock = threading.Lock()
         self._making = threading.Lock()
 
@@ -93,51 +93,51 @@ class CodeLoader(Generic[K, T]):
 
     def missed(self, key: K, nonces: int, ahead: int) -> None:
         """`nonces` are searched without this code, and `ahead` more are likely to follow."""
-        entry = self._entry(key)
+        entry = self._ensure_entry(key)
         entry.nonces += nonces
         if entry.nonces + ahead < self._worth_nonces or entry.value or entry.error:
             return
         if self._making.acquire(blocking=False):  # Else it is asked for again, a stripe later.
             thread = threading.Thread(
-                target=self._load_and_release,
+                target=self._make_and_unlock,
                 args=(key, entry),
                 name="nonsuch-compile",
-                daemon=self._may_be_cut,
+                daemon=self._is_daemon,
             )
             if not start_if_allowed(thread):
-                self._load_and_release(key, entry)
+                self._make_and_unlock(key, entry)
 
     def load(self, key: K) -> T:
         """The code, when it is there. Raises `LocalError`, or `KernelUnavailable`."""
-        entry = self._entry(key)
+        entry = self._ensure_entry(key)
         if entry.value is None:
             with self._making:
-                self._load(key, entry)
+                self._make_code(key, entry)
         if entry.value is None:
             assert entry.error is not None
             raise entry.error
         return entry.value
 
-    def _entry(self, key: K) -> _Entry[T]:
+    def _ensure_entry(self, key: K) -> _CacheEntry[T]:
         with self._lock:
             full_key = key, os.environ.get(FEATURES_VARIABLE)
-            entry = self._entries[full_key] = self._entries.get(full_key) or _Entry()
+            entry = self._entries[full_key] = self._entries.get(full_key) or _CacheEntry()
             return entry
 
-    def _load_and_release(self, key: K, entry: _Entry[T]) -> None:
+    def _make_and_unlock(self, key: K, entry: _CacheEntry[T]) -> None:
         try:
-            self._load(key, entry)
+            self._make_code(key, entry)
         finally:
             self._making.release()
 
-    def _load(self, key: K, entry: _Entry[T]) -> None:
+    def _make_code(self, key: K, entry: _CacheEntry[T]) -> None:
         try:
             entry.value = entry.value or self._make(key)
         except LocalError as error:
             entry.error = error
 
 
-class _Kernels(CodeLoader[Layout, Kernel]):
+class _KernelLoader(CodeLoader[Layout, Kernel]):
     """A search gets the `first_kernel` soon, and the `best_kernel` if it is long."""
 
     def __init__(self) -> None:
@@ -158,7 +158,7 @@ class _Kernels(CodeLoader[Layout, Kernel]):
             super().missed(key, nonces, ahead)
 
 
-kernels = _Kernels()
+kernels = _KernelLoader()
 """The fastest code for each layout."""
 
 general_code: CodeLoader[Algorithm, GeneralCode] = CodeLoader(GeneralCode)

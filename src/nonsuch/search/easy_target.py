@@ -14,7 +14,7 @@ from nonsuch.search.generators.generic_kernel import GeneralCode
 from nonsuch.search.halt import Halt
 from nonsuch.search.hash_cost import is_costly, is_worth_midstate, weight_of
 from nonsuch.search.machine import THREADS_MAX
-from nonsuch.search.scanner_choice import Choice
+from nonsuch.search.scanner_choice import ScannerChoice
 from nonsuch.search.searcher import leading_word
 from nonsuch.work.puzzle import Proof, Puzzle
 from nonsuch.work.questions import Question
@@ -55,11 +55,11 @@ def easy_proofs(question: Question, threads: int | None) -> list[Proof] | None:
     work, code = expected * weight, algorithm and general_code.get(algorithm)
     start, stop = nonces.start, min(nonces.stop, nonces.start + WORK_FACTOR * expected)
     if code and work <= (BESIDE_SHA_WORK_MAX if code.lacks_sha else WORK_MAX):
-        proof = _by_code(code, puzzle, target, start, stop)
+        proof = _search_general_code(code, puzzle, target, start, stop)
     elif code and work <= WORK_MAX:
-        proof = _by_kernels(puzzle, target, start, stop)
+        proof = _search_with_kernels(puzzle, target, start, stop)
     elif work <= LIBRARY_WORK_MAX and not is_costly(puzzle):
-        proof = _by_library(puzzle, target, range(start, stop))
+        proof = _search_with_hashlib(puzzle, target, range(start, stop))
         if algorithm:
             end = stop if proof is None else proof.nonce + 1
             general_code.missed(algorithm, weight * (end - start), 0)
@@ -70,21 +70,21 @@ def easy_proofs(question: Question, threads: int | None) -> list[Proof] | None:
     return [proof]
 
 
-def _by_code(
+def _search_general_code(
     code: GeneralCode, puzzle: Puzzle, target: Target, start: int, stop: int
 ) -> Proof | None:
     plans, limit = code.plans(puzzle), leading_word(puzzle, target.value)
-    while found := code.candidates(plans, start, stop, limit, 1):
-        digest = puzzle.digest(nonce := found[0])
+    while nonces := code.candidates(plans, start, stop, limit, 1):
+        digest = puzzle.digest(nonce := nonces[0])
         if target.admits(puzzle.rank(digest)):
             return Proof(puzzle, nonce, digest)
         start = nonce + 1
     return None
 
 
-def _by_kernels(puzzle: Puzzle, target: Target, start: int, stop: int) -> Proof | None:
+def _search_with_kernels(puzzle: Puzzle, target: Target, start: int, stop: int) -> Proof | None:
     """The general code takes the place of a kernel that is not in memory."""
-    choice = Choice(puzzle, range(start, stop), target, threads=1, gpus=None)
+    choice = ScannerChoice(puzzle, range(start, stop), target, threads=1, gpus=None)
     halt, limit = Halt(), leading_word(puzzle, target.value)
     while start < stop:
         segment = choice.segments.at(start)
@@ -92,7 +92,7 @@ def _by_kernels(puzzle: Puzzle, target: Target, start: int, stop: int) -> Proof 
         if isinstance(kind, GeneralCode):
             if segment.field is not None:
                 choice.missed(kind, segment, range(start, min(segment.stop, start + target.work)))
-            proof = _by_code(kind, puzzle, target, start, segment.stop)
+            proof = _search_general_code(kind, puzzle, target, start, segment.stop)
         else:
             scanner = choice.scanner(kind, segment, halt)
             hashed = map(puzzle.prove, scanner.candidates(start, segment.stop, lambda: limit))
@@ -103,7 +103,7 @@ def _by_kernels(puzzle: Puzzle, target: Target, start: int, stop: int) -> Proof 
     return None
 
 
-def _by_library(puzzle: Puzzle, target: Target, nonces: range) -> Proof | None:
+def _search_with_hashlib(puzzle: Puzzle, target: Target, nonces: range) -> Proof | None:
     # With this square root, the hashes behind the proof take as long as to begin the steps.
     count = isqrt(2 * LIBRARY_CALL_NONCES * target.work)
     while step := nonces[:count]:

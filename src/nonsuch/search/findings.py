@@ -42,7 +42,7 @@ class Outcome:
 
     def _repr_pretty_(self, printer: Printer, _cycle: bool) -> None:
         """IPython's form: a line for each field, and only the first shares."""
-        texts = {each.name: repr(getattr(self, each.name)) for each in fields(self)}
+        texts = {entry.name: repr(getattr(self, entry.name)) for entry in fields(self)}
         texts["shares"] = reprlib.repr(self.shares)
         lines = "".join(f"    {name}={text},\n" for name, text in texts.items())
         printer.text(f"Outcome(\n{lines})")
@@ -93,8 +93,8 @@ class Findings:
 
     def add(self, part: Findings) -> None:
         """Add those of a part of the range. Adding them twice changes nothing."""
-        for each in part.covered:
-            self.covered.add(each.start, each.stop)
+        for nonces in part.covered:
+            self.covered.add(nonces.start, nonces.stop)
         self.shares |= part.shares
         if part.best is not None:
             self.add_best(part.best)

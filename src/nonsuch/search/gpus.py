@@ -39,11 +39,11 @@ from nonsuch.search.gpu import webgpu
 from nonsuch.search.gpu.buffers import (
     CHUNKS_MAX,
     JOB_NONCES_MAX,
-    Check,
     JobSize,
+    ShaderCheck,
     field_job,
     found_pairs,
-    reserve,
+    reserve_buffers,
     workgroups,
 )
 from nonsuch.search.gpu.process import DriverFailed, GpuProcess, ProcessGpu, Program
@@ -96,13 +96,13 @@ class Gpu:
         self.failure = ""
         """Why it is left out; empty if it is not."""
         self.kernels: CodeLoader[Layout, Program] = CodeLoader(
-            self._program, CODE_WORTH_NONCES, may_be_cut=True
+            self._compile_and_check, CODE_WORTH_NONCES, is_daemon=True
         )
         """Checked code for each layout."""
         self._lock = threading.Lock()
         self._device = device
-        atexit.register(self._end)
-        after_fork(self._leave_to_parent)
+        atexit.register(self._end_process)
+        after_fork(self._disable_in_fork)
         self.call(device.open)
 
     def call(self, work: Callable[[], T]) -> T:
@@ -120,23 +120,23 @@ class Gpu:
             is_first, self.failure = not self.failure, self.failure or reason
         if is_first:
             _log.warning("continuing without the GPU %s: %s", self.name, reason)
-            self._end()
+            self._end_process()
         return GpuFailed(self.failure)
 
-    def _end(self) -> None:
+    def _end_process(self) -> None:
         self.failure = self.failure or "the program ends"
         self._device.end()
 
-    def _leave_to_parent(self) -> None:
+    def _disable_in_fork(self) -> None:
         """A process that was forked would mix its calls with ours."""
         self.failure = self.failure or "it is in use by the parent process"
 
-    def _program(self, layout: Layout) -> Program:
+    def _compile_and_check(self, layout: Layout) -> Program:
         """Compile code for a layout, and check it."""
         program = self.call(partial(self._device.program, wgsl_source(layout, self.shape)))
-        check = Check(layout)
-        found = self.call(lambda: check.run(program, self.shape))
-        if found != check.expected:
+        check = ShaderCheck(layout)
+        pairs = self.call(lambda: check.run(program, self.shape))
+        if pairs != check.expected:
             raise self.leave_out("it computes wrong hashes")
         return program
 
@@ -162,7 +162,9 @@ class GpuScanner(Scanner):
         self._after_prefix = after_prefix(field.algorithm, field.puzzle.prefix)
         program = gpu.kernels.load(field.layout)
         tables = bytes(field.row_table), b"".join(map(bytes, field.lane_table))
-        self._dispatch = gpu.call(partial(reserve, program, field.layout, CHUNKS_MAX, tables, halt))
+        self._dispatch = gpu.call(
+            partial(reserve_buffers, program, field.layout, CHUNKS_MAX, tables, halt)
+        )
         self._size = JobSize()
         self._digests: Sequence[bytes] = ()
 
@@ -170,9 +172,9 @@ class GpuScanner(Scanner):
         """The digests of the latest step's candidates, with which the GPU was checked."""
         return self._digests
 
-    def _step(self, stop: int, ceiling: int) -> Sequence[int]:
-        stop = min(stop, self._reach(self.position, ceiling))
-        found = self._found(self.position, stop, ceiling)
+    def _scan_step(self, stop: int, ceiling: int) -> Sequence[int]:
+        stop = min(stop, self._job_stop(self.position, ceiling))
+        found = self._find_candidates(self.position, stop, ceiling)
         if found is None:
             return ()
         puzzle, nonces = self._field.puzzle, [nonce for nonce, _ in found]
@@ -183,14 +185,14 @@ class GpuScanner(Scanner):
         self.position = stop
         return nonces
 
-    def _reach(self, start: int, limit: int) -> int:
+    def _job_stop(self, start: int, limit: int) -> int:
         """Up to which nonce a job from `start` on may go."""
         count = min(self._size.nonces, (CANDIDATES_EXPECTED << WORD_BITS) // (limit + 1))
         count = max(self._field.radix.row, count)
         span = min(CHUNKS_MAX * self._field.chunk, JOB_NONCES_MAX)
         return min(start + count, self._field.chunk_of(start) + span)
 
-    def _found(self, start: int, stop: int, limit: int) -> list[tuple[int, int]] | None:
+    def _find_candidates(self, start: int, stop: int, limit: int) -> list[tuple[int, int]] | None:
         """The nonces whose leading word is at most `limit`, ascending, each with that word.
 
         None if the search was halted.
@@ -211,11 +213,11 @@ class GpuScanner(Scanner):
             raise self._gpu.leave_out("it found more candidates than there are nonces")
         if pairs is None:  # Too many candidates, against all odds.
             middle = first + rows // 2 * row
-            lower = self._found(start, middle, limit)
-            upper = self._found(middle, stop, limit)
+            lower = self._find_candidates(start, middle, limit)
+            upper = self._find_candidates(middle, stop, limit)
             return None if lower is None or upper is None else lower + upper
         candidates = ((first + offset, word) for offset, word in pairs)
-        return sorted(each for each in candidates if start <= each[0] < stop)
+        return sorted(pair for pair in candidates if start <= pair[0] < stop)
 
 
 # Which GPUs.
@@ -228,16 +230,16 @@ Gpus = CodeLoader[None, tuple[Gpu, ...]]
 @functools.cache
 def gpus_of(choice: str = "") -> Gpus:
     """The GPUs of this choice (`chosen_adapters`), opened once for the whole program."""
-    return CodeLoader(lambda _key: _opened(choice), OPEN_WORTH_NONCES, may_be_cut=True)
+    return CodeLoader(lambda _key: _open_gpus(choice), OPEN_WORTH_NONCES, is_daemon=True)
 
 
-def _opened(choice: str) -> tuple[Gpu, ...]:
+def _open_gpus(choice: str) -> tuple[Gpu, ...]:
     """Open these GPUs. Raises `LocalError` if none of them can be used."""
     opened: list[Gpu] = []
     reason = ""
     first = GpuProcess(STREAMS)
     try:
-        chosen = choose(choice, _listed(first))
+        chosen = choose_adapters(choice, _list_adapters(first))
     except BaseException:
         first.end()
         raise
@@ -263,7 +265,7 @@ def open_gpu(
         raise
 
 
-def found_adapters() -> list[webgpu.Adapter]:
+def list_adapters() -> list[webgpu.Adapter]:
     """The GPUs of this machine, each once.
 
     Raises `KernelUnavailable` if the package wgpu is missing or does not work here, and if a driver
@@ -271,12 +273,12 @@ def found_adapters() -> list[webgpu.Adapter]:
     """
     process = GpuProcess()
     try:
-        return _listed(process)
+        return _list_adapters(process)
     finally:
         process.end()
 
 
-def _listed(process: GpuProcess) -> list[webgpu.Adapter]:
+def _list_adapters(process: GpuProcess) -> list[webgpu.Adapter]:
     try:
         return process.ask(webgpu.adapters, LIST_SECONDS_MAX)
     except DriverFailed as reason:
@@ -289,28 +291,32 @@ def chosen_adapters(choice: str) -> list[webgpu.Adapter]:
     An empty choice means all GPUs except software ones. Raises `KernelUnavailable` if this machine
     has no such GPU, and `LocalError` for a choice that fits no GPU.
     """
-    return choose(choice, found_adapters())
+    return choose_adapters(choice, list_adapters())
 
 
-def choose(choice: str, found: Sequence[webgpu.Adapter]) -> list[webgpu.Adapter]:
+def choose_adapters(choice: str, adapters: Sequence[webgpu.Adapter]) -> list[webgpu.Adapter]:
     """The same of these GPUs."""
-    if not found:
+    if not adapters:
         raise KernelUnavailable(NO_ADAPTER)
     if choice:
-        return [adapter for part in choice.split(",") for adapter in _matching(part.strip(), found)]
-    hardware = [adapter for adapter in found if not adapter.is_software]
+        return [
+            adapter
+            for part in choice.split(",")
+            for adapter in _matching_adapters(part.strip(), adapters)
+        ]
+    hardware = [adapter for adapter in adapters if not adapter.is_software]
     if not hardware:
-        names = ", ".join(adapter.name for adapter in found)
+        names = ", ".join(adapter.name for adapter in adapters)
         raise KernelUnavailable(f"the only GPU is software ({names}); --device uses it anyway")
     return hardware
 
 
-def _matching(part: str, found: Sequence[webgpu.Adapter]) -> list[webgpu.Adapter]:
+def _matching_adapters(part: str, adapters: Sequence[webgpu.Adapter]) -> list[webgpu.Adapter]:
     if part.isdecimal():
-        matching = [a for number, a in enumerate(found, 1) if str(number) == part.lstrip("0")]
+        matching = [a for number, a in enumerate(adapters, 1) if str(number) == part.lstrip("0")]
     else:
-        matching = [a for a in found if part and part.casefold() in a.name.casefold()]
+        matching = [a for a in adapters if part and part.casefold() in a.name.casefold()]
     if not matching:
-        names = ", ".join(f"{number} ({a.name})" for number, a in enumerate(found, 1))
+        names = ", ".join(f"{number} ({a.name})" for number, a in enumerate(adapters, 1))
         raise LocalError(f"there is no GPU {part[:80]!r}; choose from {names}")
     return matching

@@ -30,7 +30,7 @@ class Halt:
         self._children: weakref.WeakSet[Halt] = weakref.WeakSet()
         self._lock = threading.RLock()
         if parent is not None:
-            parent._adopt(self)
+            parent._add_child(self)
 
     @property
     def address(self) -> int:
@@ -48,7 +48,7 @@ class Halt:
     def __bool__(self) -> bool:
         return self._word[0] != 0
 
-    def _adopt(self, child: Halt) -> None:
+    def _add_child(self, child: Halt) -> None:
         with self._lock:
             self._children.add(child)
         if self:

@@ -36,6 +36,6 @@ def is_worth_midstate(puzzle: Puzzle, nonces: int) -> bool:
     return len(puzzle.prefix) <= nonces * PREFIX_BYTES_A_NONCE or puzzle.function.byte_seconds > 0
 
 
-def at_first(puzzle: Puzzle, nonces: int) -> int:
+def scaled_nonces(puzzle: Puzzle, nonces: int) -> int:
     """As many nonces as take the time of `nonces` plain ones, while the speed is not known."""
     return max(1, nonces // weight_of(puzzle)) if isinstance(puzzle.hash, str) else 1

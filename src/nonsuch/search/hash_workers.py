@@ -24,7 +24,7 @@ from nonsuch.basics.once_log import log_once
 from nonsuch.errors import LocalError
 from nonsuch.search.halt import Halt
 from nonsuch.search.scanners import HASHLIB_STEP_NONCES, HashlibScanner, Hits, hits_of
-from nonsuch.search.semaphore import Stock
+from nonsuch.search.semaphore import FairSemaphore
 from nonsuch.subprocesses.refused_threads import start_if_allowed
 from nonsuch.subprocesses.worker import Worker, WorkerLost
 from nonsuch.system.clock import monotonic
@@ -47,8 +47,8 @@ IDLE_SECONDS = 30.0
 PAUSE_SECONDS = 10.0
 """How long no hasher is started after one was lost, or could not start."""
 
-LOOK_SECONDS = 0.25
-LOOKS_MAX = 80
+POLL_SECONDS = 0.25
+POLLS_MAX = 80
 """A hasher that is silent for 20 s is frozen. Counted and not timed: Ctrl-Z stops both ends."""
 
 _log = logging.getLogger(__name__)
@@ -74,10 +74,12 @@ class _Hasher(Worker):
 
     def hits(self, puzzle: Puzzle, nonces: range, ceiling: int, halt: Halt) -> Hits:
         """As `hits_of`. Raises `LocalError`. After a halt it waits as long as a stripe may take."""
-        self.send(partial(_hits, None if puzzle is self._puzzle else puzzle, nonces, ceiling))
+        self.send(
+            partial(_hash_in_worker, None if puzzle is self._puzzle else puzzle, nonces, ceiling)
+        )
         self._puzzle = puzzle
-        for _ in range(LOOKS_MAX):
-            if self.has_reply(LOOK_SECONDS):
+        for _ in range(POLLS_MAX):
+            if self.has_reply(POLL_SECONDS):
                 reply = self.receive()
                 if reply.error is not None:  # The caller hashes by itself then.
                     raise WorkerLost(repr(reply.error))
@@ -87,21 +89,21 @@ class _Hasher(Worker):
         raise WorkerLost("it does not answer")
 
 
-class Hashers:
+class HasherPool:
     """The hashers of this process. Each has a thread here, which starts it and ends it."""
 
     def __init__(self) -> None:
-        self._begin()
+        self._reset()
         atexit.register(self.close)
-        after_fork(self._begin)
+        after_fork(self._reset)
 
-    def _begin(self) -> None:
+    def _reset(self) -> None:
         self._lock = threading.Lock()
-        self._keepers: list[threading.Thread] = []
+        self._supervisors: list[threading.Thread] = []
         self._started: set[_Hasher] = set()
         self._ready: set[_Hasher] = set()
         self._idle: deque[_Hasher] = deque()
-        self._stock = Stock()
+        self._free_count = FairSemaphore()
         self._closing = Halt()
         self._pause_end = -inf
 
@@ -112,30 +114,32 @@ class Hashers:
     def want(self, count: int) -> None:
         """Begin to start as many as are missing."""
         with self._lock:
-            self._keepers = [each for each in self._keepers if each.is_alive()]
-            while len(self._keepers) < count and monotonic() >= self._pause_end:
-                keeper = threading.Thread(target=self._keep, name="nonsuch-hasher", daemon=True)
+            self._supervisors = [thread for thread in self._supervisors if thread.is_alive()]
+            while len(self._supervisors) < count and monotonic() >= self._pause_end:
+                keeper = threading.Thread(
+                    target=self._supervise_hasher, name="nonsuch-hasher", daemon=True
+                )
                 if not start_if_allowed(keeper):
                     return
-                self._keepers.append(keeper)
+                self._supervisors.append(keeper)
 
     def hits(self, puzzle: Puzzle, nonces: range, ceiling: int, halt: Halt) -> Hits | None:
         """As `hits_of`, by the next free hasher. None if it is lost, or if no hasher runs."""
-        if not self._stock.take(1, lambda: halt or not self._ready):
+        if not self._free_count.acquire(1, lambda: halt or not self._ready):
             return None
         hasher = self._idle.pop()  # The latest: those that are not needed stay unused, and end.
         hasher.was_used = True
         try:
-            found = hasher.hits(puzzle, nonces, ceiling, halt)
+            hits = hasher.hits(puzzle, nonces, ceiling, halt)
         except BaseException as error:
             self._ready.discard(hasher)
             hasher.ended.set()
             if not isinstance(error, LocalError):
                 raise
-            self._pause(error, halt)
+            self._pause_starts(error, halt)
             return None
-        self._give(hasher)
-        return found
+        self._release_hasher(hasher)
+        return hits
 
     def close(self) -> None:
         """End all of them, and wait for that. A later search starts others."""
@@ -144,47 +148,49 @@ class Hashers:
             for hasher in [*self._started]:
                 hasher.kill()
                 hasher.ended.set()
-            while self._keepers:
-                self._keepers.pop().join()
+            while self._supervisors:
+                self._supervisors.pop().join()
             self._idle.clear()
-            self._stock, self._closing, self._pause_end = Stock(), Halt(), -inf
+            self._free_count, self._closing, self._pause_end = FairSemaphore(), Halt(), -inf
 
-    def _give(self, hasher: _Hasher) -> None:
+    def _release_hasher(self, hasher: _Hasher) -> None:
         self._idle.append(hasher)
-        self._stock.give(1)
+        self._free_count.release(1)
 
-    def _keep(self) -> None:
+    def _supervise_hasher(self) -> None:
         try:
             hasher = _Hasher()
         except LocalError as error:
-            self._pause(error, self._closing)
+            self._pause_starts(error, self._closing)
             return
         self._started.add(hasher)
         try:
             hasher.hits(Puzzle(), range(0), 0, self._closing)  # It imports this file.
             self._ready.add(hasher)
-            self._give(hasher)
-            while not (self._closing or hasher.ended.wait(IDLE_SECONDS) or self._retires(hasher)):
+            self._release_hasher(hasher)
+            while not (
+                self._closing or hasher.ended.wait(IDLE_SECONDS) or self._retire_if_unused(hasher)
+            ):
                 hasher.was_used = False
         except LocalError as error:
-            self._pause(error, self._closing)
+            self._pause_starts(error, self._closing)
         finally:
             self._ready.discard(hasher)
             hasher.end()
             self._started.discard(hasher)
 
-    def _retires(self, hasher: _Hasher) -> bool:
+    def _retire_if_unused(self, hasher: _Hasher) -> bool:
         """Take a hasher away from the searches, if none has used it."""
-        if hasher.was_used or not self._stock.take(1, lambda: True):
+        if hasher.was_used or not self._free_count.acquire(1, lambda: True):
             return False
         try:
             self._idle.remove(hasher)
         except ValueError:  # A search has taken it just now.
-            self._stock.give(1)
+            self._free_count.release(1)
             return False
         return True
 
-    def _pause(self, error: LocalError, halt: Halt) -> None:
+    def _pause_starts(self, error: LocalError, halt: Halt) -> None:
         if not (halt or self._closing):
             self._pause_end = monotonic() + PAUSE_SECONDS
             log_once(
@@ -193,15 +199,15 @@ class Hashers:
             )
 
 
-hashers = Hashers()
+hashers = HasherPool()
 
 
 class HasherScanner(HashlibScanner):
     """Has a hasher search all that is left. If that is lost, it takes a step by itself."""
 
-    def _hashed_step(self, stop: int, ceiling: int) -> tuple[int, Hits]:
-        found = hashers.hits(self._puzzle, range(self.position, stop), ceiling, self._halt)
-        return super()._hashed_step(stop, ceiling) if found is None else (stop, found)
+    def _hash_step(self, stop: int, ceiling: int) -> tuple[int, Hits]:
+        hits = hashers.hits(self._puzzle, range(self.position, stop), ceiling, self._halt)
+        return super()._hash_step(stop, ceiling) if hits is None else (stop, hits)
 
 
 # In the worker.
@@ -210,7 +216,7 @@ class HasherScanner(HashlibScanner):
 _latest: deque[Puzzle] = deque(maxlen=1)
 
 
-def _hits(puzzle: Puzzle | None, nonces: range, ceiling: int) -> Hits:
+def _hash_in_worker(puzzle: Puzzle | None, nonces: range, ceiling: int) -> Hits:
     """A puzzle may be long, so it is sent once. None stands for the latest one."""
     if puzzle is not None:
         _latest.append(puzzle)

@@ -11,7 +11,7 @@ from collections.abc import Iterator
 
 from nonsuch.errors import LocalError
 from nonsuch.search.halt import Halt
-from nonsuch.search.semaphore import Stock
+from nonsuch.search.semaphore import FairSemaphore
 from nonsuch.system.memory_pages import Pages
 from nonsuch.system.resource_limits import memory_limit, processor_count, processor_quota
 from nonsuch.system.worker_start import after_fork
@@ -40,9 +40,9 @@ def hash_memory() -> int:
     return int(MEMORY_SHARE * memory_limit())
 
 
-def mebibytes_possible(asked: int) -> int:
+def mebibytes_possible(wanted: int) -> int:
     """The limit for one hash, or less on a small machine: a search above it would end the node."""
-    return max(1, min(asked, (hash_memory() >> 20) - 1))
+    return max(1, min(wanted, (hash_memory() >> 20) - 1))
 
 
 def hashes_at_once(function: HashFunction) -> int:
@@ -75,21 +75,21 @@ def thread_memory_limited(mebibytes: int) -> Iterator[None]:
         os.environ.pop(_THREAD_VARIABLE, None)
 
 
-_stocks: dict[int, Stock] = {}
-after_fork(_stocks.clear)  # The threads that hold memory are not copied.
+_semaphores: dict[int, FairSemaphore] = {}
+after_fork(_semaphores.clear)  # The threads that hold memory are not copied.
 
 
 @contextlib.contextmanager
 def memory_held(size: int, halt: Halt) -> Iterator[None]:
     """Wait until other searches of this process leave `size` bytes free, or until `halt` is set."""
-    stock = _stocks.setdefault(hash_memory(), Stock(hash_memory()))
-    is_taken = stock.take(size, lambda: halt)
+    memory = _semaphores.setdefault(hash_memory(), FairSemaphore(hash_memory()))
+    is_taken = memory.acquire(size, lambda: halt)
     try:
         if is_taken:
             spare_pages.free_others(size)
         yield
     finally:
-        stock.give(size * is_taken)
+        memory.release(size * is_taken)
 
 
 class SparePages:
@@ -100,10 +100,10 @@ class SparePages:
     """
 
     def __init__(self) -> None:
-        self._begin()
-        after_fork(self._begin)
+        self._reset()
+        after_fork(self._reset)
 
-    def _begin(self) -> None:
+    def _reset(self) -> None:
         self._lock = threading.Lock()
         self._held = weakref.WeakKeyDictionary[Pages, int]()
 
@@ -111,7 +111,7 @@ class SparePages:
     def lent(self, size: int, held: int, last: Pages | None) -> Iterator[Pages]:
         """Pages for a thread that holds `held` bytes; its `last` if possible. Raises `OSError`."""
         with self._lock:
-            fitting = (each for each in self._held if each.size == size)
+            fitting = (spare for spare in self._held if spare.size == size)
             pages = last if last in self._held else next(fitting, None)
             if pages is not None:
                 del self._held[pages]
@@ -123,7 +123,7 @@ class SparePages:
     def free_others(self, held: int) -> None:
         """Free the pages that a thread which holds this many bytes would not use."""
         with self._lock:
-            for pages in [each for each, its in self._held.items() if its != held]:
+            for pages in [spare for spare, size in self._held.items() if size != held]:
                 del self._held[pages]
                 pages.close()
 

@@ -23,13 +23,13 @@ from nonsuch.search.generators.jit import calls_observed
 from nonsuch.search.generators.scrypt import ScryptCode
 from nonsuch.search.gpus import Gpus
 from nonsuch.search.halt import Halt
-from nonsuch.search.hash_cost import at_first
-from nonsuch.search.scanner_choice import Choice
+from nonsuch.search.hash_cost import scaled_nonces
+from nonsuch.search.scanner_choice import ScannerChoice
 from nonsuch.search.scrypt import tables_for
 from nonsuch.search.searcher import Searcher
 from nonsuch.work import presets
 from nonsuch.work.goals import Lowest, Shares
-from nonsuch.work.hashes import TWICE, HashFunction, State
+from nonsuch.work.hashes import TWICE, HashFunction, HashState
 from nonsuch.work.nonce import Raw
 from nonsuch.work.puzzle import Puzzle
 from nonsuch.work.target import Target
@@ -84,7 +84,7 @@ CASES: Mapping[str, Case] = {
 def code_name(case: Case) -> str:
     """What a long search uses on this processor: a kind of generated code, or a library."""
     nonces = range(case.start, case.start + _NONCES_MIN)
-    choice = Choice(case.puzzle, nonces, None, threads=1, gpus=None)
+    choice = ScannerChoice(case.puzzle, nonces, None, threads=1, gpus=None)
     choice.load_code()
     kind = choice.kind(choice.segments.at(case.start), None)
     if isinstance(kind, ScryptCode):
@@ -105,7 +105,7 @@ def search_rate(
     # A lowest hash needs some checks at first. With a slow function, they would fill a short run.
     goal = Shares(Target(1)) if case.puzzle.function.is_slow else Lowest()
     batch = max(1, threads, threads * tables_for(case.puzzle, threads))
-    nonces, most = at_first(case.puzzle, _NONCES_MIN), case.puzzle.nonce.count - case.start
+    nonces, most = scaled_nonces(case.puzzle, _NONCES_MIN), case.puzzle.nonce.count - case.start
     while True:
         nonces = min(batch * math.ceil(nonces / batch), most)
         scope = range(case.start, case.start + nonces)
@@ -136,7 +136,7 @@ def serial_part(case: Case, seconds: float, *, clock: Clock = time.perf_counter)
     threads: dict[int, list[float]] = {}
     began = clock()
 
-    def note() -> None:
+    def record_call() -> None:
         """A thread's list has the start and the end of each call."""
         moments = threads.setdefault(threading.get_ident(), [])
         moments.append(clock())
@@ -145,7 +145,7 @@ def serial_part(case: Case, seconds: float, *, clock: Clock = time.perf_counter)
         elif len(moments) % 2 == 0 and moments[-1] > moments[1] + seconds:
             halt.set()
 
-    with calls_observed(note):
+    with calls_observed(record_call):
         searcher.run()
     moments = max(threads.values(), key=len, default=[])[1:]
     between = math.fsum(map(sub, moments[1::2], moments[::2]))
@@ -159,10 +159,10 @@ Loop = Callable[[range, bytes], bytes]
 """Hashes the nonces and returns the lowest digest, its second argument if none is lower."""
 
 
-Constructor = Callable[[bytes], State]
+Constructor = Callable[[bytes], HashState]
 
 
-def _constructor(function: HashFunction) -> Constructor | None:
+def _hashlib_constructor(function: HashFunction) -> Constructor | None:
     """Such as `hashlib.sha256`, also for sha256d. None if `hashlib` has no state for it."""
     if function.library != "hashlib" or function.is_slow:
         return None
@@ -205,7 +205,7 @@ def _raw_loop(new: Constructor, prefix: bytes, encoding: Raw, *, double: bool) -
 
 def hashlib_loop(puzzle: Puzzle) -> Loop:
     """The plain loop around the function's library: build a message, hash it, keep the lowest."""
-    new, double = _constructor(puzzle.function), puzzle.hash in TWICE
+    new, double = _hashlib_constructor(puzzle.function), puzzle.hash in TWICE
     if new is None:  # Such a hash takes so long that one more call does not matter.
         return lambda nonces, best: min(best, *puzzle.digests(nonces))
     if not isinstance(puzzle.nonce, Raw):
@@ -215,7 +215,7 @@ def hashlib_loop(puzzle: Puzzle) -> Loop:
 
 def midstate_loop(puzzle: Puzzle) -> Loop | None:
     """The loop that hashes the prefix once and copies its state, if the library can do that."""
-    if (new := _constructor(puzzle.function)) is None:
+    if (new := _hashlib_constructor(puzzle.function)) is None:
         return None
     copy, double = new(puzzle.prefix).copy, puzzle.hash in TWICE
     size, order = (raw.size, raw.order) if isinstance(raw := puzzle.nonce, Raw) else (0, "big")
@@ -247,7 +247,7 @@ def midstate_rate(case: Case, seconds: float) -> float:
 
 def loop_rate(loop: Loop, case: Case, seconds: float, *, clock: Clock = time.perf_counter) -> float:
     """Run the loop for about `seconds`, in slices of some milliseconds."""
-    position, step = case.start, at_first(case.puzzle, _SLICE_NONCES)
+    position, step = case.start, scaled_nonces(case.puzzle, _SLICE_NONCES)
     best, spent, began = b"\xff" * 32, 0.0, clock()
     while spent < seconds:
         best = loop(range(position, position + step), best)
@@ -281,9 +281,9 @@ def compare(case: Case, *, seconds: float, rounds: int, threads: int = 1) -> Com
     own: Callable[[Case, float], float] = partial(search_rate, threads=threads)
     rates = own, hashlib_rate, midstate_rate
     runs = [[rate(case, seconds) for rate in rates] for _ in range(rounds)]
-    found, plain, midstate = map(statistics.median, zip(*runs, strict=True))
+    searched, plain, midstate = map(statistics.median, zip(*runs, strict=True))
     return Comparison(
-        search=found,
+        search=searched,
         hashlib=plain,
         midstate=midstate,
         ratio=statistics.median(run[0] / run[1] for run in runs),

@@ -6,7 +6,7 @@ import binascii
 
 from nonsuch.basics.hex_digits import joined_digits
 from nonsuch.errors import LocalError
-from nonsuch.text.encodings import decode_text, saved_here
+from nonsuch.text.encodings import ansi_guess, decode_text
 
 MESSAGE_BYTES_MAX = 64 * 2**20
 """A larger file is more likely the wrong file than a message."""
@@ -19,7 +19,7 @@ def text_message(content: bytes, source: str, binary: str, *, is_file: bool) -> 
     """
     try:
         # A pipe from cmd has another code page than a file.
-        text = decode_text(content, source, saved_here(source) if is_file else None)
+        text = decode_text(content, source, ansi_guess(source) if is_file else None)
     except LocalError as error:
         raise LocalError(f"{error}, or use {binary} to hash its bytes unchanged") from None
     return text.encode().removesuffix(b"\n").removesuffix(b"\r")

@@ -11,7 +11,7 @@ from contextlib import AbstractContextManager
 from dataclasses import dataclass
 
 from nonsuch.text.formatting import format_duration, format_hashes, format_part, format_rate
-from nonsuch.text.progress_bars import State, observer_of
+from nonsuch.text.progress_bars import BarState, observer_of
 from nonsuch.work.puzzle import Proof, Puzzle
 from nonsuch.work.questions import expected_work
 from nonsuch.work.target import Target
@@ -56,36 +56,38 @@ def search_observer(
     return observer_of(
         progress,
         lambda now: describe_search(expected(), now),
-        lambda now: _summarize(expected(), now),
+        lambda now: _format_summary(expected(), now),
     )
 
 
-def describe_search(expected: int | None, now: Progress) -> State:
+def describe_search(expected: int | None, now: Progress) -> BarState:
     """The bar of a search; `expected` is its `expected_work`."""
     details = [format_hashes(now.hashes)]
     if now.best is not None:
         details.append(f"best {now.best.hexdigest[:20]}… at {now.best.nonce}")
-    return how_far(now.hashes, now.total, now.rate, expected, details)
+    return bar_state(now.hashes, now.total, now.rate, expected, details)
 
 
-def how_far(
+def bar_state(
     hashes: int, total: int, rate: float, expected: int | None, details: list[str]
-) -> State:
+) -> BarState:
     """The bar of a search or a job. `details` come last: a narrow terminal cuts the line's end."""
-    parts = [_time_left(hashes, total, rate, expected), format_rate(rate)] if rate > 0 else []
-    parts.insert(0 if expected is None else len(parts), _part(hashes, total, expected))
+    parts = (
+        [_format_time_left(hashes, total, rate, expected), format_rate(rate)] if rate > 0 else []
+    )
+    parts.insert(0 if expected is None else len(parts), _format_work_done(hashes, total, expected))
     whole = total if expected is None else min(total, expected)
     part = hashes / whole if whole and hashes <= whole else None
-    return State(part, " · ".join(parts + details))
+    return BarState(part, " · ".join(parts + details))
 
 
-def _part(hashes: int, total: int, expected: int | None) -> str:
+def _format_work_done(hashes: int, total: int, expected: int | None) -> str:
     if expected is None:
         return format_part(hashes, total, 0)
     return f"{format_part(hashes, expected, 0)} of the expected work"
 
 
-def _time_left(hashes: int, total: int, rate: float, expected: int | None) -> str:
+def _format_time_left(hashes: int, total: int, rate: float, expected: int | None) -> str:
     if expected is None:
         return f"{format_duration((total - hashes) / rate)} left"
     # Every nonce has the same chance: hashes already done do not shorten the expected wait.
@@ -93,6 +95,6 @@ def _time_left(hashes: int, total: int, rate: float, expected: int | None) -> st
     return f"about {format_duration(ahead / rate)} left on average"
 
 
-def _summarize(expected: int | None, last: Progress) -> str:
+def _format_summary(expected: int | None, last: Progress) -> str:
     work = f"{format_hashes(last.hashes)} in {format_duration(last.seconds)}"
-    return f"{_part(last.hashes, last.total, expected)} · {work} · {format_rate(last.rate)}"
+    return f"{_format_work_done(last.hashes, last.total, expected)} · {work} · {format_rate(last.rate)}"

@@ -13,7 +13,7 @@ from operator import attrgetter
 from typing import NamedTuple
 
 from nonsuch.search.findings import Outcome
-from nonsuch.search.hash_cost import at_first
+from nonsuch.search.hash_cost import scaled_nonces
 from nonsuch.search.progress import Progress
 from nonsuch.work.goals import Goal, Shares
 from nonsuch.work.nonce import NONCE_COUNT_MAX
@@ -40,7 +40,7 @@ Search = Callable[[range, Goal], Outcome]
 """Searches a part of the question's nonces: here, on an engine, or at a pool."""
 
 
-class Saved(NamedTuple):
+class SavedProgress(NamedTuple):
     """How far an earlier run has come: `proofs` are all `found` ones before `next_nonce`."""
 
     next_nonce: int
@@ -74,35 +74,39 @@ class Series:
         self._restored = 0, 0.0
         """The hashes and seconds of an earlier run, which may have had another speed."""
 
-    def proofs(self, search: Search, *, saved: Saved | None = None) -> Iterator[Proof]:
+    def proofs(self, search: Search, *, saved: SavedProgress | None = None) -> Iterator[Proof]:
         """Search while the caller waits for a proof. No thread searches between two of them."""
         if saved is not None:
-            yield from self._restore(saved)
+            yield from self._restore_saved(saved)
         stop, target = self.question.nonces.stop, self.question.target
         while (left := range(self.next_nonce, stop)) and self.missing and not self.stopped:
             batch = left[: self._batch_size(target.work) if target else 0]
             self._is_batch, self._seconds_before = bool(batch), self.seconds
             if batch and target:
-                yield from self._of_batch(batch, self._add(search(batch, Shares(target))))
+                yield from self._proofs_of_batch(
+                    batch, self._add_outcome(search(batch, Shares(target)))
+                )
             else:
-                yield from self._of_search(left, self._add(search(left, self._next_goal())))
+                yield from self._proofs_of_search(
+                    left, self._add_outcome(search(left, self._next_goal()))
+                )
         if target is None and self.best is not None and self.missing and not self.stopped:
-            yield self._count(self.best)
+            yield self._count_proof(self.best)
 
     @property
     def rest(self) -> Question:
         """The question of the nonces that are left."""
         return self.question._replace(nonces=range(self.next_nonce, self.question.nonces.stop))
 
-    def of_job(
+    def proofs_of_job(
         self, proofs: Sequence[Proof], count: int, hashes: int, seconds: float
     ) -> Iterator[Proof]:
         """In place of a search, take a pool's answer to a job for `count` proofs of the `rest`."""
         searched = self.rest.needed(proofs[-1] if len(proofs) == count else None)
         best = min(proofs, key=attrgetter("merit"), default=None)
-        self._add(Outcome(best, best, RangeSet([searched]), hashes, seconds, stopped=False))
+        self._add_outcome(Outcome(best, best, RangeSet([searched]), hashes, seconds, stopped=False))
         self._seconds_before = self.seconds
-        yield from map(self._count, proofs)
+        yield from map(self._count_proof, proofs)
         self.next_nonce = searched.stop
 
     @property
@@ -122,10 +126,10 @@ class Series:
         total = nonces.stop - nonces.start
         return Progress(self.hashes + now.hashes, total, self.seconds, best, self.next_nonce)
 
-    def _restore(self, saved: Saved) -> Iterator[Proof]:
+    def _restore_saved(self, saved: SavedProgress) -> Iterator[Proof]:
         start = self.question.nonces.start
         self.best, self.seconds = saved.best, saved.seconds
-        yield from map(self._count, saved.proofs)
+        yield from map(self._count_proof, saved.proofs)
         self.next_nonce, self.hashes = saved.next_nonce, saved.next_nonce - start
         self.covered.add(start, saved.next_nonce)
         self._restored = self.hashes, self.seconds
@@ -143,7 +147,7 @@ class Series:
         size = min(ahead, rate * BATCH_SECONDS, work * min(self.missing, BATCH_PROOFS_MAX))
         return int(size) if size >= 2 * work else 0
 
-    def _of_search(self, nonces: range, outcome: Outcome) -> Iterator[Proof]:
+    def _proofs_of_search(self, nonces: range, outcome: Outcome) -> Iterator[Proof]:
         """A search that was stopped has gaps, and a proof behind a gap may not be the next one."""
         proof = None if self.question.target is None else outcome.proof
         if outcome.stopped:
@@ -153,21 +157,23 @@ class Series:
         elif proof is None:
             self.next_nonce = nonces.stop
         else:
-            yield self._count(proof)
+            yield self._count_proof(proof)
 
-    def _of_batch(self, batch: range, outcome: Outcome) -> Iterator[Proof]:
+    def _proofs_of_batch(self, batch: range, outcome: Outcome) -> Iterator[Proof]:
         gap, puzzle = _first_gap(outcome, batch), self.question.puzzle
         shares = outcome.shares[: min(self.missing, bisect_left(outcome.shares, gap))]
-        count = at_first(puzzle, PROOFS_AT_ONCE)
+        count = scaled_nonces(puzzle, PROOFS_AT_ONCE)
         for first in range(0, len(shares), count):
             nonces = shares[first : first + count]
-            yield from map(self._count, map(Proof, repeat(puzzle), nonces, puzzle.digests(nonces)))
+            yield from map(
+                self._count_proof, map(Proof, repeat(puzzle), nonces, puzzle.digests(nonces))
+            )
         if self.missing:
             self.next_nonce = gap
         else:
             self.stopped = False
 
-    def _count(self, proof: Proof) -> Proof:
+    def _count_proof(self, proof: Proof) -> Proof:
         self.found += 1  # First: a `Saver` notices by this number that it lacks a proof.
         self.missing -= 1
         self.next_nonce = self.question.needed(proof).stop
@@ -177,7 +183,7 @@ class Series:
         if proof is not None and (self.best is None or proof.merit < self.best.merit):
             self.best = proof
 
-    def _add(self, outcome: Outcome) -> Outcome:
+    def _add_outcome(self, outcome: Outcome) -> Outcome:
         for part in outcome.covered:
             self.covered.add(part.start, part.stop)
         self._add_best(outcome.proof or outcome.best)

@@ -4,7 +4,7 @@ A pool hashes every share that it is shown, 32 a result, and with `hashlib` that
 of what a result costs. Here the nonces of a result go to one function (`generators/rehash_kernel.py`),
 which hashes eight nonces side by side and compares their ranks.
 
-What it says is a hint: the best of a job is hashed by `hashlib` before the pool tells it, and so is
+What it says is a hint: the best of a job is hashed by `hashlib` before the pool sends it, and so is
 all that a miner says before the pool accuses it of a lie.
 """
 
@@ -13,7 +13,7 @@ from __future__ import annotations
 import functools
 from collections.abc import Sequence
 
-from nonsuch.basics.bounded_dict import Recent
+from nonsuch.basics.bounded_dict import BoundedDict
 from nonsuch.errors import KernelUnavailable
 from nonsuch.search.generators.hashes.sha256 import SHA256
 from nonsuch.search.generators.rehash_kernel import ExtremesCode, PreparedPuzzle
@@ -41,7 +41,7 @@ class GeneratedRehash:
 
     def __init__(self) -> None:
         self._code = ExtremesCode()
-        self._plans = Recent[tuple[Puzzle, int], PreparedPuzzle | int](PLANS_KEPT_MAX)
+        self._plans = BoundedDict[tuple[Puzzle, int], PreparedPuzzle | int](PLANS_KEPT_MAX)
         self._last: PreparedPuzzle | None = None
 
     def __call__(self, puzzle: Puzzle, nonces: Sequence[int]) -> Extremes | None:
@@ -52,13 +52,15 @@ class GeneratedRehash:
             or plan.puzzle is not puzzle
             or not plan.start <= nonces[0] <= nonces[-1] < plan.stop
         ):
-            plan = self._plan(puzzle, nonces)
+            plan = self._prepare_if_worthwhile(puzzle, nonces)
             if plan is None:
                 return hashed_extremes(puzzle, nonces)
             self._last = plan
         return self._code.extremes(plan, nonces)
 
-    def _plan(self, puzzle: Puzzle, nonces: Sequence[int]) -> PreparedPuzzle | None:
+    def _prepare_if_worthwhile(
+        self, puzzle: Puzzle, nonces: Sequence[int]
+    ) -> PreparedPuzzle | None:
         """How to hash these, if that can be done at once, and is worth it."""
         if len(puzzle.suffix) > SUFFIX_BYTES_MAX or self._code.serving(puzzle) is not SHA256:
             return None

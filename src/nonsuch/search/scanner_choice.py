@@ -26,7 +26,7 @@ from nonsuch.search.generators.scrypt import ScryptCode
 from nonsuch.search.generators.trace import Layout
 from nonsuch.search.gpus import Gpu, Gpus, GpuScanner, gpus_of, gpus_serve
 from nonsuch.search.halt import Halt
-from nonsuch.search.hash_cost import at_first, is_costly, is_worth_midstate, weight_of
+from nonsuch.search.hash_cost import is_costly, is_worth_midstate, scaled_nonces, weight_of
 from nonsuch.search.hash_workers import (
     HASHER_BYTES,
     WORTH_NONCES,
@@ -40,8 +40,8 @@ from nonsuch.search.scanners import (
     HashlibScanner,
     KernelScanner,
     Scanner,
-    in_turn,
     is_dense,
+    versions_scanner,
 )
 from nonsuch.search.scrypt import (
     ScryptScanner,
@@ -50,7 +50,7 @@ from nonsuch.search.scrypt import (
     scrypt_code,
     tables_for,
 )
-from nonsuch.search.segments import Segment, Segments, notify_once
+from nonsuch.search.segments import Segment, Segments, warn_of_slow_way
 from nonsuch.subprocesses.refused_threads import WORKER_FILES
 from nonsuch.system.open_files import count_with_files
 from nonsuch.work.nonce import NONCE_COUNT_MAX
@@ -73,7 +73,7 @@ GENERAL_WORTH_NONCES = 128
 SHORT_NONCES = 131_072
 """What the calling thread searches alone: in 2 to 6 ms with generated code, in 70 ms without."""
 
-Kind = Gpu | Kernel | GeneralCode | ScryptCode | type[HashlibScanner]
+ScannerKind = Gpu | Kernel | GeneralCode | ScryptCode | type[HashlibScanner]
 """What searches a stripe: a GPU, generated code, or a scanner that needs no such code."""
 
 _FIRST_STRIPE: dict[type, int] = {Gpu: 262_144, Kernel: 262_144, GeneralCode: 65_536}
@@ -81,7 +81,7 @@ _FIRST_HASHLIB_STRIPE = 8_192
 """Nonces of a stripe while the speed is not known: some milliseconds."""
 
 
-class Choice:
+class ScannerChoice:
     """The choices of one search, which the first proof of `until` ends.
 
     `share_word` is the highest leading word of a share, or 0. Easy shares get no kernel, unless
@@ -122,22 +122,22 @@ class Choice:
             puzzle, self._start, self._general_stop, self._stop, kernel_worth_nonces
         )
         self._gpus = gpus_of() if gpus is None and threads is None else gpus
-        asked = self._asked_threads(threads)
+        wanted = self._wanted_threads(threads)
         if self._gpus is not None and not gpus_serve(puzzle):
             self._gpus = None
-        is_worth = is_worth_tables(puzzle, likely, asked)
-        self._tables = tables_for(puzzle, asked) if is_worth else 0
+        is_worth = is_worth_tables(puzzle, likely, wanted)
+        self._tables = tables_for(puzzle, wanted) if is_worth else 0
         has_code = self._can_have_code()
         self.wants_hashers = not has_code and hashers_serve(puzzle)
         self._uses_hashers = False
         # hashlib holds the interpreter lock for short messages: more threads would only quarrel.
         is_parallel = has_code or self.wants_hashers or self._is_costly
-        self.threads = self._useful_threads(asked if is_parallel else min(asked, 1))
+        self.threads = self._useful_threads(wanted if is_parallel else min(wanted, 1))
         """How many threads without a GPU are useful."""
 
     # The scanner of a stripe.
 
-    def kind(self, segment: Segment, gpu: Gpu | None) -> Kind:
+    def kind(self, segment: Segment, gpu: Gpu | None) -> ScannerKind:
         """The fastest that can begin now, in a thread that has this GPU."""
         if segment.field is not None:
             layout = segment.field.layout
@@ -145,11 +145,15 @@ class Choice:
                 return gpu
             if (kernel := kernels.get(segment.shared(layout))) is not None:
                 return kernel
-        if self._stop - self._start >= GENERAL_WORTH_NONCES and (code := self._general_code()):
+        if self._stop - self._start >= GENERAL_WORTH_NONCES and (
+            code := self._loaded_general_code()
+        ):
             return code
-        return self._scrypt_code() or (HasherScanner if self._uses_hashers else HashlibScanner)
+        return self._loaded_scrypt_code() or (
+            HasherScanner if self._uses_hashers else HashlibScanner
+        )
 
-    def scanner(self, kind: Kind, segment: Segment, halt: Halt) -> Scanner:
+    def scanner(self, kind: ScannerKind, segment: Segment, halt: Halt) -> Scanner:
         """A new scanner for one thread. Raises `GpuFailed`."""
         puzzle, field = self._puzzle, segment.field
         if isinstance(kind, type):
@@ -157,22 +161,32 @@ class Choice:
         if isinstance(kind, ScryptCode):
             return ScryptScanner(puzzle, halt, kind, self._tables)
         if isinstance(kind, GeneralCode):
-            return in_turn(puzzle, halt, lambda one: GeneralScanner(one, halt, kind))
+            return versions_scanner(
+                puzzle, halt, lambda version: GeneralScanner(version, halt, kind)
+            )
         assert field is not None, "only a field has a kernel"
         if isinstance(kind, Gpu):
-            return in_turn(puzzle, halt, lambda one: GpuScanner(field.of(one), halt, kind))
+            return versions_scanner(
+                puzzle, halt, lambda version: GpuScanner(field.of(version), halt, kind)
+            )
         if kind.backend.shares_words and segment.shared(field.layout).versions > 1:
             return KernelScanner(field, halt, kind, puzzle)
-        return in_turn(puzzle, halt, lambda one: KernelScanner(field.of(one), halt, kind))
+        return versions_scanner(
+            puzzle, halt, lambda version: KernelScanner(field.of(version), halt, kind)
+        )
 
-    def memory(self, kind: Kind) -> int:
+    def memory(self, kind: ScannerKind) -> int:
         """The bytes that a thread holds while it searches a stripe."""
         return memory_for(self._puzzle, self._tables if isinstance(kind, ScryptCode) else 0)
 
-    def stripe_stop(self, kind: Kind, segment: Segment, start: int, wanted: int | None) -> int:
+    def stripe_stop(
+        self, kind: ScannerKind, segment: Segment, start: int, wanted: int | None
+    ) -> int:
         """The end of a stripe of about `wanted` nonces. Without a number, it is a short one."""
         if wanted is None:
-            count = at_first(self._puzzle, _FIRST_STRIPE.get(type(kind), _FIRST_HASHLIB_STRIPE))
+            count = scaled_nonces(
+                self._puzzle, _FIRST_STRIPE.get(type(kind), _FIRST_HASHLIB_STRIPE)
+            )
         else:
             count = max(segment.alignment, wanted)
         if isinstance(kind, ScryptCode):  # An unused table takes the same time.
@@ -184,11 +198,11 @@ class Choice:
         gpus = None if self._gpus is None else self._gpus.get(None)
         return () if gpus is None else tuple(gpu for gpu in gpus if not gpu.failure)
 
-    def _general_code(self) -> GeneralCode | None:
+    def _loaded_general_code(self) -> GeneralCode | None:
         """The code for all puzzles of this one's function, if it is in memory."""
         return general_code.get(self._algorithm) if self._algorithm else None
 
-    def _scrypt_code(self) -> ScryptCode | None:
+    def _loaded_scrypt_code(self) -> ScryptCode | None:
         """The code for scrypt, if it serves this search and is in memory."""
         return scrypt_code.get(None) if self._tables else None
 
@@ -209,37 +223,37 @@ class Choice:
         the time.
         """
         if self.wants_hashers and threads > 1:
-            self._ask_for_hashers(threads, position)
-        if self._is_costly or not threads or self._scrypt_code():
+            self._request_hashers(threads, position)
+        if self._is_costly or not threads or self._loaded_scrypt_code():
             return threads
         if self.wants_hashers:
             return max(1, min(threads, len(hashers)))
-        return 1 if self._general_code() is None else max(1, threads - kernels.is_loading)
+        return 1 if self._loaded_general_code() is None else max(1, threads - kernels.is_loading)
 
-    def _ask_for_hashers(self, threads: int, position: int) -> None:
+    def _request_hashers(self, threads: int, position: int) -> None:
         """Start them if the search is long, and use them once they are faster than the threads."""
         if (self._likely_stop(position) - self._start) * self._weight >= WORTH_NONCES:
             wanted = min(threads, hash_memory() // HASHER_BYTES)
             hashers.want(count_with_files(wanted, WORKER_FILES))
         self._uses_hashers = len(hashers) >= (threads if self._is_costly else 1)
 
-    def _asked_threads(self, threads: int | None) -> int:
+    def _wanted_threads(self, threads: int | None) -> int:
         """How many threads have no GPU. If the GPUs should search alone but have failed, all do."""
         if threads == 0 and self._gpus is not None:
             self._gpus.load(None)
             return 0 if self.open_gpus() else default_threads()
         return threads_or_default(threads)
 
-    def _useful_threads(self, asked: int) -> int:
+    def _useful_threads(self, wanted: int) -> int:
         """Without generated code, no GPU searches. Raises `LocalError` if memory is too small."""
-        if self._gpus is None and not asked:
-            notify_once("GPUs have no code for this puzzle", "processors")
-            asked = default_threads()
-        if asked > THREADS_A_PROCESSOR_MAX and isinstance(self._puzzle.hash, str):
-            asked = min(asked, THREADS_A_PROCESSOR_MAX * default_threads())
+        if self._gpus is None and not wanted:
+            warn_of_slow_way("GPUs have no code for this puzzle", "processors")
+            wanted = default_threads()
+        if wanted > THREADS_A_PROCESSOR_MAX and isinstance(self._puzzle.hash, str):
+            wanted = min(wanted, THREADS_A_PROCESSOR_MAX * default_threads())
         if self._puzzle.function.memory:
-            asked = min(asked, hashes_at_once(self._puzzle.function))
-        return min(asked, max(1, self._stop - self._start)) if self._is_costly else asked
+            wanted = min(wanted, hashes_at_once(self._puzzle.function))
+        return min(wanted, max(1, self._stop - self._start)) if self._is_costly else wanted
 
     # Code that is not in memory yet.
 
@@ -248,7 +262,7 @@ class Choice:
 
         Raises `LocalError` for processor features that make no sense.
         """
-        layouts = {each.field.layout: each for each in self.segments if each.field is not None}
+        layouts = {part.field.layout: part for part in self.segments if part.field is not None}
         with contextlib.suppress(KernelUnavailable):
             if self._tables:
                 scrypt_code.load(None)
@@ -267,37 +281,37 @@ class Choice:
         """Whether generated code serves this search, now or later."""
         if self._algorithm is None and not self._tables:
             return False
-        is_missing = (self._general_code() or self._scrypt_code()) is None
+        is_missing = (self._loaded_general_code() or self._loaded_scrypt_code()) is None
         work = (self._likely_stop(self._start) - self._start) * self._weight
         if is_missing and work >= CODE_WORTH_NONCES:
             try:
                 feature_groups()
             except KernelUnavailable as reason:
-                notify_once(str(reason))
+                warn_of_slow_way(str(reason))
                 return False
         return True
 
-    def missed(self, kind: Kind, segment: Segment, stripe: range) -> None:
+    def missed(self, kind: ScannerKind, segment: Segment, stripe: range) -> None:
         """A stripe begins. Ask for faster code for its segment and the next, if it is worth it."""
-        self._miss_gpus(segment, stripe)
+        self._request_gpu_code(segment, stripe)
         if not isinstance(kind, Gpu):
-            self._miss_code(segment, stripe)
+            self._request_faster_code(segment, stripe)
 
-    def _miss_code(self, segment: Segment, stripe: range) -> None:
+    def _request_faster_code(self, segment: Segment, stripe: range) -> None:
         """The general code comes first: it serves all segments, and kernels are set up with it."""
         hashes, ahead = stripe.stop - stripe.start, self._likely_stop(stripe.stop) - stripe.stop
         if self._tables:
             scrypt_code.missed(None, hashes * self._weight, ahead * self._weight)
         if self._algorithm is None:
             return
-        if self._general_code() is None:
+        if self._loaded_general_code() is None:
             general_code.missed(self._algorithm, hashes * self._weight, ahead * self._weight)
             return
         for layout, ahead in self._layouts_ahead(segment, stripe):
             kernels.missed(segment.shared(layout), hashes * layout.blocks, ahead * layout.blocks)
             hashes = 0
 
-    def _miss_gpus(self, segment: Segment, stripe: range) -> None:
+    def _request_gpu_code(self, segment: Segment, stripe: range) -> None:
         """The more threads search meanwhile, the more nonces it takes until a GPU is worth it."""
         if self._gpus is None:
             return
@@ -314,9 +328,9 @@ class Choice:
         if stripe.start < self._general_stop:
             return
         stop = self._likely_stop(stripe.stop)
-        for each in self.segments.with_next(segment):
-            if each.field is not None:
-                yield each.field.layout, max(0, min(stop, each.stop) - max(stripe.stop, each.start))
+        for part in self.segments.with_next(segment):
+            if part.field is not None:
+                yield part.field.layout, max(0, min(stop, part.stop) - max(stripe.stop, part.start))
 
     def _likely_stop(self, position: int) -> int:
         """Where the search is likely to end, if it has found no proof before `position`."""

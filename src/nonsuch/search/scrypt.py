@@ -17,14 +17,14 @@ from nonsuch.search.code_loader import CodeLoader
 from nonsuch.search.generators.graph import WORD_SIZE
 from nonsuch.search.generators.layout import offset_of
 from nonsuch.search.generators.romix import GROUPS_MAX, LANES_MAX
-from nonsuch.search.generators.scrypt import Run, ScryptCode, blocks_size, tables_size
+from nonsuch.search.generators.scrypt import BatchRun, ScryptCode, blocks_size, tables_size
 from nonsuch.search.halt import Halt
-from nonsuch.search.hash_cost import at_first
+from nonsuch.search.hash_cost import scaled_nonces
 from nonsuch.search.machine import spare_pages, thread_memory
 from nonsuch.search.scanners import NO_LIMIT, HashlibScanner, Limit
-from nonsuch.search.segments import notify_once
+from nonsuch.search.segments import warn_of_slow_way
 from nonsuch.system.memory_pages import Pages
-from nonsuch.work.nonce import digits_of, encoded
+from nonsuch.work.nonce import digits_of, encode_nonces
 from nonsuch.work.puzzle import DIGITS_SWAPPED, Puzzle
 
 WORTH_NONCES = 400_000
@@ -58,13 +58,13 @@ scrypt_code: CodeLoader[None, ScryptCode] = CodeLoader(lambda _: ScryptCode(), W
 
 def is_worth_tables(puzzle: Puzzle, nonces: int, threads: int) -> bool:
     """Whether a search that is likely to have this many nonces gains from the code."""
-    return nonces >= max(THREAD_NONCES_MIN * threads, at_first(puzzle, SEARCH_NONCES_MIN))
+    return nonces >= max(THREAD_NONCES_MIN * threads, scaled_nonces(puzzle, SEARCH_NONCES_MIN))
 
 
 def tables_for(puzzle: Puzzle, threads: int = 1) -> int:
     """How many tables each of these threads may have; 0 if `hashlib` must search this puzzle."""
     is_scrypt = isinstance(puzzle.hash, str) and puzzle.function.family == "scrypt"
-    if not is_scrypt or _nonce_size(puzzle) > NONCE_BYTES_MAX:
+    if not is_scrypt or _bytes_per_nonce(puzzle) > NONCE_BYTES_MAX:
         return 0
     mixed = 2 * puzzle.function.parameters["n"] * blocks_size(puzzle.function)
     if len(puzzle.prefix) + len(puzzle.suffix) > mixed:
@@ -79,11 +79,11 @@ def memory_for(puzzle: Puzzle, tables: int) -> int:
     """The bytes of a thread: its tables, a step's messages, and one hash by the library."""
     if not tables:
         return puzzle.function.memory
-    step = STEP_COPIES * max(STEP_BYTES, tables * _nonce_size(puzzle))
+    step = STEP_COPIES * max(STEP_BYTES, tables * _bytes_per_nonce(puzzle))
     return tables_size(puzzle.function, tables) + step + puzzle.function.memory
 
 
-def _nonce_size(puzzle: Puzzle) -> int:
+def _bytes_per_nonce(puzzle: Puzzle) -> int:
     function = puzzle.function
     return len(puzzle.prefix) + len(puzzle.suffix) + blocks_size(function) + function.size
 
@@ -106,10 +106,12 @@ class ScryptScanner(HashlibScanner):
         self._held = memory_for(puzzle, tables)
         self._size = tables_size(puzzle.function, tables)
         self._tables = min(tables, code.tables_max)
-        self._step_max = min(at_first(puzzle, STEP_NONCES), STEP_BYTES // _nonce_size(puzzle))
+        self._step_max = min(
+            scaled_nonces(puzzle, STEP_NONCES), STEP_BYTES // _bytes_per_nonce(puzzle)
+        )
         self._pages: Pages | None = None
         self._digits = digits_of(puzzle.nonce)
-        self._run: Run | None = None
+        self._run: BatchRun | None = None
         self._found: deque[tuple[int, int]] = deque()
         self._found_stop = 0
         self._first_ceiling = 0
@@ -120,15 +122,15 @@ class ScryptScanner(HashlibScanner):
         self._found_stop = start
         return super().steps(start, stop, limit)
 
-    def _step(self, stop: int, ceiling: int) -> Sequence[int]:
+    def _scan_step(self, stop: int, ceiling: int) -> Sequence[int]:
         if self.position >= self._found_stop:
             if min(self._tables, stop - self.position) < HASHES_MIN or self._is_dense(ceiling):
-                return super()._step(stop, ceiling)
+                return super()._scan_step(stop, ceiling)
             try:
-                self._hash_next(stop, ceiling)
+                self._find_candidates(stop, ceiling)
             except (OSError, MemoryError):
                 size = f"{self._size / 2**20:,.0f} MiB"
-                notify_once(f"the system does not give {size} for each thread")
+                warn_of_slow_way(f"the system does not give {size} for each thread")
                 self._tables, self._pages, self._run = 0, None, None
         while self._found:
             nonce, word = self._found.popleft()
@@ -143,51 +145,53 @@ class ScryptScanner(HashlibScanner):
         self._first_ceiling = max(self._first_ceiling, ceiling)
         return ceiling == self._first_ceiling > NO_LIMIT // HASHES_MIN
 
-    def _count(self) -> int:
+    def _next_step_size(self) -> int:
         """The nonces of the next step: one group at first, and later some for each table."""
         if not self._hashed:
             return min(self._tables, self._code.lanes)
         wanted = min(self._step_max, self._hashed // STEP_GROWTH)
         return max(1, wanted // self._tables) * self._tables
 
-    def _hash_next(self, stop: int, ceiling: int) -> None:
+    def _find_candidates(self, stop: int, ceiling: int) -> None:
         """Find the next candidates, unless the search is halted. Raises if it gets no memory."""
         start, digits = self.position, self._digits
         if digits is not None and self._hashed:
             if self._run is None or start not in self._run.nonces:
-                self._run = Run(self._puzzle, digits, digits.width_of(start), self._tables)
+                self._run = BatchRun(self._puzzle, digits, digits.width_of(start), self._tables)
             if batches := (min(stop, self._run.nonces.stop) - start) // self._tables:
-                self._scan(self._run, batches, ceiling)
+                self._scan_batches(self._run, batches, ceiling)
                 return
             stop = min(stop, start + self._tables)
         self._run = None  # `memory_for` does not count it beside these messages.
-        self._hash(range(start, min(stop, start + self._count())), ceiling)
+        self._hash_nonces(range(start, min(stop, start + self._next_step_size())), ceiling)
 
-    def _scan(self, run: Run, batches: int, ceiling: int) -> None:
+    def _scan_batches(self, run: BatchRun, batches: int, ceiling: int) -> None:
         start, tables, job = self.position, self._tables, run.batches
         run.begin(start, batches, ceiling)
         self._reached = lambda: start + tables * job.done
-        with self._lent_pages() as pages:
+        with self._borrow_pages() as pages:
             self._code.scan(run, pages, self._halt)
         self._found_stop = first = self.reached()
         if job.done < batches and not self._halt:
-            self._keep(range(first, first + tables), run.keys, ceiling)
+            self._queue_candidates(range(first, first + tables), run.keys, ceiling)
 
-    def _hash(self, nonces: range, ceiling: int) -> None:
+    def _hash_nonces(self, nonces: range, ceiling: int) -> None:
         puzzle, halt = self._puzzle, self._halt
-        messages = [puzzle.prefix + text + puzzle.suffix for text in encoded(puzzle.nonce, nonces)]
-        with self._lent_pages() as pages:
+        messages = [
+            puzzle.prefix + text + puzzle.suffix for text in encode_nonces(puzzle.nonce, nonces)
+        ]
+        with self._borrow_pages() as pages:
             digests = self._code.digests(puzzle.function, messages, pages, self._tables, halt)
         if not halt:
-            self._keep(nonces, digests, ceiling)
+            self._queue_candidates(nonces, digests, ceiling)
 
     @contextlib.contextmanager
-    def _lent_pages(self) -> Iterator[Pages]:
+    def _borrow_pages(self) -> Iterator[Pages]:
         with spare_pages.lent(self._size, self._held, self._pages) as pages:
             self._pages = pages  # They stay in memory for the next step.
             yield pages
 
-    def _keep(self, nonces: range, digests: bytearray, ceiling: int) -> None:
+    def _queue_candidates(self, nonces: range, digests: bytearray, ceiling: int) -> None:
         words = _leading_words(self._puzzle, digests, len(nonces))
         if min(words) <= ceiling:
             self._found.extend(zip(nonces, words, strict=True))

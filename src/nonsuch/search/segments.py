@@ -67,42 +67,46 @@ class Segments:
     def __init__(
         self, puzzle: Puzzle, start: int, kernel_start: int, stop: int, worth_nonces: int
     ) -> None:
-        self._coming = _joined(_widths(puzzle, kernel_start, stop, worth_nonces))
-        self._made = [Segment(start, kernel_start, None)]
+        self._coming = _merge_kernelless(
+            _segments_by_width(puzzle, kernel_start, stop, worth_nonces)
+        )
+        self._segments = [Segment(start, kernel_start, None)]
         if start == kernel_start:
-            self._made += itertools.islice(self._coming, 1)
+            self._segments += itertools.islice(self._coming, 1)
 
     def __iter__(self) -> Iterator[Segment]:
-        self._made += self._coming
-        return iter(self._made)
+        self._segments += self._coming
+        return iter(self._segments)
 
     def at(self, nonce: int) -> Segment:
         """The segment of a nonce of the range."""
-        while nonce >= self._made[-1].stop:
-            self._made.append(next(self._coming))
-        return next(segment for segment in self._made if nonce < segment.stop)
+        while nonce >= self._segments[-1].stop:
+            self._segments.append(next(self._coming))
+        return next(segment for segment in self._segments if nonce < segment.stop)
 
     def with_next(self, segment: Segment) -> list[Segment]:
         """This segment, and the one behind it unless it is the last."""
-        if segment is self._made[-1]:
-            self._made += itertools.islice(self._coming, 1)
-        place = self._made.index(segment)
-        return self._made[place : place + 2]
+        if segment is self._segments[-1]:
+            self._segments += itertools.islice(self._coming, 1)
+        index = self._segments.index(segment)
+        return self._segments[index : index + 2]
 
 
-def _widths(puzzle: Puzzle, start: int, stop: int, worth_nonces: int) -> Iterator[Segment]:
+def _segments_by_width(
+    puzzle: Puzzle, start: int, stop: int, worth_nonces: int
+) -> Iterator[Segment]:
     first, *others = puzzle.versions
     versions = 1 + len(others)
     while start < stop:
         width, end = width_at(first, start // versions)
         end = min(versions * end, stop)
-        field = _field(first, width, end - start) if end - start >= worth_nonces else None
+        field = _field_or_none(first, width, end - start) if end - start >= worth_nonces else None
         yield Segment(start, end, field, versions)
         start = end
 
 
-def _joined(segments: Iterator[Segment]) -> Iterator[Segment]:
-    for has_field, group in itertools.groupby(segments, lambda each: each.field is not None):
+def _merge_kernelless(segments: Iterator[Segment]) -> Iterator[Segment]:
+    for has_field, group in itertools.groupby(segments, lambda part: part.field is not None):
         if has_field:
             yield from group
         else:
@@ -110,7 +114,7 @@ def _joined(segments: Iterator[Segment]) -> Iterator[Segment]:
             yield replace(first, stop=others[-1].stop) if others else first
 
 
-def _field(puzzle: Puzzle, width: int, count: int) -> Field | None:
+def _field_or_none(puzzle: Puzzle, width: int, count: int) -> Field | None:
     """The field for nonces of this width, or None if it cannot have a kernel.
 
     If that costs time, because there are many nonces, the log says why; but not for a hash function
@@ -120,10 +124,10 @@ def _field(puzzle: Puzzle, width: int, count: int) -> Field | None:
         return Field(puzzle, width)
     except KernelUnavailable as reason:
         if count >= CODE_WORTH_NONCES and algorithm_of(puzzle) and not GeneralCode.serving(puzzle):
-            notify_once(str(reason))
+            warn_of_slow_way(str(reason))
         return None
 
 
-def notify_once(reason: str, way: str = "hashlib") -> None:
+def warn_of_slow_way(reason: str, way: str = "hashlib") -> None:
     """Say why the slow way is taken, however often that happens."""
     log_once(_log.warning, f"searching with {way}, which is slower: {reason}")

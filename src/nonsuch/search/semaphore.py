@@ -6,11 +6,11 @@ import threading
 from collections import deque
 from collections.abc import Callable
 
-LOOK_SECONDS = 0.02
+POLL_SECONDS = 0.02
 """How often a thread that waits looks whether it should give up."""
 
 
-class Stock:
+class FairSemaphore:
     """An amount that threads take parts of, in the order in which they ask.
 
     With a plain semaphore, a thread that gives a part back would take it again at once, and another
@@ -22,7 +22,7 @@ class Stock:
         self._waiting: deque[object] = deque()
         self._changed = threading.Condition()
 
-    def take(self, amount: int, gives_up: Callable[[], object]) -> bool:
+    def acquire(self, amount: int, gives_up: Callable[[], object]) -> bool:
         """Wait for this much and take it. Returns False, with nothing, once `gives_up()`."""
         ticket = object()
         with self._changed:
@@ -31,14 +31,14 @@ class Stock:
                 while self._waiting[0] is not ticket or self._free < amount:
                     if gives_up():
                         return False
-                    self._changed.wait(LOOK_SECONDS)
+                    self._changed.wait(POLL_SECONDS)
                 self._free -= amount
                 return True
             finally:
                 self._waiting.remove(ticket)
                 self._changed.notify_all()
 
-    def give(self, amount: int) -> None:
+    def release(self, amount: int) -> None:
         """Add this much."""
         with self._changed:
             self._free += amount

@@ -64,9 +64,9 @@ class ShareHasher:
             bytes(BITCOIN_HEADER_SIZE) + SHA256.pad(BITCOIN_HEADER_SIZE)
         )
         self._digest = ctypes.create_string_buffer(DIGEST_SIZE)
-        self._check()
+        self._self_test()
 
-    def _check(self) -> None:
+    def _self_test(self) -> None:
         coinbase = bytes(range(200))
         header, branch = coinbase[:BITCOIN_HEADER_SIZE], coinbase[-DIGEST_SIZE:]
         root = sha256d(sha256d(coinbase) + branch)
@@ -96,10 +96,10 @@ def generated_hash() -> Callable[[bytes, bytes, Sequence[bytes]], bytes] | None:
 
 def share_module(architecture: str, *, has_sha: bool) -> str:
     """LLVM IR of both functions, for "x86_64" or "aarch64", with or without SHA instructions."""
-    return (_sha256_function(architecture) if has_sha else _plain_function()) + _SHARE_FUNCTION
+    return (_sha256_ir_native(architecture) if has_sha else _sha256_ir_portable()) + _SHARE_FUNCTION
 
 
-def _bytes(data: bytes) -> str:
+def _ir_byte_vector(data: bytes) -> str:
     return f"<{len(data)} x i8> <{', '.join(f'i8 {byte}' for byte in data)}>"
 
 
@@ -114,8 +114,8 @@ entry:
   %once_padding = getelementptr i8, ptr %once, i64 32
   %pair_branch = getelementptr i8, ptr %pair, i64 32
   %pair_padding = getelementptr i8, ptr %pair, i64 64
-  store {_bytes(SHA256.pad(DIGEST_SIZE))}, ptr %once_padding, align 16
-  store {_bytes(SHA256.pad(2 * DIGEST_SIZE))}, ptr %pair_padding, align 16
+  store {_ir_byte_vector(SHA256.pad(DIGEST_SIZE))}, ptr %once_padding, align 16
+  store {_ir_byte_vector(SHA256.pad(2 * DIGEST_SIZE))}, ptr %pair_padding, align 16
   call void @sha256(ptr %once, ptr %coinbase, i64 %blocks)
   br label %level
 level:
@@ -140,7 +140,7 @@ top:
 """
 
 
-def _sha256_function(architecture: str) -> str:
+def _sha256_ir_native(architecture: str) -> str:
     """Each block stores the digest so far, so the loop needs nothing after it."""
     words = [f"%words{index}" for index in range(_GROUP)]
     block = block_code(architecture, ("%abcd", "%efgh"), words)
@@ -180,7 +180,7 @@ done:
 """
 
 
-def _plain_function() -> str:
+def _sha256_ir_portable() -> str:
     """The same function without SHA instructions: the vector code's block, with one lane."""
     block = block_function("block", SHA256, 1, loops=False)
     called = "\n".join([*vector_declarations(1), *block])
@@ -196,19 +196,19 @@ entry:
 compress:
   %index = phi i64 [0, %entry], [%next, %compress]
   %block = getelementptr [{BLOCK_SIZE} x i8], ptr %message, i64 %index
-  {_swapped_copy("%block", "%words", BLOCK_WORDS)}
+  {_byte_swap_copy_ir("%block", "%words", BLOCK_WORDS)}
   call void @block(ptr %state, ptr %words, i32 0, i32 0)
   %next = add i64 %index, 1
   %is_last = icmp eq i64 %next, %blocks
   br i1 %is_last, label %done, label %compress
 done:
-  {_swapped_copy("%state", "%digest", len(INITIAL_STATE))}
+  {_byte_swap_copy_ir("%state", "%digest", len(INITIAL_STATE))}
   ret void
 }}
 """
 
 
-def _swapped_copy(source: str, target: str, words: int) -> str:
+def _byte_swap_copy_ir(source: str, target: str, words: int) -> str:
     """Word by word: a vector could not be loaded until the stores of its words had ended."""
     lines = []
     for index in range(words):

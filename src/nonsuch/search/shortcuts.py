@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 
-from nonsuch.search.arguments import begun, first_question, subject_of
+from nonsuch.search.arguments import first_question, subject_of, with_stamp_fields
 from nonsuch.search.halt import Halt
 from nonsuch.search.progress import Progress
 from nonsuch.search.proof_series import Series
@@ -79,7 +79,7 @@ def stamp(
     >>> bits, resource
     ('12', 'anna@example.org')
     """
-    subject = begun(Subject.of(resource, "hashcash"))
+    subject = with_stamp_fields(Subject.of(resource, "hashcash"))
     target = None if zero_bits is None else Target.from_zero_bits(zero_bits)
     proof = first_proof(first_question(subject, target, None, None), threads, progress)
     assert proof is not None, "a search of 2**64 nonces does not end without one"
@@ -93,7 +93,7 @@ def first_proof(
     halt: Halt | None = None,
 ) -> Proof | None:
     """The answer to a question; None if its range has none, or if `halt` was set."""
-    found = easy_answer(question, threads) if progress is None and halt is None else None
-    if found is None:
-        found = Solver(Series(question, 1), Workers(threads), Halt(halt)).all_proofs(progress)
-    return found[0] if found else None
+    answers = easy_answer(question, threads) if progress is None and halt is None else None
+    if answers is None:
+        answers = Solver(Series(question, 1), Workers(threads), Halt(halt)).all_proofs(progress)
+    return answers[0] if answers else None

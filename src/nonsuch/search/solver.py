@@ -19,7 +19,7 @@ from nonsuch.search.findings import Outcome
 from nonsuch.search.halt import Halt
 from nonsuch.search.progress import Progress, search_observer
 from nonsuch.search.proof_series import Series
-from nonsuch.search.tiny_search import brief_outcome, has_searcher
+from nonsuch.search.tiny_search import has_searcher, tiny_outcome
 from nonsuch.system.clock import monotonic
 from nonsuch.text.progress_bars import Bar
 from nonsuch.work.goals import Goal
@@ -27,7 +27,7 @@ from nonsuch.work.puzzle import Proof
 from nonsuch.work.questions import Question
 
 if TYPE_CHECKING:
-    from nonsuch.search.checkpointing import Saver
+    from nonsuch.search.checkpointing import Checkpointer
     from nonsuch.search.engines.engine import PieceEngine
     from nonsuch.search.gpus import Gpus
 
@@ -59,7 +59,7 @@ def opened_workers(
         gpus = factory.chosen_gpus(name, threads, device)
         yield Workers(0 if name == factory.GPU else threads, gpus)
         return
-    with factory.opened_pieces(engine, threads, device, insecure=insecure) as opened:
+    with factory.open_piece_engine(engine, threads, device, insecure=insecure) as opened:
         yield Workers(engine=opened)
 
 
@@ -74,11 +74,11 @@ def deadline_after(timeout: object) -> float:
 
 def easy_answer(question: Question, threads: int | None) -> list[Proof] | None:
     """`easy_proofs`, for a caller that only waits for one proof, if it needs no slow import."""
-    return _easy_proofs()(question, threads) if has_searcher() else None
+    return _import_easy_proofs()(question, threads) if has_searcher() else None
 
 
 @functools.cache
-def _easy_proofs() -> Callable[[Question, int | None], list[Proof] | None]:
+def _import_easy_proofs() -> Callable[[Question, int | None], list[Proof] | None]:
     """An import statement would take as long as two hashes, in each call."""
     from nonsuch.search.easy_target import easy_proofs
 
@@ -96,7 +96,7 @@ class Solver:
     workers: Workers = field(default_factory=Workers)
     halt: Halt = field(default_factory=Halt)
     deadline: float = math.inf
-    saver: Saver | None = None
+    saver: Checkpointer | None = None
     rehashes: bool = False
     """Whether to hash the first answer again as one whole text: a search continues a stored state
     of the hash function, and believes the slow hashes of an engine."""
@@ -120,78 +120,78 @@ class Solver:
         """The proofs in order, beginning with those that were saved. Raises `LocalError`."""
         series, saver, self._observe = self.series, self.saver, observe
         saved = None if saver is None else saver.saved
-        for proof in series.proofs(self._search, saved=saved):
-            self._check(proof, is_first=series.found == 1)
+        for proof in series.proofs(self._run_search, saved=saved):
+            self._verify_proof(proof, is_first=series.found == 1)
             if saver is not None:
                 saver.add(proof.nonce)
             yield proof
             # Saved proofs and those of a batch come without a search that would notice a stop.
-            if series.missing and self.is_due():
+            if series.missing and self.must_stop():
                 series.stopped = True
                 return
         if not series.found and series.best is not None and self.rehashes:
-            self._rehash(series.best)
+            self._verify_by_rehash(series.best)
 
-    def is_due(self) -> bool:
+    def must_stop(self) -> bool:
         """Whether the search must stop."""
         return bool(self.halt) or monotonic() >= self.deadline
 
-    def _search(self, nonces: range, goal: Goal) -> Outcome:
+    def _run_search(self, nonces: range, goal: Goal) -> Outcome:
         threads, gpus, engine = self.workers
-        asked = self.series.question.puzzle, nonces, goal
+        arguments = self.series.question.puzzle, nonces, goal
         is_watched = self._observe or self.saver or self.deadline < math.inf
-        report = self._report if is_watched else None
+        report = self._on_progress if is_watched else None
         if engine is not None:
             from nonsuch.search.engines.distributed_search import search_on
 
-            outcome = search_on(engine, *asked, progress=report, halt=self.halt)
+            outcome = search_on(engine, *arguments, progress=report, halt=self.halt)
             self.slots = engine.slots()
             return outcome
-        if self._may_be_brief() and (brief := brief_outcome(*asked)):
+        if self._may_use_tiny_search() and (tiny := tiny_outcome(*arguments)):
             self.slots = max(self.slots, 1)
             if report is not None:
-                total, end = nonces.stop - nonces.start, brief.proof if brief.ended_early else None
+                total, end = nonces.stop - nonces.start, tiny.proof if tiny.ended_early else None
                 after = nonces.stop if end is None else end.nonce
-                report(Progress(brief.hashes, total, brief.seconds, brief.best, after))
-            return brief
+                report(Progress(tiny.hashes, total, tiny.seconds, tiny.best, after))
+            return tiny
         from nonsuch.search.searcher import Searcher
 
-        searcher = Searcher(*asked, threads=threads, halt=self.halt, gpus=gpus)
+        searcher = Searcher(*arguments, threads=threads, halt=self.halt, gpus=gpus)
         outcome = searcher.run(report)
         self.slots = max(self.slots, searcher.threads)
         self.gpu_names = max(self.gpu_names, searcher.gpus, key=len)
         return outcome
 
-    def _may_be_brief(self) -> bool:
+    def _may_use_tiny_search(self) -> bool:
         """A `Searcher` checks other numbers of threads, and knows what a halted search returns."""
         threads, gpus, _ = self.workers
         is_plain = threads is None or (type(threads) is int and threads == 1)
-        return is_plain and gpus is None and not self.is_due()
+        return is_plain and gpus is None and not self.must_stop()
 
-    def _report(self, now: Progress) -> None:
+    def _on_progress(self, now: Progress) -> None:
         whole = self.series.progress(now)
-        if self.is_due():
+        if self.must_stop():
             self.halt.set()
         if self.saver is not None:
             self.saver.save_if_due()
         if self._observe is not None:
             self._observe(whole)
 
-    def _check(self, proof: Proof, *, is_first: bool) -> None:
+    def _verify_proof(self, proof: Proof, *, is_first: bool) -> None:
         """A search believes the shares that an engine reports for a slow function."""
         target = self.series.question.target
         if target is not None and not target.admits(proof.rank):
-            raise _unconfirmed(proof)
+            raise _unconfirmed_error(proof)
         if is_first and self.rehashes:
-            self._rehash(proof)
+            self._verify_by_rehash(proof)
 
-    def _rehash(self, proof: Proof) -> None:
+    def _verify_by_rehash(self, proof: Proof) -> None:
         puzzle = proof.puzzle
         if puzzle.function.digest(puzzle.preimage(proof.nonce)) != proof.digest:
-            raise _unconfirmed(proof)
+            raise _unconfirmed_error(proof)
 
 
-def _unconfirmed(proof: Proof) -> LocalError:
+def _unconfirmed_error(proof: Proof) -> LocalError:
     function = proof.puzzle.function
     return LocalError(
         f"the search has reported nonce {proof.nonce}, but {function.library}'s {function.name}"

@@ -16,7 +16,7 @@ from nonsuch.errors import LocalError, whole_number
 from nonsuch.text.quantities import parse_number
 from nonsuch.work.puzzle import DIGEST_DIGITS, Puzzle
 from nonsuch.work.questions import Pattern, Question, Subject
-from nonsuch.work.target import ZERO_BITS_MAX, Target, check_unpacked
+from nonsuch.work.target import ZERO_BITS_MAX, Target, refuse_puzzle_target_pair
 
 ROUND_DIGITS_MAX = 6
 """Digits of a round target before its zeros: those of Bitcoin's compact form."""
@@ -42,7 +42,7 @@ class Wording(NamedTuple):
         return f"{self.name(option)}{self.separator}{value}"
 
 
-class Wanted(NamedTuple):
+class TargetOptions(NamedTuple):
     """The options that say which hashes count, as they were given. At most one may be given."""
 
     zeros: int | None = None
@@ -68,7 +68,9 @@ class Wanted(NamedTuple):
         needs_target = stop is None or has_count
         target = self.read(subject, wording) or (subject.target if needs_target else None)
         if target is None and needs_target:
-            raise LocalError(subject.missing_preset or _no_goal(wording, has_count=has_count))
+            raise LocalError(
+                subject.missing_preset or _no_goal_message(wording, has_count=has_count)
+            )
         question = subject.ask(target, start, stop)
         question.check()
         return question
@@ -76,9 +78,9 @@ class Wanted(NamedTuple):
     def read(self, subject: Subject, wording: Wording) -> Target | Pattern | None:
         """Which hashes of this subject count; None without an option."""
         name, options = wording.name, zip(self._fields, self, strict=True)
-        given = [option for option, value in options if value is not None]
-        if len(given) > 1:
-            *others, last = map(name, given)
+        present = [option for option, value in options if value is not None]
+        if len(present) > 1:
+            *others, last = map(name, present)
             raise LocalError(f"use only one of {', '.join(others)} and {last}")
         if subject.preset.document is not None and (self.bits or self.difficulty):
             raise LocalError(
@@ -86,9 +88,9 @@ class Wanted(NamedTuple):
                 f" {subject.preset.name} counts the zero bits at the beginning of a hash: write"
                 f" {wording.example('zero_bits', 'N')}"
             )
-        return self._target(subject, wording) or self._pattern(subject, wording)
+        return self._read_target(subject, wording) or self._read_pattern(subject, wording)
 
-    def _target(self, subject: Subject, wording: Wording) -> Target | None:
+    def _read_target(self, subject: Subject, wording: Wording) -> Target | None:
         if self.zeros is not None:
             return Target.from_zero_digits(self.zeros)
         if self.zero_bits is not None:
@@ -97,7 +99,7 @@ class Wanted(NamedTuple):
             bits = self.bits
             return Target.from_bits(_parse_bits(bits, wording) if isinstance(bits, str) else bits)
         if self.difficulty is not None:
-            _check_difficulty(self.difficulty, subject, wording)
+            _warn_of_difficulty(self.difficulty, subject, wording)
             return Target.from_difficulty(self.difficulty)
         if isinstance(self.target, str):
             return parse_target(self.target, 2 * subject.puzzle.function.size, wording)
@@ -105,13 +107,13 @@ class Wanted(NamedTuple):
             return self.target
         return _target_of_number(self.target)
 
-    def _pattern(self, subject: Subject, wording: Wording) -> Pattern | None:
+    def _read_pattern(self, subject: Subject, wording: Wording) -> Pattern | None:
         if self.begins is not None:
-            return partial(Puzzle.begins, digits=_digits(self.begins, "begins"))
+            return partial(Puzzle.begins, digits=_typed_hex_digits(self.begins, "begins"))
         if self.ends is not None:
-            return partial(Puzzle.ends, digits=_digits(self.ends, "ends"))
+            return partial(Puzzle.ends, digits=_typed_hex_digits(self.ends, "ends"))
         if self.equals is not None:
-            return partial(Puzzle.equals, hexdigest=_digits(self.equals, "equals"))
+            return partial(Puzzle.equals, hexdigest=_typed_hex_digits(self.equals, "equals"))
         least = self.least
         if isinstance(least, str):
             digits = 2 * subject.puzzle.function.size
@@ -137,7 +139,7 @@ class Wanted(NamedTuple):
         return "".join(f"{verb} {hex_digits(text)}" for verb, text in typed.items() if text)
 
 
-def _no_goal(wording: Wording, *, has_count: bool) -> str:
+def _no_goal_message(wording: Wording, *, has_count: bool) -> str:
     targets = ", ".join(map(wording.name, _TARGETS))
     if has_count:
         return f"{wording.name('count')} needs a target: {targets}"
@@ -147,7 +149,7 @@ def _no_goal(wording: Wording, *, has_count: bool) -> str:
     )
 
 
-def _check_difficulty(difficulty: float, subject: Subject, wording: Wording) -> None:
+def _warn_of_difficulty(difficulty: float, subject: Subject, wording: Wording) -> None:
     is_text = subject.preset.name in ("plain", "template") and subject.message
     if is_text and difficulty in range(2, USUAL_ZEROS_MAX + 1):
         number = round(difficulty)
@@ -158,10 +160,10 @@ def _check_difficulty(difficulty: float, subject: Subject, wording: Wording) -> 
         )
 
 
-def _target_of_number(given: object) -> Target:
+def _target_of_number(value: object) -> Target:
     """Only a program passes a number. A small one is more likely a number of zeros."""
-    check_unpacked(given)
-    number = whole_number(given, "target", may_round=True)
+    refuse_puzzle_target_pair(value)
+    number = whole_number(value, "target", may_round=True)
     if 0 <= number <= ZERO_BITS_MAX:
         raise LocalError(
             f"target={number} asks for a hash of at most {number}, which no search can find: write"
@@ -175,11 +177,11 @@ def hex_digits(text: str) -> str:
     return text.strip().lower().removeprefix("0x")
 
 
-def _digits(given: object, what: str) -> str:
+def _typed_hex_digits(value: object, what: str) -> str:
     """A number would lose its leading zeros."""
-    if not isinstance(given, str):
-        raise LocalError(f"{what} must be a text of hex digits such as 'beef', not {given!r:.40}")
-    return hex_digits(given)
+    if not isinstance(value, str):
+        raise LocalError(f"{what} must be a text of hex digits such as 'beef', not {value!r:.40}")
+    return hex_digits(value)
 
 
 def parse_target(text: str, digits: int, wording: Wording) -> Target:
@@ -216,16 +218,16 @@ def _parse_hash_number(text: str, option: str, digits: int, filler: str, wording
 
     If it is written like such a hash, it is cut to 64 digits, or filled up with `filler`.
     """
-    what, found = wording.name(option), re.fullmatch(r"(0x)?([0-9a-f]+)", text.strip().lower())
-    if found and len(found[2]) in (digits, DIGEST_DIGITS):
-        _check_base(found[0], what, wording)
-        return int(found[2].ljust(DIGEST_DIGITS, filler)[:DIGEST_DIGITS], 16)
+    what, match = wording.name(option), re.fullmatch(r"(0x)?([0-9a-f]+)", text.strip().lower())
+    if match and len(match[2]) in (digits, DIGEST_DIGITS):
+        _refuse_ambiguous_base(match[0], what, wording)
+        return int(match[2].ljust(DIGEST_DIGITS, filler)[:DIGEST_DIGITS], 16)
     try:
         return parse_number(text, what)
     except LocalError:
-        is_compact = found and len(found[2]) == 8
+        is_compact = match and len(match[2]) == 8
         hint = f"; Bitcoin's compact form needs {wording.name('bits')}" if is_compact else ""
-        if found and not is_compact:
+        if match and not is_compact:
             hint = f"; the first digits of a hash need {wording.name('begins')}"
         raise LocalError(
             f'{what} must be {digits} hex digits, 0x…, "2**235" or a whole number below 2**256,'
@@ -233,7 +235,7 @@ def _parse_hash_number(text: str, option: str, digits: int, filler: str, wording
         ) from None
 
 
-def _check_base(digits: str, what: str, wording: Wording) -> None:
+def _refuse_ambiguous_base(digits: str, what: str, wording: Wording) -> None:
     """Refuse digits that may as well be decimal: in hex they are about 10**13 times as large."""
     if not digits.isdecimal() or digits.startswith("0") or int(digits, 16).bit_count() == 1:
         return

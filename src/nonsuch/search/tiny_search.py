@@ -9,7 +9,7 @@ from __future__ import annotations
 import sys
 import time
 
-from nonsuch.search.candidates import judge_of
+from nonsuch.search.candidates import make_evaluator
 from nonsuch.search.findings import Findings, Outcome
 from nonsuch.search.hash_cost import is_costly, weight_of
 from nonsuch.work.goals import First, Goal, Shares
@@ -32,7 +32,7 @@ def has_searcher() -> bool:
     return "nonsuch.search.searcher" in sys.modules
 
 
-def brief_outcome(puzzle: Puzzle, nonces: range, goal: Goal) -> Outcome | None:
+def tiny_outcome(puzzle: Puzzle, nonces: range, goal: Goal) -> Outcome | None:
     """The outcome of a whole search; None if a `Searcher` should do it, from its beginning."""
     global _nonces_left  # A race between threads only changes who searches.
     if has_searcher() or isinstance(goal, Shares) or is_costly(puzzle):
@@ -41,12 +41,15 @@ def brief_outcome(puzzle: Puzzle, nonces: range, goal: Goal) -> Outcome | None:
     room = nonces[: max(0, _nonces_left) // weight]
     if room != nonces and (until is None or WORK_FACTOR * until.work > len(room)):
         return None
-    findings, judge = Findings(nonces.start, nonces.stop, goal), judge_of(puzzle, None, until)
+    findings, evaluate = (
+        Findings(nonces.start, nonces.stop, goal),
+        make_evaluator(puzzle, None, until),
+    )
     began = time.perf_counter()
     for first in range(0, len(room), STEP_NONCES):
         step = room[first : first + STEP_NONCES]
         _nonces_left -= weight * len(step)
-        best, _, is_end = judge(step, puzzle.digests(step))
+        best, _, is_end = evaluate(step, puzzle.digests(step))
         findings.add_best(best)
         findings.covered.add(step.start, best.nonce + 1 if is_end else step.stop)
         if is_end:

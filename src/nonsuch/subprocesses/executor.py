@@ -24,7 +24,7 @@ from nonsuch.subprocesses.refused_threads import (
     warn_of_fewer_workers,
     workers_possible,
 )
-from nonsuch.subprocesses.worker import Call, Reply, Worker, WorkerLost
+from nonsuch.subprocesses.worker import Call, CallReply, Worker, WorkerLost
 from nonsuch.system.interruptible_waits import result_of
 
 REPEATS_MAX = 2
@@ -33,7 +33,7 @@ REPEATS_MAX = 2
 RETRY_SECONDS = 0.1
 """How long to wait after a second loss in a row before a process is started again."""
 
-LOST = "lost a worker process, starting another: %s"
+LOSS_MESSAGE = "lost a worker process, starting another: %s"
 
 P = ParamSpec("P")
 T = TypeVar("T")
@@ -59,16 +59,18 @@ class WorkerPool(Executor):
         try:
             with self._lock:  # A thread that gives up waits until `_size` is known.
                 self._size = 0
-                while self._size < count and self._add_slot(self._size):
+                while self._size < count and self._start_slot_thread(self._size):
                     self._size += 1
         except KeyboardInterrupt:
             self.close()
             raise
 
-    def _add_slot(self, slot: int) -> bool:
+    def _start_slot_thread(self, slot: int) -> bool:
         start: Future[None] = Future()
         name = f"nonsuch-slot-{slot}"
-        thread = threading.Thread(target=self._serve, args=(slot, start), name=name, daemon=True)
+        thread = threading.Thread(
+            target=self._serve_slot, args=(slot, start), name=name, daemon=True
+        )
         if slot == 0:
             with refusals_explained():
                 thread.start()
@@ -111,26 +113,26 @@ class WorkerPool(Executor):
 
     # In the thread of a slot.
 
-    def _serve(self, slot: int, start: Future[None]) -> None:
+    def _serve_slot(self, slot: int, start: Future[None]) -> None:
         try:
-            self._worker_of(slot)
+            self._ensure_worker(slot)
         except ThreadsRefused as reason:
-            if self._gives_up(reason):
+            if self._try_to_drop_slot(reason):
                 return
         except WorkerLost as reason:  # The first call tries again.
             if not self._closed.is_set():
-                _log.warning(LOST, reason)
+                _log.warning(LOSS_MESSAGE, reason)
         except BaseException as error:  # noqa: BLE001  # raised by `wait_until_ready`
             start.set_exception(error)
         finally:
             settle(start, lambda: None)
         for future, call in iter(self._calls.get, None):
             if future.set_running_or_notify_cancel():
-                settle(future, partial(self._carry_out, slot, call))
+                settle(future, partial(self._call_with_retries, slot, call))
         self._calls.put(None)  # For the next thread.
-        self._end(slot)
+        self._end_worker(slot)
 
-    def _gives_up(self, reason: ThreadsRefused) -> bool:
+    def _try_to_drop_slot(self, reason: ThreadsRefused) -> bool:
         """Leave the work to the other slots, unless this is the last one."""
         with self._lock:
             if self._size == 1:
@@ -139,35 +141,35 @@ class WorkerPool(Executor):
         warn_of_fewer_workers(reason)
         return True
 
-    def _carry_out(self, slot: int, call: partial[object]) -> object:
+    def _call_with_retries(self, slot: int, call: partial[object]) -> object:
         """Send the call to the slot's worker, and if that is lost, to the next one."""
         losses = 0
         while True:
             try:
-                reply = self._ask(self._worker_of(slot), call)
+                reply = self._call_worker(self._ensure_worker(slot), call)
             except (WorkerLost, ThreadsRefused) as reason:
-                self._end(slot)
+                self._end_worker(slot)
                 losses += 1
                 if self._closed.is_set():
                     raise WorkerLost("the worker processes were closed") from None
                 if losses > self._repeats_max:
                     raise WorkerLost(f"lost {losses} worker processes in a row: {reason}") from None
-                _log.warning(LOST, reason)
+                _log.warning(LOSS_MESSAGE, reason)
             else:
                 return reply.value()
             if losses > 1:
                 self._closed.wait(RETRY_SECONDS)
 
-    def _ask(self, worker: Worker, call: partial[object]) -> Reply:
+    def _call_worker(self, worker: Worker, call: partial[object]) -> CallReply:
         worker.send(call)
         while not (reply := worker.receive()).is_last:
-            self._hear(reply.result)
+            self._on_note(reply.result)
         return reply
 
-    def _hear(self, note: object) -> None:
-        """For subclasses: take what a call has passed to `workers.tell`."""
+    def _on_note(self, note: object) -> None:
+        """For subclasses: take what a call has passed to `worker.send_note`."""
 
-    def _worker_of(self, slot: int) -> Worker:
+    def _ensure_worker(self, slot: int) -> Worker:
         """The running worker, or a new one once it is prepared."""
         if slot in self._workers:
             return self._workers[slot]
@@ -179,13 +181,13 @@ class WorkerPool(Executor):
             if self._closed.is_set():
                 worker.kill()
         try:
-            self._ask(worker, self._prepare).value()
+            self._call_worker(worker, self._prepare).value()
         except BaseException:
-            self._end(slot)
+            self._end_worker(slot)
             raise
         return worker
 
-    def _end(self, slot: int) -> None:
+    def _end_worker(self, slot: int) -> None:
         with self._lock:
             worker = self._workers.pop(slot, None)
         if worker is not None:

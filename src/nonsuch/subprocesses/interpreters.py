@@ -2,10 +2,10 @@
 
 `python -m` and `python -c` import from the current folder first. A `random.py` or `queue.py` of a
 student there would run in place of the module of the standard library, and the process would fail.
-So new processes get `-P`, which leaves the current folder out. Then they append the places where
+So new processes get `-P`, which leaves the current folder out. Then they append the folders where
 their parent finds modules: this package may be in one of them, and so may the user's own puzzle.
 
-This file is also the program that a new process runs first. Until `_run` has completed the path, it
+This file is also the program that a new process runs first. Until `_run_module` has completed the path, it
 must import nothing that is not in the standard library.
 """
 
@@ -19,15 +19,15 @@ import threading
 from collections.abc import Callable, Iterator
 
 PATH_VARIABLE = "NONSUCH_PATH"
-"""The places where the parent finds modules."""
+"""The folders where the parent finds modules."""
 
 SAFE_PATH_VARIABLE = "PYTHONSAFEPATH"
 """Has the effect of `-P`, if it is not empty."""
 
-_OURS = "nonsuch"
+_OUR_VALUE = "nonsuch"
 """The value of this variable if this module has set it."""
 
-_starting = threading.RLock()
+_start_lock = threading.RLock()
 
 
 def command_of(module: str) -> tuple[str, ...]:
@@ -40,8 +40,8 @@ def command_of(module: str) -> tuple[str, ...]:
 
 def environment() -> dict[str, str]:
     """The variables of a process that runs `command_of` a module."""
-    places = [os.path.abspath(each) for each in sys.path]  # noqa: PTH100  # `""` is a place too.
-    return {**os.environ, PATH_VARIABLE: os.pathsep.join(places)}
+    paths = [os.path.abspath(path) for path in sys.path]  # noqa: PTH100  # `""` is a folder too.
+    return {**os.environ, PATH_VARIABLE: os.pathsep.join(paths)}
 
 
 @contextlib.contextmanager
@@ -50,9 +50,9 @@ def safe_path() -> Iterator[None]:
 
     They get the path of this process, but only after they have imported `multiprocessing`.
     """
-    with _starting:
+    with _start_lock:
         before = os.environ.get(SAFE_PATH_VARIABLE, "")
-        os.environ[SAFE_PATH_VARIABLE] = before or _OURS
+        os.environ[SAFE_PATH_VARIABLE] = before or _OUR_VALUE
         try:
             yield
         finally:
@@ -62,15 +62,15 @@ def safe_path() -> Iterator[None]:
 
 def end_safe_path() -> None:
     """In a process started within `safe_path`: let the user's code start others as usual."""
-    if os.environ.get(SAFE_PATH_VARIABLE) == _OURS:
+    if os.environ.get(SAFE_PATH_VARIABLE) == _OUR_VALUE:
         del os.environ[SAFE_PATH_VARIABLE]
 
 
-def _run() -> None:
+def _run_module() -> None:
     """Import this very package, whatever else has its name, and run a module of it."""
-    for place in os.environ.pop(PATH_VARIABLE, "").split(os.pathsep):
-        if place and place not in sys.path:
-            sys.path.append(place)
+    for path in os.environ.pop(PATH_VARIABLE, "").split(os.pathsep):
+        if path and path not in sys.path:
+            sys.path.append(path)
     package = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))  # noqa: PTH100, PTH120
     spec = importlib.util.spec_from_file_location("nonsuch", os.path.join(package, "__init__.py"))  # noqa: PTH118
     assert spec is not None
@@ -86,4 +86,4 @@ def _run() -> None:
 
 
 if __name__ == "__main__":
-    _run()
+    _run_module()

@@ -15,7 +15,7 @@ from nonsuch.system.resource_limits import thread_limits
 WORKER_FILES = 6
 """The pipes of a worker process while it starts. Two of them stay."""
 
-_REFUSED = "can't start new thread"
+_REFUSAL_TEXT = "can't start new thread"
 """How Python says that the system refused a thread; the type of that error is RuntimeError."""
 
 _log = logging.getLogger(__name__)
@@ -36,7 +36,7 @@ def refusal_error() -> ThreadsRefused:
 
 def is_thread_refusal(error: RuntimeError) -> bool:
     """Whether Python has raised it because the system refused a thread."""
-    return str(error) == _REFUSED
+    return str(error) == _REFUSAL_TEXT
 
 
 @contextlib.contextmanager
@@ -63,12 +63,12 @@ def start_if_allowed(thread: threading.Thread) -> bool:
 
 def may_start_threads(count: int) -> bool:
     """Whether the system starts `count` threads now."""
-    over = threading.Event()
-    threads = [threading.Thread(target=over.wait, daemon=True) for _ in range(count)]
+    released = threading.Event()
+    threads = [threading.Thread(target=released.wait, daemon=True) for _ in range(count)]
     try:
         return all(map(start_if_allowed, threads))
     finally:
-        over.set()
+        released.set()
 
 
 def warn_of_fewer_workers(reason: ThreadsRefused) -> None:
@@ -80,5 +80,7 @@ def workers_possible(count: int, files_each: int = WORKER_FILES) -> int:
     """`count` worker processes, or as many as this process has files for; the log says so, once."""
     possible = count_with_files(count, files_each)
     if possible < count:
-        warn_of_fewer_workers(ThreadsRefused(f"{count} processes need more files; {files_advice()}"))
+        warn_of_fewer_workers(
+            ThreadsRefused(f"{count} processes need more files; {files_advice()}")
+        )
     return possible

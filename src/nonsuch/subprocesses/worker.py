@@ -1,8 +1,8 @@
 """A worker: a Python process that carries out calls for this one. This file has both ends.
 
-The engine `processes`, studies and `simulate` use workers through `subprocesses/executor.py`. A hasher
-(`hash_workers.py`) and the process of a GPU (`gpu/process.py`) are workers too. Calls and replies are
-pickles, which is safe because both ends are one program of one user.
+The engine `processes`, studies and `simulate` use workers through `executor.py`. A hasher
+(`search/hash_workers.py`) and the process of a GPU (`search/gpu/process.py`) are workers too. Calls
+and replies are pickles, which is safe because both ends are one program of one user.
 
 **If a worker ends, only its current call is lost.** The caller gets `WorkerLost`, logs the reason,
 and has the work done again: by a new worker, or by the other threads of its search.
@@ -31,10 +31,16 @@ from typing import TYPE_CHECKING, NamedTuple
 from nonsuch.errors import LocalError
 from nonsuch.subprocesses.interpreters import command_of, environment
 from nonsuch.subprocesses.refused_threads import ThreadsRefused, refusal_error, refusals_explained
-from nonsuch.system.console import take_input
-from nonsuch.system.interruptible_waits import ready
-from nonsuch.system.processes import KILLED, ending_of, wake_when_orphaned
-from nonsuch.system.worker_start import after_fork, ignore_keys, inherited_pipe, shut, start_python
+from nonsuch.system.console import detach_stdin
+from nonsuch.system.interruptible_waits import wait_readable
+from nonsuch.system.processes import KILLED, describe_exit, wake_when_orphaned
+from nonsuch.system.worker_start import (
+    after_fork,
+    ignore_interrupts,
+    inherited_pipe,
+    shut_down_pipe,
+    start_python,
+)
 
 if TYPE_CHECKING:
     from nonsuch.system.interruptible_waits import Pipe
@@ -52,8 +58,8 @@ class WorkerLost(LocalError):
     """A worker has ended, or does not answer. The message says why."""
 
 
-class Reply(NamedTuple):
-    """The result or the error of a call. Replies that are not the last one come from `tell`."""
+class CallReply(NamedTuple):
+    """The result or the error of a call. Replies that are not the last one come from `send_note`."""
 
     result: object
     error: BaseException | None = None
@@ -96,21 +102,21 @@ class Worker:
         try:
             self._pipes[pipe].send_bytes(data)
         except OSError:
-            raise self._loss() from None
+            raise self._loss_error() from None
 
     def has_reply(self, seconds: float, pipe: int = 0) -> bool:
         """Wait a short time for a reply. Also true if the worker is lost: `receive` says why."""
         with contextlib.suppress(OSError):
-            return ready(self._pipes[pipe], seconds)
+            return wait_readable(self._pipes[pipe], seconds)
         return True
 
-    def receive(self, pipe: int = 0) -> Reply:
+    def receive(self, pipe: int = 0) -> CallReply:
         """Wait for the next reply. Raises `WorkerLost`."""
         try:
             data = self._pipes[pipe].recv_bytes()
         except (EOFError, OSError):
-            raise self._loss() from None
-        reply: Reply = pickle.loads(data)
+            raise self._loss_error() from None
+        reply: CallReply = pickle.loads(data)
         return reply
 
     def interrupt(self, call: Call) -> None:
@@ -123,35 +129,37 @@ class Worker:
         self._why_killed = self._why_killed or reason
         self.process.kill()
         for pipe in self._pipes:
-            shut(pipe)  # The system cannot end a process while a driver holds it.
+            shut_down_pipe(pipe)  # The system cannot end a process while a driver holds it.
 
     def end(self) -> None:
         """Kill the process, and wait for its end."""
         self.kill()
-        self._status()
+        self._wait_for_exit()
         self._input.close()
 
-    def _status(self) -> int | None:
+    def _wait_for_exit(self) -> int | None:
         with contextlib.suppress(subprocess.TimeoutExpired):
             self.process.wait(END_SECONDS)
         return self.process.returncode
 
-    def _loss(self) -> WorkerLost | ThreadsRefused:
-        if self._why_killed or (status := self._status()) is None:
+    def _loss_error(self) -> WorkerLost | ThreadsRefused:
+        if self._why_killed or (status := self._wait_for_exit()) is None:
             return WorkerLost(self._why_killed or f"{self.subject} has closed the connection")
         if status == _EXIT_REFUSED:
             return refusal_error()
         if status == KILLED:
             return WorkerLost(f"{self.subject} was killed, perhaps for lack of memory")
-        return WorkerLost(f"{self.subject} has ended with {ending_of(status)}{self._cause()}")
+        return WorkerLost(
+            f"{self.subject} has ended with {describe_exit(status)}{self._exit_detail()}"
+        )
 
-    def _cause(self) -> str:
+    def _exit_detail(self) -> str:
         """What else a subclass knows about the end of the process."""
         return ""
 
 
-def _leave_to_parent() -> None:
-    """In a process that was forked: close the pipes whose end tells workers of the parent's end."""
+def _close_pipes_in_fork() -> None:
+    """In a process that was forked: close the pipes by which workers notice the parent's end."""
     for worker in _workers:
         worker._input.close()
         for pipe in worker._pipes:
@@ -159,7 +167,7 @@ def _leave_to_parent() -> None:
 
 
 _workers: weakref.WeakSet[Worker] = weakref.WeakSet()
-after_fork(_leave_to_parent)
+after_fork(_close_pipes_in_fork)
 
 
 # In the worker.
@@ -170,8 +178,8 @@ _pipes: list[Pipe] = []
 
 def main() -> None:
     """Carry out calls from the pipes in the arguments until the parent has ended."""
-    gc.disable()  # Until `_end_imports`.
-    ignore_keys()
+    gc.disable()  # Until `_freeze_and_enable_gc`.
+    ignore_interrupts()
     signal.signal(signal.SIGTERM, signal.SIG_IGN)
     wake_when_orphaned()
     while os.open(os.devnull, os.O_WRONLY) < 2:  # In place of streams that the parent has closed.
@@ -179,21 +187,21 @@ def main() -> None:
     _pipes.extend(inherited_pipe(int(number)) for number in sys.argv[1:])
     try:
         with refusals_explained():
-            threading.Thread(target=_follow_parent, args=(take_input(),), daemon=True).start()
+            threading.Thread(target=_serve_interrupts, args=(detach_stdin(),), daemon=True).start()
             for pipe in _pipes[1:]:
-                threading.Thread(target=_serve, args=(pipe,), daemon=True).start()
+                threading.Thread(target=_serve_calls, args=(pipe,), daemon=True).start()
     except ThreadsRefused:
         os._exit(_EXIT_REFUSED)
     sys.stdin = io.StringIO()  # Or `input` and `breakpoint` would wait for ever.
-    _serve(_pipes[0])
+    _serve_calls(_pipes[0])
 
 
-def tell(note: object) -> None:
+def send_note(note: object) -> None:
     """In a call of a `WorkerPool`: send the parent something before the result."""
-    _pipes[0].send_bytes(pickle.dumps(Reply(note, is_last=False)))
+    _pipes[0].send_bytes(pickle.dumps(CallReply(note, is_last=False)))
 
 
-def _follow_parent(descriptor: int) -> None:
+def _serve_interrupts(descriptor: int) -> None:
     """Carry out what `Worker.interrupt` sends, and end the process when the parent has ended."""
     try:
         stream = os.fdopen(descriptor, "rb", closefd=False)
@@ -203,33 +211,33 @@ def _follow_parent(descriptor: int) -> None:
         os._exit(0)  # Also if a call never returns.
 
 
-def _serve(pipe: Pipe) -> None:
+def _serve_calls(pipe: Pipe) -> None:
     with contextlib.suppress(EOFError, OSError):
         while True:
-            pipe.send_bytes(_pickled(_carry_out(pipe.recv_bytes())))
+            pipe.send_bytes(_pickle_reply(_run_pickled_call(pipe.recv_bytes())))
     os._exit(0)  # Python would flush the output, and the parent is not there to take it.
 
 
-def _carry_out(data: bytes) -> Reply:
+def _run_pickled_call(data: bytes) -> CallReply:
     try:
         call: Call = pickle.loads(data)
-        _end_imports()
-        return Reply(call())
+        _freeze_and_enable_gc()
+        return CallReply(call())
     except BaseException as error:  # noqa: BLE001  # raised again where the call came from
-        return Reply(None, error)
+        return CallReply(None, error)
     finally:
         with contextlib.suppress(OSError, ValueError, AttributeError):  # It is closed, or None.
             sys.stdout.flush()  # A call may print, and the worker is killed at the end.
 
 
 @functools.cache
-def _end_imports() -> None:
+def _freeze_and_enable_gc() -> None:
     """The first call has imported its modules: many objects, and hardly any garbage to collect."""
     gc.freeze()
     gc.enable()
 
 
-def _pickled(reply: Reply) -> bytes:
+def _pickle_reply(reply: CallReply) -> bytes:
     """A reply as bytes. Results and errors that cannot be pickled become a `LocalError`."""
     try:
         data = pickle.dumps(reply)
@@ -237,5 +245,5 @@ def _pickled(reply: Reply) -> bytes:
             pickle.loads(data)
     except Exception as reason:  # noqa: BLE001  # a foreign class may raise anything
         error = reply.error or reason
-        return pickle.dumps(Reply(None, LocalError(f"{type(error).__name__}: {error}")))
+        return pickle.dumps(CallReply(None, LocalError(f"{type(error).__name__}: {error}")))
     return data

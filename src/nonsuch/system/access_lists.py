@@ -49,7 +49,7 @@ _get_security = _advapi("GetFileSecurityW", BOOL, LPCWSTR, DWORD, LPVOID, DWORD,
 _set_security = _advapi("SetFileSecurityW", BOOL, LPCWSTR, DWORD, LPVOID)
 
 
-def _sid(authority: int, *parts: int) -> bytes:
+def _pack_sid(authority: int, *parts: int) -> bytes:
     return struct.pack(f"<BB5xB{len(parts)}I", 1, len(parts), authority, *parts)
 
 
@@ -57,26 +57,26 @@ def _sid_at(data: bytes, at: int) -> bytes:
     return data[at : at + 8 + 4 * data[at + 1]]
 
 
-def text_of(sid: bytes) -> str:
+def format_sid(sid: bytes) -> str:
     """A SID as `icacls` reads it."""
     return "-".join(map(str, ("S-1", *struct.unpack(f"<7xB{sid[1]}I", sid))))
 
 
-_MACHINE = (_sid(5, 18), _sid(5, 32, 544))
+_MACHINE = (_pack_sid(5, 18), _pack_sid(5, 32, 544))
 """The system and its administrators. Like root, they can get at every file anyway."""
 
-_OWNER = (_sid(3, 0), _sid(3, 4))
+_OWNER = (_pack_sid(3, 0), _pack_sid(3, 4))
 """CREATOR OWNER and OWNER RIGHTS, which stand for the owner of a file."""
 
 
-class Attributes(ctypes.Structure):
+class SecurityAttributes(ctypes.Structure):
     """SECURITY_ATTRIBUTES: how a function that makes a file gets its descriptor."""
 
     _fields_ = (("length", DWORD), ("descriptor", ctypes.c_char_p), ("is_inherited", BOOL))
 
 
 @functools.cache
-def own_user() -> bytes:
+def own_user_sid() -> bytes:
     """The SID of the user of this process."""
     token, answer = HANDLE(), ctypes.create_string_buffer(256)
     _open_token(HANDLE(-1), _TOKEN_QUERY, ctypes.byref(token))  # -1 is this process.
@@ -88,18 +88,20 @@ def own_user() -> bytes:
     return _sid_at(answer.raw, address - ctypes.addressof(answer))
 
 
-def private(*, is_folder: bool) -> object:
+def private_attributes(*, is_folder: bool) -> object:
     """The argument that makes a new file or folder private. It inherits no rights of others.
 
     The list names the user, and not the owner: "Run as administrator" makes a group the owner.
     """
     entries = [
         _ENTRY.pack(_ALLOWS, _FOR_CONTENTS * is_folder, _ENTRY.size + len(sid), _ALL) + sid
-        for sid in (own_user(), *_MACHINE)
+        for sid in (own_user_sid(), *_MACHINE)
     ]
     head = _DESCRIPTOR.pack(1, _HAS_LIST | _PROTECTED | _RELATIVE, 0, _DESCRIPTOR.size)
     head += _LIST.pack(2, _LIST.size + sum(map(len, entries)), len(entries))
-    return ctypes.byref(Attributes(ctypes.sizeof(Attributes), head + b"".join(entries), False))
+    return ctypes.byref(
+        SecurityAttributes(ctypes.sizeof(SecurityAttributes), head + b"".join(entries), False)
+    )
 
 
 def descriptor_of(path: Path) -> bytes:
@@ -112,7 +114,7 @@ def descriptor_of(path: Path) -> bytes:
 def is_ours(descriptor: bytes) -> bool:
     """Whether the owner is this user, the system or the administrators."""
     _, _, owner_at, _ = _DESCRIPTOR.unpack_from(descriptor)
-    return owner_at > 0 and _sid_at(descriptor, owner_at) in (own_user(), *_MACHINE)
+    return owner_at > 0 and _sid_at(descriptor, owner_at) in (own_user_sid(), *_MACHINE)
 
 
 def others_may(descriptor: bytes, rights: int) -> bool:
@@ -120,14 +122,14 @@ def others_may(descriptor: bytes, rights: int) -> bool:
     _, flags, _, list_at = _DESCRIPTOR.unpack_from(descriptor)
     if not (flags & _HAS_LIST and list_at):
         return True  # Without a list, as on FAT, all users have all rights.
-    trusted = (own_user(), *_MACHINE, *_OWNER)
+    trusted = (own_user_sid(), *_MACHINE, *_OWNER)
     return any(
-        kind in (_ALLOWS, _ALLOWS_IF) and given & rights and _sid_at(rest, 0) not in trusted
-        for kind, given, rest in _entries(descriptor)
+        kind in (_ALLOWS, _ALLOWS_IF) and granted & rights and _sid_at(rest, 0) not in trusted
+        for kind, granted, rest in _parse_entries(descriptor)
     )
 
 
-def _entries(descriptor: bytes) -> Iterator[tuple[int, int, bytes]]:
+def _parse_entries(descriptor: bytes) -> Iterator[tuple[int, int, bytes]]:
     """The kind, the rights and the remaining bytes of each entry."""
     *_, at = _DESCRIPTOR.unpack_from(descriptor)
     count = _LIST.unpack_from(descriptor, at)[2] if at else 0
@@ -138,12 +140,14 @@ def _entries(descriptor: bytes) -> Iterator[tuple[int, int, bytes]]:
         at += length
 
 
-def copy(source: Path, target: Path) -> None:
+def copy_list(source: Path, target: Path) -> None:
     """Give `target` the list of `source`."""
-    wanted = descriptor_of(source)
-    if [*_entries(wanted)] == [*_entries(descriptor_of(target))]:
+    descriptor = descriptor_of(source)
+    if [*_parse_entries(descriptor)] == [*_parse_entries(descriptor_of(target))]:
         return  # Some network drives let no user set a list.
-    _, flags, _, _ = _DESCRIPTOR.unpack_from(wanted)
+    _, flags, _, _ = _DESCRIPTOR.unpack_from(descriptor)
     if flags & _HAS_INHERITED:
         flags |= _KEEPS_INHERITED
-    _set_security(str(target), _LIST_PART, wanted[:2] + struct.pack("<H", flags) + wanted[4:])
+    _set_security(
+        str(target), _LIST_PART, descriptor[:2] + struct.pack("<H", flags) + descriptor[4:]
+    )

@@ -13,7 +13,7 @@ from collections.abc import Callable
 if sys.platform == "win32":
     monotonic = time.perf_counter
     thread_ns = time.perf_counter_ns
-elif sys.platform == "emscripten":  # A browser, which tells no processor time.
+elif sys.platform == "emscripten":  # A browser, which reports no processor time.
     monotonic = time.monotonic
     thread_ns = time.perf_counter_ns
 else:
@@ -26,7 +26,7 @@ else:
 LOOK_SECONDS = 0.25
 """The usual time between two readings of a `Stopwatch`."""
 
-GAP_LOOKS_MAX = 2
+GAP_READINGS_MAX = 2
 """A longer gap between two readings is a pause. A reading may be a little late without one."""
 
 
@@ -42,7 +42,7 @@ class Stopwatch:
     def __init__(
         self, look_seconds: float = LOOK_SECONDS, clock: Callable[[], float] = monotonic
     ) -> None:
-        self._gap_seconds_max = GAP_LOOKS_MAX * look_seconds
+        self._gap_seconds_max = GAP_READINGS_MAX * look_seconds
         self._clock = clock
         self._read_at = clock()
         self._seconds = 0.0

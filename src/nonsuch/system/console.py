@@ -23,7 +23,7 @@ _ESCAPE_SEQUENCES = 0x1 | 0x4
 """ENABLE_PROCESSED_OUTPUT and ENABLE_VIRTUAL_TERMINAL_PROCESSING, which Windows 10 has added."""
 
 
-class _Redirected(io.FileIO):
+class _RedirectedStream(io.FileIO):
     """A standard stream of Windows that is a file, a pipe or NUL."""
 
     def isatty(self) -> bool:
@@ -47,13 +47,17 @@ def prepare_streams() -> None:
     if sys.platform == "win32":
         for name in ("stdin", "stdout", "stderr"):
             old = getattr(sys, name)
-            if old is None or old is not getattr(sys, f"__{name}__") or _mode(old) is not None:
+            if (
+                old is None
+                or old is not getattr(sys, f"__{name}__")
+                or _console_mode(old) is not None
+            ):
                 continue
             old.flush()
-            raw = _Redirected(old.fileno(), old.mode, closefd=False)
+            raw = _RedirectedStream(old.fileno(), old.mode, closefd=False)
             new = io.TextIOWrapper(
                 io.BufferedReader(raw) if raw.readable() else io.BufferedWriter(raw),
-                _chosen_encoding() or "utf-8",
+                _encoding_variable() or "utf-8",
                 old.errors,
                 newline="\n",
                 line_buffering=old.line_buffering or old.write_through,
@@ -67,21 +71,21 @@ def may_be_recoded(stream: TextIO) -> bool:
     PowerShell decodes a program's output with the code page of the console, such as 437.
     """
     raw = getattr(getattr(stream, "buffer", None), "raw", None)
-    return isinstance(raw, _Redirected) and not _chosen_encoding()
+    return isinstance(raw, _RedirectedStream) and not _encoding_variable()
 
 
-def _chosen_encoding() -> str:
+def _encoding_variable() -> str:
     return os.environ.get("PYTHONIOENCODING", "").partition(":")[0]
 
 
-def needs_old_drawing(stream: TextIO | None) -> bool:
+def lacks_escape_codes(stream: TextIO | None) -> bool:
     """Whether this is a console that cannot be switched to escape sequences for colours."""
     if sys.platform == "win32":
         import msvcrt
 
         from nonsuch.system.win32 import set_console_mode
 
-        if stream is not None and (mode := _mode(stream)) is not None:
+        if stream is not None and (mode := _console_mode(stream)) is not None:
             handle = msvcrt.get_osfhandle(stream.fileno())
             return not set_console_mode(handle, mode | _ESCAPE_SEQUENCES)
     return False
@@ -95,7 +99,7 @@ def has_few_symbols() -> bool:
         return False
 
 
-def _mode(stream: TextIO) -> int | None:
+def _console_mode(stream: TextIO) -> int | None:
     """The mode of a console of Windows; None for every other stream."""
     if sys.platform == "win32":
         import ctypes.wintypes
@@ -118,22 +122,22 @@ def is_in_background(stream: TextIO | None) -> bool:
     return False
 
 
-def take_input() -> int:
+def detach_stdin() -> int:
     """A descriptor for what was standard input, for a thread that waits for it.
 
     Windows does one thing with a pipe at a time. A library that is loaded looks at standard input,
     and would hang until that thread has read something (CPython issue 78961).
     """
     if sys.platform == "win32":
-        taken, nothing = os.dup(0), os.open(os.devnull, os.O_RDONLY)
-        os.dup2(nothing, 0)
-        os.close(nothing)
-        return taken
+        descriptor, null = os.dup(0), os.open(os.devnull, os.O_RDONLY)
+        os.dup2(null, 0)
+        os.close(null)
+        return descriptor
     else:
         return 0
 
 
-def pieces_of(descriptor: int) -> Iterator[bytes]:
+def input_chunks(descriptor: int) -> Iterator[bytes]:
     """The bytes of a terminal, a pipe or a file as they arrive; typed text is UTF-8 on Windows.
 
     Call it in the main thread, and read in a daemon thread. The reader holds no lock that Python
@@ -141,14 +145,14 @@ def pieces_of(descriptor: int) -> Iterator[bytes]:
     """
     if sys.platform == "win32":
         if descriptor == 0 and not os.isatty(descriptor):
-            descriptor = take_input()
+            descriptor = detach_stdin()
     else:
         # Otherwise the system would stop a background job that reads from its terminal.
         signal.signal(signal.SIGTTIN, signal.SIG_IGN)
-    return _pieces(descriptor)
+    return _read_chunks(descriptor)
 
 
-def _pieces(descriptor: int) -> Iterator[bytes]:
+def _read_chunks(descriptor: int) -> Iterator[bytes]:
     """On Windows, `os.read` would use the console's code page, and end a file at a byte 0x1a."""
     # An OSError: the terminal was closed.
     with suppress(OSError), open(descriptor, "rb", buffering=0, closefd=False) as stream:

@@ -1,6 +1,6 @@
 """Files that must survive a loss of power, and files that only their owner may read.
 
-A file is never changed in its place: the new one is on the disk before it takes the name of the old
+A file is never changed in place: the new one is on the disk before it takes the name of the old
 one. So a crash or a full disk leaves one of the two, whole.
 """
 
@@ -20,14 +20,14 @@ from nonsuch.system.files import (
     MOMENT_SECONDS,
     NOT_OFFERED,
     InUse,
-    patiently,
     remove,
     replace,
+    retry_while_in_use,
     state_path,
     sync,
     sync_folder,
 )
-from nonsuch.system.permissions import create, give
+from nonsuch.system.permissions import copy_ownership, create
 
 _CANNOT_REPLACE = NOT_OFFERED | {errno.EBUSY, errno.EROFS}
 """Errors if a file may be written, but its folder or its mode cannot change, or if it is mounted
@@ -70,7 +70,7 @@ def has_content(path: Path, data: bytes) -> bool:
 
 
 def state_folder() -> Path:
-    """The user's folder for what commands keep, if no option names another place."""
+    """The user's folder for what commands keep, if no option names another folder."""
     try:
         return state_path("nonsuch").expanduser()
     except RuntimeError:  # The user of a service may have no home. Docker gives such users `/`.
@@ -79,7 +79,7 @@ def state_folder() -> Path:
 
 def write_private(path: Path, data: bytes) -> None:
     """Write a file for its owner alone. A crash leaves the earlier file, or the whole new one."""
-    _replace(path, data, is_private=True)
+    _write_atomically(path, data, is_private=True)
 
 
 def write_private_once(path: Path, data: bytes) -> bool:
@@ -87,7 +87,7 @@ def write_private_once(path: Path, data: bytes) -> bool:
 
     If several processes do this at once, all find the data of the same one afterwards.
     """
-    new = draft_of(path)
+    new = draft_path(path)
     try:
         write_private(new, data)
         os.link(new, path)
@@ -109,21 +109,21 @@ def write_common(path: Path, data: bytes, seconds: float | None = None) -> None:
     A crash leaves the earlier file, or the whole new one. A link stays, and its target is written.
     Raises `InUse` if another program keeps the file open on Windows for more than `seconds`.
     """
-    place = Path(os.path.realpath(path))
-    if not place.exists():
-        _replace(place, data, seconds, is_private=False)
+    target = Path(os.path.realpath(path))
+    if not target.exists():
+        _write_atomically(target, data, seconds, is_private=False)
         return
-    if not os.access(place, os.W_OK):
+    if not os.access(target, os.W_OK):
         raise PermissionError(errno.EACCES, os.strerror(errno.EACCES), str(path))
-    if place.is_file():  # And not a pipe, for example.
+    if target.is_file():  # And not a pipe, for example.
         try:
-            _replace(place, data, seconds, is_private=True, is_there=True)
+            _write_atomically(target, data, seconds, is_private=True, keeps_rights=True)
         except OSError as error:
             if isinstance(error, InUse) or error.errno not in _CANNOT_REPLACE:
                 raise
         else:
             return
-    patiently(lambda: place.write_bytes(data), place, seconds=seconds)
+    retry_while_in_use(lambda: target.write_bytes(data), target, seconds=seconds)
 
 
 def write_result(path: Path, data: bytes) -> Path:
@@ -134,7 +134,7 @@ def write_result(path: Path, data: bytes) -> Path:
     try:
         write_common(path, data)
     except InUse:
-        spare = next(each for each in spare_names(path) if not each.exists())
+        spare = next(name for name in spare_names(path) if not name.exists())
         write_common(spare, data)
         _log.warning(f"{path} is open in another program, so the new file is {spare}")
         return spare
@@ -151,30 +151,30 @@ def spares_of(path: Path) -> list[Path]:
     return sorted(path.parent.glob(f"{path.stem}.new-[0-9]*{path.suffix}"))
 
 
-def _replace(
+def _write_atomically(
     path: Path,
     data: bytes,
     seconds: float | None = None,
     *,
     is_private: bool,
-    is_there: bool = False,
+    keeps_rights: bool = False,
 ) -> None:
-    """If `is_there`, the file keeps its owner and mode."""
-    new = draft_of(path)
+    """If `keeps_rights`, the file keeps its owner and mode."""
+    new = draft_path(path)
     try:
         with create(new, is_private=is_private) as file:
             file.write(data)
             file.flush()
             sync(file.fileno())
-        if is_there:
-            give(new, path)
+        if keeps_rights:
+            copy_ownership(new, path)
         replace(new, path, seconds)
     finally:
         discard(new)
     sync_folder(path.parent)
 
 
-def draft_of(path: Path) -> Path:
+def draft_path(path: Path) -> Path:
     """Another process may be writing the same file, so each has a name of its own."""
     return path.with_name(f".nonsuch-{secrets.token_hex(8)}")
 

@@ -93,7 +93,7 @@ class _WindowsLoop(asyncio.SelectorEventLoop):
     ) -> None:
         self.remove_signal_handler(sig)
         soon = self.call_soon_threadsafe
-        self._restores[sig] = signals.handle(sig, lambda _: soon(callback, *args))
+        self._restores[sig] = signals.install_handler(sig, lambda _: soon(callback, *args))
 
     def remove_signal_handler(self, sig: int) -> bool:
         restore = self._restores.pop(sig, None)
@@ -113,12 +113,14 @@ class _WideSelector(selectors.SelectSelector):
         self, readers: Collection[int], writers: Collection[int], _: object, seconds: float | None
     ) -> tuple[list[int], list[int], list[int]]:
         word = "Q" if sys.maxsize > 2**32 else "I"
-        sets = [array.array(word, (len(each), *each)) for each in (readers, writers, writers)]
+        sets = [
+            array.array(word, (len(sockets), *sockets)) for sockets in (readers, writers, writers)
+        ]
         # Windows does not wait at all for less than a millisecond, and the loop would spin.
         milliseconds = math.ceil(1000 * (seconds or 0))
         limit = (ctypes.c_long * 2)(milliseconds // 1000, milliseconds % 1000 * 1000)
-        places = (each.buffer_info()[0] for each in sets)
-        if not _select(0, *places, None if seconds is None else limit):
+        addresses = (fd_set.buffer_info()[0] for fd_set in sets)
+        if not _select(0, *addresses, None if seconds is None else limit):
             return [], [], []
-        readable, writable, failed = (each[1 : 1 + each[0]].tolist() for each in sets)
+        readable, writable, failed = (fd_set[1 : 1 + fd_set[0]].tolist() for fd_set in sets)
         return readable, writable + failed, []

@@ -82,7 +82,7 @@ def state_path(program: str) -> Path:
     return platformdirs.user_state_path(program, appauthor=False)
 
 
-def for_c_library(folders: list[Path]) -> list[Path]:
+def ascii_folders(folders: list[Path]) -> list[Path]:
     """Those folders for temporary files that a library without Unicode paths can open.
 
     On Windows it needs names in ASCII, but TEMP has the user's name. All users may make a folder in
@@ -90,7 +90,7 @@ def for_c_library(folders: list[Path]) -> list[Path]:
     """
     if sys.platform == "win32":
         common = Path(os.environ.get("PROGRAMDATA", "C:/ProgramData"))
-        return [each for each in folders if str(each.resolve()).isascii()] or [common]
+        return [folder for folder in folders if str(folder.resolve()).isascii()] or [common]
     else:
         return folders
 
@@ -105,11 +105,11 @@ def is_in_use(path: Path) -> bool:
     return False
 
 
-def patiently(action: Callable[[], T], *paths: Path, seconds: float | None = None) -> T:
+def retry_while_in_use(action: Callable[[], T], *paths: Path, seconds: float | None = None) -> T:
     """Do something with these files. Raises `InUse` after `seconds`, or `WAIT_SECONDS`."""
     if sys.platform == "win32":
         seconds = WAIT_SECONDS if seconds is None else seconds
-        stopwatch, seen = Stopwatch(), 0.0
+        stopwatch, held_at = Stopwatch(), 0.0
         while True:
             try:
                 return action()
@@ -118,8 +118,8 @@ def patiently(action: Callable[[], T], *paths: Path, seconds: float | None = Non
                 if held is not None and now >= seconds:
                     raise InUse(held) from None
                 if held is not None:
-                    seen = now
-                elif now >= seen + MOMENT_SECONDS:
+                    held_at = now
+                elif now >= held_at + MOMENT_SECONDS:
                     raise
             time.sleep(PAUSE_SECONDS)
     else:
@@ -150,30 +150,30 @@ def open_file(
     """
     if sys.platform == "win32":
         how = _CREATE_NEW if flags & os.O_EXCL else _OPEN_ALWAYS if flags else _OPEN_EXISTING
-        rights = access_lists.private(is_folder=False) if is_private else None
-        asked = str(path), _READ_AND_WRITE, _SHARED[others_may], rights, how, 0, None
-        handle = patiently(lambda: _create_file(*asked), path, seconds=seconds)
+        rights = access_lists.private_attributes(is_folder=False) if is_private else None
+        arguments = str(path), _READ_AND_WRITE, _SHARED[others_may], rights, how, 0, None
+        handle = retry_while_in_use(lambda: _create_file(*arguments), path, seconds=seconds)
         return msvcrt.open_osfhandle(handle, os.O_NOINHERIT)
     else:
         return os.open(path, os.O_RDWR | flags, 0o600 if is_private else 0o666)
 
 
-def read_at(handle: int, count: int, place: int) -> bytes:
-    """Read from a place in an open file. The file's position is undefined afterwards."""
+def read_at(handle: int, count: int, offset: int) -> bytes:
+    """Read from an offset in an open file. The file's position is undefined afterwards."""
     if sys.platform == "win32":
-        os.lseek(handle, place, os.SEEK_SET)
+        os.lseek(handle, offset, os.SEEK_SET)
         return os.read(handle, count)
     else:
-        return os.pread(handle, count, place)
+        return os.pread(handle, count, offset)
 
 
-def write_at(handle: int, data: bytes, place: int) -> None:
+def write_at(handle: int, data: bytes, offset: int) -> None:
     """The same for writing some bytes."""
     if sys.platform == "win32":
-        os.lseek(handle, place, os.SEEK_SET)
+        os.lseek(handle, offset, os.SEEK_SET)
         os.write(handle, data)
     else:
-        os.pwrite(handle, data, place)
+        os.pwrite(handle, data, offset)
 
 
 def sync(handle: int) -> None:
@@ -208,16 +208,16 @@ def sync_folder(folder: Path) -> None:
 def replace(source: Path, target: Path, seconds: float | None = None) -> None:
     """Rename a file or a folder. A file that had the new name is gone in the same step."""
     if sys.platform == "win32":
-        asked = str(source), str(target), _REPLACE_AND_SYNC
+        arguments = str(source), str(target), _REPLACE_AND_SYNC
         inside = source.iterdir() if source.is_dir() else ()
-        patiently(lambda: _move_file(*asked), target, source, *inside, seconds=seconds)
+        retry_while_in_use(lambda: _move_file(*arguments), target, source, *inside, seconds=seconds)
     else:
         source.replace(target)
 
 
 def remove(path: Path, seconds: float | None = None) -> None:
     """Delete a file if it exists."""
-    patiently(lambda: path.unlink(missing_ok=True), path, seconds=seconds)
+    retry_while_in_use(lambda: path.unlink(missing_ok=True), path, seconds=seconds)
 
 
 def remove_folder(folder: Path, last: str = "", seconds: float | None = None) -> None:
@@ -226,11 +226,11 @@ def remove_folder(folder: Path, last: str = "", seconds: float | None = None) ->
     stopwatch, seconds = Stopwatch(), seconds if sys.platform == "win32" else 0
     while True:
         with contextlib.suppress(OSError):
-            for each in [each for each in folder.iterdir() if each.name != last]:
-                shutil.rmtree(each, ignore_errors=True)  # It follows no link.
+            for path in [path for path in folder.iterdir() if path.name != last]:
+                shutil.rmtree(path, ignore_errors=True)  # It follows no link.
                 with contextlib.suppress(OSError):
-                    each.unlink()
-            if all(each.name == last for each in folder.iterdir()):
+                    path.unlink()
+            if all(path.name == last for path in folder.iterdir()):
                 shutil.rmtree(folder)
         if not os.path.lexists(folder) or stopwatch.read() >= seconds:
             return

@@ -43,7 +43,7 @@ _NUMBER = struct.Struct("i")
 
 
 class Fork:
-    """A child of the server, with those members of `subprocess.Popen` that `Piped` needs."""
+    """A child of the server, with those members of `subprocess.Popen` that `ThreadedTransport` needs."""
 
     def __init__(self, pid: int, stdin: IO[bytes], stdout: IO[bytes], report: socket.socket):
         self.pid = pid
@@ -91,23 +91,23 @@ class ForkServer:
         """A new child. None if the server fails: a usual start can work, or it shows the reason."""
         with contextlib.suppress(OSError, struct.error), contextlib.ExitStack() as failed:
             with contextlib.ExitStack() as sent:
-                their_input, our_input = _pipe(sent, failed)
-                our_output, their_output = _pipe(failed, sent)
+                their_input, our_input = _open_pipe(sent, failed)
+                our_output, their_output = _open_pipe(failed, sent)
                 report, their_report = _socket_pair()
                 failed.enter_context(report)
                 theirs = their_input, their_output, sent.enter_context(their_report)
-                self._send(json.dumps(arguments).encode(), [end.fileno() for end in theirs])
-            (number,) = _NUMBER.unpack(await self._answer(report))
+                self._send_request(json.dumps(arguments).encode(), [end.fileno() for end in theirs])
+            (pid,) = _NUMBER.unpack(await self._receive_pid(report))
             failed.pop_all()
-            return Fork(number, our_input, our_output, report)
+            return Fork(pid, our_input, our_output, report)
         return None
 
-    def _send(self, request: bytes, descriptors: list[int]) -> None:
+    def _send_request(self, request: bytes, descriptors: list[int]) -> None:
         if len(request) <= REQUEST_BYTES_MAX and sys.platform != "win32":
             with socket.socket(fileno=os.dup(self._requests)) as requests:
                 socket.send_fds(requests, [request], descriptors)
 
-    async def _answer(self, report: socket.socket) -> bytes:
+    async def _receive_pid(self, report: socket.socket) -> bytes:
         report.setblocking(False)
         try:
             async with timeout(FORK_SECONDS):
@@ -127,7 +127,7 @@ def _socket_pair() -> tuple[socket.socket, socket.socket]:
     return socket.socketpair(type=socket.SOCK_SEQPACKET)
 
 
-def _pipe(
+def _open_pipe(
     reader: contextlib.ExitStack, writer: contextlib.ExitStack
 ) -> tuple[IO[bytes], IO[bytes]]:
     """Both ends of a pipe, which these stacks close."""
@@ -147,13 +147,13 @@ def arguments_of_fork(prepare: Callable[[list[str]], None]) -> list[str]:
     `prepare` imports what a child with these arguments needs. It must start no thread.
     """
     if sys.platform != "win32" and sys.argv[1:] == [SERVE]:
-        return _Server(prepare).serve()
+        return _ForkLoop(prepare).serve()
     return sys.argv[1:]
 
 
 if sys.platform != "win32":
 
-    class _Server:
+    class _ForkLoop:
         """`_reports` has the socket of each fork that runs."""
 
         def __init__(self, prepare: Callable[[list[str]], None]) -> None:
@@ -172,23 +172,23 @@ if sys.platform != "win32":
             while True:
                 for key, _ in self._selector.select():
                     if key.fileobj is self._signals:
-                        self._report_ends()
-                    elif (arguments := self._fork()) is not None:
+                        self._report_exits()
+                    elif (arguments := self._fork_on_request()) is not None:
                         return arguments
 
-        def _report_ends(self) -> None:
+        def _report_exits(self) -> None:
             self._signals.recv(REQUEST_BYTES_MAX)
-            for number in list(self._reports):
-                ended, status = os.waitpid(number, os.WNOHANG)
+            for pid in list(self._reports):
+                ended, status = os.waitpid(pid, os.WNOHANG)
                 if ended:
-                    self._report(number, os.waitstatus_to_exitcode(status))
-                    os.close(self._reports.pop(number))
+                    self._send_number(pid, os.waitstatus_to_exitcode(status))
+                    os.close(self._reports.pop(pid))
 
-        def _report(self, number: int, value: int) -> None:
+        def _send_number(self, pid: int, value: int) -> None:
             with contextlib.suppress(OSError):  # The parent has ended.
-                os.write(self._reports[number], _NUMBER.pack(value))
+                os.write(self._reports[pid], _NUMBER.pack(value))
 
-        def _fork(self) -> list[str] | None:
+        def _fork_on_request(self) -> list[str] | None:
             """Serve one request. Returns its arguments in the fork, and None in the server."""
             request, descriptors, _, _ = socket.recv_fds(self._requests, REQUEST_BYTES_MAX, 3)
             if not request:
@@ -197,17 +197,17 @@ if sys.platform != "win32":
             stdin, stdout, report = descriptors
             self._prepare(arguments)
             try:
-                number = os.fork()
+                pid = os.fork()
             except OSError:
                 os.close(report)
             else:
-                if not number:
+                if not pid:
                     self._become_child(stdin, stdout, report)
                     return arguments
                 with contextlib.suppress(OSError):  # The fork has ended already.
-                    os.setpgid(number, number)
-                self._reports[number] = report
-                self._report(number, number)
+                    os.setpgid(pid, pid)
+                self._reports[pid] = report
+                self._send_number(pid, pid)
             os.close(stdin)
             os.close(stdout)
             return None

@@ -27,7 +27,7 @@ if TYPE_CHECKING:
     Pipe: TypeAlias = Connection[object, object]
     """An end of a `multiprocessing.Pipe`."""
 
-LOOK_SECONDS = 0.05
+POLL_SECONDS = 0.05
 """The length of a short wait."""
 
 T = TypeVar("T")
@@ -45,15 +45,15 @@ class Latch(Generic[T]):
         self.is_open = False
         self._closed = threading.Lock()
         self._closed.acquire()
-        future.add_done_callback(self._open)
+        future.add_done_callback(self._on_done)
 
-    def _open(self, _future: Future[T]) -> None:
+    def _on_done(self, _future: Future[T]) -> None:
         self.is_open = True
         self._closed.release()
 
     def wait(self, seconds: float = math.inf) -> bool:
         """One short wait, of at most `seconds`. Returns whether the future is done."""
-        if not self.is_open and self._closed.acquire(timeout=min(LOOK_SECONDS, seconds)):
+        if not self.is_open and self._closed.acquire(timeout=min(POLL_SECONDS, seconds)):
             self._closed.release()  # For other threads that wait.
         return self.is_open
 
@@ -68,7 +68,7 @@ def result_of(future: Future[T], seconds: float | None = None) -> T:
     return future.result(0)
 
 
-def ready(pipe: Pipe | int, seconds: float) -> bool:
+def wait_readable(pipe: Pipe | int, seconds: float) -> bool:
     """Whether a pipe has a message, or ends, within this short time."""
     from multiprocessing.connection import wait
 
@@ -88,7 +88,7 @@ def read_within(descriptor: int, size: int, seconds: float) -> bytes | None:
             while not _winapi.PeekNamedPipe(msvcrt.get_osfhandle(descriptor))[0]:
                 if stopwatch.read() >= seconds:
                     return None
-                time.sleep(LOOK_SECONDS)
-    elif not ready(descriptor, seconds):
+                time.sleep(POLL_SECONDS)
+    elif not wait_readable(descriptor, seconds):
         return None
     return os.read(descriptor, size)

@@ -36,7 +36,9 @@ _FOREVER = 0xFFFFFFFF
 
 _create_job = Function("CreateJobObjectW", HANDLE, LPVOID, LPCWSTR)
 _set_job = Function("SetInformationJobObject", BOOL, HANDLE, ctypes.c_int, LPVOID, DWORD)
-_ask_job = Function("QueryInformationJobObject", BOOL, HANDLE, ctypes.c_int, LPVOID, DWORD, LPVOID)
+_query_job = Function(
+    "QueryInformationJobObject", BOOL, HANDLE, ctypes.c_int, LPVOID, DWORD, LPVOID
+)
 _assign = Function("AssignProcessToJobObject", BOOL, HANDLE, HANDLE)
 _kill_job = Function("TerminateJobObject", BOOL, HANDLE, UINT)
 _open_process = Function("OpenProcess", HANDLE, DWORD, BOOL, DWORD)
@@ -67,23 +69,23 @@ class _ProcessList(ctypes.Structure):
     _fields_ = (("all", DWORD), ("listed", DWORD), ("numbers", ctypes.c_size_t * PROCESSES_MAX))
 
 
-class Job:
+class JobObject:
     """A job object, and the `event` that asks its processes to end. Raises `OSError`."""
 
     def __init__(self) -> None:
         self.event = EVENT_PREFIX + os.urandom(16).hex()
         self._event = _create_event(None, True, False, self.event)
         self._job = _create_job(None, None)
-        self._limit(_KILL_ON_CLOSE)
+        self._set_limit_flags(_KILL_ON_CLOSE)
         self._frozen: dict[int, int] = {}
 
-    def _limit(self, flags: int) -> None:
+    def _set_limit_flags(self, flags: int) -> None:
         limits = _Limits(flags=flags)
         _set_job(self._job, _LIMITS, ctypes.byref(limits), ctypes.sizeof(limits))
 
-    def adopt(self, number: int) -> None:
+    def adopt(self, pid: int) -> None:
         """Take a process in, and let it run if it has started suspended."""
-        process = _open_process(_MAY_ADOPT, False, number)
+        process = _open_process(_MAY_ADOPT, False, pid)
         try:
             _assign(self._job, process)
             _resume(process)
@@ -92,10 +94,12 @@ class Job:
 
     def numbers(self) -> list[int]:
         """The numbers of its processes that have not ended."""
-        found = _ProcessList()
+        listing = _ProcessList()
         with contextlib.suppress(OSError):  # There are more, and the list has the first ones.
-            _ask_job(self._job, _PROCESS_LIST, ctypes.byref(found), ctypes.sizeof(found), None)
-        return list(found.numbers[: found.listed])
+            _query_job(
+                self._job, _PROCESS_LIST, ctypes.byref(listing), ctypes.sizeof(listing), None
+            )
+        return list(listing.numbers[: listing.listed])
 
     def terminate(self) -> None:
         """Set the event."""
@@ -108,10 +112,10 @@ class Job:
     def freeze(self) -> None:
         """Suspend each process once: Windows counts how often that was done."""
         for _ in range(2):  # A process may start another one before it is suspended.
-            for number in set(self.numbers()) - self._frozen.keys():
+            for pid in set(self.numbers()) - self._frozen.keys():
                 with contextlib.suppress(OSError):  # It has ended.
-                    self._frozen[number] = _open_process(_MAY_ADOPT, False, number)
-                    _suspend(self._frozen[number])
+                    self._frozen[pid] = _open_process(_MAY_ADOPT, False, pid)
+                    _suspend(self._frozen[pid])
 
     def thaw(self) -> None:
         """Let the suspended processes continue."""
@@ -123,11 +127,11 @@ class Job:
     def close(self) -> None:
         """Let the processes that remain run on alone."""
         self.thaw()
-        self._limit(0)
+        self._set_limit_flags(0)
         close_handle(self._job)
         close_handle(self._event)
 
 
-def wait_for(event: str) -> None:
+def wait_for_event(event: str) -> None:
     """In a process of a job: return when this event is set. Raises `OSError` if it is gone."""
     _wait(_open_event(_SYNCHRONIZE, False, event), _FOREVER)

@@ -26,7 +26,7 @@ NO_LOCKS = (
 )
 
 KEEPS_OTHERS_OUT = sys.platform == "win32"
-"""Whether the system lets no other program write, move or delete a file that is `locked`."""
+"""Whether the system lets no other program write, move or delete a file that is `open_locked`."""
 
 REOPEN_SECONDS = 60.0
 """How long to wait for a program that has taken a file in the moment in which it was replaced."""
@@ -71,14 +71,14 @@ def try_lock(handle: int) -> bool:
 def lock_bytes(handle: int, begin: int, count: int) -> None:
     """Lock a part of an open file as SQLite does. Raises `OSError` if that is not possible now."""
     if sys.platform == "win32":
-        place = bytearray(_OVERLAPPED.pack(0, 0, begin, 0))
-        overlapped = (DWORD * (len(place) // 4)).from_buffer(place)
+        buffer = bytearray(_OVERLAPPED.pack(0, 0, begin, 0))
+        overlapped = (DWORD * (len(buffer) // 4)).from_buffer(buffer)
         _lock_file(msvcrt.get_osfhandle(handle), _ALONE_AND_AT_ONCE, 0, count, 0, overlapped)
     else:
         fcntl.lockf(handle, fcntl.LOCK_EX | fcntl.LOCK_NB, count, begin)
 
 
-def try_to_hold(lock: Path, *, is_private: bool = False) -> int | None:
+def try_lock_file(lock: Path, *, is_private: bool = False) -> int | None:
     """An open file that holds the lock until it is closed; None if another process holds it.
 
     If the file is missing, it is made.
@@ -108,7 +108,7 @@ def has_locks(database: Path) -> bool:
     return True
 
 
-def holder_finder(lock: Path) -> str:
+def holder_lookup_tool(lock: Path) -> str:
     """What a person can use to find the process that has a file open."""
     return "the Resource Monitor" if sys.platform == "win32" else f"`fuser {lock}`"
 
@@ -118,13 +118,13 @@ def holder_finder(lock: Path) -> str:
 
 @contextlib.contextmanager
 def claimed(path: Path) -> Iterator[None]:
-    """Use `locked` and `replace_locked` only in this block. The path must not be a link.
+    """Use `open_locked` and `replace_locked` only in this block. The path must not be a link.
 
     Raises `BlockingIOError` if another process has claimed it.
     """
     if sys.platform == "win32":
         lock = path.with_name(f".{path.name}.lock")
-        handle = try_to_hold(lock)
+        handle = try_lock_file(lock)
         if handle is None:
             raise BlockingIOError
         try:
@@ -137,14 +137,14 @@ def claimed(path: Path) -> Iterator[None]:
         yield
 
 
-def locked(path: Path) -> BinaryIO:
+def open_locked(path: Path) -> BinaryIO:
     """Open and lock a file, or a new one that only its owner may read.
 
     Raises `BlockingIOError` if another process has locked it.
     """
     if sys.platform == "win32":
         handle = open_file(path, os.O_CREAT, is_private=True, others_may="read")
-    elif (handle := try_to_hold(path, is_private=True)) is None:
+    elif (handle := try_lock_file(path, is_private=True)) is None:
         raise BlockingIOError
     return os.fdopen(handle, "r+b", buffering=0)
 
@@ -155,30 +155,30 @@ def replace_locked(source: Path, target: Path, new: BinaryIO, old: BinaryIO | No
     After an error `old` is still the open file at `target`, unless it is closed.
     """
     if sys.platform == "win32":
-        _let_go(new)
+        _release_handle(new)
         if old is not None:
-            _let_go(old)
+            _release_handle(old)
         try:
             replace(source, target)
         except BaseException:
             new.close()
             if old is not None:
-                _take_again(old, target)
+                _reopen_handle(old, target)
             raise
         if old is not None:
             old.close()
-        _take_again(new, target)
+        _reopen_handle(new, target)
     else:
         source.rename(target)
 
 
-def _let_go(file: BinaryIO) -> None:
-    """Close the system's file, but keep the object and its number for `_take_again`."""
-    with Path(os.devnull).open("rb") as nothing:
-        os.dup2(nothing.fileno(), file.fileno(), inheritable=False)
+def _release_handle(file: BinaryIO) -> None:
+    """Close the system's file, but keep the object and its number for `_reopen_handle`."""
+    with Path(os.devnull).open("rb") as null:
+        os.dup2(null.fileno(), file.fileno(), inheritable=False)
 
 
-def _take_again(file: BinaryIO, path: Path) -> None:
+def _reopen_handle(file: BinaryIO, path: Path) -> None:
     try:
         handle = open_file(path, 0, others_may="read", seconds=REOPEN_SECONDS)
     except BaseException:

@@ -21,32 +21,30 @@ _ADDRESS_BYTES = slice(20, 24)
 
 
 def interfaces() -> Iterator[tuple[str, str]]:
-    """The IPv4 address and the name of each interface; none if the system does not tell them."""
+    """The IPv4 address and the name of each interface; none if the system does not list them."""
     if sys.platform == "win32":
         import psutil
 
         with contextlib.suppress(OSError, RuntimeError):
             # An interface without a cable or a network has an address too.
-            working = {name for name, each in psutil.net_if_stats().items() if each.isup}
+            working = {name for name, stats in psutil.net_if_stats().items() if stats.isup}
             for name, addresses in psutil.net_if_addrs().items():
-                found = (each.address for each in addresses if each.family == socket.AF_INET)
-                yield from ((address, name) for address in found if name in working)
+                hosts = (entry.address for entry in addresses if entry.family == socket.AF_INET)
+                yield from ((address, name) for address in hosts if name in working)
     elif (request := _GET_ADDRESS.get(sys.platform)) is not None:
         import fcntl
 
         with contextlib.suppress(OSError), socket.socket(type=socket.SOCK_DGRAM) as probe:
-            for name in _names():
-                asked = name.encode()[:_NAME_BYTES_MAX].ljust(_REQUEST_BYTES, b"\0")
+            for name in _interface_names():
+                ifreq = name.encode()[:_NAME_BYTES_MAX].ljust(_REQUEST_BYTES, b"\0")
                 with contextlib.suppress(OSError):  # This interface has no IPv4 address.
-                    answer = fcntl.ioctl(probe, request, asked)
+                    answer = fcntl.ioctl(probe, request, ifreq)
                     yield socket.inet_ntoa(answer[_ADDRESS_BYTES]), name
 
 
-def _names() -> list[str]:
+def _interface_names() -> list[str]:
     try:
         return [name for _number, name in socket.if_nameindex()]
-    except (
-        OSError
-    ):  # That, like psutil, needs a netlink socket, which our units for systemd forbid.
+    except OSError:  # That, like psutil, needs a netlink socket, which our systemd units forbid.
         table = Path("/proc/self/net/dev").read_text(errors="replace")
         return re.findall(r"^ *(\S+):", table, re.MULTILINE)

@@ -21,7 +21,7 @@ SPARE_FILES = 48
 def open_files_max(wanted: int) -> int | None:
     """Let this process open `wanted` files, or as many as the system allows.
 
-    Returns the new limit, or None if the system has none or does not tell it. Many systems begin
+    Returns the new limit, or None if the system has none or does not report it. Many systems begin
     with 1,024, for programs that are older than `poll`, and allow more when asked.
     """
     if sys.platform == "win32":
@@ -31,11 +31,11 @@ def open_files_max(wanted: int) -> int | None:
 
         now, most = resource.getrlimit(resource.RLIMIT_NOFILE)
         for count in (wanted, OPEN_FILES_MODEST):
-            asked = count if most == resource.RLIM_INFINITY else min(count, most)
-            if now == resource.RLIM_INFINITY or now >= asked:
+            limit = count if most == resource.RLIM_INFINITY else min(count, most)
+            if now == resource.RLIM_INFINITY or now >= limit:
                 break
             with contextlib.suppress(OSError, ValueError):
-                resource.setrlimit(resource.RLIMIT_NOFILE, (asked, most))
+                resource.setrlimit(resource.RLIMIT_NOFILE, (limit, most))
                 break
         return files_limit()
 

@@ -36,7 +36,7 @@ def create_private_folder(folder: Path) -> None:
     """Make a folder for its owner alone. Raises `FileExistsError` if it exists."""
     if sys.platform == "win32":
         try:
-            _create_folder(str(folder), access_lists.private(is_folder=True))
+            _create_folder(str(folder), access_lists.private_attributes(is_folder=True))
         except OSError as error:
             error.filename = str(folder)
             raise
@@ -44,7 +44,7 @@ def create_private_folder(folder: Path) -> None:
         folder.mkdir(0o700)
 
 
-def private_folder(folder: Path) -> None:
+def ensure_private_folder(folder: Path) -> None:
     """Make a folder, and its missing parents, for their owner alone.
 
     A folder that exists stays as it is.
@@ -54,7 +54,7 @@ def private_folder(folder: Path) -> None:
     if folder.exists():
         raise NotADirectoryError(errno.ENOTDIR, os.strerror(errno.ENOTDIR), str(folder))
     if folder.parent != folder:
-        private_folder(folder.parent)
+        ensure_private_folder(folder.parent)
     try:
         create_private_folder(folder)
     except OSError:
@@ -66,7 +66,7 @@ def copy_rights(source: Path, target: Path) -> None:
     """Give `target` the mode or the access list of `source`."""
     if sys.platform == "win32":
         try:
-            access_lists.copy(source, target)
+            access_lists.copy_list(source, target)
         except OSError as error:
             if error.winerror not in _NO_LISTS:
                 raise
@@ -74,7 +74,7 @@ def copy_rights(source: Path, target: Path) -> None:
         shutil.copymode(source, target)
 
 
-def give(new: Path, path: Path) -> None:
+def copy_ownership(new: Path, path: Path) -> None:
     """Copy the owner and rights of the file at `path` to a new one, or else the folder's owner."""
     if path.exists():
         copy_rights(path, new)
@@ -99,9 +99,9 @@ def is_ours(path: Path) -> bool:
 def only_we_write(folder: Path) -> bool:
     """Whether a folder belongs to this user, and no other one may put files into it."""
     if sys.platform == "win32":
-        found = access_lists.descriptor_of(folder.resolve())
-        return access_lists.is_ours(found) and not access_lists.others_may(
-            found, access_lists.WRITING
+        descriptor = access_lists.descriptor_of(folder.resolve())
+        return access_lists.is_ours(descriptor) and not access_lists.others_may(
+            descriptor, access_lists.WRITING
         )
     else:
         status = folder.stat()
@@ -116,9 +116,11 @@ def hiding_commands(file: Path) -> list[list[str]]:
     """
     if sys.platform == "win32":
         with contextlib.suppress(OSError):  # A pipe has no list.
-            found = access_lists.descriptor_of(file.resolve())
-            if access_lists.is_ours(found) and access_lists.others_may(found, access_lists.READING):
-                grant = f"*{access_lists.text_of(access_lists.own_user())}:F"
+            descriptor = access_lists.descriptor_of(file.resolve())
+            if access_lists.is_ours(descriptor) and access_lists.others_may(
+                descriptor, access_lists.READING
+            ):
+                grant = f"*{access_lists.format_sid(access_lists.own_user_sid())}:F"
                 return [
                     ["icacls", str(file), "/reset"],
                     ["icacls", str(file), "/inheritance:r", "/grant:r", grant],

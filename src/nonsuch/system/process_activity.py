@@ -1,4 +1,4 @@
-"""What a system tells of another program: its processes, and whether they sleep or want to run."""
+"""What a system reports of another program: its processes, and whether they sleep or want to run."""
 
 from __future__ import annotations
 
@@ -35,45 +35,49 @@ class Activity:
 
     def __init__(self, group: Group, mark: tuple[str, str]) -> None:
         self._group, self._mark = group, mark
-        self._seen = set(self._candidates())
+        self._seen = set(self._candidate_pids())
         self._machine = psutil.cpu_times()
         self._is_busy = True
         self._used_at = -math.inf
 
-    def _candidates(self) -> Collection[int]:
+    def _candidate_pids(self) -> Collection[int]:
         if sys.platform == "win32":
             return self._group.numbers()
         else:
             numbers: list[int] = psutil.pids()
             return numbers
 
-    def new_processes(self, known: Collection[psutil.Process]) -> Iterator[psutil.Process]:
-        """Those that have begun since the last call. The caller adds each to the `known` ones."""
-        running = set(self._candidates())
-        for number in sorted(running - self._seen):
+    def new_processes(self, members: Collection[psutil.Process]) -> Iterator[psutil.Process]:
+        """Those that have begun since the last call. The caller adds each to the `members` ones."""
+        running = set(self._candidate_pids())
+        for pid in sorted(running - self._seen):
             with contextlib.suppress(*GONE):
-                if self._is_member(process := psutil.Process(number), known):
+                if self._is_member(process := psutil.Process(pid), members):
                     yield process
         self._seen = running
 
-    def _is_member(self, process: psutil.Process, known: Collection[psutil.Process]) -> bool:
+    def _is_member(self, process: psutil.Process, members: Collection[psutil.Process]) -> bool:
         if sys.platform == "win32":
             return True
         else:
             first, (name, value) = self._group.number, self._mark
-            if process.pid == first or process.ppid() in {each.pid for each in known}:
+            if process.pid == first or process.ppid() in {member.pid for member in members}:
                 return True
             return os.getsid(process.pid) == first or variable_of(process, name) == value
 
     def is_runnable(self, processes: Collection[psutil.Process], used_seconds: float) -> bool:
         """Whether a thread runs, or waits for a processor or the disk.
 
-        Only Linux tells that. Elsewhere it is assumed if no processor is idle, and the program is
+        Only Linux reports that. Elsewhere it is assumed if no processor is idle, and the program is
         new or has had one lately. `used_seconds` is its processor time since the last call.
         """
         if sys.platform == "linux":
-            folders = (Path(f"/proc/{each.pid}/task") for each in processes)
-            return any(_thread_waits(thread) for each in folders for thread in _threads(each))
+            folders = (Path(f"/proc/{process.pid}/task") for process in processes)
+            return any(
+                _is_thread_runnable(thread)
+                for folder in folders
+                for thread in _thread_folders(folder)
+            )
         elif sys.platform == "darwin" and any(map(_is_stopped, processes)):
             return True
         else:
@@ -85,17 +89,17 @@ class Activity:
                 self._is_busy = bool(idle <= (1 - BUSY_PART) * total)
             return self._is_busy and monotonic() < self._used_at + TURN_SECONDS
 
-    def kill(self, known: Collection[psutil.Process]) -> bool:
+    def kill(self, members: Collection[psutil.Process]) -> bool:
         """Kill its processes. Returns whether one had not ended: it may still have its ports."""
         if sys.platform == "win32":
             self._group.kill()
             return bool(self._group.numbers())
         else:
-            return bool([each for each in known if kill(each)])
+            return bool([process for process in members if kill(process)])
 
 
 def variable_of(process: psutil.Process, name: str) -> str:
-    """The value of a variable in a process; empty if the system does not tell it."""
+    """The value of a variable in a process; empty if the system does not report it."""
     with contextlib.suppress(*GONE, SystemError):  # On macOS, psutil raises this one too.
         return str(process.environ().get(name, ""))
     return ""
@@ -118,26 +122,26 @@ def _is_stopped(process: psutil.Process) -> bool:
     return False
 
 
-def _threads(folder: Path) -> list[Path]:
+def _thread_folders(folder: Path) -> list[Path]:
     with contextlib.suppress(OSError):
         return list(folder.iterdir())
     return []
 
 
-def _thread_waits(folder: Path) -> bool:
+def _is_thread_runnable(folder: Path) -> bool:
     """By the state in its file `stat`: running, disk sleep or stopped (proc_pid_stat(5))."""
     with contextlib.suppress(OSError):
         return (folder / "stat").read_bytes().rpartition(b") ")[2][:1] in (b"R", b"D", b"T")
     return False
 
 
-def wakeups(process: psutil.Process) -> int:
+def count_wakeups(process: psutil.Process) -> int:
     """How often its threads have woken from a sleep; on Linux without the timer thread of Java."""
     threads = [process]
     if sys.platform == "linux":
-        everyone = (psutil.Process(each.id) for each in process.threads())
-        threads = [each for each in everyone if not each.name().startswith("VM Periodic")]
-    return sum(each.num_ctx_switches().voluntary for each in threads)
+        all_threads = (psutil.Process(thread.id) for thread in process.threads())
+        threads = [thread for thread in all_threads if not thread.name().startswith("VM Periodic")]
+    return sum(thread.num_ctx_switches().voluntary for thread in threads)
 
 
 def memory_bytes(processes: Collection[psutil.Process], exact_above: int) -> int:
@@ -170,10 +174,12 @@ def addresses_of(processes: Collection[psutil.Process], protocol: str) -> list[t
     if sys.platform == "win32":
         return listeners(protocol)
     else:
-        found: list[tuple[str, int]] = []
+        addresses: list[tuple[str, int]] = []
         for process in processes:
             with contextlib.suppress(*GONE):
-                sockets = (each for each in process.net_connections(protocol) if not each.raddr)
-                found += (each.laddr for each in sockets if each.status != psutil.CONN_CLOSE)
+                sockets = (sock for sock in process.net_connections(protocol) if not sock.raddr)
+                addresses += (sock.laddr for sock in sockets if sock.status != psutil.CONN_CLOSE)
         # Java's sockets for 127.0.0.1 are at ::ffff:127.0.0.1, which macOS shows as ::127.0.0.1.
-        return [(host.rpartition(":")[2] if "." in host else host, port) for host, port in found]
+        return [
+            (host.rpartition(":")[2] if "." in host else host, port) for host, port in addresses
+        ]

@@ -53,7 +53,7 @@ _CRASHED = 0xC0000000
 """On Windows, an exit status from here on is the code of an exception."""
 
 
-class _Options(TypedDict):
+class _PopenOptions(TypedDict):
     """Arguments of `subprocess.Popen`."""
 
     stdin: int
@@ -101,21 +101,23 @@ def start_child(
     )
 
 
-def ending_of(status: int) -> str:
+def describe_exit(status: int) -> str:
     """How a process has ended: "exit status 3", "SIGABRT" or "exception 0xC0000005"."""
     if status < 0:  # Most real-time signals have no name.
-        return next((each.name for each in signal.Signals if each == -status), f"signal {-status}")
+        return next(
+            (member.name for member in signal.Signals if member == -status), f"signal {-status}"
+        )
     return f"exception 0x{status:X}" if status >= _CRASHED else f"exit status {status}"
 
 
 @functools.cache
-def take_children_along() -> bool:
+def kill_children_at_exit() -> bool:
     """Have the system kill all later children at the end of this process. False if it cannot.
 
     They inherit this job from their first moment. A `Group` gets its own job only a moment later.
     """
     if sys.platform == "win32":
-        job_objects.Job().adopt(os.getpid())
+        job_objects.JobObject().adopt(os.getpid())
     return sys.platform == "win32"
 
 
@@ -123,7 +125,7 @@ class Lifeline:
     """The pipe by which all children of this process notice its end."""
 
     def __init__(self) -> None:
-        take_children_along()
+        kill_children_at_exit()
         self.reading, self._writing = os.pipe()
         keep_from_forks(self._writing)
 
@@ -145,7 +147,7 @@ class Group:
         """The number of its first process."""
         self._lifeline = lifeline
         if sys.platform == "win32":
-            self._job: job_objects.Job | None = None
+            self._job: job_objects.JobObject | None = None
 
     def start(
         self,
@@ -160,9 +162,9 @@ class Group:
         """Start the first process. Raises `OSError`."""
         if sys.platform == "win32":
             with contextlib.ExitStack() as failed:
-                job = self._job = job_objects.Job()
+                job = self._job = job_objects.JobObject()
                 failed.callback(self.close)
-                env = self._with_parent(env, job.event)
+                env = self._env_with_lifeline(env, job.event)
                 process = start_child(command, (stdin, stdout, stderr), env, cwd, is_group=True)
                 failed.enter_context(process)
                 failed.callback(process.kill)
@@ -186,21 +188,21 @@ class Group:
         """The same for an event loop. Standard output and standard error are one pipe."""
         import asyncio  # A search needs this file, and no event loop.
 
-        from nonsuch.system.threaded_process import Piped
+        from nonsuch.system.threaded_process import ThreadedTransport
 
         stdout, stderr = subprocess.PIPE, subprocess.STDOUT
         if sys.platform == "win32":
             process = self.start(
                 command, stdin=stdin, stdout=stdout, stderr=stderr, env=env, cwd=cwd
             )
-            Piped(process, protocol)
+            ThreadedTransport(process, protocol)
         else:
             passed = () if self._lifeline is None else (self._lifeline.reading,)
-            options: _Options = {
+            options: _PopenOptions = {
                 "stdin": stdin,
                 "stdout": stdout,
                 "stderr": stderr,
-                "env": self._with_parent(env, "".join(map(str, passed))),
+                "env": self._env_with_lifeline(env, "".join(map(str, passed))),
                 "cwd": cwd,
                 "pass_fds": passed,
                 "process_group": 0 if passed else None,
@@ -210,15 +212,17 @@ class Group:
             if isinstance(loop, asyncio.BaseEventLoop):
                 transport, _ = await loop.subprocess_exec(lambda: protocol, *command, **options)
             else:  # The user's program has chosen uvloop, which cannot start a process group.
-                transport = Piped(subprocess.Popen(command, **options), protocol)  # noqa: ASYNC220
+                transport = ThreadedTransport(subprocess.Popen(command, **options), protocol)  # noqa: ASYNC220
             self.number = transport.get_pid()
 
-    def _with_parent(self, env: Mapping[str, str] | None, value: str) -> Mapping[str, str] | None:
+    def _env_with_lifeline(
+        self, env: Mapping[str, str] | None, value: str
+    ) -> Mapping[str, str] | None:
         return env if self._lifeline is None else {**(env or os.environ), PARENT_VARIABLE: value}
 
     if sys.platform == "win32":
 
-        def _act(self, act: Callable[[job_objects.Job], None]) -> None:
+        def _apply_to_job(self, act: Callable[[job_objects.JobObject], None]) -> None:
             if self._job is not None:
                 act(self._job)
 
@@ -228,7 +232,7 @@ class Group:
 
     else:
 
-        def _signal(self, number: int) -> None:
+        def _signal_group(self, number: int) -> None:
             # Not with asyncio's own method: that could take the exit status away from it.
             if self.number:
                 with contextlib.suppress(ProcessLookupError, PermissionError):  # the latter: macOS
@@ -237,37 +241,37 @@ class Group:
     def terminate(self) -> None:
         """Send SIGTERM. On Windows only a child with a lifeline gets it."""
         if sys.platform == "win32":
-            self._act(job_objects.Job.terminate)
+            self._apply_to_job(job_objects.JobObject.terminate)
         else:
-            self._signal(signal.SIGTERM)
+            self._signal_group(signal.SIGTERM)
         self.thaw()  # A frozen process gets the SIGTERM only now.
 
     def kill(self) -> None:
         """Kill them, as `kill -9` does."""
         if sys.platform == "win32":
-            self._act(lambda job: job.kill(KILLED))
+            self._apply_to_job(lambda job: job.kill(KILLED))
         else:
-            self._signal(signal.SIGKILL)
+            self._signal_group(signal.SIGKILL)
 
     def freeze(self) -> None:
         """Pause them, whatever they are doing."""
         if sys.platform == "win32":
-            self._act(job_objects.Job.freeze)
+            self._apply_to_job(job_objects.JobObject.freeze)
         else:
-            self._signal(signal.SIGSTOP)
+            self._signal_group(signal.SIGSTOP)
 
     def thaw(self) -> None:
         """Let them continue."""
         if sys.platform == "win32":
-            self._act(job_objects.Job.thaw)
+            self._apply_to_job(job_objects.JobObject.thaw)
         else:
-            self._signal(signal.SIGCONT)
+            self._signal_group(signal.SIGCONT)
 
     def close(self) -> None:
         """Forget them. Those that still run go on alone."""
         self.number = 0
         if sys.platform == "win32":
-            self._act(job_objects.Job.close)
+            self._apply_to_job(job_objects.JobObject.close)
             self._job = None
 
 
@@ -282,7 +286,7 @@ def parent_waiter() -> Callable[[], object] | None:
     value = os.environ.pop(PARENT_VARIABLE, "")
     if sys.platform == "win32":
         return (
-            (lambda: job_objects.wait_for(value))
+            (lambda: job_objects.wait_for_event(value))
             if value.startswith(job_objects.EVENT_PREFIX)
             else None
         )
@@ -301,5 +305,5 @@ def parent_waiter() -> Callable[[], object] | None:
 def wake_when_orphaned() -> None:
     """Have the system wake this process at the end of its parent. Only Linux can do that."""
     if sys.platform == "linux":
-        wanted = map(ctypes.c_ulong, (signal.SIGCONT, 0, 0, 0))
-        ctypes.CDLL(None).prctl(_PR_SET_PDEATHSIG, *wanted)
+        arguments = map(ctypes.c_ulong, (signal.SIGCONT, 0, 0, 0))
+        ctypes.CDLL(None).prctl(_PR_SET_PDEATHSIG, *arguments)

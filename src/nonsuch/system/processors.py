@@ -42,8 +42,8 @@ def architecture() -> str:
     return {"amd64": "x86_64", "arm64": "aarch64"}.get(machine, machine)
 
 
-def is_described() -> bool:
-    """False if LLVM cannot tell the model of the processor, and would complain on standard error.
+def can_read_model() -> bool:
+    """False if LLVM cannot read the model of the processor, and would complain on standard error.
 
     On arm64 it reads /proc/cpuinfo, which a service may not see (`ProcSubset=pid`).
     """
@@ -59,8 +59,8 @@ def may_trust_model() -> bool:
     return architecture() != "aarch64" or sys.platform == "darwin"
 
 
-def told_features() -> dict[str, bool]:
-    """All features that code may use, by LLVM's names; empty if the system does not tell them."""
+def reported_features() -> dict[str, bool]:
+    """All features that code may use, by LLVM's names; empty if the system does not report them."""
     if not _is_arm64_linux():
         return {}
     getauxval = ctypes.CDLL(None).getauxval
@@ -73,7 +73,7 @@ def _is_arm64_linux() -> bool:
 
 
 def arm64_features(capabilities: int) -> dict[str, bool]:
-    """What an arm64 processor has, from the words in which Linux tells each process."""
+    """What an arm64 processor has, from the words that Linux gives each process."""
     return {name: capabilities & bits == bits for name, bits in _HWCAP_BITS.items()}
 
 

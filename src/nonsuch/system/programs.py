@@ -52,7 +52,7 @@ def has_folder(word: str) -> bool:
     return os.path.dirname(word) != ""
 
 
-def files_of(word: str) -> list[str]:
+def candidate_files(word: str) -> list[str]:
     """The files that may be the program `word`. On Windows, `miner` is miner.exe or miner.cmd."""
     if sys.platform == "win32":
         if not word.lower().endswith(_STARTABLE):
@@ -67,16 +67,25 @@ def find_program(word: str, folder: Path | None = Path()) -> str | None:
     `npm` before npm.cmd. And each command would import three libraries for archives with `shutil`.
     """
     if sys.platform == "win32":
-        listed = [] if has_folder(word) else [Path(each.strip('"')) for each in os.get_exec_path()]
-        files = (place / file for place in (*listed, folder) if place for file in files_of(word))
-        return next((str(each.absolute()) for each in files if os.path.isfile(each)), None)
+        listed = (
+            [] if has_folder(word) else [Path(entry.strip('"')) for entry in os.get_exec_path()]
+        )
+        files = (
+            parent / file
+            for parent in (*listed, folder)
+            if parent
+            for file in candidate_files(word)
+        )
+        return next((str(file.absolute()) for file in files if os.path.isfile(file)), None)
     else:
         folders = [folder or ""] if has_folder(word) else os.get_exec_path()
         paths = (os.path.join(parent, word) for parent in folders)
         return next((p for p in paths if os.path.isfile(p) and os.access(p, os.X_OK)), None)
 
 
-def startable(words: Sequence[str], folder: Path = Path(), text: str | None = None) -> list[str]:
+def resolve_command(
+    words: Sequence[str], folder: Path = Path(), text: str | None = None
+) -> list[str]:
     """The words with which `subprocess` starts a command in `folder`. Raises `OSError`.
 
     A `text` from a stranger becomes the last argument. A batch file gets it without the characters
@@ -90,10 +99,10 @@ def startable(words: Sequence[str], folder: Path = Path(), text: str | None = No
         if last and name in ("powershell", "pwsh") and "-file" not in map(str.lower, words):
             raise OSError(errno.EINVAL, "PowerShell would run the text: add -File SCRIPT")
         if is_batch or name == "cmd":
-            last = [each.translate(_FOR_BATCH) for each in last]
+            last = [word.translate(_FOR_BATCH) for word in last]
         if not is_batch:
             return [file, *words[1:], *last]
-        words = [_from(folder, file), *words[1:], *last]
+        words = [_relative_path(folder, file), *words[1:], *last]
         if unsafe := next(filter(_READ_BY_CMD.search, words), None):
             why = f"cmd would change '{unsafe}' for a batch file; use another name or value"
             raise OSError(errno.EINVAL, why)
@@ -103,7 +112,7 @@ def startable(words: Sequence[str], folder: Path = Path(), text: str | None = No
         return [*words, *last]
 
 
-def _from(folder: Path, file: str) -> str:
+def _relative_path(folder: Path, file: str) -> str:
     """The relative path of a file in `folder`, with `./` before it; else `file` unchanged."""
     with suppress(ValueError):
         return os.path.join(os.curdir, Path(file).relative_to(folder.absolute()))
@@ -118,10 +127,10 @@ def own_python() -> str:
     if sys.platform == "win32":
         return sys.executable  # The python.exe of a virtual environment starts another one.
     else:
-        return sys.executable if _framework_of(sys.orig_argv[0]) else sys.orig_argv[0]
+        return sys.executable if _macos_framework_of(sys.orig_argv[0]) else sys.orig_argv[0]
 
 
-def _framework_of(word: str) -> Path | None:
+def _macos_framework_of(word: str) -> Path | None:
     """The folder of a Python for macOS, such as `Versions/3.13`, if `word` is its inner program.
 
     The Pythons of Homebrew and python.org put that path in place of the word that a person has
@@ -131,7 +140,7 @@ def _framework_of(word: str) -> Path | None:
     return Path(folder).resolve() if inner else None
 
 
-def _python_of(framework: Path) -> str:
+def _python_command(framework: Path) -> str:
     """What people type for this Python. `python3` may be another one, such as Apple's 3.9."""
     usual, numbered = Path(find_program(PYTHON) or "/").resolve(), f"python{framework.name}"
     return numbered if framework not in usual.parents and find_program(numbered) else PYTHON
@@ -142,16 +151,20 @@ def bare_name(word: str) -> str:
     if sys.platform == "win32":
         return re.sub(r"(?i)\.exe\Z", "", Path(word).name)
     else:
-        return _python_of(framework) if (framework := _framework_of(word)) else Path(word).name
+        return (
+            _python_command(framework)
+            if (framework := _macos_framework_of(word))
+            else Path(word).name
+        )
 
 
-def shortest(words: Sequence[str]) -> list[str]:
+def shorten_command(words: Sequence[str]) -> list[str]:
     """The command that has started this process, with its program's name in place of the path."""
     first, *others = words
     if not Path(first).is_absolute():
         return list(words)
     if sys.platform == "win32":
-        if bare_name(first).startswith("python") and (launcher := _launcher(others)):
+        if bare_name(first).startswith("python") and (launcher := _py_launcher_command(others)):
             return [*launcher, *others]
     return [short_name(first), *others]
 
@@ -159,19 +172,24 @@ def shortest(words: Sequence[str]) -> list[str]:
 def short_name(path: str) -> str:
     """The name of a program in place of its whole path, if the shell finds it by its name."""
     name = bare_name(path)
-    found = Path(find_program(name, None) or "/")  # PowerShell does not look in this folder.
+    program = Path(find_program(name, None) or "/")  # PowerShell does not look in this folder.
     # pyenv starts ~/.pyenv/versions/…/python by ~/.pyenv/shims/python.
-    is_shim = found.parent.name == "shims" and found.parents[1] in Path(path).parents
-    is_alias = found.parent.name == "WindowsApps" and "WindowsApps" in Path(path).parts
-    if is_shim or is_alias or _framework_of(path) or found in map(Path, files_of(path)):
+    is_shim = program.parent.name == "shims" and program.parents[1] in Path(path).parents
+    is_alias = program.parent.name == "WindowsApps" and "WindowsApps" in Path(path).parts
+    if (
+        is_shim
+        or is_alias
+        or _macos_framework_of(path)
+        or program in map(Path, candidate_files(path))
+    ):
         return name
     if sys.platform == "win32":
-        return _from(Path(), path)  # With a space in its path, cmd and PowerShell differ.
+        return _relative_path(Path(), path)  # With a space in its path, cmd and PowerShell differ.
     else:
         return path
 
 
-def _launcher(others: Sequence[str]) -> list[str]:
+def _py_launcher_command(others: Sequence[str]) -> list[str]:
     """`py` and its options, if it has started a Python with these arguments."""
     import psutil
 
@@ -189,7 +207,7 @@ def _launcher(others: Sequence[str]) -> list[str]:
 # Scripts.
 
 
-def first_line() -> bytes:
+def shebang_line() -> bytes:
     """The line that has this Python run a script; empty if no such line can name it.
 
     pipx and uv install into environments whose Python is not on the PATH.
@@ -206,7 +224,7 @@ def first_line() -> bytes:
         return line if len(line) <= FIRST_LINE_BYTES_MAX and sys.executable.isprintable() else b""
 
 
-def made_executable(path: Path) -> bool:
+def try_make_executable(path: Path) -> bool:
     """Let all users that may read a file run it. False if its file system does not allow that."""
     with suppress(OSError):
         mode = path.stat().st_mode
@@ -215,7 +233,7 @@ def made_executable(path: Path) -> bool:
 
 
 def forbids_programs(folder: Path) -> bool:
-    """Whether the folder's disk is mounted with `noexec`. Only Linux tells that."""
+    """Whether the folder's disk is mounted with `noexec`. Only Linux reports that."""
     if sys.platform == "linux":
         return bool(os.statvfs(folder).f_flag & os.ST_NOEXEC)
     else:

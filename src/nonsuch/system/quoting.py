@@ -55,7 +55,9 @@ def join_command(words: Sequence[str]) -> str:
 
 def join_portable(words: Iterable[str]) -> str:
     """Arguments for the shells of all systems. A word without such a form is for this system."""
-    return " ".join(quote(w) if re.search(_CHANGED_BY_ANY_SHELL, w) else _quoted(w) for w in words)
+    return " ".join(
+        quote(w) if re.search(_CHANGED_BY_ANY_SHELL, w) else _quote_windows(w) for w in words
+    )
 
 
 def split(line: str) -> list[str]:
@@ -83,7 +85,7 @@ def typed_path(word: str) -> str:
 
 def join_windows(words: Iterable[str]) -> str:
     """`join` on Windows."""
-    return " ".join(map(_quoted, words))
+    return " ".join(map(_quote_windows, words))
 
 
 def command_windows(words: Sequence[str]) -> str:
@@ -97,14 +99,14 @@ def split_windows(line: str) -> list[str]:
     A whole word may also be in single quotes, since PowerShell 5.1 loses inner double quotes.
     """
     words = []
-    for found in re.finditer(_WORD, line.strip().removeprefix(_CALL)):
-        if found.lastindex is None:
+    for match in re.finditer(_WORD, line.strip().removeprefix(_CALL)):
+        if match.lastindex is None:
             raise ValueError("No closing quotation")
-        words.append(_unquoted(found[2]) if found[2] else re.sub(_DOUBLED, r"\1", found[1]))
+        words.append(_unquote_windows(match[2]) if match[2] else re.sub(_DOUBLED, r"\1", match[1]))
     return words
 
 
-def _quoted(word: str) -> str:
+def _quote_windows(word: str) -> str:
     r"""By Microsoft's "Parsing C command-line arguments". With `\"`, cmd would see a quote end."""
     if re.fullmatch(_PLAIN, word):
         return word
@@ -114,17 +116,17 @@ def _quoted(word: str) -> str:
     return '"{}"'.format(re.sub(r"\\+\Z", r"\g<0>\g<0>", word).replace('"', '""'))
 
 
-def _unquoted(word: str) -> str:
-    """The reverse of `_quoted`, for a word that may have several parts in quotes."""
+def _unquote_windows(word: str) -> str:
+    """The reverse of `_quote_windows`, for a word that may have several parts in quotes."""
     is_inside = False
 
-    def meant(found: re.Match[str]) -> str:
+    def unescape(match: re.Match[str]) -> str:
         nonlocal is_inside
-        backslashes, is_escaped = divmod(len(found[1]), 2)
-        quotes = len(found[2]) - is_escaped
+        backslashes, is_escaped = divmod(len(match[1]), 2)
+        quotes = len(match[2]) - is_escaped
         if quotes and not is_inside:
             is_inside, quotes = True, quotes - 1
         is_inside ^= quotes % 2 == 1
         return "\\" * backslashes + '"' * (is_escaped + quotes // 2)
 
-    return re.sub(_QUOTES, meant, word)
+    return re.sub(_QUOTES, unescape, word)

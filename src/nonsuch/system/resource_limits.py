@@ -35,8 +35,8 @@ def thread_limits() -> dict[str, int]:
         own, _most = resource.getrlimit(resource.RLIMIT_NPROC)
         if own != resource.RLIM_INFINITY:
             limits["ulimit -u"] = own
-    words = [_words(group / "pids.max") for group in _control_groups("pids", Path("/"))]
-    allowed = [int(each[0]) for each in words if each and each[0].isdecimal()]
+    words = [_read_words(group / "pids.max") for group in _control_groups("pids", Path("/"))]
+    allowed = [int(value[0]) for value in words if value and value[0].isdecimal()]
     if allowed:
         limits["the container's pids.max"] = min(allowed)
     return limits
@@ -51,8 +51,8 @@ def processor_count() -> int:
         count = len(os.sched_getaffinity(0))
     else:
         count = _windows_affinity() or installed_processors()
-    given = re.fullmatch(r"[1-9][0-9]{0,5}", os.environ.get(SLURM_VARIABLE, ""))
-    return min(count, int(given[0])) if given else count
+    slurm = re.fullmatch(r"[1-9][0-9]{0,5}", os.environ.get(SLURM_VARIABLE, ""))
+    return min(count, int(slurm[0])) if slurm else count
 
 
 def installed_processors() -> int:
@@ -75,13 +75,13 @@ def processor_quota(root: Path = Path("/")) -> float:
 
     `root` is where the system's own files are.
     """
-    return min(map(_quota, _control_groups("cpu", root)), default=math.inf)
+    return min(map(_group_cpu_quota, _control_groups("cpu", root)), default=math.inf)
 
 
-def _quota(group: Path) -> float:
-    words = _words(group / "cpu.max") or [
-        *_words(group / "cpu.cfs_quota_us"),
-        *_words(group / "cpu.cfs_period_us"),
+def _group_cpu_quota(group: Path) -> float:
+    words = _read_words(group / "cpu.max") or [
+        *_read_words(group / "cpu.cfs_quota_us"),
+        *_read_words(group / "cpu.cfs_period_us"),
     ]
     try:
         quota, period = map(int, words)
@@ -109,7 +109,7 @@ def memory_limit(root: Path = Path("/")) -> int:
         limits += [] if own == resource.RLIM_INFINITY else [own]
     for group in _control_groups("memory", root):
         for name in ("memory.max", "memory.high", "memory.limit_in_bytes"):
-            limits += [int(word) for word in _words(group / name) if word.isdecimal()]
+            limits += [int(word) for word in _read_words(group / name) if word.isdecimal()]
     return min(limits)
 
 
@@ -121,20 +121,20 @@ def _control_groups(kind: str, root: Path) -> Iterator[Path]:
 
     In a container of version 1 the first ones may not exist: their names are those outside.
     """
-    for line in _text(root / "proc/self/cgroup").splitlines():
+    for line in _read_or_empty(root / "proc/self/cgroup").splitlines():
         _number, kinds, name = line.split(":", 2)
         if kinds and kind not in kinds.split(","):
             continue
         top = root / "sys/fs/cgroup" / (kind if kinds else "")
         group = top / name.lstrip("/")
-        yield from (each for each in (group, *group.parents) if each.is_relative_to(top))
+        yield from (folder for folder in (group, *group.parents) if folder.is_relative_to(top))
 
 
-def _words(path: Path) -> list[str]:
-    return _text(path).split()
+def _read_words(path: Path) -> list[str]:
+    return _read_or_empty(path).split()
 
 
-def _text(path: Path) -> str:
+def _read_or_empty(path: Path) -> str:
     """What the file says; an empty text if it cannot be read."""
     try:
         return path.read_text(encoding="utf-8")

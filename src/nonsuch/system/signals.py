@@ -17,22 +17,22 @@ from collections.abc import Callable, Iterable, Iterator
 ENDING = (signal.SIGINT, signal.SIGTERM)
 
 
-def handle(number: int, handler: Callable[[int], object]) -> Callable[[], None]:
+def install_handler(number: int, handler: Callable[[int], object]) -> Callable[[], None]:
     """Call `handler` with this number at each such signal. Returns the function that ends that."""
     numbers = [number]
     if sys.platform == "win32" and number == signal.SIGTERM:
         numbers.append(signal.SIGBREAK)
-    before = {each: signal.signal(each, lambda *_: handler(number)) for each in numbers}
+    before = {signum: signal.signal(signum, lambda *_: handler(number)) for signum in numbers}
 
     def restore() -> None:
-        for each, earlier in before.items():
-            signal.signal(each, earlier)
+        for signum, earlier in before.items():
+            signal.signal(signum, earlier)
 
     return restore
 
 
 @contextlib.contextmanager
-def endings_noted(
+def catch_end_signals(
     stop: Callable[[], object] = lambda: None,
     numbers: Iterable[int] = ENDING,
     echo_seconds: float = 0.0,
@@ -57,10 +57,10 @@ def endings_noted(
             signal.raise_signal(number)
 
     def restore() -> None:
-        for each in restores:
-            each()
+        for undo in restores:
+            undo()
 
-    restores = [handle(number, note) for number in numbers]
+    restores = [install_handler(number, note) for number in numbers]
     try:
         yield received
     finally:
@@ -68,7 +68,7 @@ def endings_noted(
 
 
 @contextlib.contextmanager
-def hangups_noted(stop: Callable[[], object]) -> Iterator[list[int]]:
+def catch_hangups(stop: Callable[[], object]) -> Iterator[list[int]]:
     """Put the first SIGHUP into a list, and call `stop`, unless `nohup` has set it to be ignored.
 
     Later ones do nothing: both the shell and the system send one. What is written to the closed
@@ -83,14 +83,14 @@ def hangups_noted(stop: Callable[[], object]) -> Iterator[list[int]]:
         def note(number: int) -> None:
             received[:] = [number]
             stop()
-            with open(os.devnull, "wb") as nothing:  # noqa: PTH123  # `pathlib` is slow to import.
+            with open(os.devnull, "wb") as null:  # noqa: PTH123  # `pathlib` is slow to import.
                 for stream in terminals:
                     if not os.isatty(stream):
-                        os.dup2(nothing.fileno(), stream)
+                        os.dup2(null.fileno(), stream)
 
         with contextlib.ExitStack() as stack:
             if signal.getsignal(signal.SIGHUP) != signal.SIG_IGN:
-                stack.callback(handle(signal.SIGHUP, note))
+                stack.callback(install_handler(signal.SIGHUP, note))
             yield received
 
 
@@ -116,7 +116,7 @@ def interrupt_postponed() -> Iterator[None]:
     if threading.current_thread() is not threading.main_thread():
         yield  # Only the main thread gets signals.
         return
-    with endings_noted(numbers=[signal.SIGINT]) as received:
+    with catch_end_signals(numbers=[signal.SIGINT]) as received:
         yield
     if received:
         signal.raise_signal(signal.SIGINT)

@@ -83,29 +83,29 @@ SHARES_PORT = sys.platform == "linux"
 # Ports.
 
 
-def bound(family: int, kind: int, address: Address, *options: Option) -> socket.socket:
+def bound_socket(family: int, kind: int, address: Address, *options: Option) -> socket.socket:
     """A socket at this address, with these options. Raises `OSError`."""
     if isinstance(address, tuple) and isinstance(port := address[1], int):
         check_unshared(str(address[0]), port, kind)
         if sys.platform == "win32" and port and address[0] in _ANY:
             with contextlib.suppress(OSError):
                 alone = socket.SOL_SOCKET, socket.SO_EXCLUSIVEADDRUSE, 1
-                return _bound(family, kind, address, alone, *options)
-    return _bound(family, kind, address, *options)
+                return _bind_new_socket(family, kind, address, alone, *options)
+    return _bind_new_socket(family, kind, address, *options)
 
 
-def _bound(family: int, kind: int, address: Address, *options: Option) -> socket.socket:
-    made = socket.socket(family, kind)
+def _bind_new_socket(family: int, kind: int, address: Address, *options: Option) -> socket.socket:
+    sock = socket.socket(family, kind)
     try:
-        made.setblocking(False)
+        sock.setblocking(False)
         for option in options:
-            made.setsockopt(*option)
+            sock.setsockopt(*option)
         with denied_as_taken():
-            made.bind(address)
+            sock.bind(address)
     except BaseException:
-        made.close()
+        sock.close()
         raise
-    return made
+    return sock
 
 
 def check_unshared(host: str, port: int, kind: int) -> None:
@@ -117,14 +117,14 @@ def check_unshared(host: str, port: int, kind: int) -> None:
         except RuntimeError:
             return  # A node must start without the list; `bind` still refuses the same address.
         if others and not set(_ANY).isdisjoint([host, *others]):
-            raise _error(errno.EADDRINUSE)
+            raise _os_error(errno.EADDRINUSE)
     if sys.platform == "darwin" and port and kind == socket.SOCK_STREAM:
-        is_shared = any(_is_bound(other, port) for other in _overlapping(host))
+        is_shared = any(_is_bound(other, port) for other in _overlapping_hosts(host))
         if is_shared and not _is_beside_airplay(host, port):
-            raise _error(errno.EADDRINUSE)
+            raise _os_error(errno.EADDRINUSE)
 
 
-def _overlapping(host: str) -> list[str]:
+def _overlapping_hosts(host: str) -> list[str]:
     """The other addresses at which a listener would compete with `host` for callers."""
     if host not in _ANY:
         return ["::" if ":" in host else "0.0.0.0"]
@@ -136,7 +136,7 @@ def _is_bound(host: str, port: int) -> bool:
     family = socket.AF_INET6 if ":" in host else socket.AF_INET
     alone = [(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY, 1)] if ":" in host else []
     try:
-        _bound(family, socket.SOCK_STREAM, (host, port), *REUSE, *alone).close()
+        _bind_new_socket(family, socket.SOCK_STREAM, (host, port), *REUSE, *alone).close()
     except OSError as error:
         return error.errno == errno.EADDRINUSE
     return False
@@ -145,7 +145,7 @@ def _is_bound(host: str, port: int) -> bool:
 def _is_beside_airplay(host: str, port: int) -> bool:
     """AirPlay has the usual port of a race, but only other machines call it. So both can work."""
     is_local = host in ("127.0.0.1", "::1", "localhost") and port in AIRPLAY_PORTS
-    return is_local and all(_is_bound("0.0.0.0", each) for each in AIRPLAY_PORTS)
+    return is_local and all(_is_bound("0.0.0.0", airplay) for airplay in AIRPLAY_PORTS)
 
 
 def listeners(protocol: str) -> list[tuple[str, int]]:
@@ -156,10 +156,10 @@ def listeners(protocol: str) -> list[tuple[str, int]]:
     import psutil
 
     states = psutil.CONN_LISTEN, psutil.CONN_NONE
-    return [each.laddr for each in psutil.net_connections(protocol) if each.status in states]
+    return [entry.laddr for entry in psutil.net_connections(protocol) if entry.status in states]
 
 
-def taken_among(ports: Iterable[int]) -> Iterator[int]:
+def taken_ports(ports: Iterable[int]) -> Iterator[int]:
     """Those of these ports that a program without options cannot take for both protocols."""
     if sys.platform == "win32":
         # The firewall would ask its question for a UDP socket on all addresses.
@@ -169,7 +169,7 @@ def taken_among(ports: Iterable[int]) -> Iterator[int]:
     for port in ports:
         try:
             for kind in (socket.SOCK_STREAM, socket.SOCK_DGRAM):
-                _bound(socket.AF_INET, kind, (host, port)).close()
+                _bind_new_socket(socket.AF_INET, kind, (host, port)).close()
         except OSError:
             taken.add(port)
         if port in taken:
@@ -183,54 +183,54 @@ def denied_as_taken() -> Iterator[None]:
         yield
     except OSError as error:
         if sys.platform == "win32" and error.errno in (errno.EACCES, errno.EADDRINUSE):
-            raise _error(errno.EADDRINUSE) from None
+            raise _os_error(errno.EADDRINUSE) from None
         raise
 
 
 def held_port(host: str) -> socket.socket:
     """A free TCP port, at which the system refuses calls until a `listener_beside` listens."""
     held = "0.0.0.0" if sys.platform == "win32" else host
-    made = bound(socket.AF_INET, socket.SOCK_STREAM, (held, 0), *REUSE, *SHARED)
-    return _connection_at(made) if sys.platform == "darwin" else made
+    sock = bound_socket(socket.AF_INET, socket.SOCK_STREAM, (held, 0), *REUSE, *SHARED)
+    return _hold_by_connection(sock) if sys.platform == "darwin" else sock
 
 
-def _connection_at(made: socket.socket) -> socket.socket:
+def _hold_by_connection(sock: socket.socket) -> socket.socket:
     """Replace a bound socket by one end of a connection, which keeps the port and gets no calls."""
-    with made:
-        made.settimeout(OWN_CALL_SECONDS)
-        made.listen()
-        with socket.create_connection(made.getsockname(), OWN_CALL_SECONDS):
-            return made.accept()[0]
+    with sock:
+        sock.settimeout(OWN_CALL_SECONDS)
+        sock.listen()
+        with socket.create_connection(sock.getsockname(), OWN_CALL_SECONDS):
+            return sock.accept()[0]
 
 
 def listener_beside(host: str, port: int) -> socket.socket:
     """A second socket at a `held_port`. It does not listen yet."""
-    return bound(socket.AF_INET, socket.SOCK_STREAM, (host, port), *REUSE, *SHARED)
+    return bound_socket(socket.AF_INET, socket.SOCK_STREAM, (host, port), *REUSE, *SHARED)
 
 
-def reserved(host: str, port: int) -> socket.socket:
+def reserve_port(host: str, port: int) -> socket.socket:
     """Keep other networks from a port that a node needs. Raises `OSError` if it is taken.
 
     Gossip miners listen for both protocols, so holding the port for one of them is in their way.
     This holds the port at another address; on Linux a name, which exists as long as its socket.
     """
     if sys.platform == "linux":
-        held = bound(socket.AF_UNIX, socket.SOCK_DGRAM, f"\0nonsuch port {port}")
+        held = bound_socket(socket.AF_UNIX, socket.SOCK_DGRAM, f"\0nonsuch port {port}")
     elif sys.platform == "win32":
-        held = bound(socket.AF_INET, socket.SOCK_STREAM, ("127.0.0.2", port))
+        held = bound_socket(socket.AF_INET, socket.SOCK_STREAM, ("127.0.0.2", port))
     else:  # Clients of "localhost" call ::1 first, and a TCP socket would let them wait.
-        held = bound(socket.AF_INET6, socket.SOCK_DGRAM, ("::1", port))
+        held = bound_socket(socket.AF_INET6, socket.SOCK_DGRAM, ("::1", port))
     try:
-        bound(socket.AF_INET, socket.SOCK_STREAM, (host, port), *REUSE).close()
-        bound(socket.AF_INET, socket.SOCK_DGRAM, (host, port)).close()
+        bound_socket(socket.AF_INET, socket.SOCK_STREAM, (host, port), *REUSE).close()
+        bound_socket(socket.AF_INET, socket.SOCK_DGRAM, (host, port)).close()
     except OSError:
         held.close()
         raise
     return held
 
 
-def have_ended(port: int) -> Iterator[bool]:
-    """For each socket on this TCP port, whether its program has closed it. Only Linux tells."""
+def closed_socket_flags(port: int) -> Iterator[bool]:
+    """For each socket on this TCP port, whether its program has closed it. Only Linux knows."""
     for table in TABLES if sys.platform == "linux" else ():
         try:
             _, *rows = table.read_text("ascii").splitlines()
@@ -242,7 +242,7 @@ def have_ended(port: int) -> Iterator[bool]:
                 yield state in _ENDED
 
 
-def taken_advice(port: int) -> str:
+def port_taken_advice(port: int) -> str:
     """What follows the words "address already in use"."""
     if sys.platform == "darwin" and port in AIRPLAY_PORTS:
         return " by AirPlay; choose another port, or turn off AirPlay Receiver in System Settings"
@@ -254,7 +254,7 @@ def taken_advice(port: int) -> str:
 
 
 @functools.cache
-def _keep_alive(seconds: int) -> tuple[tuple[int, int], ...]:
+def _keep_alive_options(seconds: int) -> tuple[tuple[int, int], ...]:
     """The options of this system, and their values."""
     options = (
         ("TCP_KEEPIDLE", seconds),
@@ -275,7 +275,7 @@ def keep_alive(raw: socket.socket, seconds: int) -> None:
     own = socket.socket(raw.family, raw.type, raw.proto, raw.fileno())
     try:
         own.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
-        for option, value in _keep_alive(seconds):
+        for option, value in _keep_alive_options(seconds):
             own.setsockopt(socket.IPPROTO_TCP, option, value)
     except OSError:
         pass  # macOS refuses options after a reset, and an old Windows does not know these.
@@ -283,7 +283,7 @@ def keep_alive(raw: socket.socket, seconds: int) -> None:
         own.detach()
 
 
-def fault_of(raw: socket.socket) -> str:
+def pending_error(raw: socket.socket) -> str:
     """The error of a connection that is not read, since the last call; empty if it has none."""
     if sys.platform == "win32":  # It may keep a reset until the next read or write.
         with contextlib.ExitStack() as stack:
@@ -318,5 +318,5 @@ def reason(error: OSError) -> str:
     return error_text(error.errno) if error.errno else str(error)
 
 
-def _error(number: int) -> OSError:
+def _os_error(number: int) -> OSError:
     return OSError(number, error_text(number))

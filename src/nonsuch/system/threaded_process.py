@@ -15,7 +15,7 @@ READ_BYTES = 2**16
 
 
 class Process(Protocol):
-    """What `Piped` needs of a `subprocess.Popen`."""
+    """What `ThreadedTransport` needs of a `subprocess.Popen`."""
 
     @property
     def pid(self) -> int:
@@ -40,8 +40,8 @@ class Process(Protocol):
         """Kill it."""
 
 
-class Piped(asyncio.SubprocessTransport):
-    """Tells a protocol of a process as asyncio would. The process has one pipe for its output."""
+class ThreadedTransport(asyncio.SubprocessTransport):
+    """Notifies a protocol of a process as asyncio would. The process has one output pipe."""
 
     def __init__(self, process: Process, protocol: asyncio.SubprocessProtocol) -> None:
         super().__init__()
@@ -50,10 +50,10 @@ class Piped(asyncio.SubprocessTransport):
         self._loop = asyncio.get_running_loop()
         self._status: int | None = None
         self._is_closing = self._has_output_ended = False
-        self._input = None if process.stdin is None else _Input(process.stdin)
-        self._output = _Output()
-        _start(self._read)
-        _start(self._wait)
+        self._input = None if process.stdin is None else _InputPipe(process.stdin)
+        self._output = _OutputPipe()
+        _start_daemon(self._read_output)
+        _start_daemon(self._wait_for_exit)
         protocol.connection_made(self)
 
     def get_pid(self) -> int:
@@ -81,30 +81,30 @@ class Piped(asyncio.SubprocessTransport):
         if self._input is not None:
             self._input.close()
         self._output.room.set()
-        self._loop.call_soon(self._output_ended)
+        self._loop.call_soon(self._on_output_end)
 
     # In the threads.
 
-    def _read(self) -> None:
+    def _read_output(self) -> None:
         assert self._process.stdout is not None
         with self._process.stdout as pipe, contextlib.suppress(OSError):
             while not self._is_closing and (data := os.read(pipe.fileno(), READ_BYTES)):
                 self._output.room.clear()
-                self._soon(functools.partial(self._received, data))
+                self._call_in_loop(functools.partial(self._on_output, data))
                 self._output.room.wait()
-        self._soon(self._output_ended)
+        self._call_in_loop(self._on_output_end)
 
-    def _wait(self) -> None:
+    def _wait_for_exit(self) -> None:
         self._process.wait()
-        self._soon(self._exited)
+        self._call_in_loop(self._on_exit)
 
-    def _soon(self, call: Callable[[], None]) -> None:
+    def _call_in_loop(self, call: Callable[[], None]) -> None:
         with contextlib.suppress(RuntimeError):  # The loop is closed.
             self._loop.call_soon_threadsafe(call)
 
     # In the loop.
 
-    def _received(self, data: bytes) -> None:
+    def _on_output(self, data: bytes) -> None:
         try:
             if not self._has_output_ended:
                 self._protocol.pipe_data_received(1, data)
@@ -112,23 +112,23 @@ class Piped(asyncio.SubprocessTransport):
             if self._is_closing or not self._output.is_paused:
                 self._output.room.set()
 
-    def _output_ended(self) -> None:
+    def _on_output_end(self) -> None:
         if not self._has_output_ended:
             self._has_output_ended = True
             self._protocol.pipe_connection_lost(1, None)
-            self._lose_if_over()
+            self._disconnect_if_over()
 
-    def _exited(self) -> None:
+    def _on_exit(self) -> None:
         self._status = self._process.returncode
         self._protocol.process_exited()
-        self._lose_if_over()
+        self._disconnect_if_over()
 
-    def _lose_if_over(self) -> None:
+    def _disconnect_if_over(self) -> None:
         if self._has_output_ended and self._status is not None:
             self._protocol.connection_lost(None)
 
 
-class _Output(asyncio.ReadTransport):
+class _OutputPipe(asyncio.ReadTransport):
     """Its thread reads one piece at a time, and the next one when there is `room`."""
 
     def __init__(self) -> None:
@@ -144,7 +144,7 @@ class _Output(asyncio.ReadTransport):
         self.room.set()
 
 
-class _Input(asyncio.WriteTransport):
+class _InputPipe(asyncio.WriteTransport):
     """A write to a pipe waits while the process does not read, so a thread does it."""
 
     def __init__(self, pipe: IO[bytes]) -> None:
@@ -152,9 +152,9 @@ class _Input(asyncio.WriteTransport):
         self._pipe = pipe
         self._waiting: queue.SimpleQueue[bytes | None] = queue.SimpleQueue()
         self._is_closing = False
-        _start(self._write)
+        _start_daemon(self._write_queued)
 
-    def _write(self) -> None:
+    def _write_queued(self) -> None:
         with contextlib.suppress(OSError), self._pipe as pipe:  # The process has ended.
             while (data := self._waiting.get()) is not None:
                 pipe.write(data)
@@ -173,5 +173,5 @@ class _Input(asyncio.WriteTransport):
         self._waiting.put(None)
 
 
-def _start(work: Callable[[], None]) -> None:
+def _start_daemon(work: Callable[[], None]) -> None:
     threading.Thread(target=work, name="nonsuch-pipe", daemon=True).start()

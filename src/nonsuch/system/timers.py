@@ -12,7 +12,7 @@ from collections.abc import AsyncIterator, Callable
 
 from nonsuch.system.clock import LOOK_SECONDS, Stopwatch
 
-LOOKS_MIN = 8
+POLLS_MIN = 8
 """A timer reads the clock at least this often, so a pause uses only a part of a short limit."""
 
 WAIT_SECONDS_MIN = 0.001
@@ -25,9 +25,9 @@ class Timer:
     def __init__(self, seconds: float, act: Callable[[], object] = lambda: None) -> None:
         self._seconds, self._act = seconds, act
         self._loop = asyncio.get_running_loop()
-        self._look_seconds = min(LOOK_SECONDS, max(WAIT_SECONDS_MIN, seconds / LOOKS_MIN))
-        self._stopwatch = Stopwatch(self._look_seconds, self._loop.time)
-        self._look_within(seconds)
+        self._poll_seconds = min(LOOK_SECONDS, max(WAIT_SECONDS_MIN, seconds / POLLS_MIN))
+        self._stopwatch = Stopwatch(self._poll_seconds, self._loop.time)
+        self._schedule_poll(seconds)
 
     @property
     def seconds_left(self) -> float:
@@ -38,13 +38,13 @@ class Timer:
         """Do not call."""
         self._handle.cancel()
 
-    def _look_within(self, seconds: float) -> None:
-        seconds = max(WAIT_SECONDS_MIN, min(seconds, self._look_seconds))
-        self._handle = self._loop.call_later(seconds, self._look)
+    def _schedule_poll(self, seconds: float) -> None:
+        seconds = max(WAIT_SECONDS_MIN, min(seconds, self._poll_seconds))
+        self._handle = self._loop.call_later(seconds, self._fire_or_reschedule)
 
-    def _look(self) -> None:
+    def _fire_or_reschedule(self) -> None:
         if seconds := self.seconds_left:
-            self._look_within(seconds)
+            self._schedule_poll(seconds)
         else:
             self._act()
 

@@ -30,18 +30,18 @@ class Function:
         library: str = "kernel32",
         failure: int | None = 0,
     ) -> None:
-        self._place = name, library
+        self._symbol = name, library
         self._types = result, *parameters
         self._failure = failure
 
     def __call__(self, *arguments: object) -> int:
         """Call it."""
-        return self._call(arguments)
+        return self._bound_function(arguments)
 
     @functools.cached_property
-    def _call(self) -> Callable[[tuple[object, ...]], int]:
+    def _bound_function(self) -> Callable[[tuple[object, ...]], int]:
         if sys.platform == "win32":
-            name, library = self._place
+            name, library = self._symbol
             prototype = ctypes.WINFUNCTYPE(*self._types, use_last_error=True)
             function = prototype((name, ctypes.WinDLL(library)))
 
@@ -53,7 +53,7 @@ class Function:
 
             return call
         else:
-            raise NotImplementedError(f"only Windows has {self._place[0]}")
+            raise NotImplementedError(f"only Windows has {self._symbol[0]}")
 
 
 close_handle = Function("CloseHandle", BOOL, HANDLE)

@@ -36,19 +36,19 @@ if sys.platform == "win32":
     from nonsuch.system import job_objects
 
     # If two threads make one at the same time, both jobs last as long as this process.
-    _job = functools.cache(job_objects.Job)
+    _job = functools.cache(job_objects.JobObject)
 
-    def _adopt(number: int) -> None:
+    def _add_to_job(pid: int) -> None:
         """A worker is not suspended until then: it would stay so if its parent were killed now."""
         with contextlib.suppress(OSError):  # It has ended already.
-            _job().adopt(number)
+            _job().adopt(pid)
 
     def _create_worker(*arguments: object) -> object:
         """`_winapi.CreateProcess`, whose sixth argument has the flags."""
         create, flags = vars(_winapi)["CreateProcess"], subprocess.CREATE_NEW_PROCESS_GROUP
-        made = _, _, number, _ = create(*arguments[:5], flags, *arguments[6:])
-        _adopt(number)
-        return made
+        created = _, _, pid, _ = create(*arguments[:5], flags, *arguments[6:])
+        _add_to_job(pid)
+        return created
 
 
 def start_python(
@@ -67,10 +67,10 @@ def start_python(
             # If this program has closed its standard streams, a pipe gets one of their numbers.
             if their_ends.enter_context(theirs).fileno() > 2:
                 pipes[theirs.fileno()] = ours
-        return _start([*command, *map(str, pipes)], env, [*pipes], output), [*pipes.values()]
+        return _start_worker([*command, *map(str, pipes)], env, [*pipes], output), [*pipes.values()]
 
 
-def _start(
+def _start_worker(
     command: Sequence[str], env: Mapping[str, str], numbers: Sequence[int], output: int | None
 ) -> subprocess.Popen[bytes]:
     streams = subprocess.PIPE, output, None if output is None else subprocess.STDOUT
@@ -80,7 +80,7 @@ def _start(
         if python != sys.executable:
             env = {**env, "__PYVENV_LAUNCHER__": sys.executable}
         process = start_child([python, *command[1:]], streams, env, pipes=numbers)
-        _adopt(process.pid)
+        _add_to_job(process.pid)
         return process
     else:
         with blocked(ENDING):  # Or one could end the process before it ignores them.
@@ -138,7 +138,7 @@ def after_fork(function: Callable[[], object]) -> None:
         os.register_at_fork(after_in_child=function)
 
 
-def shut(pipe: Pipe) -> None:
+def shut_down_pipe(pipe: Pipe) -> None:
     """End the first end of a pipe, also for a thread that waits to send or to receive."""
     with contextlib.suppress(OSError):
         if sys.platform == "win32":
@@ -153,7 +153,7 @@ def shut(pipe: Pipe) -> None:
 # In the worker.
 
 
-def ignore_keys() -> None:
+def ignore_interrupts() -> None:
     """Ignore Ctrl-C, and Ctrl-Break, which Windows sends to all process groups."""
     signal.signal(signal.SIGINT, signal.SIG_IGN)
     if sys.platform == "win32":

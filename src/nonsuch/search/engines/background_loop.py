@@ -30,21 +30,21 @@ REPORTS_MAX = 64
 """Reports that wait for a slow observer; older ones are dropped."""
 
 
-class Loop:
+class BackgroundLoop:
     """An event loop in a thread with this name."""
 
     def __init__(self, name: str) -> None:
         self._loop = new_loop()
-        self._over = asyncio.Event()
-        self._thread = threading.Thread(target=self._run, name=name, daemon=True)
+        self._closed = asyncio.Event()
+        self._thread = threading.Thread(target=self._run_until_closed, name=name, daemon=True)
         with refusals_explained():
             self._thread.start()
 
-    def _run(self) -> None:
+    def _run_until_closed(self) -> None:
         # Ctrl-C is for the main thread. Processes that start here inherit the mask, so their parent
         # ends them. Dask does that with SIGTERM, which stays allowed.
         with blocked([signal.SIGINT]):
-            run_in_loop(self._over.wait(), lambda: self._loop)
+            run_in_loop(self._closed.wait(), lambda: self._loop)
 
     def run(self, work: Coroutine[object, object, T], seconds: float) -> T:
         """Run a coroutine and wait for it. Raises `TimeoutError` if it takes longer."""
@@ -74,7 +74,7 @@ class Loop:
     def close(self) -> None:
         """End the loop and its thread. Safe to call twice."""
         with contextlib.suppress(RuntimeError):
-            self._loop.call_soon_threadsafe(self._over.set)
+            self._loop.call_soon_threadsafe(self._closed.set)
         self._thread.join()
 
 
@@ -88,7 +88,7 @@ def run_beside(
     `observe` raises, cancels the coroutine, and is passed on when the coroutine has ended.
     """
     reports: deque[R] = deque(maxlen=REPORTS_MAX)
-    with contextlib.closing(Loop("nonsuch-loop")) as loop:
+    with contextlib.closing(BackgroundLoop("nonsuch-loop")) as loop:
         future = loop.start(begin(reports.append))
         latch = Latch(future)
         while True:

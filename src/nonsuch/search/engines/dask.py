@@ -4,7 +4,7 @@
 `tls://HOST:PORT` are schedulers elsewhere, with the workers that they have: on Slurm, on
 Kubernetes, in a cloud. `dask_clusters.py` connects to either. The result is a *session*: a client
 of the scheduler, used as a standard executor. A session ends when its scheduler is lost, and
-`Reopening` makes the next one. If a worker is lost, Dask gives its pieces to another worker at
+`ResilientExecutor` makes the next one. If a worker is lost, Dask gives its pieces to another worker at
 once.
 
 To halt a job, the engine sends each worker a call for its event loop, which is idle while the
@@ -30,13 +30,13 @@ from typing import ParamSpec, TypeVar
 from distributed import CancelledError, KilledWorker
 from distributed import Future as DaskFuture
 
-from nonsuch.basics.bounded_dict import Recent
+from nonsuch.basics.bounded_dict import BoundedDict
 from nonsuch.errors import LocalError
 from nonsuch.search.engines import dask_clusters
-from nonsuch.search.engines.background_loop import Loop
-from nonsuch.search.engines.dask_clusters import CLOSE_SECONDS, INSTALL, Connect, Size
+from nonsuch.search.engines.background_loop import BackgroundLoop
+from nonsuch.search.engines.dask_clusters import CLOSE_SECONDS, INSTALL, ClusterSize, Connect
 from nonsuch.search.engines.engine import HALTED_MAX, SLOTS_MAX, halt_here, job_of
-from nonsuch.search.engines.resilient_executor import Reopening
+from nonsuch.search.engines.resilient_executor import ResilientExecutor
 
 WITHDRAW_SECONDS = 1.0
 """How long after a halt a piece may come back by itself; it usually takes about 20 ms."""
@@ -75,65 +75,68 @@ class DaskEngine:
     shares_memory = False
 
     def __init__(
-        self, loop: Loop, connect: Connect, where: str, resources: contextlib.ExitStack
+        self, loop: BackgroundLoop, connect: Connect, where: str, resources: contextlib.ExitStack
     ) -> None:
-        self._halted = Recent[str, None](HALTED_MAX)
+        self._halted = BoundedDict[str, None](HALTED_MAX)
         self._resources = resources
         self._lock = threading.Lock()
-        self._reopening = Reopening(
-            lambda: _Session(loop, connect, self._halted), (SchedulerLost,), where, (WorkersKilled,)
+        self._resilient = ResilientExecutor(
+            lambda: _DaskSession(loop, connect, self._halted),
+            (SchedulerLost,),
+            where,
+            (WorkersKilled,),
         )
-        self.executor: Executor = self._reopening
+        self.executor: Executor = self._resilient
 
     def slots(self) -> int:
         """The threads of all workers, at most `SLOTS_MAX`; the rest stay idle."""
-        return min(self._size().threads, SLOTS_MAX)
+        return min(self._cluster_size().threads, SLOTS_MAX)
 
     def workers(self) -> int:
         """The number of worker processes."""
-        return self._size().workers
+        return self._cluster_size().workers
 
-    def _size(self) -> Size:
-        session = self._session()
-        if session is not None and session.stands:
+    def _cluster_size(self) -> ClusterSize:
+        session = self._current_session()
+        if session is not None and session.is_connected:
             return dask_clusters.size_of(session.client)
         if session is not None:  # Notice the loss even if no piece is in flight.
-            self._reopening.lose(session, SchedulerLost("its scheduler is gone"))
-        return Size(0, 0)
+            self._resilient.report_loss(session, SchedulerLost("its scheduler is gone"))
+        return ClusterSize(0, 0)
 
-    def _session(self) -> _Session | None:
-        session = self._reopening.executor
-        return session if isinstance(session, _Session) else None
+    def _current_session(self) -> _DaskSession | None:
+        session = self._resilient.executor
+        return session if isinstance(session, _DaskSession) else None
 
     def halt(self, job: str) -> None:
         """Stop the pieces of a job on all workers."""
         with self._lock:
             self._halted[job] = None
-        session = self._session()
+        session = self._current_session()
         if session is not None:
             session.halt(job)
 
     def close(self) -> None:
         """Leave the cluster without any of our pieces in it. End it if it is on this machine."""
-        self._reopening.shutdown()
+        self._resilient.shutdown()
         self._resources.close()
 
 
-class _Session(Executor):
+class _DaskSession(Executor):
     """A client of a scheduler. When the scheduler is lost, its calls end as `SchedulerLost`."""
 
-    def __init__(self, loop: Loop, connect: Connect, halted: Container[str]) -> None:
+    def __init__(self, loop: BackgroundLoop, connect: Connect, halted: Container[str]) -> None:
         self._loop = loop
         self.client = loop.run(connect(), dask_clusters.OPEN_SECONDS)
         self._halted = halted
         self._name = uuid.uuid4().hex
         self._numbers = itertools.count()
         self._lock = threading.Lock()
-        self._flying: dict[Future[object], str] = {}
+        self._in_flight: dict[Future[object], str] = {}
         self._halting = 0
 
     @property
-    def stands(self) -> bool:
+    def is_connected(self) -> bool:
         """Whether the client is still connected to the scheduler."""
         return self.client.status == "running"
 
@@ -146,15 +149,15 @@ class _Session(Executor):
         if job in self._halted:
             future.cancel()
             return future
-        theirs = self._submitted(functools.partial(fn, *args, **kwargs))
+        theirs = self._submit_to_dask(functools.partial(fn, *args, **kwargs))
         with self._lock:
-            self._flying[future] = job  # type: ignore[index]  # a dict has one T for all
-        future.add_done_callback(functools.partial(self._over, theirs))
-        self._loop.start(self._follow(theirs, future))
+            self._in_flight[future] = job  # type: ignore[index]  # a dict has one T for all
+        future.add_done_callback(functools.partial(self._on_future_done, theirs))
+        self._loop.start(self._forward_result(theirs, future))
         return future
 
-    def _submitted(self, call: Callable[[], T]) -> DaskFuture[T]:
-        if not self.stands:
+    def _submit_to_dask(self, call: Callable[[], T]) -> DaskFuture[T]:
+        if not self.is_connected:
             raise SchedulerLost("its scheduler is gone")
         # One name for the whole package, so that the scheduler learns how long a piece takes. The
         # session's name is in the key too, because an old session may still have pieces there.
@@ -162,14 +165,14 @@ class _Session(Executor):
         try:
             # With a timeout of 0, pieces keep their order even if their worker is lost.
             return self.client.submit(
-                *_carried(call), key=key, pure=False, retries=RETRIES, fifo_timeout="0 ms"
+                *_importless_call(call), key=key, pure=False, retries=RETRIES, fifo_timeout="0 ms"
             )
         except Exception as error:  # The error of a closed client has no public name.
-            if self.stands:
+            if self.is_connected:
                 raise
             raise SchedulerLost(str(error)) from None
 
-    async def _follow(self, theirs: DaskFuture[T], future: Future[T]) -> None:
+    async def _forward_result(self, theirs: DaskFuture[T], future: Future[T]) -> None:
         """Wait for the result of a call, and set it in our own future."""
         with contextlib.suppress(InvalidStateError):  # It was cancelled meanwhile.
             try:
@@ -177,37 +180,37 @@ class _Session(Executor):
             except CancelledError as error:
                 reason = getattr(error, "reason", None) or "its scheduler is gone"
                 future.set_exception(SchedulerLost(reason))
-            except Exception as error:  # noqa: BLE001  # told where the future is waited for
+            except Exception as error:  # noqa: BLE001  # raised where the future is waited for
                 lost = SchedulerLost(str(error) or type(error).__name__)
-                future.set_exception(_told(error) if theirs.status == "error" else lost)
+                future.set_exception(_explain_error(error) if theirs.status == "error" else lost)
             else:
                 future.set_result(result)
         # Otherwise the scheduler would keep the result, and repeat the search if it lost it.
         theirs.release()
 
-    def _over(self, theirs: DaskFuture[T], future: Future[T]) -> None:
+    def _on_future_done(self, theirs: DaskFuture[T], future: Future[T]) -> None:
         with self._lock:
-            self._flying.pop(future, None)  # type: ignore[arg-type]
-        if future.cancelled() and self.stands:
-            self._loop.start(self._withdraw(theirs))
+            self._in_flight.pop(future, None)  # type: ignore[arg-type]
+        if future.cancelled() and self.is_connected:
+            self._loop.start(self._cancel_at_scheduler(theirs))
 
-    async def _withdraw(self, theirs: DaskFuture[T]) -> None:
-        if self.stands:
+    async def _cancel_at_scheduler(self, theirs: DaskFuture[T]) -> None:
+        if self.is_connected:
             await self.client.cancel([theirs])
 
     # Halting.
 
     def halt(self, job: str) -> None:
         """Stop the pieces of a job. May be called from any thread."""
-        self._loop.start(self._halt((job,)))
+        self._loop.start(self._halt_jobs((job,)))
 
-    async def _halt(self, jobs: tuple[str, ...]) -> None:
-        """Tell all workers to halt these jobs, and withdraw the pieces that do not come back."""
+    async def _halt_jobs(self, jobs: tuple[str, ...]) -> None:
+        """Halt these jobs in all workers, and withdraw the pieces that do not come back."""
         with self._lock:
-            flying = [future for future, job in self._flying.items() if job in jobs]
-        if not (flying and self.stands):
+            flying = [future for future, job in self._in_flight.items() if job in jobs]
+        if not (flying and self.is_connected):
             return
-        asyncio.get_running_loop().call_later(WITHDRAW_SECONDS, _cancel, flying)
+        asyncio.get_running_loop().call_later(WITHDRAW_SECONDS, _cancel_all, flying)
         if self._halting >= HALTS_MAX:
             return
         self._halting += 1
@@ -223,19 +226,19 @@ class _Session(Executor):
     def shutdown(self, wait: bool = True, *, cancel_futures: bool = False) -> None:
         """Halt and withdraw all pieces in flight, and disconnect. Safe to call twice."""
         with self._lock:
-            flying = dict(self._flying)
+            flying = dict(self._in_flight)
         jobs = tuple(sorted(set(flying.values())))
-        self._loop.attempt(self._halt(jobs), WITHDRAW_SECONDS)
-        _cancel(list(flying))
-        self._loop.attempt(dask_clusters.leave(self.client), CLOSE_SECONDS)
+        self._loop.attempt(self._halt_jobs(jobs), WITHDRAW_SECONDS)
+        _cancel_all(list(flying))
+        self._loop.attempt(dask_clusters.close_client(self.client), CLOSE_SECONDS)
 
 
-def _cancel(futures: list[Future[object]]) -> None:
+def _cancel_all(futures: list[Future[object]]) -> None:
     for future in futures:
         future.cancel()
 
 
-def _told(error: Exception) -> Exception:
+def _explain_error(error: Exception) -> Exception:
     """An error of Dask or a worker, with what to do about it."""
     if isinstance(error, KilledWorker):
         return WorkersKilled(
@@ -247,7 +250,7 @@ def _told(error: Exception) -> Exception:
     return error
 
 
-def _carried(call: Callable[[], T]) -> tuple[Callable[[bytes], T], bytes]:
+def _importless_call(call: Callable[[], T]) -> tuple[Callable[[bytes], T], bytes]:
     """A call as a function and its argument, which import nothing before the call.
 
     Python sends a function without a global name as code. So a scheduler can pass it on without
@@ -270,29 +273,29 @@ def open_dask(address: str | None, *, workers: int | None, insecure: bool) -> Da
     cannot be reached or used.
     """
     with contextlib.ExitStack() as resources:
-        resources.enter_context(_quiet())
-        loop = Loop("nonsuch-dask")
+        resources.enter_context(_silence_dask_logs())
+        loop = BackgroundLoop("nonsuch-dask")
         resources.callback(loop.close)
         if address is None:
             where = "the cluster of this machine"
-            connect = dask_clusters.of_this_machine(loop, workers, resources)
+            connect = dask_clusters.start_local_cluster(loop, workers, resources)
         else:
             where = f"the cluster at {address}"
-            connect = dask_clusters.at_address(address, insecure=insecure)
-        kept = contextlib.ExitStack()
+            connect = dask_clusters.connector_for(address, insecure=insecure)
+        owned = contextlib.ExitStack()
         try:
-            engine = DaskEngine(loop, connect, where, kept)
+            engine = DaskEngine(loop, connect, where, owned)
         except OSError as error:
             # Dask's messages begin with the `repr` of the connection: leave that out.
             reason = str(error).rpartition(": ")[2] or "no answer"
             raise LocalError(f"cannot reach {where}: {reason}") from None
         engine.shares_memory = address is None
-        kept.push(resources.pop_all())
+        owned.push(resources.pop_all())
         return engine
 
 
 @contextlib.contextmanager
-def _quiet() -> Iterator[None]:
+def _silence_dask_logs() -> Iterator[None]:
     loggers = [logging.getLogger(name) for name in QUIET]
     levels = [logger.level for logger in loggers]
     for logger in loggers:

@@ -28,13 +28,13 @@ import dask
 from distributed import Client, LocalCluster, Security
 from tornado.iostream import SSLIOStream
 
-from nonsuch.errors import LocalError, extra_advice
-from nonsuch.search.engines.background_loop import Loop
+from nonsuch.errors import LocalError, install_extra_advice
+from nonsuch.search.engines.background_loop import BackgroundLoop
 from nonsuch.search.engines.engine import Piece, perform, prepare_spawning, spawning
 from nonsuch.search.machine import default_threads
 from nonsuch.subprocesses.refused_threads import workers_possible
 from nonsuch.system.timers import timeout
-from nonsuch.system.worker_start import can_serve_forks, ignore_keys, start_fork_server
+from nonsuch.system.worker_start import can_serve_forks, ignore_interrupts, start_fork_server
 from nonsuch.text.addresses import is_loopback, parse_url
 from nonsuch.work.goals import Lowest
 from nonsuch.work.puzzle import Puzzle
@@ -54,7 +54,7 @@ WORKER_FILES = 24
 CONNECT_SECONDS = 5.0
 """How long a scheduler may take to answer. Dask's own limit of 30 s is long for a wrong address."""
 
-LOOK_INTERVAL = "500 ms"
+POLL_INTERVAL = "500 ms"
 """How often the number of workers is updated."""
 
 CHECK_SECONDS = 10.0
@@ -99,7 +99,7 @@ PROBE = Piece("probe", Puzzle(b"fit to search", hash="sha512"), 0, 10, Lowest())
 T = TypeVar("T")
 
 
-class Size(NamedTuple):
+class ClusterSize(NamedTuple):
     """The number of threads and workers of a cluster."""
 
     threads: int
@@ -129,13 +129,13 @@ if hasattr(SSLIOStream, "close_fd"):
 # A client.
 
 
-async def _connected(address: str | LocalCluster, security: Security) -> Client:
+async def _connect_client(address: str | LocalCluster, security: Security) -> Client:
     """A client whose workers can search.
 
     Raises `OSError` if no scheduler answers, and `LocalError` if the scheduler or a worker has
     other versions.
     """
-    with dask.config.set({"distributed.client.scheduler-info-interval": LOOK_INTERVAL}):
+    with dask.config.set({"distributed.client.scheduler-info-interval": POLL_INTERVAL}):
         client = Client(
             address,
             name="nonsuch",
@@ -146,18 +146,18 @@ async def _connected(address: str | LocalCluster, security: Security) -> Client:
             asynchronous=True,
         )
     try:
-        await _met(client)
+        await _wait_for_scheduler(client)
         size_of(client)  # If Dask has renamed these numbers, fail now and not during a search.
-        await _check_fit(client)
+        await _check_workers(client)
         return client
     except BaseException:
-        await leave(client)
+        await close_client(client)
         raise
 
 
-async def _met(client: Client) -> None:
+async def _wait_for_scheduler(client: Client) -> None:
     with warnings.catch_warnings():
-        # `_check_fit` finds out whether the versions fit together.
+        # `_check_workers` finds out whether the versions fit together.
         warnings.filterwarnings("ignore", "Mismatched versions")
         try:
             async with timeout(CONNECT_SECONDS):
@@ -166,35 +166,39 @@ async def _met(client: Client) -> None:
             raise LocalError(f"the scheduler has other versions: {error}. {INSTALL}") from None
 
 
-def size_of(client: Client) -> Size:
-    """The size of the cluster, for which the client asks its scheduler every `LOOK_INTERVAL`."""
+def size_of(client: Client) -> ClusterSize:
+    """The size of the cluster, for which the client asks its scheduler every `POLL_INTERVAL`."""
     identity = client.scheduler_info()
-    return Size(identity["total_threads"], identity["n_workers"]) if identity else Size(0, 0)
+    return (
+        ClusterSize(identity["total_threads"], identity["n_workers"])
+        if identity
+        else ClusterSize(0, 0)
+    )
 
 
-async def leave(client: Client) -> None:
+async def close_client(client: Client) -> None:
     """Disconnect from the scheduler, if it is still there."""
     with contextlib.suppress(OSError):
         async with timeout(CLOSE_SECONDS):
             await client.close()
 
 
-async def _check_fit(client: Client) -> None:
+async def _check_workers(client: Client) -> None:
     """Raise `LocalError` if a worker cannot search a piece and find the right nonce.
 
     Workers that do not answer in time are accepted; they may fail later.
     """
     expected = perform(PROBE).best
-    for worker, answer in (await _probed(client)).items():
+    for worker, answer in (await _probe_workers(client)).items():
         if isinstance(answer, OSError):
             continue  # The worker is gone, which Dask will notice.
         if isinstance(answer, Exception):
-            raise _unfit(worker, answer)
+            raise _bad_worker_error(worker, answer)
         if getattr(answer, "best", None) != expected:
-            raise _unfit(worker, "it has another version of nonsuch")
+            raise _bad_worker_error(worker, "it has another version of nonsuch")
 
 
-async def _probed(client: Client) -> dict[str, object]:
+async def _probe_workers(client: Client) -> dict[str, object]:
     """The answers of up to `CHECKED_MAX` workers to a small piece, by address."""
     assert client.scheduler is not None  # Until it is closed.
     identity = await client.scheduler.identity(n_workers=CHECKED_MAX)
@@ -206,7 +210,7 @@ async def _probed(client: Client) -> dict[str, object]:
     return answers
 
 
-def _unfit(worker: str, why: object) -> LocalError:
+def _bad_worker_error(worker: str, why: object) -> LocalError:
     return LocalError(f"the worker {worker} of the cluster cannot search: {why}. {INSTALL}")
 
 
@@ -215,10 +219,12 @@ def _unfit(worker: str, why: object) -> LocalError:
 
 def dask_setup(_worker: object) -> None:
     """Dask calls this in each new worker on this machine: Ctrl-C is for its parent only."""
-    ignore_keys()
+    ignore_interrupts()
 
 
-def of_this_machine(loop: Loop, workers: int | None, resources: contextlib.ExitStack) -> Connect:
+def start_local_cluster(
+    loop: BackgroundLoop, workers: int | None, resources: contextlib.ExitStack
+) -> Connect:
     """Start a cluster on this machine, which other users cannot reach.
 
     `workers` is the number of its processes, None for one per processor. `resources` will end it.
@@ -241,18 +247,18 @@ def of_this_machine(loop: Loop, workers: int | None, resources: contextlib.ExitS
         multiprocessing.set_forkserver_preload(IMPORTED)
     try:
         security = Security.temporary()
-        cluster = loop.run(_started(workers, folder, security), START_SECONDS)
+        cluster = loop.run(_create_cluster(workers, folder, security), START_SECONDS)
     except ImportError as error:
-        raise LocalError(f"{error}: {extra_advice('dask')}") from None
+        raise LocalError(f"{error}: {install_extra_advice('dask')}") from None
     except (OSError, RuntimeError) as error:
         raise LocalError(
             f"cannot start a cluster on this machine with Dask {version('distributed')}: {error}"
         ) from None
-    resources.callback(lambda: loop.attempt(_ended(cluster), CLOSE_SECONDS))
-    return functools.partial(_connected, cluster, security)
+    resources.callback(lambda: loop.attempt(_close_cluster(cluster), CLOSE_SECONDS))
+    return functools.partial(_connect_client, cluster, security)
 
 
-async def _started(workers: int, folder: str, security: Security) -> LocalCluster:
+async def _create_cluster(workers: int, folder: str, security: Security) -> LocalCluster:
     with spawning(), dask.config.set({**SETTINGS, "temporary-directory": folder}):
         start_fork_server()  # Before Dask replaces `IMPORTED` with its own list.
         return await LocalCluster(
@@ -271,7 +277,7 @@ async def _started(workers: int, folder: str, security: Security) -> LocalCluste
         )
 
 
-async def _ended(cluster: LocalCluster) -> None:
+async def _close_cluster(cluster: LocalCluster) -> None:
     closing = cluster.close()
     if closing is not None:  # None if it was closed before.
         await closing
@@ -280,11 +286,11 @@ async def _ended(cluster: LocalCluster) -> None:
 # Clusters elsewhere.
 
 
-def at_address(address: str, *, insecure: bool) -> Connect:
+def connector_for(address: str, *, insecure: bool) -> Connect:
     """How to connect to the scheduler at an address. Raises `LocalError` if that is not safe."""
-    scheme, host, port = _parsed(address)
+    scheme, host, port = _parse_address(address)
     if scheme == "tls":
-        security = _mutual_tls()
+        security = _load_tls_settings()
     elif dask.config.get("distributed.comm.require-encryption"):
         raise LocalError(
             f"Dask's settings require encryption (distributed.comm.require-encryption), and"
@@ -298,26 +304,26 @@ def at_address(address: str, *, insecure: bool) -> Connect:
     else:
         security = Security(require_encryption=False)
     host = f"[{host}]" if ":" in host else host
-    return functools.partial(_connected, f"{scheme}://{host}:{port}", security)
+    return functools.partial(_connect_client, f"{scheme}://{host}:{port}", security)
 
 
-def _parsed(address: str) -> tuple[str, str, int]:
+def _parse_address(address: str) -> tuple[str, str, int]:
     """The scheme in Dask's own words, the host and the port."""
     # The address may have a password, so the message does not show it.
     advice = "the address of the Dask scheduler must be dask://HOST:PORT or tls://HOST:PORT"
-    found = parse_url(address, dict.fromkeys(_SCHEMES, SCHEDULER_PORT), advice)
-    if "://" not in address or found.login or found.path or found.query:
+    url = parse_url(address, dict.fromkeys(_SCHEMES, SCHEDULER_PORT), advice)
+    if "://" not in address or url.login or url.path or url.query:
         raise LocalError(advice)
-    return _SCHEMES[found.scheme], *found.place
+    return _SCHEMES[url.scheme], *url.address
 
 
-def _mutual_tls() -> Security:
+def _load_tls_settings() -> Security:
     """Dask's own TLS settings. Raises a `LocalError` that names a missing one."""
-    _check_file("ca-file", "the certificate authority of the cluster")
-    _check_file("client.cert", "a certificate for this client")
+    _check_tls_file("ca-file", "the certificate authority of the cluster")
+    _check_tls_file("client.cert", "a certificate for this client")
     # The key may be in the certificate's file.
     if dask.config.get("distributed.comm.tls.client.key", None) is not None:
-        _check_file("client.key", "the key of that certificate")
+        _check_tls_file("client.key", "the key of that certificate")
     # So a scheduler cannot send us to workers without encryption.
     security = Security(require_encryption=True)
     try:
@@ -327,7 +333,7 @@ def _mutual_tls() -> Security:
     return security
 
 
-def _check_file(setting: str, what: str) -> None:
+def _check_tls_file(setting: str, what: str) -> None:
     name = f"distributed.comm.tls.{setting}"
     path = dask.config.get(name, None)
     variable = "DASK_" + name.upper().replace(".", "__").replace("-", "_")

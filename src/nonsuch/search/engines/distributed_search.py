@@ -22,7 +22,7 @@ from concurrent.futures import Future, InvalidStateError
 from concurrent.futures import TimeoutError as NotYet
 from contextlib import suppress
 
-from nonsuch.basics.bounded_dict import Recent
+from nonsuch.basics.bounded_dict import BoundedDict
 from nonsuch.errors import LocalError
 from nonsuch.search.engines.engine import (
     SLOTS_MAX,
@@ -30,19 +30,19 @@ from nonsuch.search.engines.engine import (
     Piece,
     PieceEngine,
     can_send,
-    check_carried,
+    check_sendable,
     perform,
     reason_of,
-    submitted,
+    submit_to,
 )
-from nonsuch.search.engines.pieces import WINDOW, Flight, Spread, WorkerSpeed, checked
+from nonsuch.search.engines.pieces import WINDOW, Flight, SplitSearch, WorkerSpeed, validate_answer
 from nonsuch.search.findings import Findings, Outcome
 from nonsuch.search.halt import Halt
 from nonsuch.search.machine import hash_memory
 from nonsuch.search.progress import Progress
 from nonsuch.search.scrypt import memory_for, tables_for
 from nonsuch.search.searcher import PROGRESS_SECONDS, Searcher
-from nonsuch.search.segments import notify_once
+from nonsuch.search.segments import warn_of_slow_way
 from nonsuch.system.clock import monotonic
 from nonsuch.work.goals import Goal
 from nonsuch.work.nonce import NonceEncoding
@@ -60,7 +60,7 @@ FAILURES_MAX = 10
 """A search fails after more failed pieces in a row than this."""
 
 REVIEW_SECONDS = 1.0
-"""How often `Spreader.review` should be called."""
+"""How often `PieceDispatcher.review` should be called."""
 
 HALT_SECONDS = 1.0
 """How long a halted search waits for the last answers of its workers, beside two hashes."""
@@ -69,7 +69,7 @@ SPEEDS_MAX = 1024
 """Kinds of puzzles whose speed is kept. Each salt of a function makes another kind."""
 
 
-class Spreader:
+class PieceDispatcher:
     """All searches on one engine. Every method may be called from any thread.
 
     `clock` gives monotonic seconds; pieces become overdue by it.
@@ -79,14 +79,14 @@ class Spreader:
         self._engine = engine
         self._clock = clock
         self._lock = threading.Lock()
-        self._searches: dict[str, Spread] = {}
-        self._ready: dict[str, Spread] = {}
-        self._speeds = Recent[tuple[str, object], WorkerSpeed](SPEEDS_MAX)
+        self._searches: dict[str, SplitSearch] = {}
+        self._ready: dict[str, SplitSearch] = {}
+        self._speeds = BoundedDict[tuple[str, object], WorkerSpeed](SPEEDS_MAX)
         self._memory = 0
-        self._flying = 0
+        self._in_flight = 0
         self._overdue = 0
-        self._is_filling = False
-        self._is_to_fill = False
+        self._is_sending = False
+        self._must_send = False
 
     def serves(self, puzzle: Puzzle) -> bool:
         """False if the workers cannot get the class of its nonce: this process must search then."""
@@ -94,33 +94,33 @@ class Spreader:
         if kind in NonceEncoding.__args__ or can_send(self._engine, puzzle.nonce):
             return True
         reason = f"workers cannot import the class {kind.__name__}; define it in a module"
-        notify_once(reason, "this process alone")
+        warn_of_slow_way(reason, "this process alone")
         return False
 
-    def start(self, puzzle: Puzzle, nonces: range, goal: Goal) -> Spread:
+    def start(self, puzzle: Puzzle, nonces: range, goal: Goal) -> SplitSearch:
         """Begin a search, which ends early if its outcome is cancelled.
 
         Raises `LocalError` for nonces that the puzzle cannot hold, and for a function that the
         workers cannot get.
         """
         check_range(puzzle, nonces)
-        check_carried(self._engine, puzzle)
+        check_sendable(self._engine, puzzle)
         with self._lock:
             job = f"nonsuch-{secrets.token_hex(12)}"
             merged = Findings(nonces.start, max(nonces.start, nonces.stop), goal)
             kind = puzzle.kind, puzzle.hash  # Functions of the program's own may have one name.
             speed = self._speeds[kind] = self._speeds.get(kind) or WorkerSpeed(puzzle)
-            search = Spread(job, puzzle, merged, speed, self._lock, nonces.start)
+            search = SplitSearch(job, puzzle, merged, speed, self._lock, nonces.start)
             search.memory = memory_for(puzzle, tables_for(puzzle))
             self._searches[job] = self._ready[job] = search
             is_over = search.is_over
-        search.outcome.add_done_callback(lambda _: self._end(search, lambda _: None))
+        search.outcome.add_done_callback(lambda _: self._end_search(search, lambda _: None))
         if is_over:
             self.stop(search)
-        self._fill()
+        self._send_pieces()
         return search
 
-    def halt(self, search: Spread) -> None:
+    def halt(self, search: SplitSearch) -> None:
         """Stop a search. It ends once its workers have sent what they have found."""
         with self._lock:
             search.is_halted = True
@@ -129,13 +129,13 @@ class Spreader:
         if is_over:
             self.stop(search)
 
-    def stop(self, search: Spread) -> None:
+    def stop(self, search: SplitSearch) -> None:
         """End a search with the answers so far."""
-        self._end(search, search.outcome.set_result)
+        self._end_search(search, search.outcome.set_result)
 
     def review(self) -> None:
         """Send overdue pieces again, and more pieces if there are more slots."""
-        now, overdue_max = self._clock(), OVERDUE_A_SLOT_MAX * self._slots()
+        now, overdue_max = self._clock(), OVERDUE_A_SLOT_MAX * self._slot_count()
         with self._lock:
             for search in self._searches.values():
                 for flight in search.flights.values():
@@ -143,11 +143,11 @@ class Spreader:
                         break
                     if not flight.is_overdue and search.is_overdue(flight, now):
                         flight.is_overdue = True
-                        self._flying -= 1
+                        self._in_flight -= 1
                         self._overdue += 1
-                        search.again.append(flight.piece)
+                        search.to_resend.append(flight.piece)
                         self._ready[search.job] = search
-        self._fill()
+        self._send_pieces()
 
     def close(self) -> None:
         """Cancel all searches."""
@@ -159,78 +159,83 @@ class Spreader:
 
     # Sending pieces.
 
-    def _fill(self) -> None:
+    def _send_pieces(self) -> None:
         """Send as many pieces as there is room for.
 
-        If another call is already doing that, it is told to check once more. So an answer that
+        If another call is already doing that, it will check once more. So an answer that
         comes while its piece is being sent does not cause a recursion.
         """
         with self._lock:
-            self._is_to_fill = True
-            if self._is_filling:
+            self._must_send = True
+            if self._is_sending:
                 return
-            self._is_filling = True
+            self._is_sending = True
         try:
-            while self._goes_on_filling():
-                while (cut := self._next_piece()) is not None:
-                    self._give_out(*cut)
+            while self._take_send_request():
+                while (task := self._next_piece()) is not None:
+                    self._submit_piece(*task)
         except BaseException:
-            self._is_filling = False
+            self._is_sending = False
             raise
 
-    def _goes_on_filling(self) -> bool:
+    def _take_send_request(self) -> bool:
         with self._lock:
-            self._is_filling, self._is_to_fill = self._is_to_fill, False
-            return self._is_filling
+            self._is_sending, self._must_send = self._must_send, False
+            return self._is_sending
 
-    def _give_out(self, search: Spread, piece: Piece) -> None:
+    def _submit_piece(self, search: SplitSearch, piece: Piece) -> None:
         try:
-            future = submitted(self._engine.executor, perform, piece)
+            future = submit_to(self._engine.executor, perform, piece)
         except Exception as error:  # noqa: BLE001  # set in the outcome
             with self._lock:
-                self._flying -= 1
-                self._memory -= self._memory_of(search)
-            self._fail(search, error)
+                self._in_flight -= 1
+                self._memory -= self._piece_memory(search)
+            self._fail_search(search, error)
             return
-        if self._has_flown(search, piece, future):
-            future.add_done_callback(functools.partial(self._back, search))
+        if self._record_if_running(search, piece, future):
+            future.add_done_callback(functools.partial(self._on_piece_done, search))
         elif not future.cancel():
             self._engine.halt(search.job)
-        if memory := self._memory_of(search):  # A piece of an ended search needs it until it ends.
-            future.add_done_callback(lambda _: self._free(memory))
+        if memory := self._piece_memory(
+            search
+        ):  # A piece of an ended search needs it until it ends.
+            future.add_done_callback(lambda _: self._release_memory(memory))
 
-    def _memory_of(self, search: Spread) -> int:
+    def _piece_memory(self, search: SplitSearch) -> int:
         """What a piece needs of the memory of this machine."""
         return search.memory if getattr(self._engine, "shares_memory", False) else 0
 
-    def _free(self, memory: int) -> None:
+    def _release_memory(self, memory: int) -> None:
         with self._lock:
             self._memory -= memory
-        self._fill()
+        self._send_pieces()
 
-    def _slots(self) -> int:
+    def _slot_count(self) -> int:
         return min(self._engine.slots(), SLOTS_MAX)
 
-    def _next_piece(self) -> tuple[Spread, Piece] | None:
+    def _next_piece(self) -> tuple[SplitSearch, Piece] | None:
         """The next piece. Searches take turns."""
-        slots = self._slots()
+        slots = self._slot_count()
         with self._lock:
-            while self._flying < slots * WINDOW and (search := self._next_ready()) is not None:
+            while (
+                self._in_flight < slots * WINDOW
+                and (search := self._next_ready_search()) is not None
+            ):
                 del self._ready[search.job]
-                piece = search.cut(slots)
+                piece = search.next_piece(slots)
                 if piece is not None:
-                    self._flying += 1
-                    self._memory += self._memory_of(search)
+                    self._in_flight += 1
+                    self._memory += self._piece_memory(search)
                     self._ready[search.job] = search
                     return search, piece
         return None
 
-    def _next_ready(self) -> Spread | None:
-        may_probe, is_full = self._flying < PROBES_MAX, False
+    def _next_ready_search(self) -> SplitSearch | None:
+        may_probe, is_full = self._in_flight < PROBES_MAX, False
         for search in self._ready.values():
             if not (may_probe or search.speed.is_known):
                 continue
-            if not (memory := self._memory_of(search)) or not self._memory:
+            if not (memory := self._piece_memory(search)) or not self._memory:
                 return search  # If a function does not fit even alone, a worker says so.
             # If a search waits for memory, those behind it must not take what becomes free.
             is_full = is_full or self._memory + memory > hash_memory()
@@ -238,61 +243,61 @@ class Spreader:
                 return search
         return None
 
-    def _has_flown(self, search: Spread, piece: Piece, future: Future[Answer]) -> bool:
+    def _record_if_running(self, search: SplitSearch, piece: Piece, future: Future[Answer]) -> bool:
         """Record that a piece was sent. False if its search has ended meanwhile."""
         with self._lock:
             if search.job not in self._searches or search.is_halted:
-                self._flying -= 1
+                self._in_flight -= 1
                 return False
             search.flights[future] = Flight(piece, self._clock())
             return True
 
     # Answers.
 
-    def _back(self, search: Spread, future: Future[Answer]) -> None:
+    def _on_piece_done(self, search: SplitSearch, future: Future[Answer]) -> None:
         with self._lock:
             flight = search.flights.pop(future, None)
             if flight is None:
                 return  # The search has ended.
-            self._land(flight)
+            self._uncount_flight(flight)
         error = None if future.cancelled() else future.exception()
         if isinstance(error, LocalError):
-            self._fail(search, error)
+            self._fail_search(search, error)
         else:
             answer = None if future.cancelled() or error is not None else future.result()
-            self._take(search, flight.piece, answer, error)
-        self._fill()
+            self._merge_answer(search, flight.piece, answer, error)
+        self._send_pieces()
 
-    def _land(self, flight: Flight) -> None:
-        self._flying -= not flight.is_overdue
+    def _uncount_flight(self, flight: Flight) -> None:
+        self._in_flight -= not flight.is_overdue
         self._overdue -= flight.is_overdue
 
-    def _take(
-        self, search: Spread, piece: Piece, answer: Answer | None, error: BaseException | None
+    def _merge_answer(
+        self, search: SplitSearch, piece: Piece, answer: Answer | None, error: BaseException | None
     ) -> None:
-        claim = checked(piece, answer)
+        claim = validate_answer(piece, answer)
         with self._lock:
-            search.take(piece, claim)
-            if search.again:
+            search.add_answer(piece, claim)
+            if search.to_resend:
                 self._ready[search.job] = search
-            is_over, failures, beyond = search.is_over, search.failures, search.beyond()
-        for each in beyond:
-            each.cancel()
+            is_over, failures, beyond = search.is_over, search.failures, search.needless_pieces()
+        for future in beyond:
+            future.cancel()
         if is_over:
             self.stop(search)
         elif failures > FAILURES_MAX:
-            self._fail(search, error)
+            self._fail_search(search, error)
 
-    def _fail(self, search: Spread, error: BaseException | None) -> None:
+    def _fail_search(self, search: SplitSearch, error: BaseException | None) -> None:
         """End a search whose engine fails, with this error or with invalid answers."""
         if isinstance(error, LocalError):
-            told = error
+            failure = error
         else:
             reason = "its answers are invalid" if error is None else reason_of(error)
-            told = LocalError(f"the engine {self._engine.name} fails: {reason}")
-        self._end(search, lambda _: search.outcome.set_exception(told))
+            failure = LocalError(f"the engine {self._engine.name} fails: {reason}")
+        self._end_search(search, lambda _: search.outcome.set_exception(failure))
 
-    def _end(self, search: Spread, tell: Callable[[Outcome], None]) -> None:
+    def _end_search(self, search: SplitSearch, settle: Callable[[Outcome], None]) -> None:
         with self._lock:
             if self._searches.pop(search.job, None) is None:
                 return
@@ -300,14 +305,14 @@ class Spreader:
             outcome = search.result()
             flights, search.flights = search.flights, {}
             for flight in flights.values():
-                self._land(flight)
+                self._uncount_flight(flight)
         with suppress(InvalidStateError):  # It was cancelled meanwhile.
-            tell(outcome)
+            settle(outcome)
         if flights:
             self._engine.halt(search.job)
         for future in flights:
             future.cancel()
-        self._fill()
+        self._send_pieces()
 
 
 def search_on(
@@ -326,21 +331,24 @@ def search_on(
 
     Raises the same as `search`, and `LocalError` if the engine fails.
     """
-    spreader = Spreader(engine)
-    if not spreader.serves(puzzle):
+    dispatcher = PieceDispatcher(engine)
+    if not dispatcher.serves(puzzle):
         return Searcher(puzzle, nonces, goal, halt=halt).run(progress)
-    search = spreader.start(puzzle, nonces, goal)
+    search = dispatcher.start(puzzle, nonces, goal)
     try:
-        outcome = _waited(spreader, search, progress, Halt() if halt is None else halt)
+        outcome = _wait_for_outcome(dispatcher, search, progress, Halt() if halt is None else halt)
     finally:
-        spreader.close()
+        dispatcher.close()
     if progress is not None:
         progress(search.snapshot())
     return outcome
 
 
-def _waited(
-    spreader: Spreader, search: Spread, progress: Callable[[Progress], None] | None, halt: Halt
+def _wait_for_outcome(
+    dispatcher: PieceDispatcher,
+    search: SplitSearch,
+    progress: Callable[[Progress], None] | None,
+    halt: Halt,
 ) -> Outcome:
     review_at, stop_at = 0.0, None
     while True:
@@ -351,9 +359,9 @@ def _waited(
         now = monotonic()
         if now >= review_at:
             review_at = now + REVIEW_SECONDS
-            spreader.review()
+            dispatcher.review()
         if halt and stop_at is None:
             stop_at = now + HALT_SECONDS + 2 * search.puzzle.function.seconds
-            spreader.halt(search)
+            dispatcher.halt(search)
         elif stop_at is not None and now >= stop_at:
-            spreader.stop(search)
+            dispatcher.stop(search)

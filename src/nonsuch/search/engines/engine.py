@@ -21,7 +21,7 @@ from contextlib import contextmanager, nullcontext, suppress
 from typing import NamedTuple, ParamSpec, Protocol, TypeVar, runtime_checkable
 from weakref import WeakValueDictionary
 
-from nonsuch.basics.bounded_dict import Recent
+from nonsuch.basics.bounded_dict import BoundedDict
 from nonsuch.errors import LocalError
 from nonsuch.search.halt import Halt
 from nonsuch.search.hash_cost import is_costly
@@ -105,7 +105,7 @@ class PieceEngine(Engine, Protocol):
         """Stop all running pieces of this job, within about 100 ms."""
 
 
-def submitted(
+def submit_to(
     executor: Executor, work: Callable[P, T], *args: P.args, **kwargs: P.kwargs
 ) -> Future[T]:
     """The result of `executor.submit`. Raises `LocalError` if that is not a future."""
@@ -147,7 +147,7 @@ def can_send(engine: Engine, value: object) -> bool:
     return False
 
 
-def check_carried(engine: Engine, puzzle: Puzzle) -> None:
+def check_sendable(engine: Engine, puzzle: Puzzle) -> None:
     """Raise `LocalError` for a function of the program's own that no worker could import."""
     if isinstance(puzzle.hash, str) or can_send(engine, puzzle.hash):
         return
@@ -175,11 +175,11 @@ def reason_of(error: BaseException) -> str:
 _lock = threading.Lock()
 _flags = WeakValueDictionary[str, Halt]()
 """The flag of each job that this process searches a piece of."""
-_halted = Recent[str, Halt](HALTED_MAX)
+_halted = BoundedDict[str, Halt](HALTED_MAX)
 """This keeps the flags of halted jobs, so that pieces that begin later are halted too."""
 
 
-def _flag_of(job: str) -> Halt:
+def _halt_flag_of(job: str) -> Halt:
     with _lock:
         return _flags.setdefault(job, Halt())
 
@@ -194,7 +194,7 @@ def perform(piece: Piece) -> Answer:
         range(piece.start, piece.stop),
         piece.goal,
         threads=piece.threads,
-        halt=_flag_of(piece.job),
+        halt=_halt_flag_of(piece.job),
     )
     return Answer(
         proof=None if outcome.proof is None else outcome.proof.nonce,
@@ -212,7 +212,7 @@ def perform(piece: Piece) -> Answer:
 def halt_here(*jobs: str) -> None:
     """Stop the pieces of these jobs that run in this process, and those that come later."""
     for job in jobs:
-        flag = _flag_of(job)
+        flag = _halt_flag_of(job)
         with _lock:
             _halted[job] = flag
         flag.set()

@@ -2,7 +2,7 @@
 
 The callable gets no arguments and returns an engine, or any standard executor: a pool of threads or
 processes, or one of MPI, Ray or Parsl. The executor must be able to send a function of this
-package, with plain values, to a place where the package is installed. If an executor breaks, the
+package, with plain values, to a worker where the package is installed. If an executor breaks, the
 callable is called again to make a new one.
 
 A standard executor cannot stop a call, so halted jobs are files. Each piece is sent with the path
@@ -44,9 +44,9 @@ from nonsuch.search.engines.engine import (
     prepare_spawning,
     reason_of,
     starts_processes,
-    submitted,
+    submit_to,
 )
-from nonsuch.search.engines.resilient_executor import Reopening, killer_of
+from nonsuch.search.engines.resilient_executor import ResilientExecutor, process_killer
 from nonsuch.subprocesses.refused_threads import start_if_allowed
 
 CLOSE_SECONDS = 5.0
@@ -59,7 +59,7 @@ T = TypeVar("T")
 
 _log = logging.getLogger(__name__)
 
-LOOK_SECONDS = 0.02
+POLL_SECONDS = 0.02
 """How often a worker looks; this costs a tenth of a percent of a processor."""
 
 OPEN = ".open"
@@ -76,16 +76,16 @@ class ExecutorEngine:
         self, name: str, first: Executor, make: Callable[[], Executor], slots: int | None = None
     ) -> None:
         self.name = name
-        self._slots = _slots_of(name, first) if slots is None else slots
-        real = first.executor if isinstance(first, _Borrowed) else first
+        self._slots = _require_slots(name, first) if slots is None else slots
+        real = first.executor if isinstance(first, _BorrowedExecutor) else first
         self._workers = 0 if isinstance(real, ThreadPoolExecutor) else self._slots
         self.shares_memory = starts_processes(real)
         self._halts = HaltFolder()
-        made = [first]
-        self._reopening = Reopening(
-            lambda: made.pop() if made else make(), (BrokenExecutor,), f"the executor {name}"
+        unused = [first]
+        self._resilient = ResilientExecutor(
+            lambda: unused.pop() if unused else make(), (BrokenExecutor,), f"the executor {name}"
         )
-        self.executor: Executor = _Watched(self._reopening, self._halts.path)
+        self.executor: Executor = _HaltableExecutor(self._resilient, self._halts.path)
 
     def slots(self) -> int:
         """The number that was given, or that of the executor."""
@@ -102,10 +102,10 @@ class ExecutorEngine:
     def close(self) -> None:
         """Halt all pieces, and wait up to `CLOSE_SECONDS` for the executor. Safe to call twice."""
         self._halts.halt_all()
-        executor = self._reopening.executor
-        kill = killer_of(executor)
-        shutdown = functools.partial(self._reopening.shutdown, cancel_futures=True)
-        if not _is_over_within(CLOSE_SECONDS, shutdown):
+        executor = self._resilient.executor
+        kill = process_killer(executor)
+        shutdown = functools.partial(self._resilient.shutdown, cancel_futures=True)
+        if not _run_with_timeout(CLOSE_SECONDS, shutdown):
             killed = kill()
             if executor is not None:
                 executor.shutdown(wait=False, cancel_futures=True)
@@ -114,7 +114,7 @@ class ExecutorEngine:
         self._halts.close()
 
 
-class _Watched(Executor):
+class _HaltableExecutor(Executor):
     """Sends pieces to another executor, with the path of the folder that may halt them."""
 
     def __init__(self, executor: Executor, path: str) -> None:
@@ -128,31 +128,31 @@ class _Watched(Executor):
         return self._executor.submit(fn, *args, **kwargs)
 
 
-class _Borrowed(Executor):
+class _BorrowedExecutor(Executor):
     """An executor of the program, which its `shutdown` leaves open."""
 
     def __init__(self, executor: Executor) -> None:
         self.executor = executor
 
     def submit(self, fn: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> Future[T]:
-        return submitted(self.executor, fn, *args, **kwargs)
+        return submit_to(self.executor, fn, *args, **kwargs)
 
 
-def borrowed(given: object) -> ExecutorEngine:
+def borrow_executor(source: object) -> ExecutorEngine:
     """An engine of the program's own executor or Dask client. Raises `LocalError` for all else."""
-    name, slots = type(given).__name__, None
-    if hasattr(given, "get_executor") and hasattr(given, "nthreads"):
-        if getattr(given, "status", "") != "running":
+    name, slots = type(source).__name__, None
+    if hasattr(source, "get_executor") and hasattr(source, "nthreads"):
+        if getattr(source, "status", "") != "running":
             raise LocalError("the Dask client is not connected: pass one that is open")
-        name, slots = "dask", min(sum(given.nthreads().values()), SLOTS_MAX)
+        name, slots = "dask", min(sum(source.nthreads().values()), SLOTS_MAX)
         if not slots:
             raise LocalError("the Dask cluster has no workers: call client.wait_for_workers(1)")
-        given = given.get_executor(pure=False)
-    if not isinstance(given, Executor):
+        source = source.get_executor(pure=False)
+    if not isinstance(source, Executor):
         raise LocalError(
             f'engine must be a name such as "processes", an Executor or a Dask client, not {name}'
         )
-    slots = slots or _declared_slots(given)
+    slots = slots or _declared_slots(source)
     if slots is None:
         raise LocalError(
             f"the executor {name} does not say how many pieces it works on at once: set its"
@@ -162,10 +162,10 @@ def borrowed(given: object) -> ExecutorEngine:
     def make() -> Executor:
         raise LocalError("it is broken; pass a new one")
 
-    return ExecutorEngine(name, _Borrowed(given), make, slots)
+    return ExecutorEngine(name, _BorrowedExecutor(source), make, slots)
 
 
-def _is_over_within(seconds: float, work: Callable[[], None]) -> bool:
+def _run_with_timeout(seconds: float, work: Callable[[], None]) -> bool:
     """Call `work` in its own thread, and return whether it ended within this time."""
     thread = threading.Thread(target=work, name="nonsuch-close", daemon=True)
     if not start_if_allowed(thread):
@@ -182,7 +182,7 @@ def _declared_slots(executor: Executor) -> int | None:
     return None
 
 
-def _slots_of(name: str, executor: Executor) -> int:
+def _require_slots(name: str, executor: Executor) -> int:
     if slots := _declared_slots(executor):
         return slots
     raise LocalError(
@@ -191,7 +191,7 @@ def _slots_of(name: str, executor: Executor) -> int:
     )
 
 
-def open_custom(name: str) -> PieceEngine:
+def open_custom_engine(name: str) -> PieceEngine:
     """The engine at `module:callable` or `module:callable?slots=N`.
 
     Raises `LocalError` if the module or callable is missing, or does not make an engine.
@@ -205,72 +205,74 @@ def open_custom(name: str) -> PieceEngine:
     if slots is not None and not 1 <= slots <= SLOTS_MAX:
         raise LocalError(f"{name}: slots must be 1 to {SLOTS_MAX}")
     where = f"{form[1]}:{form[2]}"
-    make = _callable(where, form[1], form[2])
-    made = _made(where, make)
+    make = _import_factory(where, form[1], form[2])
+    created = _call_factory(where, make)
     try:
-        return _engine_of(where, made, make, slots)
+        return _wrap_as_engine(where, created, make, slots)
     except LocalError:
-        _let_go(made)
+        _close_quietly(created)
         raise
 
 
-def _engine_of(
-    where: str, made: PieceEngine | Executor, make: Callable[[], object], slots: int | None
+def _wrap_as_engine(
+    where: str, created: PieceEngine | Executor, make: Callable[[], object], slots: int | None
 ) -> PieceEngine:
-    if isinstance(made, Executor):
-        return ExecutorEngine(where, made, lambda: _executor(where, make), slots)
+    if isinstance(created, Executor):
+        return ExecutorEngine(where, created, lambda: _recreate_executor(where, make), slots)
     if slots is not None:
         raise LocalError(f"{where} knows its own slots; leave out ?slots={slots}")
-    executor: object = made.executor
+    executor: object = created.executor
     if not isinstance(executor, Executor):
         kind = type(executor).__name__
         raise LocalError(f"the engine of {where} has {kind} in place of an executor")
-    return made
+    return created
 
 
-def _let_go(made: PieceEngine | Executor) -> None:
+def _close_quietly(created: PieceEngine | Executor) -> None:
     """Close a refused engine, because its threads could keep this process from ending."""
     with contextlib.suppress(Exception):
-        if isinstance(made, Executor):
-            made.shutdown(wait=False, cancel_futures=True)
+        if isinstance(created, Executor):
+            created.shutdown(wait=False, cancel_futures=True)
         else:
-            made.close()
+            created.close()
 
 
-def _callable(where: str, module: str, name: str) -> Callable[[], object]:
+def _import_factory(where: str, module: str, name: str) -> Callable[[], object]:
     if os.getcwd() not in sys.path and "" not in sys.path:  # noqa: PTH109  # as sys.path has it
         sys.path.append(os.getcwd())  # noqa: PTH109  # At the end, so that it hides no module.
     try:
-        found: object = importlib.import_module(module)
+        target: object = importlib.import_module(module)
     except ModuleNotFoundError as error:
         raise LocalError(f"{where}: there is no module {error.name!r}") from None
     except (Exception, SystemExit) as error:  # the user's code
         raise LocalError(f"{where}: {module} cannot be imported: {reason_of(error)}") from error
     for part in name.split("."):
-        if not hasattr(found, part):
+        if not hasattr(target, part):
             raise LocalError(f"{where}: {module} has no {name!r}")
-        found = getattr(found, part)
-    if not callable(found):
-        raise LocalError(f"{where}: it is {type(found).__name__} and cannot be called")
-    return found
+        target = getattr(target, part)
+    if not callable(target):
+        raise LocalError(f"{where}: it is {type(target).__name__} and cannot be called")
+    return target
 
 
-def _made(where: str, make: Callable[[], object]) -> PieceEngine | Executor:
+def _call_factory(where: str, make: Callable[[], object]) -> PieceEngine | Executor:
     if "multiprocessing" in sys.modules:
         prepare_spawning()
     try:
-        made = make()
+        created = make()
     except (Exception, SystemExit) as error:  # the user's code
         raise LocalError(f"{where} raised {reason_of(error)}") from error
-    if isinstance(made, Executor | PieceEngine):
-        return made
-    raise LocalError(f"{where} returned {type(made).__name__}, neither an engine nor an executor")
+    if isinstance(created, Executor | PieceEngine):
+        return created
+    raise LocalError(
+        f"{where} returned {type(created).__name__}, neither an engine nor an executor"
+    )
 
 
-def _executor(where: str, make: Callable[[], object]) -> Executor:
-    made = _made(where, make)
-    if isinstance(made, Executor):
-        return made
+def _recreate_executor(where: str, make: Callable[[], object]) -> Executor:
+    created = _call_factory(where, make)
+    if isinstance(created, Executor):
+        return created
     raise LocalError(f"{where} returned an executor first, and then an engine")
 
 
@@ -284,7 +286,7 @@ class HaltFolder:
         self._lock = threading.Lock()
 
     def halt(self, job: str) -> None:
-        """Tell all workers that this job is halted."""
+        """Halt this job in all workers."""
         file = Path(self.path, job)
         with self._lock, suppress(FileNotFoundError):  # The engine was closed.
             file.touch()
@@ -293,7 +295,7 @@ class HaltFolder:
                 self._files.popleft().unlink(missing_ok=True)
 
     def halt_all(self) -> None:
-        """Tell all workers that every job is halted."""
+        """Halt every job in all workers."""
         Path(self.path, OPEN).unlink(missing_ok=True)
 
     def close(self) -> None:
@@ -310,20 +312,20 @@ def perform_watched(folder: str, piece: Piece) -> Answer:
     if not os.path.isdir(folder):  # noqa: PTH112  # any text may come here
         return perform(piece)
     over = threading.Event()
-    look = threading.Thread(
-        target=_look, args=(folder, piece.job, over), name="nonsuch-halts", daemon=True
+    watcher = threading.Thread(
+        target=_poll_halt_folder, args=(folder, piece.job, over), name="nonsuch-halts", daemon=True
     )
-    start_if_allowed(look)
+    start_if_allowed(watcher)
     try:
         return perform(piece)
     finally:
         over.set()
 
 
-def _look(folder: str, job: str, over: threading.Event) -> None:
+def _poll_halt_folder(folder: str, job: str, over: threading.Event) -> None:
     """Halt a job when the engine says so, unless its piece is `over` before."""
     halted, is_open = Path(folder, job), Path(folder, OPEN)
     while is_open.exists() and not halted.exists():
-        if over.wait(LOOK_SECONDS):
+        if over.wait(POLL_SECONDS):
             return
     halt_here(job)

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterator
 from contextlib import closing, contextmanager
 
-from nonsuch.errors import LocalError, extra_advice, os_errors_told
+from nonsuch.errors import LocalError, as_local_error, install_extra_advice
 from nonsuch.search.engines.engine import Engine, PieceEngine
-from nonsuch.search.engines.executors import borrowed, open_custom
+from nonsuch.search.engines.executors import borrow_executor, open_custom_engine
 from nonsuch.search.engines.local import ProcessEngine, ThreadEngine
 from nonsuch.search.gpus import Gpus, gpus_of
 
@@ -42,12 +42,12 @@ def open_engine(
     gpus = chosen_gpus(name, threads, device)
     if name is None or name == GPU:
         return ThreadEngine(0 if name == GPU else threads, gpus)
-    with os_errors_told(f"cannot open --engine {name}"):
-        return _opened(name, threads, insecure=insecure)
+    with as_local_error(f"cannot open --engine {name}"):
+        return _open_by_name(name, threads, insecure=insecure)
 
 
 @contextmanager
-def opened_pieces(
+def open_piece_engine(
     engine: object, threads: int | None, device: str | None, *, insecure: bool
 ) -> Iterator[PieceEngine]:
     """An engine whose workers search pieces: by its name, or made of the program's own object.
@@ -64,13 +64,13 @@ def opened_pieces(
     if isinstance(engine, PieceEngine):
         yield engine
         return
-    with os_errors_told("cannot use the engine"):
-        own = borrowed(engine)
+    with as_local_error("cannot use the engine"):
+        own = borrow_executor(engine)
     with closing(own):
         yield own
 
 
-def _opened(name: str, threads: int | None, *, insecure: bool) -> Engine:
+def _open_by_name(name: str, threads: int | None, *, insecure: bool) -> Engine:
     is_address = name.startswith(_ADDRESSES)
     if name == THREADS:
         return ThreadEngine(threads)
@@ -86,7 +86,7 @@ def _opened(name: str, threads: int | None, *, insecure: bool) -> Engine:
             f" {GPU}, dask://HOST:PORT, tls://HOST:PORT, MODULE:CALLABLE"
         )
     _check_no_threads(name, threads)
-    return open_custom(name)
+    return open_custom_engine(name)
 
 
 def chosen_gpus(engine: str | None, threads: int | None, device: str | None) -> Gpus | None:
@@ -128,7 +128,7 @@ def _open_dask(address: str | None, workers: int | None, *, insecure: bool) -> E
     except ModuleNotFoundError as error:
         raise LocalError(
             f"--engine dask needs a package that is not installed ({error.name}):"
-            f" {extra_advice('dask')}"
+            f" {install_extra_advice('dask')}"
         ) from None
     except _CHANGED_INTERFACE as error:
         from importlib.metadata import version

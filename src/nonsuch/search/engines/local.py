@@ -16,7 +16,7 @@ from collections.abc import Callable
 from concurrent.futures import Executor, Future, ThreadPoolExecutor
 from dataclasses import dataclass, field
 
-from nonsuch.basics.bounded_dict import Recent
+from nonsuch.basics.bounded_dict import BoundedDict
 from nonsuch.search.code_loader import load_kernel
 from nonsuch.search.engines.engine import HALTED_MAX, halt_here, job_of
 from nonsuch.search.engines.resilient_executor import LOSSES_MAX
@@ -26,14 +26,14 @@ from nonsuch.search.halt import Halt
 from nonsuch.search.progress import Progress
 from nonsuch.search.scanner_choice import threads_or_default
 from nonsuch.search.searcher import Searcher
-from nonsuch.search.segments import notify_once
+from nonsuch.search.segments import warn_of_slow_way
 from nonsuch.subprocesses.executor import WorkerPool, settle
 from nonsuch.subprocesses.refused_threads import (
     ThreadsRefused,
     refusals_explained,
     start_if_allowed,
 )
-from nonsuch.subprocesses.worker import Reply, Worker, tell
+from nonsuch.subprocesses.worker import CallReply, Worker, send_note
 from nonsuch.work.goals import Goal
 from nonsuch.work.puzzle import Puzzle
 
@@ -100,7 +100,7 @@ class ThreadSearch:
 class ThreadSearches:
     """Searches that use `threads` threads of this process each, and these GPUs.
 
-    It has the methods of `spread.Spreader`. Up to `SEARCHES_MAX` searches share the processors, and
+    It has the methods of `PieceDispatcher`. Up to `SEARCHES_MAX` searches share the processors, and
     one more thread waits for each of them. If all these threads are taken, or the system refuses
     another, the next search waits here.
     """
@@ -115,31 +115,31 @@ class ThreadSearches:
 
     def start(self, puzzle: Puzzle, nonces: range, goal: Goal) -> ThreadSearch:
         """Begin a search. Raises `ThreadsRefused` if the system starts no thread for it."""
-        begun = ThreadSearch(Halt(self._halt))
-        make = functools.partial(self._searcher, puzzle, nonces, goal, halt=begun.halt)
-        self._waiting[begun.outcome] = functools.partial(begun.run, make)
-        begun.outcome.add_done_callback(functools.partial(self._over, begun.halt))
+        search = ThreadSearch(Halt(self._halt))
+        make = functools.partial(self._searcher, puzzle, nonces, goal, halt=search.halt)
+        self._waiting[search.outcome] = functools.partial(search.run, make)
+        search.outcome.add_done_callback(functools.partial(self._on_search_done, search.halt))
         try:
             with refusals_explained():
-                self._pool.submit(self._run_next)
+                self._pool.submit(self._run_next_search)
         except ThreadsRefused:
             if not self._has_thread:
-                begun.outcome.cancel()
+                search.outcome.cancel()
                 raise
             # The pool has kept the call, for a thread that it has.
         self._has_thread = True
-        return begun
+        return search
 
-    def _run_next(self) -> None:
+    def _run_next_search(self) -> None:
         with contextlib.suppress(KeyError):  # It was cancelled.
             settle(*self._waiting.popitem(last=False))
 
-    def _over(self, halt: Halt, outcome: Future[Outcome]) -> None:
+    def _on_search_done(self, halt: Halt, outcome: Future[Outcome]) -> None:
         self._waiting.pop(outcome, None)
         halt.set()
 
     def review(self) -> None:
-        """See `Spreader.review`. No search is repeated here."""
+        """See `PieceDispatcher.review`. No search is repeated here."""
 
     def close(self) -> None:
         """Stop all searches, and wait some milliseconds until their threads have ended."""
@@ -162,11 +162,11 @@ class ProcessEngine(WorkerPool):
 
     def __init__(self, processes: int | None = None) -> None:
         self.executor: Executor = self
-        self._halted = Recent[str, None](HALTED_MAX)
+        self._halted = BoundedDict[str, None](HALTED_MAX)
         self._jobs: dict[Worker, str] = {}
-        """The job of each worker's call. A worker is told only of the halt of this job, and once:
+        """The job of each worker's call. A worker is sent only the halt of this job, and once:
         so the pipe of a frozen worker never fills up."""
-        super().__init__(threads_or_default(processes), _prepare, LOSSES_MAX)
+        super().__init__(threads_or_default(processes), _prepare_worker, LOSSES_MAX)
 
     def workers(self) -> int:
         """One per slot."""
@@ -183,23 +183,23 @@ class ProcessEngine(WorkerPool):
         if self._jobs[worker] in self._halted:
             worker.interrupt(functools.partial(halt_here, self._jobs.pop(worker)))
 
-    def _ask(self, worker: Worker, call: functools.partial[object]) -> Reply:
+    def _call_worker(self, worker: Worker, call: functools.partial[object]) -> CallReply:
         with self._lock:
             self._jobs[worker] = job_of(call.args)
             self._stop_if_halted(worker)
         try:
-            return super()._ask(worker, call)
+            return super()._call_worker(worker, call)
         finally:
             with self._lock:
                 self._jobs.pop(worker, None)
 
-    def _hear(self, note: object) -> None:
-        notify_once(str(note))
+    def _on_note(self, note: object) -> None:
+        warn_of_slow_way(str(note))
 
 
-def _prepare() -> None:
-    """In a worker: load the kernel, or tell the parent why that fails."""
+def _prepare_worker() -> None:
+    """In a worker: load the kernel, or report to the parent why that fails."""
     os.dup2(2, 1)  # Standard output is for the parent's results.
     logging.disable()  # The parent logs everything once.
     if reason := load_kernel():
-        tell(reason)
+        send_note(reason)

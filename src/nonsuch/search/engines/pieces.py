@@ -28,7 +28,7 @@ import msgspec
 
 from nonsuch.search.engines.engine import Answer, Piece
 from nonsuch.search.findings import Findings, Outcome
-from nonsuch.search.hash_cost import at_first, is_costly
+from nonsuch.search.hash_cost import is_costly, scaled_nonces
 from nonsuch.search.progress import Progress
 from nonsuch.search.scrypt import THREAD_NONCES_MIN, tables_for
 from nonsuch.search.searcher import until_of
@@ -76,7 +76,7 @@ class WorkerSpeed:
         self.rate = 0.0
         # In a shorter piece, scrypt would not get its generated code.
         least = THREAD_NONCES_MIN if tables_for(puzzle) else 1
-        self._first = max(least, at_first(puzzle, FIRST_NONCES))
+        self._first = max(least, scaled_nonces(puzzle, FIRST_NONCES))
         self._hash_seconds = puzzle.function.seconds
         self._longest = 0
 
@@ -120,8 +120,8 @@ class Flight:
 
 
 @dataclass(eq=False)
-class Spread:
-    """One search, made by `Spreader.start`. Cancel its `outcome` to end it."""
+class SplitSearch:
+    """One search, made by `PieceDispatcher.start`. Cancel its `outcome` to end it."""
 
     job: str
     puzzle: Puzzle
@@ -133,7 +133,7 @@ class Spread:
     """The bytes that a worker needs for a piece."""
     outcome: Future[Outcome] = field(default_factory=Future)
     flights: dict[Future[Answer], Flight] = field(default_factory=dict)
-    again: list[Piece] = field(default_factory=list)
+    to_resend: list[Piece] = field(default_factory=list)
     failures: int = 0
     is_halted: bool = False
     began: float = field(default_factory=time.perf_counter)
@@ -145,23 +145,23 @@ class Spread:
             total, best = merged.stop - merged.start, merged.found or merged.best
             return Progress(merged.covered.total, total, seconds, best, merged.next_nonce)
 
-    # The methods below are called by the spreader, under its lock.
+    # The methods below are called by the dispatcher, under its lock.
 
-    def cut(self, slots: int) -> Piece | None:
+    def next_piece(self, slots: int) -> Piece | None:
         """The next piece to send; None if no piece is left now."""
         if self.is_halted:
             return None
         merged = self.merged
-        while self.again:
-            piece = self.again.pop()
+        while self.to_resend:
+            piece = self.to_resend.pop()
             if piece.start < merged.needed and not merged.covered.covers(piece.start, piece.stop):
                 return piece
         if self.next >= merged.needed:
             return None
-        start, self.next = self.next, self._cut_at(slots)
+        start, self.next = self.next, self._next_piece_stop(slots)
         return Piece(self.job, self.puzzle, start, self.next, merged.goal)
 
-    def _cut_at(self, slots: int) -> int:
+    def _next_piece_stop(self, slots: int) -> int:
         left, nonces = self.merged.stop - self.next, self.speed.nonces(slots)
         if self.next > self.merged.start:
             nonces = min(nonces, max(self.speed.nonces_min(slots), left // (WINDOW * slots)))
@@ -173,8 +173,8 @@ class Spread:
         seconds = self.speed.seconds(flight.piece.stop - flight.piece.start)
         return now - flight.sent > OVERDUE_FACTOR * seconds + OVERDUE_SECONDS
 
-    def take(self, piece: Piece, claim: Claim | None) -> None:
-        """Add the answer to a piece. Without a valid one, the piece may be sent `again`."""
+    def add_answer(self, piece: Piece, claim: Claim | None) -> None:
+        """Add the answer to a piece. Without a valid one, the piece may be sent `to_resend`."""
         if claim is not None:
             self.speed.count(claim.findings.covered.total, claim.seconds)
         if claim is not None and (self.is_halted or claim.is_whole):
@@ -182,15 +182,15 @@ class Spread:
             self.failures = 0
         elif piece.start < self.merged.needed:
             # The whole piece, because a worker that was stopped may not know the lowest so far.
-            self.again.append(piece)
+            self.to_resend.append(piece)
             self.failures += 1
 
-    def beyond(self) -> list[Future[Answer]]:
+    def needless_pieces(self) -> list[Future[Answer]]:
         """The pieces in flight that cannot change the outcome any more."""
         if self.merged.found is None:
             return []
         needed = self.merged.needed
-        return [each for each, flight in self.flights.items() if flight.piece.start >= needed]
+        return [future for future, flight in self.flights.items() if flight.piece.start >= needed]
 
     @property
     def is_over(self) -> bool:
@@ -216,18 +216,18 @@ class Claim(NamedTuple):
         return is_best_known and findings.is_complete
 
 
-def checked(piece: Piece, answer: object) -> Claim | None:
+def validate_answer(piece: Piece, answer: object) -> Claim | None:
     """The checked answer; None if it cannot be true or is not an `Answer`."""
     if not isinstance(answer, tuple):
         return None
     with suppress(msgspec.ValidationError):
-        formed = msgspec.convert(tuple(answer), Answer)
-        if _is_possible(piece, formed):
-            return _proven(piece, formed)
+        typed = msgspec.convert(tuple(answer), Answer)
+        if _is_within_bounds(piece, typed):
+            return _verify_answer(piece, typed)
     return None
 
 
-def _is_possible(piece: Piece, answer: Answer) -> bool:
+def _is_within_bounds(piece: Piece, answer: Answer) -> bool:
     if len(answer.covered) > RANGES_MAX or len(answer.shares) > SHARES_MAX:
         return False
     parts = (n for a, b in answer.covered for n in (a, b))
@@ -236,7 +236,7 @@ def _is_possible(piece: Piece, answer: Answer) -> bool:
     return bounds == sorted(bounds) and all(piece.start <= n < piece.stop for n in nonces)
 
 
-def _proven(piece: Piece, answer: Answer) -> Claim | None:
+def _verify_answer(piece: Piece, answer: Answer) -> Claim | None:
     prove, until = piece.puzzle.prove, until_of(piece.goal)
     is_trusted = is_costly(piece.puzzle)
     best = found = None
@@ -251,7 +251,7 @@ def _proven(piece: Piece, answer: Answer) -> Claim | None:
     if isinstance(piece.goal, Shares) and not is_trusted:
         limit, rank = piece.goal.limit, piece.puzzle.rank
         ordered = sorted(set(answer.shares))
-        if not all(limit.admits(rank(each)) for each in piece.puzzle.digests(ordered)):
+        if not all(limit.admits(rank(digest)) for digest in piece.puzzle.digests(ordered)):
             return None
     covered = RangeSet(range(start, stop) for start, stop in answer.covered)
     shares = set(answer.shares)

@@ -22,7 +22,7 @@ from dataclasses import dataclass
 from typing import Generic, ParamSpec, TypeVar
 
 from nonsuch.errors import LocalError
-from nonsuch.search.engines.engine import submitted
+from nonsuch.search.engines.engine import submit_to
 from nonsuch.subprocesses.refused_threads import refusal_error, start_if_allowed
 from nonsuch.system.clock import monotonic
 
@@ -40,7 +40,7 @@ _log = logging.getLogger(__name__)
 
 
 @dataclass(slots=True, eq=False)
-class _Call(Generic[T]):
+class _PendingCall(Generic[T]):
     """A submitted call: the future that was returned for it, and the executor that has it now."""
 
     send: Callable[[Executor], Future[T]]
@@ -50,7 +50,7 @@ class _Call(Generic[T]):
     losses: int = 0
 
 
-class Reopening(Executor):
+class ResilientExecutor(Executor):
     """An executor that uses the ones that `make` makes. The first is made at once.
 
     Exceptions in `lost` mean that the whole executor is gone. Exceptions in `again` mean that one
@@ -71,7 +71,7 @@ class Reopening(Executor):
         self._again = again
         self._name = name
         self._lock = threading.Lock()
-        self._calls: dict[_Call[object], None] = {}  # in the order in which they came
+        self._calls: dict[_PendingCall[object], None] = {}  # in the order in which they came
         self._losses = 0
         self._failure: LocalError | None = None
         self._closing = threading.Event()
@@ -85,7 +85,7 @@ class Reopening(Executor):
         Raises `LocalError` if the executor was given up.
         """
         future: Future[T] = Future()
-        call = _Call(lambda executor: submitted(executor, fn, *args, **kwargs), future, None)
+        call = _PendingCall(lambda executor: submit_to(executor, fn, *args, **kwargs), future, None)
         with self._lock:
             if self._closing.is_set():
                 raise RuntimeError("this executor was shut down")
@@ -93,47 +93,49 @@ class Reopening(Executor):
                 raise self._failure
             self._calls[call] = None  # type: ignore[index]  # a dict has one T for all
             call.executor = executor = self.executor
-        future.add_done_callback(functools.partial(self._over, call))
+        future.add_done_callback(functools.partial(self._on_future_done, call))
         if executor is not None:
-            self._send(call, executor)
+            self._submit_call(call, executor)
         return future
 
-    def _send(self, call: _Call[T], executor: Executor) -> None:
+    def _submit_call(self, call: _PendingCall[T], executor: Executor) -> None:
         try:
             call.inner = inner = call.send(executor)
         except Exception as error:  # noqa: BLE001  # set in the call's future
-            self._failed(call, executor, error)
+            self._on_call_error(call, executor, error)
             return
-        inner.add_done_callback(functools.partial(self._ended, call, executor))
+        inner.add_done_callback(functools.partial(self._on_attempt_done, call, executor))
         if call.future.done():  # It was cancelled, or the lost executor has answered after all.
             inner.cancel()
 
     # Results and errors.
 
-    def _ended(self, call: _Call[T], executor: Executor, inner: Future[T]) -> None:
+    def _on_attempt_done(self, call: _PendingCall[T], executor: Executor, inner: Future[T]) -> None:
         error = CancelledError() if inner.cancelled() else inner.exception()
         if error is not None:
-            self._failed(call, executor, error)
+            self._on_call_error(call, executor, error)
             return
         self._losses = 0
         with contextlib.suppress(InvalidStateError):  # It was cancelled meanwhile.
             call.future.set_result(inner.result())
 
-    def _failed(self, call: _Call[T], executor: Executor, error: BaseException) -> None:
+    def _on_call_error(
+        self, call: _PendingCall[T], executor: Executor, error: BaseException
+    ) -> None:
         if call.future.done() or call.executor is not executor:
             return  # It was cancelled, or already sent again.
         if isinstance(error, self._lost):
-            self.lose(executor, error)
+            self.report_loss(executor, error)
         elif isinstance(error, self._again) and call.losses < LOSSES_MAX:
             call.losses += 1
-            self._send(call, executor)
+            self._submit_call(call, executor)
         elif isinstance(error, CancelledError):
             call.future.cancel()
         else:
             with contextlib.suppress(InvalidStateError):
                 call.future.set_exception(error)
 
-    def _over(self, call: _Call[T], future: Future[T]) -> None:
+    def _on_future_done(self, call: _PendingCall[T], future: Future[T]) -> None:
         with self._lock:
             self._calls.pop(call, None)  # type: ignore[arg-type]
         if future.cancelled():
@@ -143,25 +145,25 @@ class Reopening(Executor):
 
     # Losing an executor, and making the next one.
 
-    def lose(self, executor: Executor, error: BaseException) -> None:
+    def report_loss(self, executor: Executor, error: BaseException) -> None:
         """Replace this executor, because it is lost. Does nothing if it was already replaced."""
         with self._lock:
             if executor is not self.executor or self._closing.is_set():
                 return
             self.executor = None
             self._losses += 1
-            work = functools.partial(self._reopen, executor, error)
+            work = functools.partial(self._replace_executor, executor, error)
             thread = threading.Thread(target=work, name="nonsuch-reopen", daemon=True)
             if start_if_allowed(thread):
                 self._thread = thread
                 return
-        self._give_up(refusal_error())
+        self._fail_all_calls(refusal_error())
 
-    def _reopen(self, lost: Executor, error: BaseException) -> None:
+    def _replace_executor(self, lost: Executor, error: BaseException) -> None:
         began = monotonic()
         reason = str(error) or type(error).__name__
         _log.warning("lost %s, opening it again: %s", self._name, reason)
-        kill = killer_of(lost)
+        kill = process_killer(lost)
         with contextlib.suppress(Exception):
             lost.shutdown(wait=False)
         # In a pool that broke, a process may wait for ever for a lock of the one that was killed,
@@ -169,18 +171,20 @@ class Reopening(Executor):
         # one until `shutdown` returned.
         kill()
         if self._losses > LOSSES_MAX:
-            self._give_up(LocalError(f"lost {self._name} {self._losses} times in a row: {reason}"))
+            self._fail_all_calls(
+                LocalError(f"lost {self._name} {self._losses} times in a row: {reason}")
+            )
             return
         try:
-            executor = self._made()
+            executor = self._make_with_retries()
         except Exception as failure:  # noqa: BLE001  # set in the futures of all calls
-            self._give_up(LocalError(f"cannot open {self._name} again: {failure}"))
+            self._fail_all_calls(LocalError(f"cannot open {self._name} again: {failure}"))
             return
         if executor is not None:
             _log.warning("%s is back after %.1f s", self._name, monotonic() - began)
-            self._send_all(executor)
+            self._resubmit_calls(executor)
 
-    def _made(self) -> Executor | None:
+    def _make_with_retries(self) -> Executor | None:
         """A new executor, however long that takes; None after `shutdown`."""
         wait_seconds = WAIT_SECONDS_MIN
         absent: tuple[type[BaseException], ...] = (OSError, *self._lost)
@@ -192,7 +196,7 @@ class Reopening(Executor):
                 wait_seconds = min(2 * wait_seconds, WAIT_SECONDS_MAX)
         return None
 
-    def _send_all(self, executor: Executor) -> None:
+    def _resubmit_calls(self, executor: Executor) -> None:
         with self._lock:
             if closing := self._closing.is_set():
                 calls = []
@@ -204,9 +208,9 @@ class Reopening(Executor):
         if closing:
             executor.shutdown(wait=False)
         for call in calls:
-            self._send(call, executor)
+            self._submit_call(call, executor)
 
-    def _give_up(self, failure: LocalError) -> None:
+    def _fail_all_calls(self, failure: LocalError) -> None:
         with self._lock:
             self._failure = failure
             calls = list(self._calls)
@@ -231,7 +235,7 @@ class Reopening(Executor):
             call.future.cancel()
 
 
-def killer_of(executor: Executor | None) -> Callable[[], int]:
+def process_killer(executor: Executor | None) -> Callable[[], int]:
     """A function that kills the processes of a standard process pool, and returns their number.
 
     It can be called after the pool's `shutdown`, which forgets them.
@@ -239,11 +243,11 @@ def killer_of(executor: Executor | None) -> Callable[[], int]:
     processes: object = getattr(executor, "_processes", None)
 
     def kill() -> int:
-        found = [*processes.values()] if isinstance(processes, Mapping) else []
-        killable = [each for each in found if hasattr(each, "kill")]
-        for each in killable:
+        running = [*processes.values()] if isinstance(processes, Mapping) else []
+        killable = [process for process in running if hasattr(process, "kill")]
+        for process in killable:
             with contextlib.suppress(OSError, ValueError):  # It has ended, or was closed.
-                each.kill()
+                process.kill()
         return len(killable)
 
     return kill

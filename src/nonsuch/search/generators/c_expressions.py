@@ -18,9 +18,9 @@ def expression(
     follows the number of bits. Only words of 32 `bits` can be swapped.
     """
     if rotation := rotation_of(operation):
-        return _rotated(rotation, operands[0], right, unit, bits)
+        return _rotation_text(rotation, operands[0], right, unit, bits)
     if operation == "swap":
-        return _swapped(operands[0], right, unit)
+        return _byte_swap_text(operands[0], right, unit)
     if operation == "choose":
         e, f, g = operands
         return f"{g} ^ ({e} & ({f} ^ {g}))"
@@ -33,14 +33,14 @@ def expression(
     return f"{first} {_SIGNS[operation]} {second}"
 
 
-def _swapped(word: str, right: str, unit: str) -> str:
+def _byte_swap_text(word: str, right: str, unit: str) -> str:
     outer = f"({word} << 24{unit}) | ({word} {right} 24{unit})"
     second = f"({word} & 0xff00{unit}) << 8{unit}"
     third = f"({word} {right} 8{unit}) & 0xff00{unit}"
     return f"{outer} | ({second}) | ({third})"
 
 
-def _rotated(rotation: Rotation, word: str, right: str, unit: str, bits: int) -> str:
+def _rotation_text(rotation: Rotation, word: str, right: str, unit: str, bits: int) -> str:
     terms = [
         f"(({word} {right} {n}{unit}) | ({word} << {bits - n}{unit}))" for n in rotation.counts
     ]

@@ -30,7 +30,7 @@ from typing import ClassVar
 from nonsuch.errors import KernelUnavailable
 from nonsuch.search.backends import feature_groups, host_processor
 from nonsuch.search.generators import jit, layout
-from nonsuch.search.generators.graph import Graph, Kind
+from nonsuch.search.generators.graph import Graph, NodeKind
 from nonsuch.search.generators.hashes import DOUBLE, algorithm_of
 from nonsuch.search.generators.hashes.algorithm import (
     Algorithm,
@@ -42,8 +42,8 @@ from nonsuch.search.generators.message_plan import (
     WIDE_VECTOR_BITS,
     PlanCode,
     Plans,
-    as_ranked,
-    end_of,
+    block_end,
+    in_rank_order,
     packed,
     word_of_block,
 )
@@ -94,16 +94,16 @@ class GeneralCode:
         processor = host_processor()
         self.lacks_sha = algorithm.whole is SHA256 and "sha" in feature_groups()
         """Whether kernels have SHA instructions, which this code does not use."""
-        self._functions = jit.compile_functions(self._module(), processor, self.prototypes)
+        self._functions = jit.compile_functions(self._module_ir(), processor, self.prototypes)
         self._narrow = self._wide = self._functions["candidates"]
         if self.may_be_wide and "avx512" in feature_groups():
             module, wanted = wide_module(algorithm), {"candidates": self.prototypes["candidates"]}
             self._wide = jit.compile_functions(module, processor, wanted)["candidates"]
         # Of the object, not of the class, so that it is forgotten with the code.
-        self.after_prefix = functools.lru_cache(PREFIXES_KEPT_MAX)(self._after_prefix)
-        names = algorithm.name, *(name for name, each in DOUBLE.items() if each is algorithm)
+        self.after_prefix = functools.lru_cache(PREFIXES_KEPT_MAX)(self._prefix_midstate)
+        names = algorithm.name, *(name for name, inner in DOUBLE.items() if inner is algorithm)
         for probe, name in product(_PROBES, names):
-            if not self._is_right(replace(probe, hash=name), _PROBED):
+            if not self._agrees_with_hashlib(replace(probe, hash=name), _PROBED):
                 raise KernelUnavailable("the generated code does not hash as hashlib does")
 
     @staticmethod
@@ -131,17 +131,17 @@ class GeneralCode:
             start = end
         return found[:count].tolist()
 
-    def _module(self) -> str:
+    def _module_ir(self) -> str:
         return general_module(self._algorithm)
 
-    def _after_prefix(self, prefix: bytes) -> State:
+    def _prefix_midstate(self, prefix: bytes) -> State:
         """The midstate after the prefix's whole blocks."""
         state = array(self._algorithm.word_form, self._algorithm.initial)
         count = len(prefix) // self._algorithm.block_size
         self._functions["midstate"](state.buffer_info()[0], prefix, count)
         return tuple(state)
 
-    def _is_right(self, puzzle: Puzzle, nonces: range) -> bool:
+    def _agrees_with_hashlib(self, puzzle: Puzzle, nonces: range) -> bool:
         """Whether it finds the lower half of these nonces, as the library does."""
         words = {nonce: layout.word_of(puzzle, puzzle.digest(nonce)) for nonce in nonces}
         limit = sorted(words.values())[len(nonces) // 2]
@@ -158,15 +158,15 @@ def general_module(algorithm: Algorithm) -> str:
         *vector_declarations(1, algorithm.bits),
         *block_function("compress_one", algorithm, 1),
     )
-    return _module(algorithm, VECTOR_BITS, [*one_lane, *_midstate_function(algorithm)])
+    return _assemble_module(algorithm, VECTOR_BITS, [*one_lane, *_midstate_function(algorithm)])
 
 
 def wide_module(algorithm: Algorithm) -> str:
     """LLVM IR of `candidates` alone, for AVX-512."""
-    return _module(algorithm, WIDE_VECTOR_BITS, [])
+    return _assemble_module(algorithm, WIDE_VECTOR_BITS, [])
 
 
-def _module(algorithm: Algorithm, vector_bits: int, more: list[str]) -> str:
+def _assemble_module(algorithm: Algorithm, vector_bits: int, more: list[str]) -> str:
     lanes, bits = vector_bits // algorithm.bits, algorithm.bits
     lines = [
         *vector_declarations(lanes, bits),
@@ -189,7 +189,7 @@ def _midstate_function(algorithm: Algorithm) -> list[str]:
         with code.repeat(count) as index:
             value = word_of_block(code, algorithm, "%blocks", block, index)
             code.store(word, value, code.element(word, words, index), algorithm.word_size)
-        hashed = code.set(f"trunc i64 {end_of(code, algorithm, block)} to i32")
+        hashed = code.set(f"trunc i64 {block_end(code, algorithm, block)} to i32")
         code.lines.append(f"call void @compress_one(ptr %state, ptr {words}, i32 {hashed}, i32 0)")
     return code.function("void @midstate(ptr %state, ptr %blocks, i64 %count)")
 
@@ -213,14 +213,14 @@ def _candidates_function(algorithm: Algorithm, vector_bits: int) -> list[str]:
             code.write_lanes(code.set(f"sub i64 {index}, {begin}"))
             code.hash_lanes()
             nonce = code.set(f"add i64 %first, {code.set(f'sub i64 {index}, {skipped}')}")
-            _note_candidates(code, nonce, code.set(f"sub i64 {end}, {index}"), total, row_index)
+            _emit_found_stores(code, nonce, code.set(f"sub i64 {end}, {index}"), total, row_index)
     arguments = "ptr %plan, ptr %table, i64 %first, i64 %count, i32 %limit, ptr %found, i64 %room"
     return code.function(f"i64 @candidates({arguments})", f"i64 {code.load('i64', total)}")
 
 
-def _note_candidates(code: PlanCode, first: str, count: str, total: str, outer: str) -> None:
+def _emit_found_stores(code: PlanCode, first: str, count: str, total: str, outer: str) -> None:
     """Those among the first `count` lanes. Leaves the `outer` loop if there is no more room."""
-    flags = code.low_bits(_leading_word(code), code.splat("i32", "%limit", code.lanes))
+    flags = code.low_bits(_emit_leading_word(code), code.splat("i32", "%limit", code.lanes))
     flags = code.set(f"zext i{code.lanes} {flags} to i64")
     with code.when(code.set(f"icmp ne i64 {flags}, 0")), code.repeat(code.lanes) as lane:
         code.break_if(code.set(f"icmp eq i64 {lane}, {count}"), lane)
@@ -232,9 +232,9 @@ def _note_candidates(code: PlanCode, first: str, count: str, total: str, outer: 
         code.break_if(code.set(f"icmp eq i64 {after}, %room"), outer)
 
 
-def _leading_word(code: PlanCode) -> str:
+def _emit_leading_word(code: PlanCode) -> str:
     algorithm, graph = code.algorithm, Graph(bits=code.bits)
-    state = graph.inputs(Kind.VARYING, "state", len(algorithm.initial))
-    little, offset = (graph.input(Kind.UNIFORM, f"{name} 0") for name in ("little", "offset"))
-    word = as_ranked(little.choose(last_bytes(algorithm, state), first_bytes(algorithm, state)))
+    state = graph.inputs(NodeKind.VARYING, "state", len(algorithm.initial))
+    little, offset = (graph.input(NodeKind.UNIFORM, f"{name} 0") for name in ("little", "offset"))
+    word = in_rank_order(little.choose(last_bytes(algorithm, state), first_bytes(algorithm, state)))
     return code.write(graph, [(word + offset).operand()], code.read)[0][0]

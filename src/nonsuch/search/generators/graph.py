@@ -58,7 +58,7 @@ def rotation_of(operation: str) -> Rotation | None:
     return Rotation(int(numbers[0]), (*map(int, numbers[1:]),)) if name == "rotate" else None
 
 
-def _fold(operation: str, words: Sequence[int], bits: int) -> int:
+def _fold_constants(operation: str, words: Sequence[int], bits: int) -> int:
     """What an operation gives on constants."""
     mask = (1 << bits) - 1
     if rotation := rotation_of(operation):
@@ -79,17 +79,17 @@ def _fold(operation: str, words: Sequence[int], bits: int) -> int:
     return {"add": a + b & mask, "xor": a ^ b, "and": a & b, "or": a | b}[operation]
 
 
-class Kind(Enum):
+class NodeKind(Enum):
     """When a node's value is known: once a row, or per lane. (Constants are plain integers.)"""
 
     UNIFORM = "uniform"
     VARYING = "varying"
 
 
-class Node(NamedTuple):
+class GraphNode(NamedTuple):
     """One operation of the graph; `operands` are literals or earlier nodes."""
 
-    kind: Kind
+    kind: NodeKind
     operation: str
     operands: tuple[Operand, ...]
 
@@ -97,7 +97,7 @@ class Node(NamedTuple):
 class Reference(NamedTuple):
     """A pointer to a node, with the node's kind, which is needed often."""
 
-    kind: Kind
+    kind: NodeKind
     node: int
 
 
@@ -106,7 +106,7 @@ Operand = int | Reference
 
 def is_varying(operand: Operand) -> TypeGuard[Reference]:
     """Whether it differs from lane to lane."""
-    return isinstance(operand, Reference) and operand.kind is Kind.VARYING
+    return isinstance(operand, Reference) and operand.kind is NodeKind.VARYING
 
 
 class Loop(NamedTuple):
@@ -141,27 +141,27 @@ class Graph:
     keeps_loops: bool = False
     """Whether `repeat` makes a loop. Otherwise it writes all passes out."""
 
-    nodes: list[Node] = field(default_factory=list)
+    nodes: list[GraphNode] = field(default_factory=list)
     loops: dict[str, Loop] = field(default_factory=dict)
     """By the operation of their nodes."""
 
     _shared: dict[tuple[str, tuple[Operand, ...]], Reference] = field(default_factory=dict)
 
-    def input(self, kind: Kind, name: str) -> Word:
+    def input(self, kind: NodeKind, name: str) -> Word:
         """An input by name; asking twice gives the same node."""
-        return self.word(self._node(kind, name, ()))
+        return self.word(self._intern_node(kind, name, ()))
 
-    def inputs(self, kind: Kind, source: str, count: int, first: int = 0) -> list[Word]:
+    def inputs(self, kind: NodeKind, source: str, count: int, first: int = 0) -> list[Word]:
         """Inputs that are numbered from `first` on."""
         return [self.input(kind, f"{source} {first + index}") for index in range(count)]
 
     def loop(
-        self, one: Pass, words: Sequence[Word], values: Sequence[Word], width: int
+        self, run_pass: Pass, words: Sequence[Word], values: Sequence[Word], width: int
     ) -> list[Word]:
         """The words after a `Loop`. Without `values`, the passes are the blocks of a job's tail."""
         body = Graph(self.ternary, self.bits, self.keeps_loops)
-        before = body.inputs(Kind.VARYING, "word", len(words))
-        after = one(before, body.inputs(Kind.VARYING, "value", width))
+        before = body.inputs(NodeKind.VARYING, "word", len(words))
+        after = run_pass(before, body.inputs(NodeKind.VARYING, "value", width))
         operation = f"loop {len(self.loops)}"
         self.loops[operation] = Loop(body, [*map(Word.operand, after)], width)
         node = self.apply(operation, *map(Word.operand, (*words, *values)))
@@ -177,17 +177,19 @@ class Graph:
         """The result of an operation: a number if all operands are numbers."""
         literals = [operand for operand in operands if isinstance(operand, int)]
         if len(literals) == len(operands):
-            return _fold(operation, literals, self.bits)
+            return _fold_constants(operation, literals, self.bits)
         if operation in ("add", "xor") and 0 in literals:
             return next(operand for operand in operands if operand != 0)
         varying = any(map(is_varying, operands))
-        return self._node(Kind.VARYING if varying else Kind.UNIFORM, operation, operands)
+        return self._intern_node(
+            NodeKind.VARYING if varying else NodeKind.UNIFORM, operation, operands
+        )
 
     def total(self, first: Reference | None, second: Reference | None) -> Reference | None:
         """The sum of two nodes of one kind, either of which may be missing."""
         if first is None or second is None:
             return first or second
-        return self._node(first.kind, "add", (first, second))
+        return self._intern_node(first.kind, "add", (first, second))
 
     def live(self, *outputs: Operand) -> list[int]:
         """Indices of the nodes that any of `outputs` depends on, ascending."""
@@ -210,10 +212,10 @@ class Graph:
         inputs, used = set(), set()
         for index in self.live(output):
             node = self.nodes[index]
-            nodes = {each.node for each in node.operands if isinstance(each, Reference)}
+            nodes = {operand.node for operand in node.operands if isinstance(operand, Reference)}
             if node.operation.startswith("low "):
                 inputs.add(index)
-            elif nodes and all(each in alone or each in inputs for each in nodes):
+            elif nodes and all(source in alone or source in inputs for source in nodes):
                 alone[index] = None
             else:
                 used |= nodes
@@ -222,19 +224,21 @@ class Graph:
     def census(self, output: Reference) -> Counter[str]:
         """How many varying operations of each name one batch costs, inputs not counted."""
         live = (self.nodes[index] for index in self.live(output))
-        return Counter(n.operation for n in live if n.kind is Kind.VARYING and n.operands)
+        return Counter(n.operation for n in live if n.kind is NodeKind.VARYING and n.operands)
 
-    def _node(self, kind: Kind, operation: str, operands: tuple[Operand, ...]) -> Reference:
+    def _intern_node(
+        self, kind: NodeKind, operation: str, operands: tuple[Operand, ...]
+    ) -> Reference:
         if operation in ("add", "xor", "and", "or"):
-            operands = tuple(sorted(operands, key=_order))
+            operands = tuple(sorted(operands, key=_operand_sort_key))
         key = operation, operands
         if key not in self._shared:
             self._shared[key] = Reference(kind, len(self.nodes))
-            self.nodes.append(Node(kind, operation, operands))
+            self.nodes.append(GraphNode(kind, operation, operands))
         return self._shared[key]
 
 
-def _order(operand: Operand) -> tuple[int, int]:
+def _operand_sort_key(operand: Operand) -> tuple[int, int]:
     """Commuting operands are sorted, so that equal operations are equal nodes; literals last."""
     return (1, operand) if isinstance(operand, int) else (0, operand.node)
 
@@ -256,13 +260,13 @@ class Word:
         return Word(graph, (self.constant + other.constant) % (1 << graph.bits), uniform, varying)
 
     def __xor__(self, other: Word | int) -> Word:
-        return self._with("xor", other)
+        return self._apply_operation("xor", other)
 
     def __and__(self, other: Word | int) -> Word:
-        return self._with("and", other)
+        return self._apply_operation("and", other)
 
     def __or__(self, other: Word | int) -> Word:
-        return self._with("or", other)
+        return self._apply_operation("or", other)
 
     def __invert__(self) -> Word:
         return self ^ -1
@@ -280,7 +284,7 @@ class Word:
 
     def right(self, *counts: int, shift: int = 0) -> Word:
         """Rotated to the right. With more numbers, the exclusive or of all results (`Rotation`)."""
-        return self._with(" ".join(map(str, ("rotate", shift, *counts))))
+        return self._apply_operation(" ".join(map(str, ("rotate", shift, *counts))))
 
     def left(self, count: int) -> Word:
         """Rotated to the left."""
@@ -288,21 +292,21 @@ class Word:
 
     def swapped(self) -> Word:
         """With its bytes in the other order."""
-        return self._with("swap")
+        return self._apply_operation("swap")
 
     def choose(self, ones: Word, zeros: Word) -> Word:
         """The bits of `ones` where this word has a one, and otherwise those of `zeros`."""
-        return self._with("choose", ones, zeros)
+        return self._apply_operation("choose", ones, zeros)
 
     def majority(self, b: Word, c: Word) -> Word:
         """Three operations if `self ^ b` serves the next round too; one with ternary logic."""
         if self.graph.ternary:
-            return self._with("majority", b, c)
+            return self._apply_operation("majority", b, c)
         return (self ^ b) & (c ^ b) ^ b
 
-    def _with(self, operation: str, *others: Word | int) -> Word:
-        words = (self.graph.word(each) if isinstance(each, int) else each for each in others)
-        operands = [each.operand() for each in (self, *words)]
+    def _apply_operation(self, operation: str, *others: Word | int) -> Word:
+        words = (self.graph.word(term) if isinstance(term, int) else term for term in others)
+        operands = [word.operand() for word in (self, *words)]
         return self.graph.word(self.graph.apply(operation, *operands))
 
 
@@ -318,7 +322,7 @@ def parity(*words: Word) -> Word:
 
 
 def repeat(
-    one: Pass, words: Sequence[Word], values: Sequence[Word | int], width: int
+    run_pass: Pass, words: Sequence[Word], values: Sequence[Word | int], width: int
 ) -> list[Word]:
     """The words after one pass for each `width` of the values, such as the constants of rounds.
 
@@ -326,9 +330,9 @@ def repeat(
     should trace its first and last rounds itself, if they need less work than the others.
     """
     graph = words[0].graph
-    given = [graph.word(each) if isinstance(each, int) else each for each in values]
+    inputs = [graph.word(value) if isinstance(value, int) else value for value in values]
     if graph.keeps_loops:
-        return graph.loop(one, words, given, width)
-    for first in range(0, len(given), width):
-        words = one(words, given[first : first + width])
+        return graph.loop(run_pass, words, inputs, width)
+    for first in range(0, len(inputs), width):
+        words = run_pass(words, inputs[first : first + width])
     return [*words]

@@ -54,7 +54,10 @@ class Code:
 
     def table(self, kind: str, numbers: Sequence[int]) -> str:
         """The address of these constants. Its name is global, so `letter` must be unique."""
-        name, elements = f"@{next(self._names)}", ", ".join(f"{kind} {each}" for each in numbers)
+        name, elements = (
+            f"@{next(self._names)}",
+            ", ".join(f"{kind} {number}" for number in numbers),
+        )
         content = f"[{len(numbers)} x {kind}] [{elements}]"
         self.tables.append(f"{name} = private constant {content}, align 64")
         return name
@@ -83,7 +86,7 @@ class Code:
         name = next(self._names)
         self.lines += [f"br i1 {condition}, label %{name}, label %{name}.done", f"{name}:"]
         yield
-        self._enter(f"{name}.done")
+        self._begin_block(f"{name}.done")
 
     @contextmanager
     def repeat(
@@ -95,12 +98,12 @@ class Code:
         the start of a pass; replace them with those at its end.
         """
         name, carried = next(self._names), carried or []
-        self._enter(f"{name}.before")
-        self._enter(name)
+        self._begin_block(f"{name}.before")
+        self._begin_block(name)
         top, first = len(self.lines), [*carried]
-        carried[:] = names = [f"%{name}.{place}" for place in range(len(first))]
+        carried[:] = names = [f"%{name}.{slot}" for slot in range(len(first))]
         yield (index := f"%{name}.index")
-        self._enter(f"{name}.end")
+        self._begin_block(f"{name}.end")
         after = self.set(f"add i64 {index}, {step}")
         more = self.set(f"icmp ult i64 {after}, {stop}")
         self.lines += [f"br i1 {more}, label %{name}, label %{name}.done", f"{name}.done:"]
@@ -127,5 +130,5 @@ class Code:
         body = "entry:", *self.entry, *self.lines, f"ret {result}"
         return [*self.tables, f"define {head} #0 {{", *body, "}"]
 
-    def _enter(self, block: str) -> None:
+    def _begin_block(self, block: str) -> None:
         self.lines += [f"br label %{block}", f"{block}:"]

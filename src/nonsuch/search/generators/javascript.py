@@ -14,7 +14,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from nonsuch.search.generators.c_expressions import expression
-from nonsuch.search.generators.graph import Kind, Node, Operand, Reference
+from nonsuch.search.generators.graph import GraphNode, NodeKind, Operand, Reference
 from nonsuch.search.generators.hashes.sha256 import SHA256
 from nonsuch.search.generators.simd128 import KEPT_WORD, input_word
 from nonsuch.search.generators.trace import Layout, trace_block
@@ -34,7 +34,7 @@ _ONE_BLOCK = Layout(blocks=1, vary=(), double=False, last_word=False)
 
 def javascript_source(layout: Layout) -> str:
     """The script for this layout."""
-    return _Script(layout).text()
+    return _ScriptWriter(layout).text()
 
 
 def block_source() -> str:
@@ -45,22 +45,26 @@ def block_source() -> str:
     graph, outputs = trace_block(SHA256)
     live = graph.live(*outputs)
     starts = range(0, len(live), BLOCK_STEP_NODES_MAX)
-    body = [f"words[{n}] = {_name(each)};" for n, each in enumerate(outputs, _STATE_AFTER_WORD)]
+    body = [
+        f"words[{n}] = {_operand_text(word)};" for n, word in enumerate(outputs, _STATE_AFTER_WORD)
+    ]
     used: set[Operand] = set(outputs)
     functions = []
     for start in reversed(starts):  # Each step gets what it and the later ones use as arguments.
         step = {index: graph.nodes[index] for index in live[start : start + BLOCK_STEP_NODES_MAX]}
         used.update(operand for node in step.values() for operand in node.operands)
-        earlier = {each.node for each in used if isinstance(each, Reference)} & {*live[:start]}
+        earlier = {operand.node for operand in used if isinstance(operand, Reference)} & {
+            *live[:start]
+        }
         arguments = ", ".join(["words", *(f"v{index}" for index in sorted(earlier))])
-        values = [f"const v{n} = {_expression(node, _ONE_BLOCK)};" for n, node in step.items()]
+        values = [f"const v{n} = {_node_expression(node, _ONE_BLOCK)};" for n, node in step.items()]
         functions += [f"const step{start} = ({arguments}) => {{", *values, *body, "};"]
         body = [f"step{start}({arguments});"]
     first = ['"use strict";', f"self.initialState = {[*SHA256.initial]};"]
     return "\n".join([*first, "{", *functions, "self.compress = step0;", "}\n"])
 
 
-class _Script:
+class _ScriptWriter:
     """Writes `scan`, and a function for each step after the first."""
 
     def __init__(self, layout: Layout) -> None:
@@ -68,24 +72,28 @@ class _Script:
         self._layout = layout
         self._nodes = graph.nodes
         live = graph.live(self._output)
-        self._uniform = [index for index in live if graph.nodes[index].kind is Kind.UNIFORM]
-        varying = [index for index in live if graph.nodes[index].kind is Kind.VARYING]
+        self._uniform = [index for index in live if graph.nodes[index].kind is NodeKind.UNIFORM]
+        varying = [index for index in live if graph.nodes[index].kind is NodeKind.VARYING]
         starts = range(0, len(varying), STEP_NODES_MAX)
         self._steps = [varying[start : start + STEP_NODES_MAX] for start in starts]
-        kept = sorted({node for step in self._steps[1:] for node in self._needed(step)})
-        self._places = {node: KEPT_WORD + place for place, node in enumerate(kept)}
+        kept = sorted({node for step in self._steps[1:] for node in self._earlier_nodes_used(step)})
+        self._memory_words = {node: KEPT_WORD + index for index, node in enumerate(kept)}
 
     def text(self) -> str:
         """The whole script. Its names are in a block, so that another script may have the same."""
         lines = [
             '"use strict";',
             "{",
-            *(line for number in range(1, len(self._steps)) for line in self._function(number)),
+            *(
+                line
+                for number in range(1, len(self._steps))
+                for line in self._step_function(number)
+            ),
             "self.scan = (words, lane, stop, limit) => {",
-            *self._values(self._uniform),
+            *self._step_statements(self._uniform),
             "for (; lane < stop; lane++) {",
-            *self._values(self._steps[0]),
-            f"if ({self._result(0)} <= limit) break;",
+            *self._step_statements(self._steps[0]),
+            f"if ({self._result_expression(0)} <= limit) break;",
             "}",
             "return lane;",
             "};",
@@ -93,38 +101,48 @@ class _Script:
         ]
         return "\n".join(lines)
 
-    def _function(self, number: int) -> list[str]:
+    def _step_function(self, number: int) -> list[str]:
         step = self._steps[number]
         return [
             f"const step{number} = (words, lane) => {{",
-            *(f"const v{node} = words[{self._places[node]}];" for node in self._needed(step)),
-            *self._values(step),
-            f"return {self._result(number)};",
+            *(
+                f"const v{node} = words[{self._memory_words[node]}];"
+                for node in self._earlier_nodes_used(step)
+            ),
+            *self._step_statements(step),
+            f"return {self._result_expression(number)};",
             "};",
         ]
 
-    def _needed(self, step: Sequence[int]) -> list[int]:
+    def _earlier_nodes_used(self, step: Sequence[int]) -> list[int]:
         """The nodes of earlier steps that this one uses."""
         operands = (operand for index in step for operand in self._nodes[index].operands)
         used = {operand.node for operand in operands if isinstance(operand, Reference)}
         return sorted(used.difference(step))
 
-    def _values(self, step: Sequence[int]) -> list[str]:
+    def _step_statements(self, step: Sequence[int]) -> list[str]:
         """Compute these nodes, and keep those that later steps need."""
         return [
-            *(f"const v{node} = {_expression(self._nodes[node], self._layout)};" for node in step),
-            *(f"words[{self._places[node]}] = v{node};" for node in step if node in self._places),
+            *(
+                f"const v{node} = {_node_expression(self._nodes[node], self._layout)};"
+                for node in step
+            ),
+            *(
+                f"words[{self._memory_words[node]}] = v{node};"
+                for node in step
+                if node in self._memory_words
+            ),
         ]
 
-    def _result(self, number: int) -> str:
+    def _result_expression(self, number: int) -> str:
         """What the limit is compared with, as a number that is not negative."""
         if number < len(self._steps) - 1:
             return f"step{number + 1}(words, lane)"
-        return f"({_name(self._output)} >>> 0)"
+        return f"({_operand_text(self._output)} >>> 0)"
 
 
-def _expression(node: Node, layout: Layout) -> str:
-    operands = [_name(operand) for operand in node.operands]
+def _node_expression(node: GraphNode, layout: Layout) -> str:
+    operands = [_operand_text(operand) for operand in node.operands]
     if not operands:
         lane = " + lane" if node.operation.startswith("low ") else ""
         return f"words[{input_word(node.operation, layout)}{lane}]"
@@ -132,6 +150,6 @@ def _expression(node: Node, layout: Layout) -> str:
     return f"{text} | 0" if node.operation == "add" else text
 
 
-def _name(operand: Operand) -> str:
+def _operand_text(operand: Operand) -> str:
     """Literals are signed, as the results of the operators are."""
     return str(operand - (operand >> 31 << 32)) if isinstance(operand, int) else f"v{operand.node}"

@@ -16,7 +16,7 @@ from typing import Protocol, TypeVar, cast
 
 from nonsuch.errors import KernelUnavailable
 from nonsuch.search.cache import read_cache, write_cache
-from nonsuch.search.generators.scan_loop import FUNCTION_NAME, Job
+from nonsuch.search.generators.scan_loop import FUNCTION_NAME, ScanJob
 from nonsuch.system import processors
 
 OPTIONS = {"opt": 2, **processors.CODE_MODEL}
@@ -41,7 +41,7 @@ Scan = Callable[[object], int]
 
 F = TypeVar("F")
 
-_SCAN_PROTOTYPE = ctypes.CFUNCTYPE(ctypes.c_int32, ctypes.POINTER(Job))
+_SCAN_PROTOTYPE = ctypes.CFUNCTYPE(ctypes.c_int32, ctypes.POINTER(ScanJob))
 
 _observers: list[Callable[[], None]] = []
 
@@ -49,7 +49,7 @@ _observers: list[Callable[[], None]] = []
 @functools.cache
 def compiler_version() -> str:
     """llvmlite's and LLVM's versions. Raises `KernelUnavailable` where there is no llvmlite."""
-    binding = _binding()
+    binding = _load_llvm()
     import llvmlite
 
     llvm = ".".join(map(str, binding.llvm_version_info))
@@ -59,8 +59,8 @@ def compiler_version() -> str:
 @functools.cache
 def host_model() -> str:
     """LLVM's name for the host's processor. Raises `KernelUnavailable`."""
-    binding = _binding()
-    return str(binding.get_host_cpu_name()) if processors.is_described() else "generic"
+    binding = _load_llvm()
+    return str(binding.get_host_cpu_name()) if processors.can_read_model() else "generic"
 
 
 def target_model() -> str:
@@ -75,13 +75,13 @@ def host_features() -> Mapping[str, bool]:
 
     Raises `KernelUnavailable`.
     """
-    binding = _binding()
-    found = processors.told_features() or binding.get_host_cpu_features()
-    return {str(name): bool(has) for name, has in found.items()}
+    binding = _load_llvm()
+    features = processors.reported_features() or binding.get_host_cpu_features()
+    return {str(name): bool(has) for name, has in features.items()}
 
 
 @functools.cache
-def _binding() -> ModuleType:
+def _load_llvm() -> ModuleType:
     if reason := processors.why_no_new_code():
         raise KernelUnavailable(reason)
     try:
@@ -106,16 +106,16 @@ def compile_functions(
     ir: str, processor: Processor, prototypes: Mapping[str, Callable[[int], F]]
 ) -> dict[str, F]:
     """Functions of the module by name, likewise. Each prototype is a function type of `ctypes`."""
-    binding = _binding()
-    engine = binding.create_mcjit_compiler(parse(_EMPTY_MODULE), _host_machine(processor))
-    engine.add_object_file(binding.ObjectFileRef.from_data(_object(ir, processor)))
+    binding = _load_llvm()
+    engine = binding.create_mcjit_compiler(parse(_EMPTY_MODULE), _target_machine(processor))
+    engine.add_object_file(binding.ObjectFileRef.from_data(_cached_object_code(ir, processor)))
     engine.finalize_object()
     functions = {}
     for name, prototype in prototypes.items():
         function = prototype(engine.get_function_address(name))
         # The engine owns the code and must live as long as this does.
         function.engine = engine  # type: ignore[attr-defined]
-        functions[name] = cast("F", _observable(cast("_Function", function)))
+        functions[name] = cast("F", _with_observers(cast("_Function", function)))
     return functions
 
 
@@ -133,7 +133,7 @@ class _Function(Protocol):
     def __call__(self, *arguments: object) -> object: ...
 
 
-def _observable(function: _Function) -> _Function:
+def _with_observers(function: _Function) -> _Function:
     @functools.wraps(function, updated=())
     def call(*arguments: object) -> object:
         if not _observers:
@@ -149,9 +149,11 @@ def _observable(function: _Function) -> _Function:
     return call
 
 
-def _object(ir: str, processor: Processor) -> bytes:
+def _cached_object_code(ir: str, processor: Processor) -> bytes:
     """The code of a module, from disk if it is there."""
-    system = _binding().get_default_triple()  # Machines that share a home folder may differ in it.
+    system = (
+        _load_llvm().get_default_triple()
+    )  # Machines that share a home folder may differ in it.
     key = repr((ir, processor, compiler_version(), system, OPTIONS))
     code = read_cache("code", key)
     if code is None:
@@ -165,24 +167,24 @@ def _object(ir: str, processor: Processor) -> bytes:
 
 def emit_object(ir: str, processor: Processor) -> bytes:
     """Compile a module for a processor of the host's architecture."""
-    return _host_machine(processor).emit_object(parse(ir))
+    return _target_machine(processor).emit_object(parse(ir))
 
 
 def parse(ir: str) -> object:
     """llvmlite's module for this text. Raises `RuntimeError` if the text is invalid."""
-    module = _binding().parse_assembly(ir, _context())
+    module = _load_llvm().parse_assembly(ir, _llvm_context())
     module.verify()
     return module
 
 
 @functools.cache
-def _context() -> object:
+def _llvm_context() -> object:
     """A context of LLVM that knows the type `ptr`.
 
     The contexts of llvmlite 0.44 have only typed pointers. Its public switch is for the whole
     process, so it would also change the code of numba.
     """
-    binding = _binding()
+    binding = _load_llvm()
     if binding.llvm_version_info >= _ONLY_OPAQUE_POINTERS:
         return binding.get_global_context()
     # This class never frees the context, which must live longer than all its modules.
@@ -195,8 +197,8 @@ class _TargetMachine(Protocol):
     def emit_object(self, module: object) -> bytes: ...
 
 
-def _host_machine(processor: Processor) -> _TargetMachine:
-    target = _binding().Target.from_default_triple()
+def _target_machine(processor: Processor) -> _TargetMachine:
+    target = _load_llvm().Target.from_default_triple()
     machine: _TargetMachine = target.create_target_machine(
         cpu=processor.model, features=processor.features, jit=True, **OPTIONS
     )

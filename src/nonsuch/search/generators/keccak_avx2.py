@@ -20,12 +20,12 @@ import functools
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 
-from nonsuch.search.generators.graph import Graph, Kind, Operand, Word, is_varying
+from nonsuch.search.generators.graph import Graph, NodeKind, Operand, Word, is_varying
 from nonsuch.search.generators.hashes import keccak
-from nonsuch.search.generators.hashes.algorithm import Block
+from nonsuch.search.generators.hashes.algorithm import WordBlock
 from nonsuch.search.generators.ir import Value, vector_of
 from nonsuch.search.generators.lanes import LaneScan
-from nonsuch.search.generators.scan_loop import frame
+from nonsuch.search.generators.scan_loop import scan_module
 from nonsuch.search.generators.trace import Layout
 from nonsuch.search.generators.vector_ir import Names, vector_attributes, vector_declarations
 
@@ -59,15 +59,15 @@ def sliced_module(layout: Layout) -> str:
     assert layout.blocks == 1, "the states between blocks are not written"
     absorbed: list[Word] = []
 
-    def compress(state: Sequence[Word], block: Block) -> list[Word]:
+    def compress(state: Sequence[Word], block: WordBlock) -> list[Word]:
         absorbed.extend(keccak.absorbed(state, block))
-        return state[0].graph.inputs(Kind.VARYING, "digest", len(state))
+        return state[0].graph.inputs(NodeKind.VARYING, "digest", len(state))
 
     graph, output = replace(layout, algorithm=replace(layout.algorithm, compress=compress)).traced()
     scan = _SlicedScan(layout, graph)
     scan.permute([word.operand() for word in absorbed])
     candidate = scan.set(f"icmp ne i{BATCH} {scan.low_lanes(output)}, 0")
-    return frame(
+    return scan_module(
         entry=scan.entry,
         uniform=scan.uniform,
         varying=scan.varying,
@@ -83,10 +83,10 @@ class _SlicedScan(LaneScan):
 
     def __init__(self, layout: Layout, graph: Graph) -> None:
         super().__init__(layout, graph, BATCH, ways=1)
-        self._constants = self.table("i8", _uniform_bytes(keccak.CONSTANTS))
+        self._constants = self.table("i8", _sliced_constants(keccak.CONSTANTS))
 
     def permute(self, words: Sequence[Operand]) -> None:
-        """Write all rounds but the last, of which `_input` computes only what the graph needs."""
+        """Write all rounds but the last, of which `_load_input` computes only what the graph needs."""
         self.emit(self._graph.live(*words))
         first, *others = (self.local(_WORD, _THETA + 5) for _ in range(3))
         self.lines = self.uniform
@@ -100,57 +100,59 @@ class _SlicedScan(LaneScan):
         for index, word in enumerate(words):
             if is_varying(word):
                 self._store_sliced(self.name(word)[0], self.element(_WORD, first, index))
-        self._write_theta(first, functools.partial(self._parities, first))
+        self._write_theta(first, functools.partial(self._column_parities, first))
         states = [first, *others]
         with self.repeat(len(keccak.CONSTANTS) - 1, "ptr", states) as number:
             # With one of the first eight registers as its address, an instruction is shorter.
             old, new = (self.in_register("ptr", state, "R") for state in states[:2])
-            self._write_theta(new, functools.partial(self._round, old, new, number))
+            self._write_theta(new, functools.partial(self._emit_round, old, new, number))
             states[:] = new, states[2], new  # The first state serves the next batch too.
         self._last = states[0]
 
-    def _input(self, source: str, index: int) -> Names:
+    def _load_input(self, source: str, index: int) -> Names:
         if source != "digest":
-            return super()._input(source, index)
+            return super()._load_input(source, index)
         (row, column), at = divmod(index, 5), self.local(_WORD)
-        read, number = functools.partial(self._read, self._last), len(keccak.CONSTANTS) - 1
+        read, number = functools.partial(self._load_slice, self._last), len(keccak.CONSTANTS) - 1
         for z in range(_SLICES):
-            self._write(at, 0, z, self._row(read, number, row, z)[column])
+            self._store_slice(at, 0, z, self._emit_row(read, number, row, z)[column])
         return [self._load_joined(at)]
 
     # The rounds.
 
-    def _round(self, old: str, new: str, number: str, z: int) -> list[str]:
+    def _emit_round(self, old: str, new: str, number: str, z: int) -> list[str]:
         """Write one slice of the new state. Returns the parities of its columns."""
-        read = functools.cache(functools.partial(self._read, old))
+        read = functools.cache(functools.partial(self._load_slice, old))
         parities: list[str] = []
         for row in _ROWS:
-            words = self._row(read, number, row, z)
+            words = self._emit_row(read, number, row, z)
             for column, word in enumerate(words):
-                self._write(new, 5 * row + column, z, word)
+                self._store_slice(new, 5 * row + column, z, word)
             parities = [*map(self._xor, parities, words)] or words
             # Otherwise LLVM computes these later, and runs out of registers.
             parities = [self.in_register(_SLICE, parity) for parity in parities]
         return parities
 
-    def _row(self, read: _Read, number: Value, row: int, z: int) -> list[str]:
+    def _emit_row(self, read: _Read, number: Value, row: int, z: int) -> list[str]:
         """One slice of a row after the round `number`."""
         b = []
         for index in keccak.sources(row):
             moves, source = divmod(z - keccak.COUNTS[index], _SLICES)
             word = self._xor(read(_THETA + index % 5, source), read(index, source))
-            b.append(self._moved(word, moves))
+            b.append(self._rotate_bytes(word, moves))
         inverses = [self._xor(word, vector_of([-1] * _SLICE_SIZE, 8)) for word in b]
         words = [
             self._xor(b[x], self.set(f"and {_SLICE} {inverses[x - 4]}, {b[x - 3]}"))
             for x in range(5)
         ]
         if row == 0:
-            words[0] = self._xor(words[0], self._read(self._constants, number, z))
+            words[0] = self._xor(words[0], self._load_slice(self._constants, number, z))
         return words
 
-    def _parities(self, state: str, z: int) -> list[str]:
-        return [self._xor(*(self._read(state, 5 * y + x, z) for y in range(5))) for x in range(5)]
+    def _column_parities(self, state: str, z: int) -> list[str]:
+        return [
+            self._xor(*(self._load_slice(state, 5 * y + x, z) for y in range(5))) for x in range(5)
+        ]
 
     def _write_theta(self, state: str, parities_of: Callable[[int], list[str]]) -> None:
         """A slice of theta needs the parities of two slices. It is written when both are known."""
@@ -159,10 +161,10 @@ class _SlicedScan(LaneScan):
             moves, source = divmod(z - 1, _SLICES)
             below, own = parities(source), parities(z)
             for x in range(5):
-                word = self._xor(own[x - 1], self._moved(below[x - 4], moves))
-                self._write(state, _THETA + x, z, word)
+                word = self._xor(own[x - 1], self._rotate_bytes(below[x - 4], moves))
+                self._store_slice(state, _THETA + x, z, word)
 
-    def _moved(self, vector: str, count: int) -> str:
+    def _rotate_bytes(self, vector: str, count: int) -> str:
         """In each half, byte p is taken from byte p + `count`."""
         order = [byte - byte % _HALF + (byte + count) % _HALF for byte in range(_SLICE_SIZE)]
         return self.shuffle(_SLICE, vector, "poison", order)
@@ -170,24 +172,24 @@ class _SlicedScan(LaneScan):
     def _xor(self, *vectors: str) -> str:
         return functools.reduce(lambda a, b: self.set(f"xor {_SLICE} {a}, {b}"), vectors)
 
-    def _read(self, state: str, index: Value, z: int) -> str:
+    def _load_slice(self, state: str, index: Value, z: int) -> str:
         return self.load(_SLICE, self.cell(_SLICE, state, _SLICES, index, z), _SLICE_SIZE)
 
-    def _write(self, state: str, index: int, z: int, vector: str) -> None:
+    def _store_slice(self, state: str, index: int, z: int, vector: str) -> None:
         self.store(_SLICE, vector, self.cell(_SLICE, state, _SLICES, index, z), _SLICE_SIZE)
 
     # From one word in each lane to slices, and back.
 
     def _store_sliced(self, lanes: str, at: str) -> None:
-        word = self.set(f"bitcast {self.vector} {self._exchanged(lanes)} to {_WORD}")
+        word = self.set(f"bitcast {self.vector} {self._exchange_bits(lanes)} to {_WORD}")
         self.store(_WORD, self.shuffle(_WORD, word, "poison", _INTERLEAVED), at, _SLICE_SIZE)
 
     def _load_joined(self, at: str) -> str:
         order = [*map(_INTERLEAVED.index, range(len(_INTERLEAVED)))]
         word = self.shuffle(_WORD, self.load(_WORD, at, _SLICE_SIZE), "poison", order)
-        return self._exchanged(self.set(f"bitcast {_WORD} {word} to {self.vector}"))
+        return self._exchange_bits(self.set(f"bitcast {_WORD} {word} to {self.vector}"))
 
-    def _exchanged(self, lanes: str) -> str:
+    def _exchange_bits(self, lanes: str) -> str:
         """The `_EXCHANGES`, which undo themselves: each lane swaps half its bits with another."""
         for lane_bit, distance in _EXCHANGES:
             lower = sum(1 << bit for bit in range(_BITS) if not bit & distance)
@@ -195,12 +197,14 @@ class _SlicedScan(LaneScan):
             counts = [distance if lane & lane_bit else _BITS - distance for lane in range(BATCH)]
             kept = [lower << distance if lane & lane_bit else lower for lane in range(BATCH)]
             other = self.shuffle(self.vector, lanes, "poison", others)
-            other = self._call(f"llvm.fshr.v{BATCH}i64", (other, other, vector_of(counts, _BITS)))
-            lanes = self._operation("choose", (vector_of(kept, _BITS), lanes, other))
+            other = self._call_intrinsic(
+                f"llvm.fshr.v{BATCH}i64", (other, other, vector_of(counts, _BITS))
+            )
+            lanes = self._emit_operation("choose", (vector_of(kept, _BITS), lanes, other))
         return lanes
 
 
-def _uniform_bytes(words: Sequence[int]) -> list[int]:
+def _sliced_constants(words: Sequence[int]) -> list[int]:
     """The slices of words that are the same for all nonces."""
     bits = [_SLICES * (byte % _HALF) + z for z in range(_SLICES) for byte in range(_SLICE_SIZE)]
     return [-(word >> bit & 1) for word in words for bit in bits]

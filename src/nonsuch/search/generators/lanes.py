@@ -22,14 +22,14 @@ from nonsuch.search.generators.graph import (
     WORD_BITS,
     WORD_SIZE,
     Graph,
-    Kind,
     Loop,
+    NodeKind,
     Operand,
     Reference,
     is_varying,
 )
 from nonsuch.search.generators.hashes.sha256 import SHA256
-from nonsuch.search.generators.scan_loop import Job, frame
+from nonsuch.search.generators.scan_loop import ScanJob, scan_module
 from nonsuch.search.generators.trace import Layout
 from nonsuch.search.generators.vector_ir import (
     Names,
@@ -59,7 +59,7 @@ def lanes_module(layout: Layout, lanes: int, ways: int, ternary: bool) -> str:
     )
     scan = (LaneScan if layout.versions == 1 else _VersionsScan)(layout, graph, lanes, ways)
     candidate = scan.set(f"icmp ne i{lanes} {scan.low_lanes(output)}, 0")
-    return frame(
+    return scan_module(
         entry=scan.entry,
         uniform=scan.uniform,
         varying=scan.varying,
@@ -102,25 +102,25 @@ class LaneScan(Vectors):
         """Write these nodes. The operands of each must have been written before it."""
         for index in nodes:
             kind, operation, operands = self._graph.nodes[index]
-            self.lines = self.uniform if kind is Kind.UNIFORM else self.varying
+            self.lines = self.uniform if kind is NodeKind.UNIFORM else self.varying
             if index in self._tabled:
-                self._written[index] = self._derived(self._tabled.index(index))
+                self._written[index] = self._load_derived(self._tabled.index(index))
             elif operands:
                 self._written[index] = self.node(self._graph, index, self.name)
             else:
-                source, place = operation.split()
-                self._written[index] = self._input(source, int(place))
+                source, number = operation.split()
+                self._written[index] = self._load_input(source, int(number))
 
     def low_lanes(self, output: Reference) -> str:
         """Write all that the output needs. Returns a bit for each lane: whether a word is low."""
-        self.emit(self._needed(output))
-        return self._compared(output, "0")
+        self.emit(self._needed_nodes(output))
+        return self._compare_with_limit(output, "0")
 
-    def _needed(self, output: Reference) -> list[int]:
+    def _needed_nodes(self, output: Reference) -> list[int]:
         alone, self._tabled = self._graph.of_lanes(output)
         return sorted({*self._graph.live(output)}.difference(alone).union(self._tabled))
 
-    def _compared(self, output: Reference, flags: str) -> str:
+    def _compare_with_limit(self, output: Reference, flags: str) -> str:
         """`flags`, with the bits of the lanes whose word is not above the limit."""
         self.lines = self.uniform
         limit = self.splat("i32", "%limit", self.lanes)
@@ -129,49 +129,52 @@ class LaneScan(Vectors):
             flags = self.set(f"or i{self.lanes} {self.low_bits(word, limit)}, {flags}")
         return flags
 
-    def _input(self, source: str, index: int) -> Names:
+    def _load_input(self, source: str, index: int) -> Names:
         """Tables and jobs have 32 bits for each word, also if the function has more."""
         if source == "low":
             table = f"%low{self._layout.vary.index(index)}"
-            return [self._of_lanes(self.element("i32", table, lane)) for lane in self._first_lanes]
-        word = self.load("i32", self._address(source, index), WORD_SIZE)
+            return [
+                self._load_lane_words(self.element("i32", table, lane))
+                for lane in self._first_lanes
+            ]
+        word = self.load("i32", self._input_address(source, index), WORD_SIZE)
         word = self.set(f"zext i32 {word} to i64") if self.bits > WORD_BITS else word
         return [self.splat(self.word, word, self.lanes)] * self.ways
 
-    def _derived(self, column: int) -> Names:
+    def _load_derived(self, column: int) -> Names:
         width, names = DERIVED_GROUP * len(self._tabled), []
         for lane in self._first_lanes:
             group, member = (
                 self.set(f"{op} i64 {lane}, {DERIVED_GROUP}") for op in ("udiv", "urem")
             )
             first = self.cell("i32", "%derived", width, group, member)
-            names.append(self._of_lanes(self.element("i32", first, DERIVED_GROUP * column)))
+            names.append(self._load_lane_words(self.element("i32", first, DERIVED_GROUP * column)))
         return names
 
-    def _of_lanes(self, at: str) -> str:
+    def _load_lane_words(self, at: str) -> str:
         words = self.load(self._narrow, at, min(16, WORD_SIZE * self.lanes))
         is_wide = self.bits > WORD_BITS
         return self.set(f"zext {self._narrow} {words} to {self.vector}") if is_wide else words
 
-    def _address(self, source: str, index: int) -> str:
-        return self.element("i8", "%job", getattr(Job, source).offset + WORD_SIZE * index)
+    def _input_address(self, source: str, index: int) -> str:
+        return self.element("i8", "%job", getattr(ScanJob, source).offset + WORD_SIZE * index)
 
-    def _loop(
+    def _emit_loop(
         self, loop: Loop, operands: Sequence[Operand], name: Callable[[Operand], Names]
     ) -> Names:
         if len(operands) > len(loop.results):
-            return super()._loop(loop, operands, name)
+            return super()._emit_loop(loop, operands, name)
 
-        def row(block: str, place: int) -> Names:
-            return self.spread(self.cell(self.word, "%tail", loop.width, block, place))
+        def row(block: str, column: int) -> Names:
+            return self.spread(self.cell(self.word, "%tail", loop.width, block, column))
 
         return self.passes(loop, "%tail_blocks", [*map(name, operands)], row)
 
-    def _keep(self, value: Operand, names: Names, memory: str, first: int) -> None:
+    def _store_loop_value(self, value: Operand, names: Names, memory: str, first: int) -> None:
         """A uniform value is stored only once a row."""
         lines = self.lines
         self.lines = lines if is_varying(value) else self.uniform
-        super()._keep(value, names, memory, first)
+        super()._store_loop_value(value, names, memory, first)
         self.lines = lines
 
 
@@ -180,35 +183,41 @@ class _VersionsScan(LaneScan):
 
     def low_lanes(self, output: Reference) -> str:
         """Write what the versions share, and the loops; the result is about all versions."""
-        nodes, versions, needed = self._graph.nodes, self._layout.versions, self._needed(output)
+        nodes, versions, needed = (
+            self._graph.nodes,
+            self._layout.versions,
+            self._needed_nodes(output),
+        )
         own: dict[int, list[int]] = {}
         for index in needed:
-            used = [each.node for each in nodes[index].operands if isinstance(each, Reference)]
-            if nodes[index].operation.startswith("state ") or any(each in own for each in used):
+            used = [
+                operand.node for operand in nodes[index].operands if isinstance(operand, Reference)
+            ]
+            if nodes[index].operation.startswith("state ") or any(node in own for node in used):
                 own[index] = used
         self.emit(index for index in needed if index not in own)
-        uniform = [index for index in own if nodes[index].kind is Kind.UNIFORM]
-        varying = [index for index in own if nodes[index].kind is Kind.VARYING]
-        kept = sorted({each for index in varying for each in own[index]}.intersection(uniform))
+        uniform = [index for index in own if nodes[index].kind is NodeKind.UNIFORM]
+        varying = [index for index in own if nodes[index].kind is NodeKind.VARYING]
+        kept = sorted({node for index in varying for node in own[index]}.intersection(uniform))
         table, size = self.local(self.vector, versions * len(kept)), self.size
 
         self.lines = self.uniform
         with self.repeat(versions) as self._version:
             self.emit(uniform)
-            for place, index in enumerate(kept):
-                at = self.cell(self.vector, table, len(kept), self._version, place)
+            for column, index in enumerate(kept):
+                at = self.cell(self.vector, table, len(kept), self._version, column)
                 self.store(self.vector, self._written[index][0], at, size)
         self.lines, flags = self.varying, ["0"]
         with self.repeat(versions, f"i{self.lanes}", flags) as version:
-            for place, index in enumerate(kept):
-                at = self.cell(self.vector, table, len(kept), version, place)
+            for column, index in enumerate(kept):
+                at = self.cell(self.vector, table, len(kept), version, column)
                 self._written[index] = [self.load(self.vector, at, size)] * self.ways
             self.emit(varying)
-            flags[0] = self._compared(output, flags[0])
+            flags[0] = self._compare_with_limit(output, flags[0])
         return flags[0]
 
-    def _address(self, source: str, index: int) -> str:
-        at, state = super()._address(source, index), self._layout.algorithm.initial
+    def _input_address(self, source: str, index: int) -> str:
+        at, state = super()._input_address(source, index), self._layout.algorithm.initial
         if source != "state":
             return at
         return self.element(f"[{len(state)} x {self.word}]", at, self._version)

@@ -12,17 +12,17 @@ Writing a nonce in parts works because positional digits add without carries, by
               + digits of (row start - chunk start)
               + digits of (n - row start)
 
-as long as no digit place overflows. A row is 2,000 nonces, not 1,000 or 10,000, for three reasons
+as long as no digit position overflows. A row is 2,000 nonces, not 1,000 or 10,000, for three reasons
 that pull apart: 2,000 divides by 8 and 16 lanes without a rest; the work done once a row is then
 below a percent; and its table is 8 KB a word, so that it lies in every first-level cache *with* the
 kernel's own spilled registers. (10,000 entries are 40 KB, the size of the whole cache: measured
-rates then depend on where the tables happen to lie.) The place of the thousands is shared: a lane
+rates then depend on where the tables happen to lie.) The position of the thousands is shared: a lane
 adds 0 or 1 to it, a row 0, 2, 4, 6 or 8. Binary nonces do the same with rows of 2,048.
 
-Other digits cannot share a place: in hex, "a" does not follow "9". Their rows have whole places, so
+Other digits cannot share a position: in hex, "a" does not follow "9". Their rows have whole positions, so
 4,096 nonces in hex, and 3,844 with an alphabet of 62 characters. A table has the difference between
 a character and the zero digit, modulo 2**32, so the characters may come in any order. For the
-same reason, each place may have characters of its own, as in a `Mask`.
+same reason, each position may have characters of its own, as in a `Mask`.
 
 A `Field` is one width of nonce in one puzzle: decimal nonces of nine digits, or the four bytes of a
 header. Its `layout` is all that code generation depends on; two fields with equal layouts share
@@ -77,11 +77,11 @@ CHUNK_NONCES_WANTED = 2**22
 CHUNK_ROWS_MAX = 2**15
 """A chunk should take 10 ms or more, with a table of rows of half a megabyte at most."""
 
-LANE_PLACES_MAX = 9
+LANE_DIGITS_MAX = 9
 TABLE_WORDS = 3
 """With two characters, a lane has 9 digits, which touch three words. Most touch one or two."""
 
-ROW_PLACES_MAX = 13
+ROW_DIGITS_MAX = 13
 ROW_WORDS = 4
 """The same for a row, which has 13 digits then."""
 
@@ -115,37 +115,37 @@ class Radix:
     """How one kind of digit is spread over lanes, rows and chunks."""
 
     classes: tuple[bytes, ...]
-    """The characters of each place that lanes or rows touch, the lowest place first."""
+    """The characters of each position that lanes or rows touch, the lowest position first."""
     row: int
     """Nonces a row."""
     chunk: int
     """Nonces a chunk."""
-    lane_places: int
-    """Digit places that lanes touch: the lowest ones."""
-    row_places: tuple[int, int]
-    """Digit places that rows touch, first and past the last; the lanes may share the first."""
+    lane_digits: int
+    """Digit positions that lanes touch: the lowest ones."""
+    row_digits: tuple[int, int]
+    """Digit positions that rows touch, first and past the last; the lanes may share the first."""
 
     @property
     def base(self) -> int:
-        """How many digits the lowest place has."""
+        """How many digits the lowest position has."""
         return len(self.classes[0])
 
-    def column(self, place: int, step: int, entries: int) -> bytes:
-        """The characters at `place`, 0 being the lowest, of the numbers 0, `step`, 2 `step` …"""
-        unit = text_count(self.classes[:place])
-        used, repeats = self.classes[place][:: max(1, step // unit)], max(1, unit // step)
-        period = b"".join(bytes([each]) * repeats for each in used)
+    def column(self, position: int, step: int, entries: int) -> bytes:
+        """The characters at `position`, 0 being the lowest, of the numbers 0, `step`, 2 `step` …"""
+        unit = text_count(self.classes[:position])
+        used, repeats = self.classes[position][:: max(1, step // unit)], max(1, unit // step)
+        period = b"".join(bytes([char]) * repeats for char in used)
         return (period * -(-entries // len(period)))[:entries]
 
 
-DECIMAL = Radix(Decimal().digits.classes[:7], 2_000, 10**7, lane_places=4, row_places=(3, 7))
-BINARY = Radix(Raw(3, "big").digits.classes, 2_048, 2**24, lane_places=2, row_places=(1, 3))
+DECIMAL = Radix(Decimal().digits.classes[:7], 2_000, 10**7, lane_digits=4, row_digits=(3, 7))
+BINARY = Radix(Raw(3, "big").digits.classes, 2_048, 2**24, lane_digits=2, row_digits=(1, 3))
 
 LONG_ROW_NONCES = 4_096
 """The table of derived words of a longer row does not fit into a second-level cache."""
 
 
-def positional(puzzle: Puzzle) -> Digits:
+def require_digits(puzzle: Puzzle) -> Digits:
     """How a puzzle writes its nonces. Raises `KernelUnavailable` unless they have digits."""
     if (digits := digits_of(puzzle.nonce)) is None:
         raise KernelUnavailable(f"no code is generated for a {type(puzzle.nonce).__name__} nonce")
@@ -154,28 +154,28 @@ def positional(puzzle: Puzzle) -> Digits:
 
 def radix_of(puzzle: Puzzle) -> Radix:
     """The digits that a puzzle with a positional nonce counts with."""
-    return _radix(positional(puzzle).classes)
+    return _radix_of_classes(require_digits(puzzle).classes)
 
 
 @functools.lru_cache(TABLES_KEPT_MAX)
-def _radix(own: tuple[bytes, ...]) -> Radix:
+def _radix_of_classes(own: tuple[bytes, ...]) -> Radix:
     for radix in (DECIMAL, BINARY):
         if {*radix.classes} == {*own}:
             return radix
-    # A narrow nonce may have fewer places than a chunk.
-    classes = own + (max(own, key=len),) * (LANE_PLACES_MAX + ROW_PLACES_MAX + 1)
-    lanes = places = next(n for n in itertools.count() if text_count(classes[:n]) >= ROW_NONCES_MIN)
+    # A narrow nonce may have fewer positions than a chunk.
+    classes = own + (max(own, key=len),) * (LANE_DIGITS_MAX + ROW_DIGITS_MAX + 1)
+    lanes = width = next(n for n in itertools.count() if text_count(classes[:n]) >= ROW_NONCES_MIN)
     while (
-        text_count(classes[:places]) < CHUNK_NONCES_WANTED
-        and text_count(classes[lanes : places + 1]) <= CHUNK_ROWS_MAX
-        and places - lanes < ROW_PLACES_MAX
+        text_count(classes[:width]) < CHUNK_NONCES_WANTED
+        and text_count(classes[lanes : width + 1]) <= CHUNK_ROWS_MAX
+        and width - lanes < ROW_DIGITS_MAX
     ):
-        places += 1
-    row, chunk = text_count(classes[:lanes]), text_count(classes[:places])
-    return Radix(classes[:places], row, chunk, lanes, (lanes, places))
+        width += 1
+    row, chunk = text_count(classes[:lanes]), text_count(classes[:width])
+    return Radix(classes[:width], row, chunk, lanes, (lanes, width))
 
 
-class End(NamedTuple):
+class PaddedEnd(NamedTuple):
     """The padded `blocks` of a message of `length` bytes, without its first `before` bytes."""
 
     before: int
@@ -183,34 +183,34 @@ class End(NamedTuple):
     length: int
 
 
-def padded_end(algorithm: Algorithm, puzzle: Puzzle, digits: bytes) -> End:
+def padded_end(algorithm: Algorithm, puzzle: Puzzle, digits: bytes) -> PaddedEnd:
     """The preimage after the prefix's whole blocks, with these digits for its nonce."""
     whole = len(puzzle.prefix) - len(puzzle.prefix) % algorithm.block_size
     message = puzzle.prefix[whole:] + digits + puzzle.suffix
     length = whole + len(message)
-    return End(whole, message + algorithm.pad(length), length)
+    return PaddedEnd(whole, message + algorithm.pad(length), length)
 
 
 Difference = Callable[[int, int], int]
 
 
-def _columns(
+def _digit_deltas(
     radix: Radix,
     step: int,
     entries: int,
-    places: range,
+    positions: range,
     offsets: tuple[int, ...],
     minus: Difference,
 ) -> list[list[int]]:
     """Column w, entry i is word w with the digits of `step * i`, minus that with the digits of 0.
 
-    `offsets[k]` is the byte where digit place `places[k]` stands, counted from the highest byte of
+    `offsets[k]` is the byte where the digit `positions[k]` stands, counted from the highest byte of
     the first column.
     """
     texts = [bytearray(WORD_SIZE * entries) for _ in range(max(offsets) // WORD_SIZE + 1)]
-    for place, offset in zip(places, offsets, strict=True):
+    for position, offset in zip(positions, offsets, strict=True):
         word, byte = divmod(offset, WORD_SIZE)
-        texts[word][byte::WORD_SIZE] = radix.column(place, step, entries)
+        texts[word][byte::WORD_SIZE] = radix.column(position, step, entries)
     columns = (struct.unpack(f">{entries}I", text) for text in texts)
     return [[minus(word, column[0]) & WORD_MASK for word in column] for column in columns]
 
@@ -219,24 +219,24 @@ def _columns(
 def _lane_table(radix: Radix, offsets: tuple[int, ...], minus: Difference) -> tuple[Words, ...]:
     entries = radix.row + -radix.row % DERIVED_GROUP + BATCH_MAX
     tables = []
-    for column in _columns(radix, 1, entries, range(radix.lane_places), offsets, minus):
+    for column in _digit_deltas(radix, 1, entries, range(radix.lane_digits), offsets, minus):
         tables.append(aligned_words(entries))
         tables[-1][:] = [*column]
     return tuple(tables)
 
 
 @functools.lru_cache(TABLES_KEPT_MAX)
-def _row_table(radix: Radix, rows: int, places: range, offsets: tuple[int, ...]) -> Words:
+def _row_table(radix: Radix, rows: int, positions: range, offsets: tuple[int, ...]) -> Words:
     """The columns side by side, `ROW_WORDS` of them, missing ones zero."""
     words = aligned_words(ROW_WORDS * rows)
-    for index, column in enumerate(_columns(radix, radix.row, rows, places, offsets, sub)):
+    for index, column in enumerate(_digit_deltas(radix, radix.row, rows, positions, offsets, sub)):
         words[index::ROW_WORDS] = [*column]
     return words
 
 
 def nonces_of(puzzle: Puzzle, width: int) -> range:
     """The nonces whose encoding has this width, in digits or in bytes."""
-    return positional(puzzle).nonces(width)
+    return require_digits(puzzle).nonces(width)
 
 
 def width_at(puzzle: Puzzle, nonce: int) -> tuple[int, int]:
@@ -266,11 +266,11 @@ class Field:
                 f" {SUFFIX_BYTES_MAX:,}"
             )
         radix = self.radix
-        if self.width <= (radix.row_places[0] if size > SLOW_SUFFIX_BYTES else radix.lane_places):
+        if self.width <= (radix.row_digits[0] if size > SLOW_SUFFIX_BYTES else radix.lane_digits):
             raise KernelUnavailable(f"nonces {self.width} wide are too few to be worth a kernel")
-        if radix.lane_places > LANE_PLACES_MAX:
+        if radix.lane_digits > LANE_DIGITS_MAX:
             raise KernelUnavailable(
-                f"the last {LANE_PLACES_MAX} characters of the nonce make fewer than"
+                f"the last {LANE_DIGITS_MAX} characters of the nonce make fewer than"
                 f" {ROW_NONCES_MIN} texts"
             )
 
@@ -288,7 +288,7 @@ class Field:
     @functools.cached_property
     def digits(self) -> Digits:
         """How its nonces are written."""
-        return positional(self.puzzle)
+        return require_digits(self.puzzle)
 
     @functools.cached_property
     def zero(self) -> int:
@@ -316,7 +316,7 @@ class Field:
     @functools.cached_property
     def layout(self) -> Layout:
         """The key under which code for this field is compiled."""
-        lane_bytes = self._offsets(range(self.radix.lane_places))
+        lane_bytes = self._digit_offsets(range(self.radix.lane_digits))
         words = {offset // WORD_SIZE - self._first_word for offset in lane_bytes}
         puzzle, end = self.puzzle, padded_end(self.algorithm, self.puzzle, bytes(self.width))
         last_word = puzzle.rank_order == "little"
@@ -341,7 +341,7 @@ class Field:
     @functools.cached_property
     def lane_table(self) -> tuple[Words, ...]:
         """For each word of `layout.vary`, what each lane of a row adds to it. Shared, read-only."""
-        return self._lanes(sub)
+        return self._lane_tables_by(sub)
 
     def kernel_tables(self, *, ternary: bool) -> tuple[Words, ...]:
         """For a processor's code: the tables of the rows, of derived words, and of the lanes.
@@ -351,28 +351,28 @@ class Field:
         """
         if not self.layout.reads_table(ternary=ternary):
             return self.row_table, _NO_WORDS, *self.lane_table
-        lanes = self._lanes(xor)
+        lanes = self._lane_tables_by(xor)
         return self.row_table, derived_table(self.layout, tuple(map(bytes, lanes))), *lanes
 
-    def _lanes(self, minus: Difference) -> tuple[Words, ...]:
-        return _lane_table(self.radix, self._relative(range(self.radix.lane_places)), minus)
+    def _lane_tables_by(self, minus: Difference) -> tuple[Words, ...]:
+        return _lane_table(self.radix, self._relative_offsets(range(self.radix.lane_digits)), minus)
 
     @functools.cached_property
     def row_table(self) -> Words:
         """`ROW_WORDS` words for each row of a chunk, to be added from word `row_word` on."""
-        rows, places = self.chunk // self.radix.row, self._row_places
-        return _row_table(self.radix, rows, places, self._relative(places))
+        rows, positions = self.chunk // self.radix.row, self._row_digits
+        return _row_table(self.radix, rows, positions, self._relative_offsets(positions))
 
     @property
     def row_word(self) -> int:
         """The first message word that rows change."""
-        return min(self._offsets(self._row_places)) // WORD_SIZE - self._first_word
+        return min(self._digit_offsets(self._row_digits)) // WORD_SIZE - self._first_word
 
     @property
     def digit_bytes(self) -> tuple[int, ...]:
-        """The bytes (`Algorithm.place_of`) that lanes and rows change, the lowest digit's first."""
+        """The bytes (`Algorithm.byte_offset`) that lanes and rows change, the lowest digit's first."""
         start = self._first_byte
-        return tuple(offset - start for offset in self._offsets(range(self._row_places.stop)))
+        return tuple(offset - start for offset in self._digit_offsets(range(self._row_digits.stop)))
 
     def chunk_state(
         self, start: int, after_prefix: State, tail_blocks: int = 0
@@ -382,7 +382,7 @@ class Field:
         `after_prefix` is the state after the prefix's whole blocks. The message ends before its
         `tail_blocks`. All words are `split`.
         """
-        algorithm, (before, blocks, length) = self.algorithm, self._end(start)
+        algorithm, (before, blocks, length) = self.algorithm, self._padded_end(start)
         body, tail = self._first_byte, len(blocks) - tail_blocks * algorithm.block_size
         state = midstate(algorithm, blocks[:body], after_prefix, before)
         words = algorithm.split(algorithm.words_of(blocks[body:tail]))
@@ -404,26 +404,26 @@ class Field:
     def _chunk_digit(self) -> tuple[bytes, int]:
         """The characters and the byte of the lowest digit in which two chunks differ."""
         digit_index = len(self.radix.classes)
-        (offset,) = self._offsets(range(digit_index, digit_index + 1))
+        (offset,) = self._digit_offsets(range(digit_index, digit_index + 1))
         return self.digits.classes[digit_index], offset - self._first_byte
 
     def chunk_tail(self, start: int, tail_blocks: int) -> Tail:
         """The table for the blocks that `chunk_state` leaves out: one or more."""
-        before, blocks, length = self._end(start)
+        before, blocks, length = self._padded_end(start)
         tail = len(blocks) - tail_blocks * self.algorithm.block_size
         return tail_of(self.algorithm, before + tail, blocks[tail:], length)
 
-    def _end(self, nonce: int) -> End:
+    def _padded_end(self, nonce: int) -> PaddedEnd:
         digits = self.digits.written(nonce - self.zero, self.width)
         return padded_end(self.algorithm, self.puzzle, digits)
 
-    # Places are counted from the end of the prefix's whole blocks, however long it is. There are
+    # Offsets are counted from the end of the prefix's whole blocks, however long it is. There are
     # blocks that only the high digits of a chunk reach, and from `_first_byte` on the blocks that
     # the kernel hashes.
 
     @functools.cached_property
     def _first_byte(self) -> int:
-        first = min(self._offsets(range(self._row_places.stop)))
+        first = min(self._digit_offsets(range(self._row_digits.stop)))
         return first - first % self.algorithm.block_size
 
     @property
@@ -431,19 +431,21 @@ class Field:
         return self._first_byte // WORD_SIZE
 
     @property
-    def _row_places(self) -> range:
-        first, stop = self.radix.row_places
+    def _row_digits(self) -> range:
+        first, stop = self.radix.row_digits
         return range(first, min(stop, self.width))
 
-    def _offsets(self, places: range) -> tuple[int, ...]:
-        """Where the digits of these places stand, in bytes, the highest of each word first."""
+    def _digit_offsets(self, positions: range) -> tuple[int, ...]:
+        """Where the digits of these positions stand, in bytes, the highest of each word first."""
         start = len(self.puzzle.prefix) % self.algorithm.block_size
         if self.digits.is_little:
-            return tuple(self.algorithm.place_of(start + place) for place in places)
-        return tuple(self.algorithm.place_of(start + self.width - 1 - place) for place in places)
+            return tuple(self.algorithm.byte_offset(start + position) for position in positions)
+        return tuple(
+            self.algorithm.byte_offset(start + self.width - 1 - position) for position in positions
+        )
 
-    def _relative(self, places: range) -> tuple[int, ...]:
+    def _relative_offsets(self, positions: range) -> tuple[int, ...]:
         """The same bytes, counted from the first word that any of them touches."""
-        offsets = self._offsets(places)
+        offsets = self._digit_offsets(positions)
         base = min(offsets) // WORD_SIZE * WORD_SIZE
         return tuple(offset - base for offset in offsets)

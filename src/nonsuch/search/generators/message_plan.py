@@ -1,4 +1,4 @@
-"""A *plan* tells compiled code the layout of a message, so that one module serves all puzzles.
+"""A *plan* gives compiled code the layout of a message, so that one module serves all puzzles.
 
 Here are the record, what fills it, and the code that hashes its nonces side by side. `generic_kernel.py`
 and `rehash_kernel.py` make functions of that.
@@ -17,7 +17,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 
 from nonsuch.search.generators import layout
-from nonsuch.search.generators.graph import Kind, Word
+from nonsuch.search.generators.graph import NodeKind, Word
 from nonsuch.search.generators.hashes import DOUBLE
 from nonsuch.search.generators.hashes.algorithm import (
     Algorithm,
@@ -41,7 +41,7 @@ WIDE_VECTOR_BITS = 512
 LANES_MAX = 16
 
 ANY_BASE = 0
-"""Each place has the base that the table names for it."""
+"""Each position has the base that the table names for it."""
 
 COLUMNS_SIZE_MAX = 2**17
 """Bytes of the columns of one `digit_table`: a binary nonce needs this many."""
@@ -58,7 +58,7 @@ has `digits` zero bytes from `digit_first` on. `little` and `backwards` are -1 o
 _pack_width = struct.Struct(f"<{len(_WIDTH_FIELDS)}Q").pack
 _pack_puzzle = struct.Struct(f"<{len(_PUZZLE_FIELDS)}q").pack
 
-_TABLE_FIELDS = "row", "lane_places"
+_TABLE_FIELDS = "row", "lane_digits"
 _CLASS_SIZE = 256
 _CLASSES_AT = 8 * len(_TABLE_FIELDS)
 _COLUMNS_AT = _CLASSES_AT + WIDTH_MAX * (_CLASS_SIZE + 1)
@@ -75,7 +75,7 @@ class Plans:
 
     def __init__(self, algorithm: Algorithm, puzzle: Puzzle, midstate: bytes) -> None:
         prefix, self._suffix, self._algorithm = puzzle.prefix, puzzle.suffix, algorithm
-        self.digits = digits = layout.positional(puzzle)
+        self.digits = digits = layout.require_digits(puzzle)
         self.table = digit_table(digits.classes)
         self._length = len(prefix) + len(self._suffix)
         first = len(prefix) % algorithm.block_size
@@ -95,12 +95,16 @@ class Plans:
         digits = self.digits
         index = bisect_right(digits.stops, nonce)
         zero = digits.stops[index - 1] if index and digits.restarts else 0
-        numbers, gap, padding = _of_width(self._algorithm, self._length, digits.width + index, zero)
+        numbers, gap, padding = _plan_parts_for_width(
+            self._algorithm, self._length, digits.width + index, zero
+        )
         return b"".join((numbers, self._head, gap, self._suffix, padding)), digits.stops[index]
 
 
 @functools.lru_cache(LENGTHS_KEPT_MAX)
-def _of_width(algorithm: Algorithm, length: int, width: int, zero: int) -> tuple[bytes, ...]:
+def _plan_parts_for_width(
+    algorithm: Algorithm, length: int, width: int, zero: int
+) -> tuple[bytes, ...]:
     """The numbers, the room for a nonce, and the padding, if the other text has this length."""
     padding = algorithm.pad(length + width)
     padded = length + width + len(padding)
@@ -114,24 +118,24 @@ def packed(algorithm: Algorithm, state: State) -> bytes:
 
 @functools.lru_cache(ENCODINGS_KEPT_MAX)
 def digit_table(classes: tuple[bytes, ...]) -> bytes:
-    """The characters of nonces with these places, as the code reads them.
+    """The characters of nonces with these positions, as the code reads them.
 
-    The nonces of a `row` differ only in the lowest `lane_places`. After these two numbers come the
-    characters and the highest digit of each place. Then each of the lowest places has a column with
+    The nonces of a `row` differ only in the lowest `lane_digits`. After these two numbers come the
+    characters and the highest digit of each position. Then each of the lowest positions has a column with
     its character in each nonce of a row, and in `LANES_MAX` more.
     """
-    places = 1
+    count = 1
     while (
-        places < len(classes)
-        and text_count(classes[:places]) < layout.ROW_NONCES_MIN
-        and (places + 1) * text_count(classes[: places + 1]) <= COLUMNS_SIZE_MAX
+        count < len(classes)
+        and text_count(classes[:count]) < layout.ROW_NONCES_MIN
+        and (count + 1) * text_count(classes[: count + 1]) <= COLUMNS_SIZE_MAX
     ):
-        places += 1
-    row = text_count(classes[:places])
-    radix = layout.Radix(classes, row, row, places, (places, places))
+        count += 1
+    row = text_count(classes[:count])
+    radix = layout.Radix(classes, row, row, count, (count, count))
     listed = b"".join(chars.ljust(_CLASS_SIZE) + bytes([len(chars) - 1]) for chars in classes)
-    columns = b"".join(radix.column(place, 1, row + LANES_MAX) for place in range(places))
-    return (struct.pack("<2Q", row, places) + listed).ljust(_COLUMNS_AT) + columns
+    columns = b"".join(radix.column(position, 1, row + LANES_MAX) for position in range(count))
+    return (struct.pack("<2Q", row, count) + listed).ljust(_COLUMNS_AT) + columns
 
 
 class PlanCode(Vectors):
@@ -156,13 +160,13 @@ class PlanCode(Vectors):
         size = self.set(f"sub i64 {self.field('padded')}, {self.field('before')}")
         self._blocks = self.set(f"udiv i64 {size}, {algorithm.block_size}")
         with self.repeat(self._own_blocks) as block:
-            self._spread_block(self._own(block), block)
+            self._broadcast_block(self._lane_block_address(block), block)
 
     def field(self, name: str) -> str:
         """The value of a field of the plan or of the table."""
-        return self.load("i64", self._address(name), 1)
+        return self.load("i64", self._field_address(name), 1)
 
-    def _address(self, name: str) -> str:
+    def _field_address(self, name: str) -> str:
         record, names = ("%plan", _FIELDS) if name in _FIELDS else ("%table", _TABLE_FIELDS)
         return self.element("i64", record, names.index(name))
 
@@ -172,57 +176,57 @@ class PlanCode(Vectors):
 
     def write_nonce(self, nonce: str, lane: str) -> None:
         """Write all digits of a nonce into the message of one lane."""
-        with self._characters(self.number_of(nonce)) as (place, character):
-            word, byte = self._byte_of(place)
+        with self._loop_over_digits(self.number_of(nonce)) as (position, character):
+            word, byte = self._locate_digit(position)
             at = self.cell(self.word, self._message, self.lanes, word, lane)
             self.store("i8", character, self.element("i8", at, byte), 1)
 
     def write_row(self, number: str) -> None:
         """Write the digits of a number into all lanes."""
-        with self._characters(number) as (place, character):
-            self._write_digit(place, self.splat("i8", character, self.lanes))
+        with self._loop_over_digits(number) as (position, character):
+            self._write_digit(position, self.splat("i8", character, self.lanes))
 
     def write_lanes(self, index: str) -> None:
         """Give the lanes the lowest digits of the nonces of a row, from this index on."""
-        counts = f"i64 {self.field('lane_places')}, i64 {self.field('digits')}"
+        counts = f"i64 {self.field('lane_digits')}, i64 {self.field('digits')}"
         size = self.set(f"add i64 {self.field('row')}, {LANES_MAX}")
         first = self.element("i8", self.element("i8", "%table", _COLUMNS_AT), index)
-        with self.repeat(self.set(f"call i64 @llvm.umin.i64({counts})")) as place:
-            at = self.element("i8", first, self.set(f"mul i64 {place}, {size}"))
-            self._write_digit(place, self.load(f"<{self.lanes} x i8>", at, 1))
+        with self.repeat(self.set(f"call i64 @llvm.umin.i64({counts})")) as position:
+            at = self.element("i8", first, self.set(f"mul i64 {position}, {size}"))
+            self._write_digit(position, self.load(f"<{self.lanes} x i8>", at, 1))
 
     @contextmanager
-    def _characters(self, number: str) -> Iterator[tuple[str, str]]:
-        """What is written inside runs for each place, with the number's character there."""
+    def _loop_over_digits(self, number: str) -> Iterator[tuple[str, str]]:
+        """What is written inside runs for each position, with the number's character there."""
         rest = [number]
-        with self.repeat(self.field("digits"), "i64", rest) as place:
-            base = self._base_at(place)
+        with self.repeat(self.field("digits"), "i64", rest) as position:
+            base = self._base_at(position)
             quotient = self.set(f"udiv i64 {rest[0]}, {base}")
             whole = self.set(f"mul i64 {quotient}, {base}")
-            yield place, self._class_byte(place, self.set(f"sub i64 {rest[0]}, {whole}"))
+            yield position, self._load_class_byte(position, self.set(f"sub i64 {rest[0]}, {whole}"))
             rest[0] = quotient
 
-    def _base_at(self, place: str) -> Value:
+    def _base_at(self, position: str) -> Value:
         if self._base != ANY_BASE:
             return self._base
-        highest = self.set(f"zext i8 {self._class_byte(place, _CLASS_SIZE)} to i64")
+        highest = self.set(f"zext i8 {self._load_class_byte(position, _CLASS_SIZE)} to i64")
         return self.set(f"add i64 {highest}, 1")
 
-    def _class_byte(self, place: str, index: Value) -> str:
+    def _load_class_byte(self, position: str, index: Value) -> str:
         classes = self.element("i8", "%table", _CLASSES_AT)
-        return self.load("i8", self.cell("i8", classes, _CLASS_SIZE + 1, place, index), 1)
+        return self.load("i8", self.cell("i8", classes, _CLASS_SIZE + 1, position, index), 1)
 
-    def _byte_of(self, place: str) -> tuple[str, str]:
-        """The word of the message that has this place, and which of its bytes, from the lowest."""
+    def _locate_digit(self, position: str) -> tuple[str, str]:
+        """The word of the message that has this position, and which of its bytes, from the lowest."""
         size = self.algorithm.word_size
-        steps = self.set(f"mul i64 {place}, {self._digit_step}")
+        steps = self.set(f"mul i64 {position}, {self._digit_step}")
         at = self.set(f"add i64 {self._digit_at}, {steps}")
         if self.algorithm.order == "big":
             at = self.set(f"xor i64 {at}, {size - 1}")
         return self.set(f"udiv i64 {at}, {size}"), self.set(f"urem i64 {at}, {size}")
 
-    def _write_digit(self, digit_index: str, characters: str) -> None:
-        vector, (word, byte) = self.vector, self._byte_of(digit_index)
+    def _write_digit(self, position: str, characters: str) -> None:
+        vector, (word, byte) = self.vector, self._locate_digit(position)
         shift = self.set(f"shl i64 {byte}, 3")
         if self.word != "i64":
             shift = self.set(f"trunc i64 {shift} to {self.word}")
@@ -243,20 +247,22 @@ class PlanCode(Vectors):
         with self.repeat(self._blocks) as block:
             is_shared = self.set(f"icmp uge i64 {block}, {self._own_blocks}")
             with self.when(is_shared):
-                self._spread_block(self._block, block)
-            words = self.set(f"select i1 {is_shared}, ptr {self._block}, ptr {self._own(block)}")
-            end = self.set(f"add i64 {self.field('before')}, {end_of(self, algorithm, block)}")
+                self._broadcast_block(self._block, block)
+            words = self.set(
+                f"select i1 {is_shared}, ptr {self._block}, ptr {self._lane_block_address(block)}"
+            )
+            end = self.set(f"add i64 {self.field('before')}, {block_end(self, algorithm, block)}")
             length = self.field("length")
             hashed = self.set(f"call i64 @llvm.umin.i64(i64 {end}, i64 {length})")
             is_last = self.set(f"sext i1 {self.set(f'icmp uge i64 {end}, {length}')} to i32")
-            self._compress(words, self.set(f"trunc i64 {hashed} to i32"), is_last)
+            self._call_compress(words, self.set(f"trunc i64 {hashed} to i32"), is_last)
         if algorithm in DOUBLE.values():
             with self.loop(self.field("double")):
                 padding = map(self.constant, algorithm.words_of(algorithm.pad(algorithm.size)))
                 digest = map(self.state, range(len(algorithm.initial)))
                 self.store_all(self._block, [*digest, *padding])
                 self.store_all(self._state, [*map(self.constant, algorithm.initial)])
-                self._compress(self._block, algorithm.size, -1)
+                self._call_compress(self._block, algorithm.size, -1)
 
     def state(self, index: int) -> str:
         """One word of the digests."""
@@ -264,16 +270,18 @@ class PlanCode(Vectors):
 
     def read(self, source: str, index: int) -> Names:
         """The input of a graph: a word of the `state`, or a field of the plan."""
-        return [self.state(index)] if source == "state" else self.spread(self._address(source))
+        return (
+            [self.state(index)] if source == "state" else self.spread(self._field_address(source))
+        )
 
-    def _compress(self, words: str, hashed: Value, is_last: Value) -> None:
+    def _call_compress(self, words: str, hashed: Value, is_last: Value) -> None:
         arguments = f"ptr {self._state}, ptr {words}, i32 {hashed}, i32 {is_last}"
         self.lines.append(f"call void @compress({arguments})")
 
-    def _own(self, block: str) -> str:
+    def _lane_block_address(self, block: str) -> str:
         return self.cell(self.vector, self._message, self.algorithm.block_words, block, 0)
 
-    def _spread_block(self, vectors: str, block: str) -> None:
+    def _broadcast_block(self, vectors: str, block: str) -> None:
         """Write each word of one of the plan's blocks into all lanes of a vector."""
         with self.repeat(self.algorithm.block_words) as index:
             word = word_of_block(self, self.algorithm, self._template, block, index)
@@ -289,11 +297,11 @@ def word_of_block(code: Vectors, algorithm: Algorithm, blocks: str, block: str, 
     return code.set(f"call {word} @llvm.bswap.{word}({word} {value})") if is_big else value
 
 
-def end_of(code: Code, algorithm: Algorithm, block: str) -> str:
+def block_end(code: Code, algorithm: Algorithm, block: str) -> str:
     """The bytes up to the end of a block."""
     return code.set(f"mul i64 {code.set(f'add i64 {block}, 1')}, {algorithm.block_size}")
 
 
-def as_ranked(word: Word) -> Word:
+def in_rank_order(word: Word) -> Word:
     """A word of a digest, with its hex digits in the order of the plan."""
-    return word.graph.input(Kind.UNIFORM, "backwards 0").choose(digits_exchanged(word), word)
+    return word.graph.input(NodeKind.UNIFORM, "backwards 0").choose(digits_exchanged(word), word)

@@ -1,4 +1,4 @@
-"""A traced block as Python, on plain numbers: for midstates, which `hashlib` does not tell."""
+"""A traced block as Python, on plain numbers: for midstates, which `hashlib` does not expose."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ def midstate(algorithm: Algorithm, blocks: bytes, state: State = (), hashed: int
     state, size = state or algorithm.initial, algorithm.block_size
     for end in range(size, len(blocks) + 1, size):
         words = algorithm.words_of(blocks[end - size : end])
-        state = _compiled(algorithm.whole)(state, words, [hashed + end], [0])
+        state = _compile_compress(algorithm.whole)(state, words, [hashed + end], [0])
     return state
 
 
@@ -32,29 +32,29 @@ def last_state(algorithm: Algorithm, state: Sequence[int], message: Sequence[int
     starts = range(0, len(words), count)
     for later, start in zip(reversed(range(len(starts))), starts, strict=True):
         hashed = (length - 1 & -size) - size * (later - 1) if later else length
-        place = [hashed & WORD_MASK], [0 if later else (1 << algorithm.bits) - 1]
-        state = _compiled(algorithm.whole)(state, words[start : start + count], *place)
+        ending = [hashed & WORD_MASK], [0 if later else (1 << algorithm.bits) - 1]
+        state = _compile_compress(algorithm.whole)(state, words[start : start + count], *ending)
     return tuple(state)
 
 
 @functools.cache
-def _compiled(algorithm: Algorithm) -> _Compress:
+def _compile_compress(algorithm: Algorithm) -> _Compress:
     """To run the graph node by node would take ten times as long for each block."""
     graph, outputs = trace_block(algorithm)
     lines = ["def compress(state, message, hashed, is_last):"]
     for index in graph.live(*outputs):
         _, operation, operands = graph.nodes[index]
         if operands:
-            value = expression(operation, [*map(_name, operands)], ">>", bits=graph.bits)
+            value = expression(operation, [*map(_operand_text, operands)], ">>", bits=graph.bits)
             value = f"({value}) & {(1 << graph.bits) - 1}"
         else:
             value = "{}[{}]".format(*operation.split())
         lines.append(f"v{index} = {value}")
-    lines.append(f"return {', '.join(map(_name, outputs))}")
-    made: dict[str, _Compress] = {}
-    exec("\n ".join(lines), made)  # The text comes from the graph alone.
-    return made["compress"]
+    lines.append(f"return {', '.join(map(_operand_text, outputs))}")
+    namespace: dict[str, _Compress] = {}
+    exec("\n ".join(lines), namespace)  # The text comes from the graph alone.
+    return namespace["compress"]
 
 
-def _name(operand: Operand) -> str:
+def _operand_text(operand: Operand) -> str:
     return str(operand) if isinstance(operand, int) else f"v{operand.node}"

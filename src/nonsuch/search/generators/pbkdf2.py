@@ -44,7 +44,7 @@ def pbkdf2_functions(lanes: int) -> list[str]:
     ]
 
 
-class _Hashing(Lanes):
+class _HasherCode(Lanes):
     """A function that works with hashers."""
 
     def block(self, hasher: str) -> str:
@@ -54,17 +54,17 @@ class _Hashing(Lanes):
     def clear(self, block: str) -> None:
         """Fill a block with zeros."""
         for word in range(BLOCK_WORDS):
-            self.keep(block, word, "zeroinitializer")
+            self.store_vector(block, word, "zeroinitializer")
 
     def copy(self, target: str, source: str, count: int) -> None:
         """Copy `count` vectors."""
         with self.repeat(count) as word:
-            self.keep(target, word, self.read(source, word))
+            self.store_vector(target, word, self.read(source, word))
 
-    def put(self, block: str, place: str, source: str, stride: Value, used: Value) -> None:
+    def set_byte(self, block: str, offset: str, source: str, stride: Value, used: Value) -> None:
         """Set one byte of a block in `used` lanes. Their sources are `stride` bytes apart."""
-        word = self.element(self.vector, block, self.number("udiv", place, WORD_SIZE))
-        byte = self.number("xor", self.number("urem", place, WORD_SIZE), WORD_SIZE - 1)
+        word = self.element(self.vector, block, self.number("udiv", offset, WORD_SIZE))
+        byte = self.number("xor", self.number("urem", offset, WORD_SIZE), WORD_SIZE - 1)
         first = self.at(word, byte)
         with self.repeat(used) as lane:
             value = self.load("i8", self.at(source, lane, stride), 1)
@@ -75,8 +75,8 @@ class _Hashing(Lanes):
         self.lines.append(f"call void @flush(ptr {hasher})")
 
     def update(self, hasher: str, hashed: Value, source: str, *sizes: Value) -> None:
-        """Add bytes behind `hashed` others. `sizes` are their number, and those of `put`."""
-        numbers = ", ".join(f"i64 {each}" for each in sizes)
+        """Add bytes behind `hashed` others. `sizes` are their number, and those of `set_byte`."""
+        numbers = ", ".join(f"i64 {size}" for size in sizes)
         self.lines.append(f"call void @update(ptr {hasher}, i64 {hashed}, ptr {source}, {numbers})")
 
     def finish(self, hasher: str, hashed: Value) -> None:
@@ -85,7 +85,7 @@ class _Hashing(Lanes):
 
 
 def _flush_function(lanes: int) -> list[str]:
-    code = _Hashing(lanes)
+    code = _HasherCode(lanes)
     block = code.block("%hasher")
     code.lines.append(f"call void @compress(ptr %hasher, ptr {block}, i32 0, i32 0)")
     code.clear(block)
@@ -93,11 +93,11 @@ def _flush_function(lanes: int) -> list[str]:
 
 
 def _update_function(lanes: int) -> list[str]:
-    code = _Hashing(lanes)
+    code = _HasherCode(lanes)
     with code.loop("%size") as index:
-        place = code.number("urem", code.number("add", "%hashed", index), BLOCK_SIZE)
-        code.put(code.block("%hasher"), place, code.at("%source", index), "%stride", "%used")
-        with code.when(code.number("icmp eq", place, BLOCK_SIZE - 1)):
+        offset = code.number("urem", code.number("add", "%hashed", index), BLOCK_SIZE)
+        code.set_byte(code.block("%hasher"), offset, code.at("%source", index), "%stride", "%used")
+        with code.when(code.number("icmp eq", offset, BLOCK_SIZE - 1)):
             code.flush("%hasher")
     arguments = "ptr %hasher, i64 %hashed, ptr %source, i64 %size, i64 %stride, i64 %used"
     return code.function(f"internal void @update({arguments})")
@@ -105,18 +105,18 @@ def _update_function(lanes: int) -> list[str]:
 
 def _finish_function(lanes: int) -> list[str]:
     """FIPS 180-4, section 5.1.1."""
-    code = _Hashing(lanes)
+    code = _HasherCode(lanes)
     one_bit, block = code.local("i8"), code.block("%hasher")
     code.store("i8", -0x80, one_bit)
-    code.put(block, place := code.number("urem", "%hashed", BLOCK_SIZE), one_bit, 0, lanes)
-    with code.when(code.number("icmp uge", place, BLOCK_SIZE - _LENGTH_SIZE)):
+    code.set_byte(block, offset := code.number("urem", "%hashed", BLOCK_SIZE), one_bit, 0, lanes)
+    with code.when(code.number("icmp uge", offset, BLOCK_SIZE - _LENGTH_SIZE)):
         code.flush("%hasher")
-    code.keep(block, BLOCK_WORDS - 1, code.in_all_lanes(code.number("mul", "%hashed", 8)))
+    code.store_vector(block, BLOCK_WORDS - 1, code.in_all_lanes(code.number("mul", "%hashed", 8)))
     code.flush("%hasher")
     return code.function("internal void @finish(ptr %hasher, i64 %hashed)")
 
 
-class _Pbkdf2(_Hashing):
+class _Pbkdf2(_HasherCode):
     """`_inner` has hashed the key and the salt, and `_outer` the key. `_copy` continues them."""
 
     def __init__(self, lanes: int) -> None:
@@ -131,32 +131,36 @@ class _Pbkdf2(_Hashing):
         used = self.least(self.number("sub", "%count", first), self.lanes)
         key = self._hmac_key(self.at("%passwords", first, "%password_size"), used)
         for hasher, pad in (self._inner, _INNER_PAD), (self._outer, _OUTER_PAD):
-            self._begin(hasher)
+            self._reset_state(hasher)
             with self.repeat(BLOCK_WORDS) as word:
-                self.keep(self.block(hasher), word, self.words("xor", self.read(key, word), pad))
+                self.store_vector(
+                    self.block(hasher), word, self.words("xor", self.read(key, word), pad)
+                )
             self.flush(hasher)
         size = "%salt_size"
-        self._absorb(self._inner, self.at("%salts", first, size), size, used)
+        self._absorb_text(self._inner, self.at("%salts", first, size), size, used)
         with self.repeat("%digests") as index:
-            self._hmac(self.number("add", index, 1))
+            self._emit_hmac(self.number("add", index, 1))
             with self.repeat(used) as lane:
                 before = self.number("mul", self.number("add", first, lane), "%digests")
-                self._save(lane, self.at("%keys", self.number("add", before, index), DIGEST_SIZE))
+                self._store_digest(
+                    lane, self.at("%keys", self.number("add", before, index), DIGEST_SIZE)
+                )
 
     def _hmac_key(self, passwords: str, used: str) -> str:
         """The address of a block with the password, or with its digest if it is longer."""
         hasher, key, size = self._copy, self.block(self._copy), "%password_size"
         self.clear(key)
-        with self.when(self.number("icmp ule", size, BLOCK_SIZE)), self.loop(size) as place:
-            self.put(key, place, self.at(passwords, place), size, used)
+        with self.when(self.number("icmp ule", size, BLOCK_SIZE)), self.loop(size) as offset:
+            self.set_byte(key, offset, self.at(passwords, offset), size, used)
         with self.when(self.number("icmp ugt", size, BLOCK_SIZE)):
-            self._begin(hasher)
-            self._absorb(hasher, passwords, size, used)
+            self._reset_state(hasher)
+            self._absorb_text(hasher, passwords, size, used)
             self.finish(hasher, size)
             self.copy(key, hasher, _STATE_WORDS)
         return key
 
-    def _absorb(self, hasher: str, texts: str, size: str, used: str) -> None:
+    def _absorb_text(self, hasher: str, texts: str, size: str, used: str) -> None:
         """`update` of an empty block. Whole blocks are read word by word, which is faster."""
         whole, block = self.number("and", size, -BLOCK_SIZE), self.block(hasher)
         with self.loop(whole, BLOCK_SIZE) as start:
@@ -168,7 +172,7 @@ class _Pbkdf2(_Hashing):
             self.flush(hasher)
         self.update(hasher, 0, self.at(texts, whole), self.number("sub", size, whole), size, used)
 
-    def _hmac(self, counter: str) -> None:
+    def _emit_hmac(self, counter: str) -> None:
         """Leave the HMAC of the salt and this number in `_copy`."""
         hasher, hashed = self._copy, self.number("add", "%salt_size", BLOCK_SIZE)
         self._store_swapped(self.set(f"trunc i64 {counter} to i32"), self._counter)
@@ -179,11 +183,11 @@ class _Pbkdf2(_Hashing):
         self.copy(hasher, self._outer, _STATE_WORDS)
         self.finish(hasher, BLOCK_SIZE + DIGEST_SIZE)
 
-    def _begin(self, hasher: str) -> None:
+    def _reset_state(self, hasher: str) -> None:
         for word, value in enumerate(SHA256.initial):
-            self.keep(hasher, word, self.constant(value))
+            self.store_vector(hasher, word, self.constant(value))
 
-    def _save(self, lane: str, target: str) -> None:
+    def _store_digest(self, lane: str, target: str) -> None:
         for word in range(_STATE_WORDS):
             at = self.cell("i32", self._copy, self.lanes, word, lane)
             self._store_swapped(self.load("i32", at, 4), self.at(target, word, WORD_SIZE))

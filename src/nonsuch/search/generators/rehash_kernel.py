@@ -21,14 +21,14 @@ from collections.abc import Sequence
 from typing import ClassVar
 
 from nonsuch.search.generators.generic_kernel import GeneralCode
-from nonsuch.search.generators.graph import WORD_SIZE, Graph, Kind
+from nonsuch.search.generators.graph import WORD_SIZE, Graph, NodeKind
 from nonsuch.search.generators.hashes.sha256 import SHA256
 from nonsuch.search.generators.message_plan import (
     ANY_BASE,
     VECTOR_BITS,
     PlanCode,
     Plans,
-    as_ranked,
+    in_rank_order,
 )
 from nonsuch.work.puzzle import DIGEST_BITS, DIGEST_SIZE, Puzzle
 from nonsuch.work.shares import Extremes, hashed_extremes
@@ -88,16 +88,16 @@ class ExtremesCode(GeneralCode):
         lowest = int.from_bytes(plan.lowest, "little")
         return (lowest, nonces[index]), int.from_bytes(plan.highest, "little")
 
-    def _module(self) -> str:
+    def _module_ir(self) -> str:
         lines = (line for base in _BASES for line in _extremes_function(base))
-        return "\n".join([super()._module(), "declare i256 @llvm.bswap.i256(i256)", *lines])
+        return "\n".join([super()._module_ir(), "declare i256 @llvm.bswap.i256(i256)", *lines])
 
-    def _is_right(self, puzzle: Puzzle, nonces: range) -> bool:
+    def _agrees_with_hashlib(self, puzzle: Puzzle, nonces: range) -> bool:
         plan = self.prepared(puzzle, nonces.start)
         return self.extremes(plan, nonces) == hashed_extremes(puzzle, nonces)
 
 
-def _rank_at(code: PlanCode, name: str) -> str:
+def _rank_address(code: PlanCode, name: str) -> str:
     return code.element("i8", "%ranks", DIGEST_SIZE * _RANKS.index(name))
 
 
@@ -105,8 +105,8 @@ def _extremes_function(base: int) -> list[str]:
     """For nonces with digits of this base; with `ANY_BASE`, of any."""
     code = PlanCode(SHA256, VECTOR_BITS, base)
     code.entry.append("%place = alloca i64, align 8")
-    code.store("i256", "-1", _rank_at(code, "lowest"))
-    code.store("i256", "0", _rank_at(code, "highest"))
+    code.store("i256", "-1", _rank_address(code, "lowest"))
+    code.store("i256", "0", _rank_address(code, "highest"))
     code.store("i64", "0", "%place")
     with code.loop("%count", code.lanes) as first:
         last = code.set("sub i64 %count, 1")
@@ -115,20 +115,22 @@ def _extremes_function(base: int) -> list[str]:
             index = code.set(f"call i64 @llvm.umin.i64(i64 {ahead}, i64 {last})")
             code.write_nonce(code.load("i64", code.element("i64", "%nonces", index)), lane)
         code.hash_lanes()
-        _compare(code, first)
-    _ascend(code)
-    place = code.load("i64", "%place")
+        _emit_rank_comparison(code, first)
+    _emit_order_check(code)
+    best = code.load("i64", "%place")
     head = f"i64 @extremes{base}(ptr %plan, ptr %table, ptr %ranks, ptr %nonces, i64 %count)"
-    return code.function(head, f"i64 {place}")
+    return code.function(head, f"i64 {best}")
 
 
-def _compare(code: PlanCode, first: str) -> None:
+def _emit_rank_comparison(code: PlanCode, first: str) -> None:
     """Hold each digest against the lowest and the highest before it."""
     graph, count = Graph(), len(SHA256.initial)
-    words = [as_ranked(word).operand() for word in graph.inputs(Kind.VARYING, "state", count)]
+    words = [
+        in_rank_order(word).operand() for word in graph.inputs(NodeKind.VARYING, "state", count)
+    ]
     digests = code.local(code.vector, count)
     code.store_all(digests, [word for (word,) in code.write(graph, words, code.read)])
-    mask, origin = (code.load("i256", _rank_at(code, name)) for name in ("mask", "origin"))
+    mask, origin = (code.load("i256", _rank_address(code, name)) for name in ("mask", "origin"))
     little = code.set(f"icmp ne i64 {code.field('little')}, 0")
     left = code.set(f"sub i64 %count, {first}")
     with code.loop(code.set(f"call i64 @llvm.umin.i64(i64 {left}, i64 {code.lanes})")) as lane:
@@ -142,22 +144,22 @@ def _compare(code: PlanCode, first: str) -> None:
         rank = code.set(f"and i256 {rank}, {mask}")
         rank = code.set(f"sub i256 {rank}, {origin}")
         for name, comparison in (("lowest", "ult"), ("highest", "ugt")):
-            at = _rank_at(code, name)
+            at = _rank_address(code, name)
             before = code.load("i256", at)
             beyond = code.set(f"icmp {comparison} i256 {rank}, {before}")
             code.store("i256", code.set(f"select i1 {beyond}, i256 {rank}, i256 {before}"), at)
             if name == "lowest":
                 index = code.set(f"add i64 {first}, {lane}")
-                place = code.load("i64", "%place")
-                place = code.set(f"select i1 {beyond}, i64 {index}, i64 {place}")
-                code.store("i64", place, "%place")
+                best = code.load("i64", "%place")
+                best = code.set(f"select i1 {beyond}, i64 {index}, i64 {best}")
+                code.store("i64", best, "%place")
 
 
-def _ascend(code: PlanCode) -> None:
+def _emit_order_check(code: PlanCode) -> None:
     """Nonces that do not ascend have no best."""
     with code.loop(code.set("sub i64 %count, 1")) as index:
         at = code.element("i64", "%nonces", index)
         this, following = code.load("i64", at), code.load("i64", code.element("i64", at, "1"))
         rises = code.set(f"icmp ult i64 {this}, {following}")
-        place = code.load("i64", "%place")
-        code.store("i64", code.set(f"select i1 {rises}, i64 {place}, i64 -1"), "%place")
+        best = code.load("i64", "%place")
+        code.store("i64", code.set(f"select i1 {rises}, i64 {best}, i64 -1"), "%place")

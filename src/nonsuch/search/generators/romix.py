@@ -81,7 +81,7 @@ def romix_functions(style: Style) -> list[str]:
     code = Lanes(style.lanes)
     lines = ["declare void @llvm.prefetch.p0(ptr, i32, i32, i32)"]
     for name, r, comparison in ("romix.one", "1", "eq"), ("romix.any", "%r", "ne"):
-        lines += _RoMix(style, r).named(name)
+        lines += _RoMix(style, r).whole_function(name)
         with code.when(code.number(f"icmp {comparison}", "%r", 1)):
             code.lines.append(f"call void @{name}({_ARGUMENTS})")
     return lines + code.function(f"void @romix({_ARGUMENTS})")
@@ -109,7 +109,7 @@ class Lanes(Vectors):
     def words(self, operation: str, left: str, right: Value) -> str:
         """An operation on two vectors. A number counts for all lanes."""
         other = self.constant(right) if isinstance(right, int) else right
-        return self._binary(operation, left, other)
+        return self._emit_binary(operation, left, other)
 
     def in_all_lanes(self, number: Value) -> str:
         """A vector with the lower half of a number."""
@@ -119,7 +119,7 @@ class Lanes(Vectors):
         """A vector of an array. It is volatile, so that LLVM keeps no copy in a register."""
         return self.load(f"volatile {self.vector}", self.element(self.vector, base, index), 16)
 
-    def keep(self, base: str, index: Value, value: str) -> None:
+    def store_vector(self, base: str, index: Value, value: str) -> None:
         """Replace a vector of an array."""
         self.store(f"volatile {self.vector}", value, self.element(self.vector, base, index), 16)
 
@@ -148,9 +148,9 @@ class _Salsa(Lanes):
         if self._style.has_pairs:
             self._input_pairs[word] = value
             return
-        self.keep(self._input, word, value)
+        self.store_vector(self._input, word, value)
         if word in _SPILLED[_ROWS]:
-            self.keep(self._spilled, word, self._registers.pop(word))
+            self.store_vector(self._spilled, word, self._registers.pop(word))
 
     def rounds(self, beside: Callable[[str], None]) -> None:
         """All rounds. `beside` gets the number of each double round, and adds other work to it."""
@@ -158,38 +158,40 @@ class _Salsa(Lanes):
         with self.repeat(_DOUBLE_ROUNDS, self.vector, values) as index:
             self._registers = dict(zip(words, values, strict=True))
             for quarters, spilled in self._rounds:
-                self._round(quarters, () if self._style.has_pairs else spilled)
+                self._emit_round(quarters, () if self._style.has_pairs else spilled)
             beside(index)
             values[:] = [self._registers[word] for word in words]
 
     def output(self, word: int) -> str:
         """One word after the rounds."""
         before = self._input_pairs.get(word) or self.read(self._input, word)
-        return self.words("add", self._word(word), before)
+        return self.words("add", self._state_word(word), before)
 
-    def _round(self, quarters: Sequence[Sequence[int]], spilled: Sequence[int]) -> None:
+    def _emit_round(self, quarters: Sequence[Sequence[int]], spilled: Sequence[int]) -> None:
         for step, bits in enumerate(_ROTATIONS):
             for quarter in quarters:
-                total = self.words("add", self._word(quarter[step]), self._word(quarter[step - 1]))
+                total = self.words(
+                    "add", self._state_word(quarter[step]), self._state_word(quarter[step - 1])
+                )
                 word = quarter[step - 3]
                 self._registers[word] = self._xor_rotated(word, total, bits)
                 if word in spilled:
-                    self.keep(self._spilled, word, self._registers[word])
+                    self.store_vector(self._spilled, word, self._registers[word])
         for word in spilled:
             del self._registers[word]
 
     def _xor_rotated(self, word: int, total: str, bits: int) -> str:
         if self._style.can_rotate:
             high, low = self.words("shl", total, bits), self.words("lshr", total, 32 - bits)
-            return self.words("xor", self._word(word), self.words("or", high, low))
+            return self.words("xor", self._state_word(word), self.words("or", high, low))
         # LLVM would begin several steps at once, and spill up to 20 more vectors in two rounds.
         in_order = partial(self.in_register, self.vector)
         total = in_order(total)
-        half = in_order(self.words("xor", self._word(word), self.words("shl", total, bits)))
+        half = in_order(self.words("xor", self._state_word(word), self.words("shl", total, bits)))
         low = self.words("lshr", in_order(total), 32 - bits)
         return in_order(self.words("xor", half, low))
 
-    def _word(self, word: int) -> str:
+    def _state_word(self, word: int) -> str:
         if self._style.has_pairs and word not in self._registers:
             pair, swapped = self._registers.pop(word ^ _PARTNER), [n ^ 1 for n in range(self.lanes)]
             self._registers[word] = self.shuffle(self.vector, pair, "poison", swapped)
@@ -203,7 +205,7 @@ class _RoMix(_Salsa):
         super().__init__(style)
         self._lanes, self._lane_words = style.lanes, style.lane_words
         self._r, self._is_one = r, r == "1"
-        self._given, self._tables, self._entries = (
+        self._caller_blocks, self._tables, self._entries = (
             self.local("ptr", GROUPS_MAX * style.lanes) for _ in range(3)
         )
         # LLVM's code generator does not carry computed constants into loops.
@@ -212,61 +214,65 @@ class _RoMix(_Salsa):
         size = 2 * PART_SIZE
         self._block_size: Value = size if self._is_one else self.number("mul", r, size)
 
-    def named(self, name: str) -> list[str]:
+    def whole_function(self, name: str) -> list[str]:
         """The whole function."""
         last = self.number("udiv", self.number("sub", "%count", 1), "%tables")
         with self.repeat(self.number("add", last, 1)) as batch:
             first = self.number("mul", batch, "%tables")
             count = self.least(self.number("sub", "%count", first), "%tables")
-            self._mix_all(self.at("%blocks", first, self._block_size), count)
+            self._mix_blocks(self.at("%blocks", first, self._block_size), count)
         return self.function(f"internal void @{name}({_ARGUMENTS})")
 
-    def _mix_all(self, blocks: str, count: str) -> None:
+    def _mix_blocks(self, blocks: str, count: str) -> None:
         """ROMix of as many blocks as there are tables, or fewer (section 5)."""
         last = self.number("sub", count, 1)
         last_group = self.number("udiv", last, self._lanes)
         groups = self.number("add", last_group, 1)
-        self._assign(blocks, last)
+        self._assign_lanes(blocks, last)
         with self.repeat(groups) as group:
-            self._copy_given(group, back=False)
+            self._copy_caller_blocks(group, back=False)
             with self.repeat("%n") as step:
                 self._break_if_halted(step)
-                self._write_step(group, step)
+                self._fill_table_step(group, step)
             self._choose_entries(group, 0)
         with self.repeat("%n") as step:
             self._break_if_halted(step)
             with self.repeat(groups) as group:
-                self._read_step(group, self.number("sub", last_group, group), step)
+                self._read_table_step(group, self.number("sub", last_group, group), step)
         with self.repeat(groups) as group:
-            self._copy_given(group, back=True)
+            self._copy_caller_blocks(group, back=True)
 
-    def _assign(self, blocks: str, last: str) -> None:
+    def _assign_lanes(self, blocks: str, last: str) -> None:
         """Give each lane a block and a table, as `memory_size` counts them."""
         size = self.number("add", self.number("mul", "%n", self._block_size), _TABLE_GAP)
         with self.repeat(GROUPS_MAX * self._lanes) as lane:
             own = self.least(lane, last)
             block = self.at(blocks, own, self._block_size)
-            table = self.at(self._block(GROUPS_MAX, 0), own, size)
-            self.store("ptr", block, self.element("ptr", self._given, lane))
+            table = self.at(self._block_address(GROUPS_MAX, 0), own, size)
+            self.store("ptr", block, self.element("ptr", self._caller_blocks, lane))
             self.store("ptr", table, self.element("ptr", self._tables, lane))
 
     def _break_if_halted(self, step: str) -> None:
         self.break_if(self.set(f"icmp ne i32 {self.load('volatile i32', '%halt', 4)}, 0"), step)
 
-    def _write_step(self, group: str, step: str) -> None:
-        tables = self._addresses(self._tables, group)
-        self._scatter(self._block(group, step), tables, self.number("mul", step, self._parts))
+    def _fill_table_step(self, group: str, step: str) -> None:
+        tables = self._load_addresses(self._tables, group)
+        self._store_entries(
+            self._block_address(group, step), tables, self.number("mul", step, self._parts)
+        )
         ahead = self.number("mul", self.number("add", step, 1), self._parts)
-        self._block_mix(group, step, self._of_group(self._tables, group), ahead)
+        self._block_mix(group, step, self._group_address(self._tables, group), ahead)
 
-    def _read_step(self, group: str, other: str, step: str) -> None:
-        self._gather(self._block(group, step), self._addresses(self._entries, group))
-        self._block_mix(group, step, self._of_group(self._entries, other), 0)
+    def _read_table_step(self, group: str, other: str, step: str) -> None:
+        self._xor_in_entries(
+            self._block_address(group, step), self._load_addresses(self._entries, group)
+        )
+        self._block_mix(group, step, self._group_address(self._entries, other), 0)
         self._choose_entries(group, self.number("add", step, 1))
 
     def _choose_entries(self, group: str, step: Value) -> None:
         """Integerify: the first word of the last part is the number of the entry."""
-        last = self._part(self._block(group, step), self._last_part)
+        last = self._part_address(self._block_address(group, step), self._last_part)
         words = self.read(last, self._order.index(0))
         numbers = self.words("and", words, self.in_all_lanes(self.number("sub", "%n", 1)))
         # 32 bits are enough, because no table is larger than `hashes.MEMORY_MAX`.
@@ -275,46 +281,54 @@ class _RoMix(_Salsa):
             self.vector, offsets, "poison", range(self.lanes)[:: self._lane_words]
         )
         kind, narrow = f"<{self._lanes} x ptr>", f"<{self._lanes} x i32>"
-        tables = self.load(kind, self._of_group(self._tables, group))
+        tables = self.load(kind, self._group_address(self._tables, group))
         entries = self.set(f"getelementptr i8, {kind} {tables}, {narrow} {offsets}")
-        self.store(kind, entries, self._of_group(self._entries, group))
+        self.store(kind, entries, self._group_address(self._entries, group))
 
     def _block_mix(self, group: str, step: str, fetched: str, ahead: Value) -> None:
         """Section 4. Meanwhile, fetch the block `ahead` parts behind each address of `fetched`."""
-        old, new = self._block(group, step), self._block(group, self.number("add", step, 1))
-        last = self._part(old, self._last_part)
+        old, new = (
+            self._block_address(group, step),
+            self._block_address(group, self.number("add", step, 1)),
+        )
+        last = self._part_address(old, self._last_part)
         latest = [self.read(last, slot) for slot in range(len(self._order))]
         # One Salsa20 for all parts: two would not fit a shared cache of decoded instructions.
         with self.repeat(self._parts, self.vector, latest) as index:
-            inputs, part = self._part(old, index), self.number("add", index, ahead)
+            inputs, part = self._part_address(old, index), self.number("add", index, ahead)
             for slot, word in enumerate(self._order):
                 self.set_input(word, self.words("xor", latest[slot], self.read(inputs, slot)))
-            self.rounds(lambda double_round: self._fetch(fetched, double_round, part))
-            outputs = inputs if self._is_one else self._part(new, self._reordered(index))
+            self.rounds(lambda double_round: self._prefetch_entries(fetched, double_round, part))
+            outputs = (
+                inputs if self._is_one else self._part_address(new, self._next_part_index(index))
+            )
             for slot, word in enumerate(self._order):
                 latest[slot] = self.output(word)
-                self.keep(outputs, slot, latest[slot])
+                self.store_vector(outputs, slot, latest[slot])
 
-    def _reordered(self, index: str) -> str:
+    def _next_part_index(self, index: str) -> str:
         """The index of a part in the next block: even parts come first."""
         first = self.number("mul", self.number("and", index, 1), self._r)
         return self.number("add", first, self.number("lshr", index, 1))
 
-    def _fetch(self, addresses: str, double_round: str, part: str) -> None:
+    def _prefetch_entries(self, addresses: str, double_round: str, part: str) -> None:
         """A quarter of the lanes in each double round: all at once would stall the processor."""
         for lane in range(0, self._lanes, _DOUBLE_ROUNDS):
-            place = self.element("ptr", addresses, self.number("add", double_round, lane))
-            at = self.at(self.load("ptr", place), part, PART_SIZE)
+            pointer = self.element("ptr", addresses, self.number("add", double_round, lane))
+            at = self.at(self.load("ptr", pointer), part, PART_SIZE)
             self.lines.append(f"call void @llvm.prefetch.p0(ptr {at}, i32 0, i32 3, i32 1)")
 
     # Between a group's block and the bytes of each lane.
 
-    def _copy_given(self, group: str, *, back: bool) -> None:
+    def _copy_caller_blocks(self, group: str, *, back: bool) -> None:
         """Word by word, because the caller's words have another order than those of a table."""
-        block, given = self._block(group, 0), self._of_group(self._given, group)
+        block, blocks = (
+            self._block_address(group, 0),
+            self._group_address(self._caller_blocks, group),
+        )
         with self.repeat(self._parts) as index, self.repeat(self._lanes) as lane:
-            theirs = self.at(self.load("ptr", self.element("ptr", given, lane)), index, PART_SIZE)
-            ours = self.at(self._part(block, index), lane, WORD_SIZE * self._lane_words)
+            theirs = self.at(self.load("ptr", self.element("ptr", blocks, lane)), index, PART_SIZE)
+            ours = self.at(self._part_address(block, index), lane, WORD_SIZE * self._lane_words)
             for slot, first in enumerate(self._order):
                 for half, word in enumerate((first, first ^ _PARTNER)[: self._lane_words]):
                     outside = self.element("i32", theirs, word)
@@ -322,11 +336,11 @@ class _RoMix(_Salsa):
                     source, target = (inside, outside) if back else (outside, inside)
                     self.store("i32", self.load("i32", source, 1), target, 1)
 
-    def _gather(self, block: str, addresses: Sequence[str]) -> None:
+    def _xor_in_entries(self, block: str, addresses: Sequence[str]) -> None:
         """Mix the entry at each address into its lane."""
         four, size = f"<{4 * self._lane_words} x i32>", WORD_SIZE * self._lane_words
         with self.repeat(self._parts) as index:
-            part = self._part(block, index)
+            part = self._part_address(block, index)
             sources = [self.at(address, index, PART_SIZE) for address in addresses]
             for first in range(0, len(self._order), 4):
                 rows = [self.load(four, self.at(source, first, size), 16) for source in sources]
@@ -334,25 +348,25 @@ class _RoMix(_Salsa):
                     both = range(self.lanes)
                     rows = [self.shuffle(four, rows[n], rows[n + 4], both) for n in range(4)]
                 for slot, value in enumerate(self._transposed(rows), first):
-                    self.keep(part, slot, self.words("xor", value, self.read(part, slot)))
+                    self.store_vector(part, slot, self.words("xor", value, self.read(part, slot)))
 
-    def _scatter(self, block: str, addresses: Sequence[str], ahead: Value) -> None:
+    def _store_entries(self, block: str, addresses: Sequence[str], ahead: Value) -> None:
         eight, size = f"<{8 * self._lane_words} x i32>", WORD_SIZE * self._lane_words
         with self.repeat(self._parts) as index:
-            part, place = self._part(block, index), self.number("add", index, ahead)
+            part, offset = self._part_address(block, index), self.number("add", index, ahead)
             for first in range(0, len(self._order), 8):
                 words = [self.read(part, first + word) for word in range(8)]
-                for lane, row in self._rows(words):
-                    at = self.at(self.at(addresses[lane], place, PART_SIZE), first, size)
+                for lane, row in self._lane_rows(words):
+                    at = self.at(self.at(addresses[lane], offset, PART_SIZE), first, size)
                     self.store(f"volatile {eight}", row, at, 16)
 
-    def _rows(self, words: Sequence[str]) -> Iterator[tuple[int, str]]:
+    def _lane_rows(self, words: Sequence[str]) -> Iterator[tuple[int, str]]:
         """Each lane, and what it has of eight vectors."""
         squares = zip(self._transposed(words[:4]), self._transposed(words[4:]), strict=True)
         for lane, (left, right) in enumerate(squares):
             for half in range(0, self._lanes, 4):
                 order = [side + half + word for side in (0, self._lanes) for word in range(4)]
-                yield lane + half, self._picked(left, right, order)
+                yield lane + half, self._shuffle_lanes(left, right, order)
 
     def _transposed(self, vectors: Sequence[str]) -> list[str]:
         """Four vectors, of which each four lanes are transposed as a square."""
@@ -360,7 +374,7 @@ class _RoMix(_Salsa):
         def merged(left: str, right: str, order: Sequence[int]) -> str:
             halves = range(0, self._lanes, 4)
             lanes = (half + n % 4 + n // 4 * self._lanes for half in halves for n in order)
-            return self._picked(left, right, lanes)
+            return self._shuffle_lanes(left, right, lanes)
 
         a, b, c, d = vectors
         columns = {}
@@ -372,7 +386,7 @@ class _RoMix(_Salsa):
             columns[second] = merged(upper, lower, (2, 3, 6, 7))
         return [columns[lane] for lane in range(4)]
 
-    def _picked(self, left: str, right: str, lanes: Iterable[int]) -> str:
+    def _shuffle_lanes(self, left: str, right: str, lanes: Iterable[int]) -> str:
         """`shuffle` of whole lanes."""
         count = self._lane_words
         words = [count * lane + word for lane in lanes for word in range(count)]
@@ -380,18 +394,18 @@ class _RoMix(_Salsa):
 
     # Addresses.
 
-    def _block(self, group: Value, step: Value) -> str:
-        """A group's block before this step. A step that reorders its parts needs two places."""
+    def _block_address(self, group: Value, step: Value) -> str:
+        """A group's block before this step. A step that reorders its parts needs two buffers."""
         side = 0 if self._is_one else self.number("and", step, 1)
-        place = self.number("add", self.number("mul", group, 2), side)
-        return self._part("%memory", self.number("mul", place, self._parts))
+        slot = self.number("add", self.number("mul", group, 2), side)
+        return self._part_address("%memory", self.number("mul", slot, self._parts))
 
-    def _part(self, block: str, index: Value) -> str:
+    def _part_address(self, block: str, index: Value) -> str:
         return self.at(block, index, PART_SIZE * self._lanes)
 
-    def _of_group(self, array: str, group: str) -> str:
+    def _group_address(self, array: str, group: str) -> str:
         return self.element(f"[{self._lanes} x ptr]", array, group)
 
-    def _addresses(self, array: str, group: str) -> list[str]:
-        first = self._of_group(array, group)
+    def _load_addresses(self, array: str, group: str) -> list[str]:
+        first = self._group_address(array, group)
         return [self.load("ptr", self.element("ptr", first, lane)) for lane in range(self._lanes)]

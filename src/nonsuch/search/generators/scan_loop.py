@@ -17,7 +17,7 @@ each batch of lanes. This file wraps them into one function:
 
 So a scan returns at the first batch that holds a candidate, and calling it again after moving
 `job.lane` past that batch resumes it. The halt flag is read once a row, usually some 2,000
-hashes, and at most 65,536: a few milliseconds. Nothing here is told whether a candidate is any
+hashes, and at most 65,536: a few milliseconds. Nothing here knows whether a candidate is any
 good: Python rehashes it.
 """
 
@@ -38,8 +38,8 @@ BLOCKS_MAX = 8
 """Blocks of SHA-256 in a job. Code with a loop for the tail needs three blocks of any function."""
 
 
-class Job(ctypes.Structure):
-    """One thread's place in its search; generated code reads and writes it by these offsets."""
+class ScanJob(ctypes.Structure):
+    """One thread's position in its search; generated code reads and writes it by these offsets."""
 
     _fields_: ClassVar = [
         ("state", ctypes.c_uint32 * (STATE_SIZE_MAX // WORD_SIZE * VERSION_COUNT)),
@@ -76,23 +76,23 @@ class Job(ctypes.Structure):
 
 def job_address(name: str, field: str, index: int = 0, size: int = 4) -> str:
     """An instruction that names the address of element `index` of a field of the job."""
-    offset = getattr(Job, field).offset + index * size
+    offset = getattr(ScanJob, field).offset + index * size
     return f"{name} = getelementptr i8, ptr %job, i64 {offset}"
 
 
-def _load(name: str, field: str, kind: str = "i64", index: int = 0) -> list[str]:
+def _load_job_field(name: str, field: str, kind: str = "i64", index: int = 0) -> list[str]:
     """Instructions that load an element of the job into `name`."""
     size = 4 if kind == "i32" else 8
     address = job_address(f"{name}.at", field, index, size)
     return [address, f"{name} = load {kind}, ptr {name}.at, align {size}"]
 
 
-def _store(field: str, value: str, tag: str) -> list[str]:
+def _store_job_field(field: str, value: str, tag: str) -> list[str]:
     address = f"%{field}.{tag}.at"
     return [job_address(address, field), f"store i64 {value}, ptr {address}, align 8"]
 
 
-def _row_digits() -> list[str]:
+def _add_row_digits() -> list[str]:
     """message[row_word + k] = row_base[k] + rows[row][k], for each k."""
     lines = [
         job_address("%message.at", "message"),
@@ -101,7 +101,7 @@ def _row_digits() -> list[str]:
     ]
     for k in range(ROW_WORDS):
         lines += [
-            *_load(f"%base{k}", "row_base", "i32", k),
+            *_load_job_field(f"%base{k}", "row_base", "i32", k),
             f"%digits{k}.at = getelementptr i32, ptr %row.at, i64 {k}",
             f"%digits{k} = load i32, ptr %digits{k}.at, align 4",
             f"%sum{k} = add i32 %base{k}, %digits{k}",
@@ -112,7 +112,7 @@ def _row_digits() -> list[str]:
     return lines
 
 
-def frame(
+def scan_module(
     *,
     uniform: Sequence[str],
     varying: Sequence[str],
@@ -138,18 +138,22 @@ def frame(
         f"define i32 @{FUNCTION_NAME}(ptr %job) #0 {{",
         "entry:",
         *entry,
-        *_load("%limit", "limit", "i32"),
-        *_load("%row_word", "row_word"),
-        *_load("%row.begin", "row"),
-        *_load("%row_stop", "row_stop"),
-        *_load("%lane.begin", "lane"),
-        *_load("%lane_stop", "lane_stop"),
-        *_load("%rows", "rows", "ptr"),
-        *(line for k in range(TABLE_WORDS) for line in _load(f"%low{k}", "low", "ptr", k)),
-        *_load("%derived", "derived", "ptr"),
-        *_load("%tail", "tail", "ptr"),
-        *_load("%tail_blocks", "tail_blocks"),
-        *_load("%halt", "halt", "ptr"),
+        *_load_job_field("%limit", "limit", "i32"),
+        *_load_job_field("%row_word", "row_word"),
+        *_load_job_field("%row.begin", "row"),
+        *_load_job_field("%row_stop", "row_stop"),
+        *_load_job_field("%lane.begin", "lane"),
+        *_load_job_field("%lane_stop", "lane_stop"),
+        *_load_job_field("%rows", "rows", "ptr"),
+        *(
+            line
+            for k in range(TABLE_WORDS)
+            for line in _load_job_field(f"%low{k}", "low", "ptr", k)
+        ),
+        *_load_job_field("%derived", "derived", "ptr"),
+        *_load_job_field("%tail", "tail", "ptr"),
+        *_load_job_field("%tail_blocks", "tail_blocks"),
+        *_load_job_field("%halt", "halt", "ptr"),
         f"%pass_stop = add i64 %lane_stop, {lag * batch}",
         "%any = icmp ult i64 %row.begin, %row_stop",
         "br i1 %any, label %next_row, label %none",
@@ -158,7 +162,7 @@ def frame(
         "next_row:",
         "%row = phi i64 [ %row.begin, %entry ], [ %row.after, %row_done ]",
         "%lane.first = phi i64 [ %lane.begin, %entry ], [ 0, %row_done ]",
-        *_row_digits(),
+        *_add_row_digits(),
         *uniform,
         "br label %row_ready",
         "row_ready:",
@@ -178,18 +182,18 @@ def frame(
         "br i1 %more_lanes, label %next_batch, label %row_done, !prof !1",
         "row_done:",
         "%row.after = add i64 %row, 1",
-        *_store("row", "%row.after", "over"),
+        *_store_job_field("row", "%row.after", "over"),
         "%halted = load volatile i32, ptr %halt, align 4",
         "%running = icmp eq i32 %halted, 0",
         "%more_rows = icmp ult i64 %row.after, %row_stop",
         "%onward = and i1 %running, %more_rows",
         "br i1 %onward, label %next_row, label %over",
         "over:",
-        *_store("lane", "0", "over"),
+        *_store_job_field("lane", "0", "over"),
         "ret i32 0",
         "hit:",
-        *_store("row", "%row", "hit"),
-        *_store("lane", "%lane.hit", "hit"),
+        *_store_job_field("row", "%row", "hit"),
+        *_store_job_field("lane", "%lane.hit", "hit"),
         "ret i32 1",
         "}",
         f"attributes #0 = {{ nounwind {attributes} }}",

@@ -63,7 +63,7 @@ def tables_size(function: HashFunction, tables: int) -> int:
     return romix.memory_size(function.parameters["n"], function.parameters["r"], tables)
 
 
-class Run:
+class BatchRun:
     """The batches of `tables` messages whose nonces have `width` of these digits."""
 
     def __init__(self, puzzle: Puzzle, digits: Digits, width: int, tables: int) -> None:
@@ -95,7 +95,7 @@ class Run:
             is_backwards=puzzle.backwards,
             offset=offset_of(puzzle),
             **{name: function.parameters[name] for name in "nrp"},
-            **{name: _address(buffer) for name, buffer in self.buffers.items()},
+            **{name: _buffer_address(buffer) for name, buffer in self.buffers.items()},
         )
 
     def begin(self, nonce: int, batches: int, limit: int) -> None:
@@ -121,7 +121,7 @@ class ScryptCode:
         self._scan = functions["scan"]
         self.lanes = style.lanes
         self.tables_max = romix.GROUPS_MAX * self.lanes
-        self._check()
+        self._self_test()
 
     def digests(
         self,
@@ -141,16 +141,18 @@ class ScryptCode:
         runs = [(size, [*run]) for size, run in groupby(messages, len)]
         passwords = [(b"".join(run), size, len(run)) for size, run in runs]
         salts = None if function.salt is None else function.salt * len(messages)
-        blocks = self._derived(passwords, salts, blocks_size(function))
-        self._romix(_address(blocks), p * len(messages), n, r, memory.address, tables, halt.address)
-        return self._derived(passwords, bytes(blocks), function.size)
+        blocks = self._run_pbkdf2(passwords, salts, blocks_size(function))
+        self._romix(
+            _buffer_address(blocks), p * len(messages), n, r, memory.address, tables, halt.address
+        )
+        return self._run_pbkdf2(passwords, bytes(blocks), function.size)
 
-    def scan(self, run: Run, memory: Pages, halt: Halt) -> None:
+    def scan(self, run: BatchRun, memory: Pages, halt: Halt) -> None:
         """Hash the planned batches until one has a candidate, or until `halt` is set."""
         run.batches.memory, run.batches.halt = memory.address, halt.address
         self._scan(ctypes.addressof(run.batches))
 
-    def _derived(
+    def _run_pbkdf2(
         self, runs: Sequence[tuple[bytes, int, int]], salts: bytes | None, size: int
     ) -> bytearray:
         """PBKDF2. Each run has passwords of one size, that size, and their number."""
@@ -161,20 +163,20 @@ class ScryptCode:
             if salts is not None:
                 salt_size = len(salts) // total
                 own = salts[first * salt_size : (first + count) * salt_size]
-            at = _address(keys) + first * digests * DIGEST_SIZE
+            at = _buffer_address(keys) + first * digests * DIGEST_SIZE
             self._pbkdf2(passwords, password_size, own, salt_size, at, digests, count)
             first += count
         return keys
 
-    def _check(self) -> None:
+    def _self_test(self) -> None:
         """See that it hashes as `hashlib` does, before anything depends on it."""
         for function in map(hash_function, _PROBES):
             try:
                 memory = Pages(tables_size(function, self.tables_max))
             except OSError as error:
                 raise KernelUnavailable(f"the system gives no memory: {error}") from error
-            found = self.digests(function, _PROBED, memory, self.tables_max, Halt())
-            is_right = found == b"".join(map(function.digest, _PROBED))
+            digests = self.digests(function, _PROBED, memory, self.tables_max, Halt())
+            is_right = digests == b"".join(map(function.digest, _PROBED))
             if not (is_right and self._finds_lowest(Puzzle(hash=function.name), memory)):
                 raise KernelUnavailable("the generated code does not hash as hashlib does")
 
@@ -182,11 +184,11 @@ class ScryptCode:
         """Whether a scan stops at the batch with the lowest hash."""
         digits, tables = Decimal().digits, 4
         words = [word_of(puzzle, digest) for digest in puzzle.digests(_PROBED_NONCES)]
-        run = Run(puzzle, digits, digits.width_of(_PROBED_NONCES.start), tables)
+        run = BatchRun(puzzle, digits, digits.width_of(_PROBED_NONCES.start), tables)
         run.begin(_PROBED_NONCES.start, len(words) // tables, min(words))
         self.scan(run, memory, Halt())
         return bool(run.batches.done == words.index(min(words)) // tables)
 
 
-def _address(buffer: bytearray) -> int:
+def _buffer_address(buffer: bytearray) -> int:
     return ctypes.addressof(ctypes.c_char.from_buffer(buffer))

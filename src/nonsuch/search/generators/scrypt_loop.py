@@ -44,70 +44,72 @@ def scan_function() -> list[str]:
 
 
 class _Scan(Lanes):
-    """`_given` has the fields of `Batches`."""
+    """`_fields` has the fields of `Batches`."""
 
     def __init__(self) -> None:
         super().__init__(1)
-        self._given = {name: self.load("i64", self._field(name)) for name in _NUMBERS}
-        self._given |= {name: self.load("ptr", self._field(name)) for name in _ADDRESSES}
+        self._fields = {name: self.load("i64", self._field_address(name)) for name in _NUMBERS}
+        self._fields |= {name: self.load("ptr", self._field_address(name)) for name in _ADDRESSES}
 
     def all_batches(self) -> None:
         """The whole function."""
-        given = self._given
-        with self.repeat(given["batches"]) as batch:
-            with self.repeat(given["count"]) as lane:
-                self._write_nonce(self.at(given["messages"], lane, given["message_size"]))
-            self._hash()
-            is_halted = self.set(f"icmp ne i32 {self.load('volatile i32', given['halt'], 4)}, 0")
+        fields = self._fields
+        with self.repeat(fields["batches"]) as batch:
+            with self.repeat(fields["count"]) as lane:
+                self._write_nonce(self.at(fields["messages"], lane, fields["message_size"]))
+            self._emit_scrypt()
+            is_halted = self.set(f"icmp ne i32 {self.load('volatile i32', fields['halt'], 4)}, 0")
             self.break_if(is_halted, batch)
-            with self.repeat(given["count"]) as lane:
+            with self.repeat(fields["count"]) as lane:
                 word = self._leading_word(lane)
-                self.break_if(self.number("icmp ule", word, given["limit"]), batch)
-            self.store("volatile i64", self.number("add", batch, 1), self._field("done"))
+                self.break_if(self.number("icmp ule", word, fields["limit"]), batch)
+            self.store("volatile i64", self.number("add", batch, 1), self._field_address("done"))
 
-    def _field(self, name: str) -> str:
+    def _field_address(self, name: str) -> str:
         return self.element("i8", "%batches", getattr(Batches, name).offset)
 
     def _write_nonce(self, message: str) -> None:
         """Copy `text` into a message, and add one to it."""
-        given, carry = self._given, ["true"]
-        with self.repeat(given["width"], "i1", carry) as place:
-            digit = self.load("i8", at := self.at(given["text"], place), 1)
-            own = self.at(self.at(message, given["lowest"]), place, given["direction"])
+        fields, carry = self._fields, ["true"]
+        with self.repeat(fields["width"], "i1", carry) as position:
+            digit = self.load("i8", at := self.at(fields["text"], position), 1)
+            own = self.at(self.at(message, fields["lowest"]), position, fields["direction"])
             self.store("i8", digit, own, 1)
-            table = self.at(given["successors"], place, _BYTE_VALUES)
+            table = self.at(fields["successors"], position, _BYTE_VALUES)
             successor = self.load("i8", self.at(table, self.set(f"zext i8 {digit} to i64")), 1)
             self.store("i8", self.set(f"select i1 {carry[0]}, i8 {successor}, i8 {digit}"), at, 1)
-            zero = self.load("i8", self.at(given["zeros"], place), 1)
+            zero = self.load("i8", self.at(fields["zeros"], position), 1)
             carry[0] = self.set(f"and i1 {carry[0]}, {self.set(f'icmp eq i8 {successor}, {zero}')}")
 
-    def _hash(self) -> None:
+    def _emit_scrypt(self) -> None:
         """RFC 7914, section 6."""
-        given = self._given
-        given["block_count"] = self.number("mul", given["count"], given["p"])
-        given["block_size"] = self.number("mul", given["block_digests"], DIGEST_SIZE)
-        self._call_with(
+        fields = self._fields
+        fields["block_count"] = self.number("mul", fields["count"], fields["p"])
+        fields["block_size"] = self.number("mul", fields["block_digests"], DIGEST_SIZE)
+        self._emit_call(
             "pbkdf2", "messages message_size salts salt_size blocks block_digests count"
         )
-        self._call_with("romix", "blocks block_count n r memory count halt")
-        self._call_with("pbkdf2", "messages message_size blocks block_size keys key_digests count")
+        self._emit_call("romix", "blocks block_count n r memory count halt")
+        self._emit_call("pbkdf2", "messages message_size blocks block_size keys key_digests count")
 
-    def _call_with(self, function: str, names: str) -> None:
-        kinds = {name: "ptr" if name in _ADDRESSES else "i64" for name in self._given}
-        arguments = ", ".join(f"{kinds[name]} {self._given[name]}" for name in names.split())
+    def _emit_call(self, function: str, names: str) -> None:
+        kinds = {name: "ptr" if name in _ADDRESSES else "i64" for name in self._fields}
+        arguments = ", ".join(f"{kinds[name]} {self._fields[name]}" for name in names.split())
         self.lines.append(f"call void @{function}({arguments})")
 
     def _leading_word(self, lane: str) -> str:
-        given = self._given
-        key = self.at(given["keys"], self.number("mul", lane, given["key_digests"]), DIGEST_SIZE)
-        word = self.load("i32", self.at(key, given["word_start"]), 1)
-        word = self._chosen("is_big", self.set(f"call i32 @llvm.bswap.i32(i32 {word})"), word)
+        fields = self._fields
+        key = self.at(fields["keys"], self.number("mul", lane, fields["key_digests"]), DIGEST_SIZE)
+        word = self.load("i32", self.at(key, fields["word_start"]), 1)
+        word = self._select_by_flag(
+            "is_big", self.set(f"call i32 @llvm.bswap.i32(i32 {word})"), word
+        )
         high = self.set(f"and i32 {self.set(f'shl i32 {word}, 4')}, {LOW_DIGITS << 4}")
         low = self.set(f"and i32 {self.set(f'lshr i32 {word}, 4')}, {LOW_DIGITS}")
-        word = self._chosen("is_backwards", self.set(f"or i32 {high}, {low}"), word)
-        total = self.number("add", self.set(f"zext i32 {word} to i64"), given["offset"])
+        word = self._select_by_flag("is_backwards", self.set(f"or i32 {high}, {low}"), word)
+        total = self.number("add", self.set(f"zext i32 {word} to i64"), fields["offset"])
         return self.number("and", total, WORD_MASK)
 
-    def _chosen(self, flag: str, new: str, old: str) -> str:
-        is_set = self.number("icmp ne", self._given[flag], 0)
+    def _select_by_flag(self, flag: str, new: str, old: str) -> str:
+        is_set = self.number("icmp ne", self._fields[flag], 0)
         return self.set(f"select i1 {is_set}, i32 {new}, i32 {old}")

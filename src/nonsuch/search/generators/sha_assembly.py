@@ -44,14 +44,14 @@ from typing import NamedTuple
 from nonsuch.search.generators.graph import WORD_SIZE, Graph, Operand, is_varying
 from nonsuch.search.generators.hashes.sha256 import INITIAL_STATE
 from nonsuch.search.generators.lanes import uniform_vectors
-from nonsuch.search.generators.scan_loop import frame
+from nonsuch.search.generators.scan_loop import scan_module
 from nonsuch.search.generators.trace import LOW_DIGITS, Layout
 from nonsuch.search.generators.vector_assembly import (
     LANES,
     VECTOR_SIZE,
+    Address,
     Area,
     LaneCode,
-    Place,
     Vector,
 )
 from nonsuch.search.generators.vector_ir import vector_attributes, vector_declarations
@@ -95,7 +95,7 @@ def streams_module(layout: Layout, streams: int, *, is_avx512: bool) -> str:
     areas = code.fixed, code.message.new, code.digest.new
     fixed, message, digest = (area.size + -area.size % _CACHE_LINE for area in areas)
     half = message + layout.versions * digest
-    shared, each = code.assembly()
+    shared, per_version = code.assembly()
     lows = {_LOWS[k]: f"%lows{k}" for k in range(len(layout.vary))}
     free = ["r12", "r14"] if layout.backwards else ["r12"]
     varying = [
@@ -104,7 +104,11 @@ def streams_module(layout: Layout, streams: int, *, is_avx512: bool) -> str:
         "%new = select i1 %is_odd, ptr %half0, ptr %half1",
         "%old = select i1 %is_odd, ptr %half1, ptr %half0",
         *(f"%lows{k} = getelementptr i32, ptr %low{k}, i64 %lane" for k in range(len(lows))),
-        *([f"%unused = {_call(shared, '0', _MESSAGE_POINTERS | lows, free)}"] if shared else []),
+        *(
+            [f"%unused = {_inline_asm_call(shared, '0', _MESSAGE_POINTERS | lows, free)}"]
+            if shared
+            else []
+        ),
         "br label %next_version",
         "next_version:",
         "%version = phi i64 [ 0, %next_batch ], [ %version.after, %next_version ]",
@@ -112,7 +116,7 @@ def streams_module(layout: Layout, streams: int, *, is_avx512: bool) -> str:
         f"%start = getelementptr [{2 * _STATE_SIZE} x i8], ptr %fixed, i64 %version",
         f"%version.new = getelementptr [{digest} x i8], ptr %new, i64 %version, i64 {message}",
         f"%version.old = getelementptr [{digest} x i8], ptr %old, i64 %version, i64 {message}",
-        f"%lowest = {_call(each, '%lowest.before', _POINTERS | lows, free)}",
+        f"%lowest = {_inline_asm_call(per_version, '%lowest.before', _POINTERS | lows, free)}",
         "%version.after = add i64 %version, 1",
         f"%more_versions = icmp ult i64 %version.after, {layout.versions}",
         "br i1 %more_versions, label %next_version, label %versions_done",
@@ -120,7 +124,7 @@ def streams_module(layout: Layout, streams: int, *, is_avx512: bool) -> str:
         "%is_low = icmp ule i32 %lowest, %limit",
     ]
     declarations = vector_declarations(LANES)
-    return frame(
+    return scan_module(
         entry=[
             f"%fixed = alloca [{fixed + 2 * half} x i8], align {_CACHE_LINE}",
             f"%half0 = getelementptr i8, ptr %fixed, i64 {fixed}",
@@ -136,7 +140,9 @@ def streams_module(layout: Layout, streams: int, *, is_avx512: bool) -> str:
     )
 
 
-def _call(lines: Sequence[str], lowest: str, pointers: Mapping[str, str], free: list[str]) -> str:
+def _inline_asm_call(
+    lines: Sequence[str], lowest: str, pointers: Mapping[str, str], free: list[str]
+) -> str:
     """The IR instruction that runs this assembly. Its result is the new lowest word."""
     changed = [*(f"ymm{number}" for number in range(32)), *free, "flags", "memory"]
     constraints = ["={eax}", "0", *(f"{{{name}}}" for name in pointers)]
@@ -146,23 +152,23 @@ def _call(lines: Sequence[str], lowest: str, pointers: Mapping[str, str], free: 
     return f'call i32 asm sideeffect inteldialect "{text}", "{",".join(constraints)}"({arguments})'
 
 
-class _Table:
+class _UniformTable:
     """Constants and uniform words in memory. They are written once a row."""
 
     def __init__(self, area: Area, graph: Graph) -> None:
         self._area = area
         self._graph = graph
-        self._repeated: dict[Operand, Place] = {}
-        self._adjacent: dict[tuple[Operand, ...], Place] = {}
+        self._repeated: dict[Operand, Address] = {}
+        self._adjacent: dict[tuple[Operand, ...], Address] = {}
 
-    def repeated(self, word: Operand) -> Place:
-        """The place of a vector that has this word in all lanes."""
+    def repeated(self, word: Operand) -> Address:
+        """The address of a vector that has this word in all lanes."""
         if word not in self._repeated:
             self._repeated[word] = self._area.take(VECTOR_SIZE)
         return self._repeated[word]
 
-    def adjacent(self, *words: Operand) -> Place:
-        """The place of these words, side by side."""
+    def adjacent(self, *words: Operand) -> Address:
+        """The address of these words, side by side."""
         if words not in self._adjacent:
             self._adjacent[words] = self._area.take(WORD_SIZE * len(words))
         return self._adjacent[words]
@@ -170,8 +176,8 @@ class _Table:
     def code(self, layout: Layout) -> Iterator[str]:
         """LLVM IR that computes all words and writes them."""
         single = {
-            place.offset + WORD_SIZE * index: word
-            for words, place in self._adjacent.items()
+            address.offset + WORD_SIZE * index: word
+            for words, address in self._adjacent.items()
             for index, word in enumerate(words)
         }
         words = [*self._repeated, *single.values()]
@@ -193,16 +199,16 @@ class _Buffer:
         self.new = Area(new)
         self._old = old
 
-    def old(self, place: Place) -> Place:
-        """Where the next pass finds what was written to this place."""
-        return Place(self._old, place.offset)
+    def old(self, address: Address) -> Address:
+        """Where the next pass finds what was written to this address."""
+        return Address(self._old, address.offset)
 
 
 class _Turn(NamedTuple):
     """What a stream does at once. For two rounds, `xmm0` must have the sums at `pair`."""
 
     lines: list[str]
-    pair: Place | None = None
+    pair: Address | None = None
 
 
 class _Stream:
@@ -213,24 +219,32 @@ class _Stream:
         self.midstate = area.take(_STATE_SIZE)
         self._result = area.take(_XMM_SIZE)
 
-    def load(self, state: Place) -> list[str]:
-        return [f"vmovdqa {register}, {half}" for register, half in self._halves(state)]
+    def load(self, state: Address) -> list[str]:
+        return [f"vmovdqa {register}, {half}" for register, half in self._register_addresses(state)]
 
-    def add(self, state: Place) -> list[str]:
-        return [f"vpaddd {register}, {register}, {half}" for register, half in self._halves(state)]
+    def add(self, state: Address) -> list[str]:
+        return [
+            f"vpaddd {register}, {register}, {half}"
+            for register, half in self._register_addresses(state)
+        ]
 
-    def store(self, state: Place, distance: int = _XMM_SIZE) -> list[str]:
-        return [f"vmovdqa {half}, {register}" for register, half in self._halves(state, distance)]
+    def store(self, state: Address, distance: int = _XMM_SIZE) -> list[str]:
+        return [
+            f"vmovdqa {half}, {register}"
+            for register, half in self._register_addresses(state, distance)
+        ]
 
-    def _halves(self, state: Place, distance: int = _XMM_SIZE) -> list[tuple[str, Place]]:
+    def _register_addresses(
+        self, state: Address, distance: int = _XMM_SIZE
+    ) -> list[tuple[str, Address]]:
         return [(self._abef, state), (self._cdgh, state.plus(distance))]
 
-    def two_rounds(self, pair: Place) -> _Turn:
+    def two_rounds(self, pair: Address) -> _Turn:
         """The old a, b, e, f are the new c, d, g, h, so the registers change their roles."""
         self._abef, self._cdgh = self._cdgh, self._abef
         return _Turn([f"sha256rnds2 {self._abef}, {self._cdgh}"], pair)
 
-    def digest_word(self, midstate: Place, *, is_last: bool) -> list[str]:
+    def digest_word(self, midstate: Address, *, is_last: bool) -> list[str]:
         """Into `r12d`. After 62 rounds f is the e of round 61, which would become h."""
         working, initial = (5, 7) if is_last else (0, 0)
         return [
@@ -251,55 +265,61 @@ class _Pass:
         self.fixed = Area("rdi")
         self.message = _Buffer("r8", "r9")
         self.digest = _Buffer("r10", "r11")
-        self.table = _Table(self.fixed, sums.graph)
+        self.table = _UniformTable(self.fixed, sums.graph)
         for start, midstate in zip(sums.starts, sums.midstates, strict=True):  # first, for `rsi`
-            self.table.adjacent(*_arranged(start), *_arranged(midstate))
+            self.table.adjacent(*_in_register_order(start), *_in_register_order(midstate))
         self._streams = [_Stream(number, self.fixed) for number in range(streams)]
 
         message, digest = (LaneCode(sums.graph, self.table.repeated, is_avx512) for _ in range(2))
         for word, register in zip(layout.vary, _LOWS, strict=False):
-            message.inputs[f"low {word}"] = Place(register, 0)
-        self._blocks = [self._pairs(message, block, self.message) for block in sums.blocks]
+            message.inputs[f"low {word}"] = Address(register, 0)
+        self._blocks = [
+            self._store_sum_pairs(message, block, self.message) for block in sums.blocks
+        ]
         if layout.double:
             self._digests = self.digest.new.take(LANES * _STATE_SIZE)
-            self._transpose(digest)
-            self._second = self._pairs(digest, sums.second, self.digest)
+            self._transpose_digests(digest)
+            self._second = self._store_sum_pairs(digest, sums.second, self.digest)
         self._message_sums = message.lines(registers, self.fixed)
         self._digest_sums = digest.lines(registers, self.fixed)
-        self._turns = [*_with_pairs(self._all_turns())]
+        self._turns = [*_with_pair_loads(self._all_turns())]
 
     def assembly(self) -> tuple[list[str], list[str]]:
         """What all versions share, and what runs for each."""
         if self._layout.versions == 1:
-            return [], _mixed(self._turns, self._message_sums + self._digest_sums, 1)
-        return self._message_sums, _mixed(self._turns, self._digest_sums, _VERSION_SPAN)
+            return [], _interleave(self._turns, self._message_sums + self._digest_sums, 1)
+        return self._message_sums, _interleave(self._turns, self._digest_sums, _VERSION_SPAN)
 
     # The vector units.
 
-    def _pairs(self, code: LaneCode, sums: Sequence[Operand], buffer: _Buffer) -> list[list[Place]]:
-        """Compute and store the sums. Returns the place of each pair of them, for each lane."""
+    def _store_sum_pairs(
+        self, code: LaneCode, sums: Sequence[Operand], buffer: _Buffer
+    ) -> list[list[Address]]:
+        """Compute and store the sums. Returns the address of each pair of them, for each lane."""
         pairs = []
         for even, odd in zip(sums[::2], sums[1::2], strict=True):
             if not (is_varying(even) or is_varying(odd)):
                 pairs.append([self.table.adjacent(even, odd)] * LANES)
                 continue
-            place, words = buffer.new.take(2 * VECTOR_SIZE), (code.word(even), code.word(odd))
-            code.store(place, code.binary("vpunpckldq", *words))
-            code.store(place.plus(VECTOR_SIZE), code.binary("vpunpckhdq", *words))
+            address, words = buffer.new.take(2 * VECTOR_SIZE), (code.word(even), code.word(odd))
+            code.store(address, code.binary("vpunpckldq", *words))
+            code.store(address.plus(VECTOR_SIZE), code.binary("vpunpckhdq", *words))
             # Each of the two instructions pairs two lanes of each half of the vectors.
             order = (0, 1, 4, 5, 2, 3, 6, 7)
-            pairs.append([buffer.old(place).plus(2 * WORD_SIZE * index) for index in order])
+            pairs.append([buffer.old(address).plus(2 * WORD_SIZE * index) for index in order])
         return pairs
 
-    def _digest(self, lane: int) -> Place:
+    def _digest_address(self, lane: int) -> Address:
         """Where a lane's f e b a are stored. Lanes 0 and 4 share a vector, 1 and 5 the next …"""
         return self._digests.plus(lane % 4 * VECTOR_SIZE + lane // 4 * _XMM_SIZE)
 
-    def _transpose(self, code: LaneCode) -> None:
+    def _transpose_digests(self, code: LaneCode) -> None:
         """Turn the stored digests into vectors that have one word of all of them."""
         words: list[Vector] = []
         for half in (0, 4 * VECTOR_SIZE):
-            a, b, c, d = (self.digest.old(self._digest(lane)).plus(half) for lane in range(4))
+            a, b, c, d = (
+                self.digest.old(self._digest_address(lane)).plus(half) for lane in range(4)
+            )
             for unpack in ("vpunpckldq", "vpunpckhdq"):
                 two = code.binary(unpack, a, b), code.binary(unpack, c, d)
                 words += [code.binary("vpunpcklqdq", *two), code.binary("vpunpckhqdq", *two)]
@@ -310,16 +330,22 @@ class _Pass:
 
     def _all_turns(self) -> Iterator[_Turn]:
         """All hashes of a pass, in groups of about equal size that have one stream for each."""
-        kinds = [self._first_hash, self._second_hash] if self._layout.double else [self._first_hash]
+        kinds = (
+            [self._first_hash_turns, self._second_hash_turns]
+            if self._layout.double
+            else [self._first_hash_turns]
+        )
         hashes = [*itertools.product(kinds, range(LANES))]
         groups = -(-len(hashes) // len(self._streams))
         for start, stop in itertools.pairwise(len(hashes) * n // groups for n in range(groups + 1)):
             work = zip(hashes[start:stop], self._streams, strict=False)
-            for turns in itertools.zip_longest(*(kind(each, lane) for (kind, lane), each in work)):
+            for turns in itertools.zip_longest(
+                *(kind(stream, lane) for (kind, lane), stream in work)
+            ):
                 yield from filter(None, turns)
 
-    def _first_hash(self, stream: _Stream, lane: int) -> Iterator[_Turn]:
-        start, midstate = Place("rsi", 0), Place("rsi", _STATE_SIZE)
+    def _first_hash_turns(self, stream: _Stream, lane: int) -> Iterator[_Turn]:
+        start, midstate = Address("rsi", 0), Address("rsi", _STATE_SIZE)
         yield _Turn(stream.load(start))
         for number, block in enumerate(self._blocks):
             if number:
@@ -327,17 +353,19 @@ class _Pass:
                 midstate = stream.midstate
             yield from (stream.two_rounds(pairs[lane]) for pairs in block)
         if self._layout.double:
-            yield _Turn(stream.add(midstate) + stream.store(self._digest(lane), 4 * VECTOR_SIZE))
+            yield _Turn(
+                stream.add(midstate) + stream.store(self._digest_address(lane), 4 * VECTOR_SIZE)
+            )
         else:
-            yield self._compare(stream, midstate)
+            yield self._keep_lowest_turn(stream, midstate)
 
-    def _second_hash(self, stream: _Stream, lane: int) -> Iterator[_Turn]:
-        initial = self.table.adjacent(*_arranged(INITIAL_STATE))
+    def _second_hash_turns(self, stream: _Stream, lane: int) -> Iterator[_Turn]:
+        initial = self.table.adjacent(*_in_register_order(INITIAL_STATE))
         yield _Turn(stream.load(initial))
         yield from (stream.two_rounds(pairs[lane]) for pairs in self._second)
-        yield self._compare(stream, initial)
+        yield self._keep_lowest_turn(stream, initial)
 
-    def _compare(self, stream: _Stream, midstate: Place) -> _Turn:
+    def _keep_lowest_turn(self, stream: _Stream, midstate: Address) -> _Turn:
         """Keep the lowest leading word in `eax`."""
         lines = stream.digest_word(midstate, is_last=self._layout.last_word)
         if self._layout.last_word:
@@ -350,11 +378,11 @@ class _Pass:
         return _Turn([*lines, "cmp r12d, eax", "cmovb eax, r12d"])
 
 
-def _arranged(state: Sequence[Operand]) -> list[Operand]:
+def _in_register_order(state: Sequence[Operand]) -> list[Operand]:
     return [state[index] for index in _ARRANGED]
 
 
-def _with_pairs(turns: Iterator[_Turn]) -> Iterator[list[str]]:
+def _with_pair_loads(turns: Iterator[_Turn]) -> Iterator[list[str]]:
     """The lines of each turn. One load of a uniform pair serves all streams."""
     loaded = None
     for lines, pair in turns:
@@ -365,8 +393,8 @@ def _with_pairs(turns: Iterator[_Turn]) -> Iterator[list[str]]:
             loaded = pair
 
 
-def _mixed(turns: Sequence[list[str]], vector_lines: Sequence[str], span: float) -> list[str]:
+def _interleave(turns: Sequence[list[str]], vector_lines: Sequence[str], span: float) -> list[str]:
     """The turns, with the vector instructions spread evenly over the first `span` of them."""
     timed = [((n - n % _TURNS_TOGETHER) / len(turns), turn) for n, turn in enumerate(turns)]
     timed += [(span * n / len(vector_lines), [line]) for n, line in enumerate(vector_lines)]
-    return [line for _, lines in sorted(timed, key=lambda each: each[0]) for line in lines]
+    return [line for _, lines in sorted(timed, key=lambda pair: pair[0]) for line in lines]

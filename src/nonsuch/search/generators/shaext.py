@@ -31,7 +31,7 @@ from nonsuch.search.generators.graph import WORD_SIZE
 from nonsuch.search.generators.hashes.algorithm import BLOCK_WORDS
 from nonsuch.search.generators.hashes.sha256 import INITIAL_STATE, ROUND_CONSTANTS, SHA256
 from nonsuch.search.generators.ir import Code, vector_of
-from nonsuch.search.generators.scan_loop import frame, job_address
+from nonsuch.search.generators.scan_loop import job_address, scan_module
 from nonsuch.search.generators.trace import LOW_DIGITS, SECOND_HASH_PADDING, Layout
 
 VECTOR = "<4 x i32>"
@@ -131,7 +131,7 @@ class _Emitter:
         return self.emit("load i32, ptr {0}, align 4", at)
 
 
-def _constant(words: Sequence[int]) -> _Value:
+def _constant_vector(words: Sequence[int]) -> _Value:
     return _Value(vector_of(words))
 
 
@@ -225,9 +225,9 @@ _INSTRUCTION_SETS: dict[str, _InstructionSet] = {"x86_64": _X86(), "aarch64": _A
 
 def shaext_module(layout: Layout, streams: int, architecture: str) -> str:
     """LLVM IR of `scan` for this layout, `streams` nonces a batch, on "x86_64" or "aarch64"."""
-    emitter, candidate = _emit(layout, streams, architecture)
+    emitter, candidate = _emit_scan(layout, streams, architecture)
     declarations = _INSTRUCTION_SETS[architecture].declarations()
-    return frame(
+    return scan_module(
         uniform=emitter.uniform,
         varying=emitter.varying,
         candidate=candidate,
@@ -236,7 +236,7 @@ def shaext_module(layout: Layout, streams: int, architecture: str) -> str:
     )
 
 
-class Block(NamedTuple):
+class BlockCode(NamedTuple):
     """LLVM IR of one block of one message, the names of its new state, and what the IR calls."""
 
     lines: list[str]
@@ -244,34 +244,36 @@ class Block(NamedTuple):
     declarations: list[str]
 
 
-def block_code(architecture: str, state: Sequence[str], message: Sequence[str]) -> Block:
+def block_code(architecture: str, state: Sequence[str], message: Sequence[str]) -> BlockCode:
     """One block, from the names of the two vectors of a state and the four of a message."""
     instructions = _INSTRUCTION_SETS[architecture]
     emitter = _Emitter(0, long_turns=instructions.long_turns)
     start, words = _State(*map(_Value, state)), [*map(_Value, message)]
-    result = _compress(emitter, instructions, start, words, {}, None)
-    return Block(emitter.uniform, [each.name for each in result], instructions.declarations())
+    result = _emit_compress(emitter, instructions, start, words, {}, None)
+    return BlockCode(emitter.uniform, [half.name for half in result], instructions.declarations())
 
 
-def _emit(layout: Layout, streams: int, architecture: str) -> tuple[_Emitter, str]:
+def _emit_scan(layout: Layout, streams: int, architecture: str) -> tuple[_Emitter, str]:
     instructions = _INSTRUCTION_SETS[architecture]
     emitter = _Emitter(streams, long_turns=instructions.long_turns)
     state = _State(emitter.load_uniform("state", 0), emitter.load_uniform("state", _GROUP))
     for block in range(layout.blocks - layout.tail_blocks):
         final = block == layout.blocks - 1 and not layout.double
-        message, early = _message(emitter, layout, block)
-        state = _compress(emitter, instructions, state, message, early, layout if final else None)
+        message, early = _load_message(emitter, layout, block)
+        state = _emit_compress(
+            emitter, instructions, state, message, early, layout if final else None
+        )
     if layout.tail_blocks:
-        state = _tail(emitter, instructions, state)
+        state = _emit_tail_loop(emitter, instructions, state)
     if layout.double:
         padding = SECOND_HASH_PADDING
-        message = [*state, _constant(padding[:4]), _constant(padding[4:])]
-        start = _State(_constant(INITIAL_STATE[:4]), _constant(INITIAL_STATE[4:]))
-        state = _compress(emitter, instructions, start, message, {}, layout)
-    return emitter, _compare(emitter, layout, state)
+        message = [*state, _constant_vector(padding[:4]), _constant_vector(padding[4:])]
+        start = _State(_constant_vector(INITIAL_STATE[:4]), _constant_vector(INITIAL_STATE[4:]))
+        state = _emit_compress(emitter, instructions, start, message, {}, layout)
+    return emitter, _emit_limit_test(emitter, layout, state)
 
 
-def _tail(emitter: _Emitter, instructions: _InstructionSet, state: _State) -> _State:
+def _emit_tail_loop(emitter: _Emitter, instructions: _InstructionSet, state: _State) -> _State:
     """A loop over the blocks of the tail. Their sums come from a table, for all streams at once."""
     code, state = Code("tail"), instructions.load(emitter, state)
     code.lines, carried = emitter.varying, emitter.names(state)
@@ -287,7 +289,7 @@ def _tail(emitter: _Emitter, instructions: _InstructionSet, state: _State) -> _S
     return instructions.store(emitter, state)
 
 
-def _message(
+def _load_message(
     emitter: _Emitter, layout: Layout, block: int
 ) -> tuple[list[_Value], dict[int, _Value]]:
     """The block's groups of words, and the uniform parts of those whose first half is uniform."""
@@ -306,7 +308,7 @@ def _message(
     return message, early
 
 
-def _compress(
+def _emit_compress(
     emitter: _Emitter,
     instructions: _InstructionSet,
     state: _State,
@@ -316,7 +318,7 @@ def _compress(
 ) -> _State:
     """One block. Of the `final` one, only the word that its layout compares is meaningful."""
     ends_early = final is not None and final.last_word and final.algorithm is SHA256
-    constants = [_constants(group) for group in range(_GROUPS)]
+    constants = [_round_constants(group) for group in range(_GROUPS)]
     if final is not None and _offset_is_in_rounds(final):
         # The constant of the last round is a term of the first word, so the loop adds nothing more.
         offset = emitter.insert(emitter.load_uniform("offset", 0, "i32"), _GROUP - 1)
@@ -329,7 +331,7 @@ def _compress(
             sums.append(_next_sum(emitter, instructions, schedule, constants, len(sums), early))
         if ends_early and group == _GROUPS - 1 and isinstance(instructions, _X86):
             working = instructions.two_rounds(emitter, working, sums[group])
-            return _last_word(emitter, working, state)
+            return _last_digest_word(emitter, working, state)
         first_half = emitter.add(early[group], constants[group]) if group in early else None
         working = instructions.rounds(emitter, working, sums[group], first_half)
         emitter.end_turn()
@@ -360,18 +362,18 @@ def _next_sum(
     return total
 
 
-def _constants(group: int) -> _Value:
-    return _constant(ROUND_CONSTANTS[_GROUP * group : _GROUP * (group + 1)])
+def _round_constants(group: int) -> _Value:
+    return _constant_vector(ROUND_CONSTANTS[_GROUP * group : _GROUP * (group + 1)])
 
 
-def _last_word(emitter: _Emitter, working: _State, start: _State) -> _State:
+def _last_digest_word(emitter: _Emitter, working: _State, start: _State) -> _State:
     """After 62 rounds f is the e of round 61, and two rounds later would be h."""
     abef, _ = working
     h = emitter.shuffle(abef, abef, 0, 0, 0, 0)
     return _State(start.first, emitter.add(h, start.second))
 
 
-def _compare(emitter: _Emitter, layout: Layout, state: _State) -> str:
+def _emit_limit_test(emitter: _Emitter, layout: Layout, state: _State) -> str:
     half, lane = divmod(layout.algorithm.size // WORD_SIZE - 1 if layout.last_word else 0, _GROUP)
     word = emitter.emit(f"extractelement {VECTOR} {{0}}, i32 {lane}", state[half])
     if layout.last_word:

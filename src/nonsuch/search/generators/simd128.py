@@ -32,8 +32,8 @@ from nonsuch.search.generators.graph import (
     WORD_BITS,
     WORD_SIZE,
     Graph,
-    Kind,
-    Node,
+    GraphNode,
+    NodeKind,
     Operand,
     Reference,
     Rotation,
@@ -45,7 +45,7 @@ _FIRST_WORDS = {"state": 0, "message": 8, "offset": 4095}
 _TABLE_WORDS = 4096
 """Words from one table of lanes to the next."""
 KEPT_WORD = 3 * _TABLE_WORDS
-"""From here on, a script keeps what its steps tell each other."""
+"""From here on, a script keeps what its steps pass to each other."""
 
 _LANES = 4
 
@@ -67,7 +67,7 @@ _LANE, _STOP, _LIMIT, _FOUND = (bytes([number]) for number in range(4))
 _SCALARS = 4
 
 
-def _number(value: int) -> bytes:
+def _encode_leb128(value: int) -> bytes:
     """LEB128: seven bits a byte, the lowest first."""
     encoded = bytearray()
     while value > 0x7F:
@@ -76,17 +76,31 @@ def _number(value: int) -> bytes:
     return bytes([*encoded, value])
 
 
-def _vector(opcode: int) -> bytes:
-    return b"\xfd" + _number(opcode)
+def _vector_opcode(opcode: int) -> bytes:
+    return b"\xfd" + _encode_leb128(opcode)
 
 
-_LOAD, _LOAD_SPREAD, _VECTOR_CONSTANT = _vector(0x00), _vector(0x09), _vector(0x0C)
-_SPREAD, _SELECT, _NOT_ABOVE, _MASK = _vector(0x11), _vector(0x52), _vector(0x3E), _vector(0xA4)
-_LEFT, _RIGHT, _XOR, _OR = _vector(0xAB), _vector(0xAD), _vector(0x51), _vector(0x50)
-_OPERATIONS = {"add": _vector(0xAE), "xor": _XOR, "and": _vector(0x4E), "or": _OR}
-_SHUFFLE = _vector(0x0D)
+_LOAD, _LOAD_SPREAD, _VECTOR_CONSTANT = (
+    _vector_opcode(0x00),
+    _vector_opcode(0x09),
+    _vector_opcode(0x0C),
+)
+_SPREAD, _SELECT, _NOT_ABOVE, _MASK = (
+    _vector_opcode(0x11),
+    _vector_opcode(0x52),
+    _vector_opcode(0x3E),
+    _vector_opcode(0xA4),
+)
+_LEFT, _RIGHT, _XOR, _OR = (
+    _vector_opcode(0xAB),
+    _vector_opcode(0xAD),
+    _vector_opcode(0x51),
+    _vector_opcode(0x50),
+)
+_OPERATIONS = {"add": _vector_opcode(0xAE), "xor": _XOR, "and": _vector_opcode(0x4E), "or": _OR}
+_SHUFFLE = _vector_opcode(0x0D)
 _SWAPPED = bytes(4 * lane + 3 - byte for lane in range(_LANES) for byte in range(4))
-"""The places of the bytes of four words, each word the other way round."""
+"""The indices of the bytes of four words, each word the other way round."""
 
 
 def input_word(name: str, layout: Layout) -> int:
@@ -100,35 +114,35 @@ def input_word(name: str, layout: Layout) -> int:
 def simd128_module(layout: Layout) -> bytes:
     """The module for this layout."""
     graph, output = layout.traced()
-    arguments = _list([_I32, _I32, _I32])
-    exports = [_text("memory") + _MEMORY + b"\0", _text("scan") + _FUNCTION + b"\0"]
+    arguments = _encode_list([_I32, _I32, _I32])
+    exports = [_encode_name("memory") + _MEMORY + b"\0", _encode_name("scan") + _FUNCTION + b"\0"]
     sections = [
-        _section(_TYPES, [_FUNCTION_TYPE + arguments + _list([_I32])]),
-        _section(_FUNCTIONS, [b"\0"]),
-        _section(_MEMORIES, [_ONE_PAGE]),
-        _section(_EXPORTS, exports),
-        _section(_CODE, [_sized(_Scan(layout, graph, output).body())]),
+        _encode_section(_TYPES, [_FUNCTION_TYPE + arguments + _encode_list([_I32])]),
+        _encode_section(_FUNCTIONS, [b"\0"]),
+        _encode_section(_MEMORIES, [_ONE_PAGE]),
+        _encode_section(_EXPORTS, exports),
+        _encode_section(_CODE, [_with_length(_ScanWriter(layout, graph, output).body())]),
     ]
     return _HEADER + b"".join(sections)
 
 
-def _section(number: int, entries: Sequence[bytes]) -> bytes:
-    return bytes([number]) + _sized(_list(entries))
+def _encode_section(number: int, entries: Sequence[bytes]) -> bytes:
+    return bytes([number]) + _with_length(_encode_list(entries))
 
 
-def _sized(content: bytes) -> bytes:
-    return _number(len(content)) + content
+def _with_length(content: bytes) -> bytes:
+    return _encode_leb128(len(content)) + content
 
 
-def _list(entries: Sequence[bytes]) -> bytes:
-    return _number(len(entries)) + b"".join(entries)
+def _encode_list(entries: Sequence[bytes]) -> bytes:
+    return _encode_leb128(len(entries)) + b"".join(entries)
 
 
-def _text(text: str) -> bytes:
-    return _sized(text.encode())
+def _encode_name(text: str) -> bytes:
+    return _with_length(text.encode())
 
 
-class _Scan:
+class _ScanWriter:
     """Writes the function. A value has a local from its node to the last node that needs it."""
 
     def __init__(self, layout: Layout, graph: Graph, output: Reference) -> None:
@@ -136,8 +150,8 @@ class _Scan:
         self._nodes = graph.nodes
         self._output = output
         live = graph.live(output)
-        self._uniform = [index for index in live if graph.nodes[index].kind is Kind.UNIFORM]
-        self._varying = [index for index in live if graph.nodes[index].kind is Kind.VARYING]
+        self._uniform = [index for index in live if graph.nodes[index].kind is NodeKind.UNIFORM]
+        self._varying = [index for index in live if graph.nodes[index].kind is NodeKind.VARYING]
         self._last_use = {
             operand: index
             for index in (*self._uniform, *self._varying)
@@ -151,41 +165,41 @@ class _Scan:
     def body(self) -> bytes:
         """The types of the locals, and the instructions."""
         limit = self._new_local()
-        self._write(_GET, _LIMIT, _SPREAD, _SET, limit)
-        self._emit_all(self._uniform)
+        self._append_code(_GET, _LIMIT, _SPREAD, _SET, limit)
+        self._emit_nodes(self._uniform)
         self._set_constants()
-        self._write(_BLOCK, _LOOP, _GET, _LANE, _GET, _STOP, _AT_LEAST, _LEAVE_IF)
-        self._emit_all(self._varying)
-        self._compare(limit)
-        self._write(_GET, _LANE, _CONSTANT, bytes([_LANES]), _ADD, _SET, _LANE, _REPEAT)
-        self._write(_END, _END, _GET, _LANE, _END)
-        vectors = _number(self._locals_count - _SCALARS) + _V128
-        return _list([b"\1" + _I32, vectors]) + self._code
+        self._append_code(_BLOCK, _LOOP, _GET, _LANE, _GET, _STOP, _AT_LEAST, _LEAVE_IF)
+        self._emit_nodes(self._varying)
+        self._emit_limit_test(limit)
+        self._append_code(_GET, _LANE, _CONSTANT, bytes([_LANES]), _ADD, _SET, _LANE, _REPEAT)
+        self._append_code(_END, _END, _GET, _LANE, _END)
+        vectors = _encode_leb128(self._locals_count - _SCALARS) + _V128
+        return _encode_list([b"\1" + _I32, vectors]) + self._code
 
     def _set_constants(self) -> None:
         """Put the constants of the loop into locals: it takes a twelfth less time then."""
         operands = (operand for index in self._varying for operand in self._nodes[index].operands)
-        for constant in dict.fromkeys(each for each in operands if isinstance(each, int)):
-            self._push(constant)
+        for constant in dict.fromkeys(operand for operand in operands if isinstance(operand, int)):
+            self._push_operands(constant)
             self._locals[constant] = self._new_local()
-            self._write(_SET, self._locals[constant])
+            self._append_code(_SET, self._locals[constant])
 
-    def _write(self, *parts: bytes) -> None:
+    def _append_code(self, *parts: bytes) -> None:
         self._code += b"".join(parts)
 
-    def _emit_all(self, indices: Iterable[int]) -> None:
+    def _emit_nodes(self, indices: Iterable[int]) -> None:
         for index in indices:
             node = self._nodes[index]
             if node.operands:
-                self._operate(node)
+                self._emit_operation(node)
             else:
-                self._load(node)
-            self._release(index, node)
+                self._emit_input_load(node)
+            self._release_locals(index, node)
             result = self._free.pop() if self._free else self._new_local()
             self._locals[Reference(node.kind, index)] = result
-            self._write(_SET, result)
+            self._append_code(_SET, result)
 
-    def _release(self, index: int, node: Node) -> None:
+    def _release_locals(self, index: int, node: GraphNode) -> None:
         """Let later nodes have the locals that this one is the last to need.
 
         The loop needs those of uniform nodes and constants again.
@@ -197,58 +211,58 @@ class _Scan:
 
     def _new_local(self) -> bytes:
         self._locals_count += 1
-        return _number(self._locals_count - 1)
+        return _encode_leb128(self._locals_count - 1)
 
-    def _load(self, node: Node) -> None:
-        address = _number(WORD_SIZE * input_word(node.operation, self._layout))
-        if node.kind is Kind.UNIFORM:
-            self._write(_CONSTANT, b"\0", _LOAD_SPREAD, b"\2", address)
+    def _emit_input_load(self, node: GraphNode) -> None:
+        address = _encode_leb128(WORD_SIZE * input_word(node.operation, self._layout))
+        if node.kind is NodeKind.UNIFORM:
+            self._append_code(_CONSTANT, b"\0", _LOAD_SPREAD, b"\2", address)
         else:
-            self._write(_GET, _LANE, _CONSTANT, b"\2", _SHIFT_LEFT, _LOAD, b"\2", address)
+            self._append_code(_GET, _LANE, _CONSTANT, b"\2", _SHIFT_LEFT, _LOAD, b"\2", address)
 
-    def _operate(self, node: Node) -> None:
+    def _emit_operation(self, node: GraphNode) -> None:
         if rotation := rotation_of(node.operation):
-            self._rotation(rotation, node.operands[0])
+            self._emit_rotations(rotation, node.operands[0])
         elif node.operation == "swap":
-            self._push(*node.operands, *node.operands)
-            self._write(_SHUFFLE, _SWAPPED)
+            self._push_operands(*node.operands, *node.operands)
+            self._append_code(_SHUFFLE, _SWAPPED)
         elif node.operation == "choose":
             e, f, g = node.operands
-            self._push(f, g, e)
-            self._write(_SELECT)
+            self._push_operands(f, g, e)
+            self._append_code(_SELECT)
         else:
-            self._push(*node.operands)
-            self._write(_OPERATIONS[node.operation])
+            self._push_operands(*node.operands)
+            self._append_code(_OPERATIONS[node.operation])
 
-    def _rotation(self, rotation: Rotation, word: Operand) -> None:
+    def _emit_rotations(self, rotation: Rotation, word: Operand) -> None:
         first, *others = rotation.counts
-        self._rotate(word, first)
+        self._emit_rotate(word, first)
         for count in others:
-            self._rotate(word, count)
-            self._write(_XOR)
+            self._emit_rotate(word, count)
+            self._append_code(_XOR)
         if rotation.shift:
-            self._shift(word, _RIGHT, rotation.shift)
-            self._write(_XOR)
+            self._emit_shift(word, _RIGHT, rotation.shift)
+            self._append_code(_XOR)
 
-    def _rotate(self, word: Operand, count: int) -> None:
-        self._shift(word, _RIGHT, count)
-        self._shift(word, _LEFT, WORD_BITS - count)
-        self._write(_OR)
+    def _emit_rotate(self, word: Operand, count: int) -> None:
+        self._emit_shift(word, _RIGHT, count)
+        self._emit_shift(word, _LEFT, WORD_BITS - count)
+        self._append_code(_OR)
 
-    def _shift(self, word: Operand, direction: bytes, count: int) -> None:
-        self._push(word)
-        self._write(_CONSTANT, bytes([count]), direction)
+    def _emit_shift(self, word: Operand, direction: bytes, count: int) -> None:
+        self._push_operands(word)
+        self._append_code(_CONSTANT, bytes([count]), direction)
 
-    def _push(self, *operands: Operand) -> None:
+    def _push_operands(self, *operands: Operand) -> None:
         for operand in operands:
             if operand in self._locals:
-                self._write(_GET, self._locals[operand])
+                self._append_code(_GET, self._locals[operand])
             else:
                 assert isinstance(operand, int), "a node that was not written yet"
-                self._write(_VECTOR_CONSTANT, _LANES * operand.to_bytes(WORD_SIZE, "little"))
+                self._append_code(_VECTOR_CONSTANT, _LANES * operand.to_bytes(WORD_SIZE, "little"))
 
-    def _compare(self, limit: bytes) -> None:
+    def _emit_limit_test(self, limit: bytes) -> None:
         """Return the first lane whose word is not above the limit, if there is one."""
-        self._push(self._output)
-        self._write(_GET, limit, _NOT_ABOVE, _MASK, _TEE, _FOUND, _IF)
-        self._write(_GET, _LANE, _GET, _FOUND, _TRAILING_ZEROS, _ADD, _RETURN, _END)
+        self._push_operands(self._output)
+        self._append_code(_GET, limit, _NOT_ABOVE, _MASK, _TEE, _FOUND, _IF)
+        self._append_code(_GET, _LANE, _GET, _FOUND, _TRAILING_ZEROS, _ADD, _RETURN, _END)

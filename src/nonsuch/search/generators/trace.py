@@ -17,13 +17,13 @@ from nonsuch.search.generators.graph import (
     WORD_MASK,
     WORD_SIZE,
     Graph,
-    Kind,
+    NodeKind,
     Operand,
     Reference,
     Word,
 )
 from nonsuch.search.generators.hashes import sha256
-from nonsuch.search.generators.hashes.algorithm import BLOCK_WORDS, Algorithm, Block
+from nonsuch.search.generators.hashes.algorithm import BLOCK_WORDS, Algorithm, WordBlock
 from nonsuch.search.generators.hashes.sha256 import SHA256
 
 ROUNDS_TO_LAST_WORD = 61
@@ -99,82 +99,83 @@ class Layout:
         """
         algorithm, blocks = self.algorithm, self.blocks - tail * self.tail_blocks
         graph = Graph(ternary, algorithm.bits, loops)
-        state = _state(graph, algorithm)
+        state = _input_state(graph, algorithm)
         for number in range(blocks):
-            block = self._block(graph, number, blocks)
+            block = self._input_block(graph, number, blocks)
             if tabled and self.has_parts:
-                block = block._replace(parts=self._parts(graph, number))
+                block = block._replace(parts=self._row_and_lane_words(graph, number))
             if zeros and (count := self.zero_words):
                 block = block._replace(words=[*block.words[:-count], *[graph.word(0)] * count])
             state = algorithm.compress(state, block)
         if blocks < self.blocks:
             width = len(trace_tail(algorithm)[1])
-            state = graph.loop(functools.partial(_tail_block, algorithm), state, (), width)
+            state = graph.loop(functools.partial(_compress_tail_block, algorithm), state, (), width)
         if self.double:
             words = [*state, *map(graph.word, algorithm.words_of(algorithm.pad(algorithm.size)))]
-            block = Block(words, graph.word(algorithm.size), graph.word(-1))
+            block = WordBlock(words, graph.word(algorithm.size), graph.word(-1))
             state = algorithm.compress([*map(graph.word, algorithm.initial)], block)
         word = (last_bytes if self.last_word else first_bytes)(algorithm, state)
         word = digits_exchanged(word) if self.backwards else word
         if self.has_offset:
-            word += graph.input(Kind.UNIFORM, "offset 0")
+            word += graph.input(NodeKind.UNIFORM, "offset 0")
         output = word.operand()
         assert isinstance(output, Reference), "a digest that no nonce changes"
         return graph, output
 
-    def _parts(self, graph: Graph, number: int) -> tuple[list[Word], list[Word]]:
+    def _row_and_lane_words(self, graph: Graph, number: int) -> tuple[list[Word], list[Word]]:
         """The words of a block that a row has, and what its lanes add."""
         count = self.algorithm.block_size // WORD_SIZE
-        lows = {index: graph.input(Kind.VARYING, f"low {index}") for index in self.vary}
-        uniform = graph.inputs(Kind.UNIFORM, "message", count, count * number)
+        lows = {index: graph.input(NodeKind.VARYING, f"low {index}") for index in self.vary}
+        uniform = graph.inputs(NodeKind.UNIFORM, "message", count, count * number)
         return uniform, [lows.get(count * number + index, graph.word(0)) for index in range(count)]
 
-    def _block(self, graph: Graph, number: int, blocks: int) -> Block:
+    def _input_block(self, graph: Graph, number: int, blocks: int) -> WordBlock:
         """One of the `blocks` that are inputs."""
         size = self.algorithm.block_size
         parts = [
-            (row + lane).settled() for row, lane in zip(*self._parts(graph, number), strict=True)
+            (row + lane).settled()
+            for row, lane in zip(*self._row_and_lane_words(graph, number), strict=True)
         ]
         if graph.bits > WORD_BITS:  # A lane subtracts by a carry out of 32 bits.
             parts = [part & WORD_MASK if part.varying else part for part in parts]
         words = self.algorithm.joined(parts)
-        length = graph.input(Kind.UNIFORM, f"message {len(parts) * blocks}")
+        length = graph.input(NodeKind.UNIFORM, f"message {len(parts) * blocks}")
         if number == self.blocks - 1:
-            return Block(words, length, graph.word(-1))
+            return WordBlock(words, length, graph.word(-1))
         before_last = (length + -1) & -size
-        return Block(words, before_last + size * (number + 2 - blocks), graph.word(0))
+        return WordBlock(words, before_last + size * (number + 2 - blocks), graph.word(0))
 
     def traced_sums(self) -> Sums:
         """The same program of SHA-256, for all versions: their states are `state 0` to 7, 8 …"""
         graph = Graph()
         first_block, first_word = divmod(min(self.vary), BLOCK_WORDS)
         uniform_rounds = first_word - first_word % 2
-        blocks = [self._block(graph, number, self.blocks) for number in range(self.blocks)]
+        blocks = [self._input_block(graph, number, self.blocks) for number in range(self.blocks)]
         words = [block.words for block in blocks[first_block:]]
         midstates, starts = [], []
         for version in range(self.versions):
-            state = _state(graph, SHA256, version)
+            state = _input_state(graph, SHA256, version)
             for block in blocks[:first_block]:
                 state = SHA256.compress(state, block)
             midstates.append([*map(Word.operand, state)])
             start = sha256.rounds(state, sha256.sums(words[0], uniform_rounds))
             starts.append([*map(Word.operand, start)])
         if self.double:
-            digest = graph.inputs(Kind.VARYING, "digest", len(SHA256.initial))
+            digest = graph.inputs(NodeKind.VARYING, "digest", len(SHA256.initial))
             words.append([*digest, *map(graph.word, SECOND_HASH_PADDING)])
         rounds = [sha256.ROUNDS] * len(words)
         rounds[-1] = ROUNDS_TO_LAST_WORD if self.last_word else sha256.ROUNDS
-        sums = [[*map(Word.operand, each)] for each in map(sha256.sums, words, rounds)]
+        sums = [[*map(Word.operand, block_sums)] for block_sums in map(sha256.sums, words, rounds)]
         sums[-1] += [0] * (len(sums[-1]) % 2)  # The result of this round is not used.
         del sums[0][:uniform_rounds]
         second = sums.pop() if self.double else []
-        offset = graph.input(Kind.UNIFORM, "offset 0").operand()
+        offset = graph.input(NodeKind.UNIFORM, "offset 0").operand()
         return Sums(graph, midstates, starts, sums, second, offset)
 
 
-def _state(graph: Graph, algorithm: Algorithm, version: int = 0) -> list[Word]:
+def _input_state(graph: Graph, algorithm: Algorithm, version: int = 0) -> list[Word]:
     count = len(algorithm.split(algorithm.initial))
-    return algorithm.joined(graph.inputs(Kind.UNIFORM, "state", count, count * version))
+    return algorithm.joined(graph.inputs(NodeKind.UNIFORM, "state", count, count * version))
 
 
 def first_bytes(algorithm: Algorithm, state: Sequence[Word]) -> Word:
@@ -186,8 +187,8 @@ def first_bytes(algorithm: Algorithm, state: Sequence[Word]) -> Word:
 def last_bytes(algorithm: Algorithm, state: Sequence[Word]) -> Word:
     """The same for the last four bytes, little-endian. They may lie in two words of the state."""
     index, skipped = divmod(8 * (algorithm.size - WORD_SIZE), algorithm.bits)
-    words = (each.swapped() if algorithm.order == "big" else each for each in state[index:])
-    moved = (each.right(skipped) if skipped else each for each in words)
+    words = (word.swapped() if algorithm.order == "big" else word for word in state[index:])
+    moved = (word.right(skipped) if skipped else word for word in words)
     if (taken := algorithm.bits - skipped) >= WORD_BITS:
         return next(moved)
     return state[0].graph.word((1 << taken) - 1).choose(next(moved), next(moved))
@@ -221,11 +222,13 @@ def trace_block(algorithm: Algorithm, *, loops: bool = False) -> tuple[Graph, Se
     """The graph of one block of which nothing is known, and where in it the new state is.
 
     Its inputs, all varying and whole words, are `state N`, `message N`, and the two other fields of
-    `Block` as `hashed 0` and `is_last 0`.
+    `WordBlock` as `hashed 0` and `is_last 0`.
     """
     graph = Graph(bits=algorithm.bits, keeps_loops=loops)
-    state = graph.inputs(Kind.VARYING, "state", len(algorithm.initial))
-    words = [word.operand() for word in algorithm.compress(state, _any_block(graph, algorithm))]
+    state = graph.inputs(NodeKind.VARYING, "state", len(algorithm.initial))
+    words = [
+        word.operand() for word in algorithm.compress(state, _symbolic_block(graph, algorithm))
+    ]
     outputs = [word for word in words if isinstance(word, Reference)]
     assert len(outputs) == len(words), "a state that no message changes"
     return graph, outputs
@@ -235,21 +238,21 @@ def trace_block(algorithm: Algorithm, *, loops: bool = False) -> tuple[Graph, Se
 def trace_tail(algorithm: Algorithm) -> tuple[Graph, Sequence[Operand]]:
     """The words that are prepared for each block of a tail, from the same inputs."""
     graph = Graph(bits=algorithm.bits)
-    block, halves = _any_block(graph, algorithm), algorithm.halves
+    block, halves = _symbolic_block(graph, algorithm), algorithm.halves
     words = halves.schedule(block.words) if halves else (*block.words, block.hashed, block.is_last)
     return graph, [*map(Word.operand, words)]
 
 
-def _tail_block(
+def _compress_tail_block(
     algorithm: Algorithm, state: Sequence[Word], prepared: Sequence[Word]
 ) -> list[Word]:
     if algorithm.halves:
         return algorithm.halves.rounds(state, prepared)
     *words, hashed, is_last = prepared
-    return algorithm.compress(state, Block(words, hashed, is_last))
+    return algorithm.compress(state, WordBlock(words, hashed, is_last))
 
 
-def _any_block(graph: Graph, algorithm: Algorithm) -> Block:
-    words = graph.inputs(Kind.VARYING, "message", algorithm.block_words)
-    hashed, is_last = (graph.input(Kind.VARYING, f"{name} 0") for name in ("hashed", "is_last"))
-    return Block(words, hashed, is_last)
+def _symbolic_block(graph: Graph, algorithm: Algorithm) -> WordBlock:
+    words = graph.inputs(NodeKind.VARYING, "message", algorithm.block_words)
+    hashed, is_last = (graph.input(NodeKind.VARYING, f"{name} 0") for name in ("hashed", "is_last"))
+    return WordBlock(words, hashed, is_last)

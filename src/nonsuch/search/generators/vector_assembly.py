@@ -2,7 +2,7 @@
 
 `sha_assembly.py` mixes these instructions with SHA instructions, one by one, and no compiler keeps such
 an order. So this file does the two jobs of a compiler that are left. `LaneCode` chooses the
-instructions for nodes of the graph, and `_Registers` gives their values registers. If no register
+instructions for nodes of the graph, and `_RegisterAllocator` gives their values registers. If no register
 is free, the value that is needed last moves to memory (Belady's rule).
 
 The text is Intel's syntax: the result comes first.
@@ -32,22 +32,22 @@ _XOR_OF_THREE = 0x96
 """The truth table for `vpternlogd`."""
 
 
-class Place(NamedTuple):
+class Address(NamedTuple):
     """An address: that in a register, plus an offset."""
 
     register: str
     offset: int
 
-    def plus(self, distance: int) -> Place:
-        """The place that lies `distance` bytes higher."""
-        return Place(self.register, self.offset + distance)
+    def plus(self, distance: int) -> Address:
+        """The address that lies `distance` bytes higher."""
+        return Address(self.register, self.offset + distance)
 
     def __str__(self) -> str:
         return f"[{self.register}+{self.offset}]"
 
 
-Vector = int | Place
-"""The number of the instruction that computes a vector, or the place of one in memory."""
+Vector = int | Address
+"""The number of the instruction that computes a vector, or the address of one in memory."""
 
 
 class Area:
@@ -57,11 +57,11 @@ class Area:
         self._register = register
         self.size = 0
 
-    def take(self, size: int) -> Place:
+    def take(self, size: int) -> Address:
         """A new part. Its offset is a multiple of its size."""
         offset = self.size + -self.size % size
         self.size = offset + size
-        return Place(self._register, offset)
+        return Address(self._register, offset)
 
 
 class _Instruction(NamedTuple):
@@ -75,11 +75,13 @@ class _Instruction(NamedTuple):
 class LaneCode:
     """Instructions for varying nodes, one nonce in each lane, in the order they are asked for.
 
-    `uniform` gives the place of a constant or of a uniform word, repeated in all lanes. `inputs`
+    `uniform` gives the address of a constant or of a uniform word, repeated in all lanes. `inputs`
     has the varying inputs by their names in the graph. AVX-512 has rotations and ternary logic.
     """
 
-    def __init__(self, graph: Graph, uniform: Callable[[Operand], Place], is_avx512: bool) -> None:
+    def __init__(
+        self, graph: Graph, uniform: Callable[[Operand], Address], is_avx512: bool
+    ) -> None:
         self.inputs: dict[str, Vector] = {}
         self._graph = graph
         self._uniform = uniform
@@ -94,54 +96,64 @@ class LaneCode:
             return self._uniform(operand)
         if operand.node not in self._computed:
             _, operation, operands = self._graph.nodes[operand.node]
-            self._computed[operand.node] = self._operation(operation, [*map(self.word, operands)])
+            self._computed[operand.node] = self._emit_operation(
+                operation, [*map(self.word, operands)]
+            )
         return self._computed[operand.node]
 
-    def _operation(self, name: str, operands: Sequence[Vector]) -> Vector:
+    def _emit_operation(self, name: str, operands: Sequence[Vector]) -> Vector:
         if not operands:
             return self.inputs[name]
         if name == "add":
             # Only the last operand can be read from memory, and the older one is more likely there.
-            older, newer = sorted(operands, key=lambda each: each if isinstance(each, int) else -1)
+            older, newer = sorted(
+                operands, key=lambda vector: vector if isinstance(vector, int) else -1
+            )
             return self.binary("vpaddd", newer, older)
         rotation = rotation_of(name)
         assert rotation is not None, "the SHA instructions do the rounds"
-        return self._sigma(operands[0], rotation.counts, rotation.shift)
+        return self._emit_sigma(operands[0], rotation.counts, rotation.shift)
 
-    def _sigma(self, word: Vector, counts: Sequence[int], shift: int) -> Vector:
-        total = self._shifted("vpsrld", word, shift)
+    def _emit_sigma(self, word: Vector, counts: Sequence[int], shift: int) -> Vector:
+        total = self._emit_shift("vpsrld", word, shift)
         if self._is_avx512:
-            rotated = [self._shifted("vprord", word, count) for count in counts]
-            return self._add(f"vpternlogd {{0}}, {{1}}, {{2}}, {_XOR_OF_THREE}", total, *rotated)
+            rotated = [self._emit_shift("vprord", word, count) for count in counts]
+            return self._add_instruction(
+                f"vpternlogd {{0}}, {{1}}, {{2}}, {_XOR_OF_THREE}", total, *rotated
+            )
         for count in counts:
-            total = self.binary("vpxor", total, self._shifted("vpsrld", word, count))
-            total = self.binary("vpxor", total, self._shifted("vpslld", word, WORD_BITS - count))
+            total = self.binary("vpxor", total, self._emit_shift("vpsrld", word, count))
+            total = self.binary("vpxor", total, self._emit_shift("vpslld", word, WORD_BITS - count))
         return total
 
-    def _shifted(self, name: str, word: Vector, count: int) -> Vector:
-        return self._add(f"{name} {{result}}, {{0}}, {count}", word)
+    def _emit_shift(self, name: str, word: Vector, count: int) -> Vector:
+        return self._add_instruction(f"{name} {{result}}, {{0}}, {count}", word)
 
     def binary(self, name: str, left: Vector, right: Vector) -> Vector:
         """An instruction with two operands."""
-        return self._add(f"{name} {{result}}, {{0}}, {{1}}", left, right, last_may_be_memory=True)
+        return self._add_instruction(
+            f"{name} {{result}}, {{0}}, {{1}}", left, right, last_may_be_memory=True
+        )
 
-    def store(self, place: Place, vector: Vector) -> None:
+    def store(self, address: Address, vector: Vector) -> None:
         """Write a vector to memory."""
-        self._add(f"{self._move} {place}, {{0}}", vector)
+        self._add_instruction(f"{self._move} {address}, {{0}}", vector)
 
-    def _add(self, text: str, *operands: Vector, last_may_be_memory: bool = False) -> int:
+    def _add_instruction(
+        self, text: str, *operands: Vector, last_may_be_memory: bool = False
+    ) -> int:
         self._instructions.append(_Instruction(text, operands, last_may_be_memory))
         return len(self._instructions) - 1
 
     def lines(self, registers: Sequence[str], spills: Area) -> list[str]:
         """The instructions with these registers. If these are too few, values wait in `spills`."""
-        assigned = _Registers(self._instructions, registers, spills, self._move)
+        assigned = _RegisterAllocator(self._instructions, registers, spills, self._move)
         for number, instruction in enumerate(self._instructions):
             assigned.write(number, instruction)
         return assigned.lines
 
 
-class _Registers:
+class _RegisterAllocator:
     """Where each vector is, while the instructions are written one after the other."""
 
     def __init__(
@@ -155,9 +167,9 @@ class _Registers:
         self._move = move
         self._spills = spills
         self._free = [*registers]
-        self._free_slots: list[Place] = []
+        self._free_slots: list[Address] = []
         self._register_of: dict[Vector, str] = {}
-        self._slot_of: dict[Vector, Place] = {}
+        self._slot_of: dict[Vector, Address] = {}
         self._uses: dict[Vector, deque[int]] = defaultdict(deque)
         for number, instruction in enumerate(instructions):
             for operand in instruction.operands:
@@ -167,43 +179,50 @@ class _Registers:
         """Write an instruction, after the loads and stores that it needs."""
         text, operands, last_may_be_memory = instruction
         for operand in operands[: len(operands) - last_may_be_memory]:
-            self._load(operand)
-        names = [self._register_of.get(each) or str(self._place(each)) for each in operands]
-        dead = [each for each in operands if self._is_last_use(each)]
-        self._free += [self._register_of.pop(each) for each in dead if each in self._register_of]
+            self._ensure_in_register(operand)
+        names = [
+            self._register_of.get(operand) or str(self._memory_address(operand))
+            for operand in operands
+        ]
+        dead = [operand for operand in operands if self._is_last_use(operand)]
+        self._free += [
+            self._register_of.pop(operand) for operand in dead if operand in self._register_of
+        ]
         result = ""
         if "{result}" in text:
-            result = self._register_of[number] = self._take()
+            result = self._register_of[number] = self._take_register()
         elif self._uses[number]:  # The result replaces the first operand, which has no other use.
             self._free.remove(names[0])
             self._register_of[number] = names[0]
         self.lines.append(text.format(*names, result=result))
         # Only now: the store that has freed a register for the result stands before this line.
-        self._free_slots += [self._slot_of.pop(each) for each in dead if each in self._slot_of]
+        self._free_slots += [
+            self._slot_of.pop(operand) for operand in dead if operand in self._slot_of
+        ]
 
-    def _place(self, vector: Vector) -> Place:
-        return vector if isinstance(vector, Place) else self._slot_of[vector]
+    def _memory_address(self, vector: Vector) -> Address:
+        return vector if isinstance(vector, Address) else self._slot_of[vector]
 
-    def _load(self, vector: Vector) -> None:
+    def _ensure_in_register(self, vector: Vector) -> None:
         if vector not in self._register_of:
-            register = self._register_of[vector] = self._take()
-            self.lines.append(f"{self._move} {register}, {self._place(vector)}")
+            register = self._register_of[vector] = self._take_register()
+            self.lines.append(f"{self._move} {register}, {self._memory_address(vector)}")
 
     def _is_last_use(self, vector: Vector) -> bool:
         """Count one use."""
         self._uses[vector].popleft()
         return not self._uses[vector]
 
-    def _take(self) -> str:
+    def _take_register(self) -> str:
         """A free register, or that of the vector which is needed last."""
         if self._free:
             return self._free.pop()
-        vector = max(self._register_of, key=lambda each: self._uses[each][0])
+        vector = max(self._register_of, key=lambda held: self._uses[held][0])
         register = self._register_of.pop(vector)
         if isinstance(vector, int) and vector not in self._slot_of:
-            slot = self._slot_of[vector] = self._slot()
+            slot = self._slot_of[vector] = self._take_spill_slot()
             self.lines.append(f"{self._move} {slot}, {register}")
         return register
 
-    def _slot(self) -> Place:
+    def _take_spill_slot(self) -> Address:
         return self._free_slots.pop() if self._free_slots else self._spills.take(VECTOR_SIZE)

@@ -53,8 +53,8 @@ class Vectors(Code):
 
     def store_all(self, memory: str, vectors: Sequence[str], first: int = 0) -> None:
         """Write vectors one after the other, from the element `first` on."""
-        for place, name in enumerate(vectors, first):
-            self.store(self.vector, name, self.element(self.vector, memory, place), self.size)
+        for index, name in enumerate(vectors, first):
+            self.store(self.vector, name, self.element(self.vector, memory, index), self.size)
 
     def low_bits(self, words: str, limits: str) -> str:
         """One bit for each lane: whether the lowest 32 bits of its word are not above its limit."""
@@ -89,12 +89,12 @@ class Vectors(Code):
         """Write one node that is no input. `name` knows its operands."""
         _, operation, operands = graph.nodes[index]
         if operation in graph.loops:
-            return self._loop(graph.loops[operation], operands, name)
+            return self._emit_loop(graph.loops[operation], operands, name)
         if operation.startswith("result "):
-            return self._ways_of(name(operands[0]), int(operation.split()[1]))
+            return self._vectors_of_word(name(operands[0]), int(operation.split()[1]))
         ways = [*zip(*map(name, operands), strict=True)]
-        results = {each: self._operation(operation, each) for each in dict.fromkeys(ways)}
-        return [results[each] for each in ways]
+        results = {way: self._emit_operation(operation, way) for way in dict.fromkeys(ways)}
+        return [results[way] for way in ways]
 
     def passes(self, loop: Loop, count: str | int, words: Sequence[Names], row: Read) -> Names:
         """Write a loop. `row` gets the index of the pass, and which of its values to read.
@@ -104,67 +104,81 @@ class Vectors(Code):
         carried = [name for word in words for name in word]
         with self.repeat(count, self.vector, carried) as index:
 
-            def read(source: str, place: int) -> Names:
-                return row(index, place) if source == "value" else self._ways_of(carried, place)
+            def read(source: str, column: int) -> Names:
+                return (
+                    row(index, column)
+                    if source == "value"
+                    else self._vectors_of_word(carried, column)
+                )
 
             carried[:] = [
                 name for word in self.write(loop.body, loop.results, read) for name in word
             ]
         return carried
 
-    def _loop(
+    def _emit_loop(
         self, loop: Loop, operands: Sequence[Operand], name: Callable[[Operand], Names]
     ) -> Names:
         """Constant values stand in a table. Others wait in memory, and the table says where."""
         words, values = operands[: len(loop.results)], operands[len(loop.results) :]
-        constants = [each for each in values if isinstance(each, int)]
+        constants = [value for value in values if isinstance(value, int)]
         if len(constants) == len(values):
             table = self.table(self.word, constants)
 
-            def row(index: str, place: int) -> Names:
-                return self.spread(self.cell(self.word, table, loop.width, index, place))
+            def row(index: str, column: int) -> Names:
+                return self.spread(self.cell(self.word, table, loop.width, index, column))
         else:
             distinct, size = [*dict.fromkeys(values)], self.size
             memory = self.local(self.vector, len(distinct) * self.ways)
-            for place, value in enumerate(distinct):
-                self._keep(value, name(value), memory, place * self.ways)
-            table = self.table("i64", [distinct.index(each) * self.ways * size for each in values])
+            for slot, value in enumerate(distinct):
+                self._store_loop_value(value, name(value), memory, slot * self.ways)
+            table = self.table(
+                "i64", [distinct.index(value) * self.ways * size for value in values]
+            )
 
-            def row(index: str, place: int) -> Names:
-                offset = self.load("i64", self.cell("i64", table, loop.width, index, place))
+            def row(index: str, column: int) -> Names:
+                offset = self.load("i64", self.cell("i64", table, loop.width, index, column))
                 at = self.element("i8", memory, offset)
-                places = (self.element(self.vector, at, way) for way in range(self.ways))
-                return [self.load(self.vector, each, size) for each in places]
+                addresses = (self.element(self.vector, at, way) for way in range(self.ways))
+                return [self.load(self.vector, address, size) for address in addresses]
 
         return self.passes(loop, len(values) // loop.width, [*map(name, words)], row)
 
-    def _keep(self, _value: Operand, names: Names, memory: str, first: int) -> None:
+    def _store_loop_value(self, _value: Operand, names: Names, memory: str, first: int) -> None:
         self.store_all(memory, names, first)
 
-    def _ways_of(self, names: Names, word: int) -> Names:
+    def _vectors_of_word(self, names: Names, word: int) -> Names:
         return names[word * self.ways : (word + 1) * self.ways]
 
-    def _operation(self, name: str, operands: Sequence[str]) -> str:
+    def _emit_operation(self, name: str, operands: Sequence[str]) -> str:
         if rotation := rotation_of(name):
-            return self._rotation(rotation, *operands)
+            return self._emit_rotation(rotation, *operands)
         if name == "swap":
-            return self._call(f"llvm.bswap.v{self.lanes}{self.word}", operands)
+            return self._call_intrinsic(f"llvm.bswap.v{self.lanes}{self.word}", operands)
         if name == "choose":
             e, f, g = operands
-            return self._binary("xor", g, self._binary("and", e, self._binary("xor", f, g)))
+            return self._emit_binary(
+                "xor", g, self._emit_binary("and", e, self._emit_binary("xor", f, g))
+            )
         if name in _TRUTH_TABLES:
-            return self._call(_TERNARY_LOGIC[self.bits], operands, f", i32 {_TRUTH_TABLES[name]}")
-        result = self._binary(name, *operands)
-        return self._opaque(result) if name == "add" else result
+            return self._call_intrinsic(
+                _TERNARY_LOGIC[self.bits], operands, f", i32 {_TRUTH_TABLES[name]}"
+            )
+        result = self._emit_binary(name, *operands)
+        return self._emit_fence(result) if name == "add" else result
 
-    def _rotation(self, rotation: Rotation, word: str) -> str:
+    def _emit_rotation(self, rotation: Rotation, word: str) -> str:
         function = f"llvm.fshr.v{self.lanes}{self.word}"
-        terms = [self._call(function, (word, word, self.constant(n))) for n in rotation.counts]
+        terms = [
+            self._call_intrinsic(function, (word, word, self.constant(n))) for n in rotation.counts
+        ]
         if rotation.shift:
-            terms.append(self._binary("lshr", word, self.constant(rotation.shift)))
-        return self._opaque(functools.reduce(functools.partial(self._binary, "xor"), terms))
+            terms.append(self._emit_binary("lshr", word, self.constant(rotation.shift)))
+        return self._emit_fence(
+            functools.reduce(functools.partial(self._emit_binary, "xor"), terms)
+        )
 
-    def _opaque(self, name: str) -> str:
+    def _emit_fence(self, name: str) -> str:
         """The same vector, behind a fence that becomes no instruction.
 
         Otherwise LLVM spends half of its time looking for known bits in a hash, and finds none.
@@ -177,11 +191,11 @@ class Vectors(Code):
         name = self.set(f"call {floats} {fence}({floats} {name})")
         return self.set(f"bitcast {floats} {name} to {self.vector}")
 
-    def _call(self, function: str, operands: Sequence[str], more: str = "") -> str:
-        arguments = ", ".join(f"{self.vector} {each}" for each in operands)
+    def _call_intrinsic(self, function: str, operands: Sequence[str], more: str = "") -> str:
+        arguments = ", ".join(f"{self.vector} {operand}" for operand in operands)
         return self.set(f"call {self.vector} @{function}({arguments}{more})")
 
-    def _binary(self, operation: str, left: str, right: str) -> str:
+    def _emit_binary(self, operation: str, left: str, right: str) -> str:
         return self.set(f"{operation} {self.vector} {left}, {right}")
 
 
@@ -193,9 +207,9 @@ def block_function(name: str, algorithm: Algorithm, lanes: int, *, loops: bool =
     """
     code, align = Vectors(f"{name}.", lanes, algorithm.bits), lanes * algorithm.word_size
 
-    def read(source: str, place: int) -> Names:
+    def read(source: str, index: int) -> Names:
         if source in ("state", "message"):
-            return [code.load(code.vector, code.element(code.vector, f"%{source}", place), align)]
+            return [code.load(code.vector, code.element(code.vector, f"%{source}", index), align)]
         word = f"%{source}"
         if algorithm.bits > WORD_BITS:
             word = code.set(f"{'sext' if source == 'is_last' else 'zext'} i32 {word} to i64")

@@ -20,7 +20,7 @@ from __future__ import annotations
 from typing import NamedTuple
 
 from nonsuch.search.generators.c_expressions import expression
-from nonsuch.search.generators.graph import Kind, Node, Operand
+from nonsuch.search.generators.graph import GraphNode, NodeKind, Operand
 from nonsuch.search.generators.hashes.algorithm import BLOCK_WORDS
 from nonsuch.search.generators.layout import ROW_WORDS
 from nonsuch.search.generators.trace import Layout
@@ -61,9 +61,9 @@ def wgsl_source(layout: Layout, shape: Shape) -> str:
     varying: list[str] = []
     for index in graph.live(output):
         node = graph.nodes[index]
-        part = uniform if node.kind is Kind.UNIFORM else varying
-        part.append(f"let v{index} = {_expression(node, layout)};")
-    header = (f"let {name} = job[{place}];" for place, name in enumerate(HEADER))
+        part = uniform if node.kind is NodeKind.UNIFORM else varying
+        part.append(f"let v{index} = {_node_expression(node, layout)};")
+    header = (f"let {name} = job[{index}];" for index, name in enumerate(HEADER))
     lines = [
         "@group(0) @binding(0) var<storage, read> job: array<u32>;",
         "@group(0) @binding(1) var<storage, read> rows_table: array<u32>;",
@@ -83,7 +83,7 @@ def wgsl_source(layout: Layout, shape: Shape) -> str:
         *uniform,
         f"for (var lane = thread % {slots}u; lane < lanes; lane += {slots}u) {{",
         *varying,
-        f"let word = {_name(output)};",
+        f"let word = {_operand_text(output)};",
         "if (word <= limit) {",
         "let place = atomicAdd(&found[0], 1u);",
         f"if (place < {FOUND_MAX}u) {{",
@@ -94,13 +94,15 @@ def wgsl_source(layout: Layout, shape: Shape) -> str:
     return "\n".join(lines)
 
 
-def _expression(node: Node, layout: Layout) -> str:
+def _node_expression(node: GraphNode, layout: Layout) -> str:
     if not node.operands:
-        return _input(node.operation, layout)
-    return expression(node.operation, [_name(each) for each in node.operands], ">>", "u")
+        return _input_expression(node.operation, layout)
+    return expression(
+        node.operation, [_operand_text(operand) for operand in node.operands], ">>", "u"
+    )
 
 
-def _input(operation: str, layout: Layout) -> str:
+def _input_expression(operation: str, layout: Layout) -> str:
     source, index = operation.split()
     if source == "low":
         return f"low[{layout.vary.index(int(index))}u * stride + lane]"
@@ -114,5 +116,5 @@ def _input(operation: str, layout: Layout) -> str:
     return f"job[chunk + {len(layout.algorithm.initial) + int(index)}u] + {digits}"
 
 
-def _name(operand: Operand) -> str:
+def _operand_text(operand: Operand) -> str:
     return f"{operand}u" if isinstance(operand, int) else f"v{operand.node}"

@@ -52,7 +52,7 @@ def derived_table(layout: Layout, lows: tuple[bytes, ...]) -> Words:
     """
     table = _derived.get((layout, lows))
     if table is None:
-        table = _derived[layout, lows] = _derive(layout, lows)
+        table = _derived[layout, lows] = _compute_derived(layout, lows)
         size = 0
         for key, kept in reversed(_derived.copy().items()):
             if (size := size + ctypes.sizeof(kept)) > DERIVED_KEPT_BYTES_MAX:
@@ -60,13 +60,13 @@ def derived_table(layout: Layout, lows: tuple[bytes, ...]) -> Words:
     return table
 
 
-def _derive(layout: Layout, lows: tuple[bytes, ...]) -> Words:
+def _compute_derived(layout: Layout, lows: tuple[bytes, ...]) -> Words:
     graph, output = layout.traced(tabled=True, tail=True)
     nodes = [Reference(graph.nodes[index].kind, index) for index in graph.of_lanes(output)[1]]
     inputs = {f"low {index}": low for index, low in zip(layout.vary, lows, strict=True)}
-    columns, step = _computed(graph, nodes, inputs), WORD_SIZE * DERIVED_GROUP
+    columns, step = _compute_columns(graph, nodes, inputs), WORD_SIZE * DERIVED_GROUP
     starts = range(0, len(lows[0]), step)
-    content = b"".join([each[at : at + step] for at in starts for each in columns])
+    content = b"".join([column[at : at + step] for at in starts for column in columns])
     table = aligned_words(len(content) // WORD_SIZE)
     ctypes.memmove(table, content, len(content))
     return table
@@ -91,20 +91,20 @@ class Tail:
         if self._done < self._count:
             with self._lock:
                 if numbers := range(self._done, min(self._count, self._done + TAIL_STEP_BLOCKS)):
-                    at, rows = self._done * self._row_size, self._rows(numbers)
+                    at, rows = self._done * self._row_size, self._compute_rows(numbers)
                     ctypes.memmove(ctypes.addressof(self.words) + at, rows, len(rows))
                     self._done = numbers.stop
         return self._done == self._count
 
-    def _rows(self, numbers: range) -> bytes:
+    def _compute_rows(self, numbers: range) -> bytes:
         algorithm = self._algorithm
         form, size, count = algorithm.word_form, algorithm.block_size, algorithm.block_words
         words = algorithm.words_of(self._blocks[size * numbers.start : size * numbers.stop])
-        given = {f"message {index}": [*words[index::count]] for index in range(count)}
-        given["hashed 0"] = [min(self._length, self._before + size * (n + 1)) for n in numbers]
-        given["is_last 0"] = [(n == self._count - 1) * (2**algorithm.bits - 1) for n in numbers]
-        inputs = {name: array(form, column).tobytes() for name, column in given.items()}
-        columns = _computed(*trace_tail(algorithm), inputs)
+        values = {f"message {index}": [*words[index::count]] for index in range(count)}
+        values["hashed 0"] = [min(self._length, self._before + size * (n + 1)) for n in numbers]
+        values["is_last 0"] = [(n == self._count - 1) * (2**algorithm.bits - 1) for n in numbers]
+        inputs = {name: array(form, column).tobytes() for name, column in values.items()}
+        columns = _compute_columns(*trace_tail(algorithm), inputs)
         rows = array(form, bytes(len(numbers) * self._row_size))
         for index, column in enumerate(columns):
             rows[index :: len(columns)] = array(form, column)
@@ -115,7 +115,9 @@ tail_of = functools.lru_cache(TAILS_KEPT_MAX)(Tail)
 after_fork(tail_of.cache_clear)  # A thread that holds a lock is not copied.
 
 
-def _computed(graph: Graph, outputs: Sequence[Operand], inputs: Mapping[str, bytes]) -> list[bytes]:
+def _compute_columns(
+    graph: Graph, outputs: Sequence[Operand], inputs: Mapping[str, bytes]
+) -> list[bytes]:
     """The columns of these words. All processors with generated code are little-endian."""
     size, bits = len(next(iter(inputs.values()))), graph.bits
     ones = int.from_bytes((1).to_bytes(bits // 8, "little") * (8 * size // bits), "little")
@@ -132,7 +134,7 @@ def _computed(graph: Graph, outputs: Sequence[Operand], inputs: Mapping[str, byt
             result = int.from_bytes(inputs[operation], "little")
         elif operation == "add":  # Without their highest bits, no carry reaches the next word.
             mask = lowest(bits - 1)
-            result ^= result & mask ^ sum(column(each) & mask for each in operands)
+            result ^= result & mask ^ sum(column(operand) & mask for operand in operands)
         elif rotation := rotation_of(operation):
             shifts = filter(None, (rotation.shift, *rotation.counts))
             terms = [result >> count & lowest(bits - count) for count in shifts]
@@ -141,4 +143,4 @@ def _computed(graph: Graph, outputs: Sequence[Operand], inputs: Mapping[str, byt
         else:
             assert operation == "xor", "no message schedule has other operations"
         columns[index] = result
-    return [column(each).to_bytes(size, "little") for each in outputs]
+    return [column(word).to_bytes(size, "little") for word in outputs]

@@ -1,6 +1,6 @@
 """What a GPU gets and gives back, in the form that its shader has (`generators/wgsl.py`).
 
-`Check` is a small job with random words, whose candidates are also computed here, word by word. A
+`ShaderCheck` is a small job with random words, whose candidates are also computed here, word by word. A
 GPU that misses one of them, or finds another, is not used.
 """
 
@@ -78,7 +78,7 @@ def field_job(field: Field, after_prefix: State, first: int, rows: int, limit: i
     return job.tobytes()
 
 
-def reserve(
+def reserve_buffers(
     program: Program, layout: Layout, chunks: int, tables: Sequence[bytes], halt: Halt
 ) -> Dispatch:
     """Reserve buffers for jobs of up to `chunks` chunks; `tables` has the rows and the lanes."""
@@ -103,7 +103,7 @@ def found_pairs(found: bytes) -> list[tuple[int, int]] | None:
     return list(zip(pairs[::2], pairs[1::2], strict=True))
 
 
-class Check:
+class ShaderCheck:
     """A small job with random words, and the candidates that it has."""
 
     def __init__(self, layout: Layout) -> None:
@@ -117,7 +117,7 @@ class Check:
         self._low = [words(_CHECK_LANES) for _ in layout.vary]
         self._offset = rng.getrandbits(32) if layout.has_offset else 0
         self._limit = WORD_MASK // 2
-        self.expected = sorted(self._expected())
+        self.expected = sorted(self._expected_candidates())
 
     def run(self, program: Program, shape: Shape) -> list[tuple[int, int]]:
         """What a GPU finds."""
@@ -126,20 +126,20 @@ class Check:
         header = *rows, self._limit, self._layout.vary[0], self._offset
         job = array("I", chain(header, *(chain(*chunk) for chunk in self._chunks)))
         never = Halt()
-        dispatch = reserve(program, self._layout, len(self._chunks), tables, never)
+        dispatch = reserve_buffers(program, self._layout, len(self._chunks), tables, never)
         found = dispatch.run(job.tobytes(), workgroups(_CHECK_ROWS, shape), never)
         assert found is not None, "nothing halts it"
         return sorted(found_pairs(found) or [])
 
-    def _expected(self) -> Iterator[tuple[int, int]]:
+    def _expected_candidates(self) -> Iterator[tuple[int, int]]:
         for number in range(_CHECK_ROWS):
             chunk, row = divmod(1 + number, self._chunk_rows)
             for lane in range(_CHECK_LANES):
-                word = self._word(chunk, row, lane)
+                word = self._leading_word(chunk, row, lane)
                 if word <= self._limit:
                     yield number * _CHECK_LANES + lane, word
 
-    def _word(self, chunk: int, row: int, lane: int) -> int:
+    def _leading_word(self, chunk: int, row: int, lane: int) -> int:
         """The leading word of one nonce."""
         layout = self._layout
         state: Sequence[int]

@@ -25,7 +25,7 @@ from nonsuch.errors import KernelUnavailable, LocalError
 from nonsuch.search.gpu import webgpu
 from nonsuch.search.halt import Halt
 from nonsuch.subprocesses.refused_threads import ThreadsRefused, refusals_explained
-from nonsuch.subprocesses.worker import END_SECONDS, Call, Reply, Worker
+from nonsuch.subprocesses.worker import END_SECONDS, Call, CallReply, Worker
 from nonsuch.system.clock import Stopwatch
 from nonsuch.system.interruptible_waits import read_within
 
@@ -74,13 +74,15 @@ class GpuProcess(Worker):
         self._free: queue.SimpleQueue[int] = queue.SimpleQueue()
         for pipe in range(calls_max):
             self._free.put(pipe)
-        self._asked: set[int] = set()
+        self._pending_pipes: set[int] = set()
         """The pipes on which a reply is due. It stays so if the thread that asked was halted."""
         self._limits: dict[int, tuple[Stopwatch, float]] = {}
         """For each pipe that a thread uses: the time of its call, and how long it may take."""
         self._unused: deque[int] = deque()
-        self._written = b""
-        self._watcher = threading.Thread(target=self._watch, name="nonsuch-gpu", daemon=True)
+        self._output = b""
+        self._watcher = threading.Thread(
+            target=self._watch_process, name="nonsuch-gpu", daemon=True
+        )
         try:
             with refusals_explained():
                 self._watcher.start()
@@ -98,17 +100,17 @@ class GpuProcess(Worker):
 
     def ask_unless(self, halt: Halt, call: Callable[[], T], seconds_max: float) -> T | None:
         """The same, but None once `halt` is set."""
-        pipe = self._free_pipe(halt)
+        pipe = self._acquire_pipe(halt)
         if pipe is None:
             return None
         self._limits[pipe] = Stopwatch(WATCH_SECONDS), seconds_max
         try:
             # The worker reads no call while it waits to send a long reply.
-            if pipe in self._asked and self._reply(pipe, halt) is None:
+            if pipe in self._pending_pipes and self._wait_for_reply(pipe, halt) is None:
                 return None
-            self._asked.add(pipe)
-            self.send(partial(_call_driver, call, self._taken_unused()), pipe)
-            reply = self._reply(pipe, halt)
+            self._pending_pipes.add(pipe)
+            self.send(partial(_call_driver, call, self._pop_unused_numbers()), pipe)
+            reply = self._wait_for_reply(pipe, halt)
             return None if reply is None else cast(T, reply.value())
         except LocalError as reason:
             raise DriverFailed(str(reason)) from None
@@ -116,15 +118,15 @@ class GpuProcess(Worker):
             del self._limits[pipe]
             self._free.put(pipe)
 
-    def _reply(self, pipe: int, halt: Halt) -> Reply | None:
+    def _wait_for_reply(self, pipe: int, halt: Halt) -> CallReply | None:
         while not self.has_reply(HALT_SECONDS, pipe):
             if halt:
                 return None
         reply = self.receive(pipe)
-        self._asked.remove(pipe)
+        self._pending_pipes.remove(pipe)
         return reply
 
-    def _free_pipe(self, halt: Halt) -> int | None:
+    def _acquire_pipe(self, halt: Halt) -> int | None:
         """Several searches may use a GPU: wait for the others, at most until `halt` is set."""
         while not halt:
             with contextlib.suppress(queue.Empty):
@@ -135,43 +137,43 @@ class GpuProcess(Worker):
         """With the next call, free what the worker has under this number."""
         self._unused.append(number)
 
-    def _taken_unused(self) -> list[int]:
+    def _pop_unused_numbers(self) -> list[int]:
         numbers: list[int] = []
         with contextlib.suppress(IndexError):  # Another thread may take them too.
             while self._unused:
                 numbers.append(self._unused.popleft())
         return numbers
 
-    def _watch(self) -> None:
+    def _watch_process(self) -> None:
         """Read what drivers write, and end the process if a call takes too long."""
         assert self.process.stdout is not None
         with self.process.stdout as stream:
-            while self._read_or_wait(stream.fileno()):
+            while self._read_output(stream.fileno()):
                 for stopwatch, seconds_max in self._limits.copy().values():
                     if stopwatch.read() > seconds_max:
                         self.kill(f"no answer for {seconds_max:g} s")
                         self.end()
 
-    def _read_or_wait(self, descriptor: int) -> bool:
+    def _read_output(self, descriptor: int) -> bool:
         """Keep what the process writes within `WATCH_SECONDS`. False once it has ended."""
         part = read_within(descriptor, WRITTEN_BYTES_MAX, WATCH_SECONDS)
         if part is None:
             return True
         if part:
-            self._written = (self._written + part)[-WRITTEN_BYTES_MAX:]
+            self._output = (self._output + part)[-WRITTEN_BYTES_MAX:]
             return True
         with contextlib.suppress(subprocess.TimeoutExpired):  # A driver may close its output.
             self.process.wait(WATCH_SECONDS)
         return self.process.returncode is None
 
-    def _cause(self) -> str:
+    def _exit_detail(self) -> str:
         self._watcher.join(END_SECONDS)
-        written = self._written.decode(errors="replace").replace("\r\n", "\n").strip()
-        cause = _cause_in(written) or written.rpartition("\n")[2][:CAUSE_LENGTH_MAX]
+        written = self._output.decode(errors="replace").replace("\r\n", "\n").strip()
+        cause = _innermost_cause(written) or written.rpartition("\n")[2][:CAUSE_LENGTH_MAX]
         return f" ({cause})" if cause else ""
 
 
-def _cause_in(text: str) -> str:
+def _innermost_cause(text: str) -> str:
     """The innermost cause in a message of wgpu, which lists them; an empty text if it has none."""
     listed = re.search(r"^Caused by:\n((?: .+\n?)+)", text, re.MULTILINE)
     return listed[1].splitlines()[-1].strip() if listed else ""
@@ -203,7 +205,7 @@ class ProcessGpu:
 _numbers = itertools.count()
 
 
-class _Held:
+class _RemoteObject:
     """Something that the worker has under a number, until this object is deleted."""
 
     def __init__(self, process: GpuProcess) -> None:
@@ -214,21 +216,21 @@ class _Held:
         self._process.forget(self.number)
 
 
-class Program(_Held):
+class Program(_RemoteObject):
     """A compiled shader."""
 
     def dispatch(
         self, job_bytes: int, tables: Sequence[bytes], found_bytes: int, halt: Halt
     ) -> Dispatch:
         """Reserve the buffers of the shader. They cannot be used if `halt` is set meanwhile."""
-        made = Dispatch(self._process)
+        dispatch = Dispatch(self._process)
         sizes = job_bytes, tables, found_bytes
-        call = partial(_reserve, made.number, self.number, *sizes)
+        call = partial(_reserve_buffers, dispatch.number, self.number, *sizes)
         self._process.ask_unless(halt, call, ANSWER_SECONDS_MAX)
-        return made
+        return dispatch
 
 
-class Dispatch(_Held):
+class Dispatch(_RemoteObject):
     """A shader with its buffers."""
 
     def run(self, job: bytes, groups: tuple[int, int], halt: Halt) -> bytes | None:
@@ -236,7 +238,7 @@ class Dispatch(_Held):
 
         Returns what was found, or None once `halt` is set.
         """
-        call = partial(_run, self.number, job, groups)
+        call = partial(_run_dispatch, self.number, job, groups)
         return self._process.ask_unless(halt, call, ANSWER_SECONDS_MAX)
 
 
@@ -257,7 +259,7 @@ def _call_driver(call: Call, unused: Sequence[int]) -> object:
         return call()
     except BaseException as error:  # noqa: BLE001  # a driver may raise anything
         text = str(error).strip() or type(error).__name__
-        cause = _cause_in(text)
+        cause = _innermost_cause(text)
         raise DriverFailed(f"{text.splitlines()[0]}{f' ({cause})' if cause else ''}") from None
 
 
@@ -271,7 +273,7 @@ def _compile_shader(number: int, source: str) -> None:
     _programs[number] = _device[0].program(source)
 
 
-def _reserve(
+def _reserve_buffers(
     number: int, program: int, job_bytes: int, tables: Sequence[bytes], found_bytes: int
 ) -> None:
     """Reserve buffers for a program, to run it under this number."""
@@ -279,6 +281,6 @@ def _reserve(
     _dispatches[number] = webgpu.Dispatch(_device[0], _programs[program], *buffers)
 
 
-def _run(dispatch: int, job: bytes, groups: tuple[int, int]) -> bytes:
+def _run_dispatch(dispatch: int, job: bytes, groups: tuple[int, int]) -> bytes:
     """Run a job. Returns what was found."""
     return _dispatches[dispatch].run(job, groups)

@@ -15,7 +15,7 @@ import os
 import sys
 from typing import TYPE_CHECKING, NamedTuple
 
-from nonsuch.errors import KernelUnavailable, extra_advice
+from nonsuch.errors import KernelUnavailable, install_extra_advice
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -25,19 +25,19 @@ if TYPE_CHECKING:
 BACKENDS = ("Vulkan", "Metal", "D3D12")
 """Interfaces with which a GPU may be reached, best first. OpenGL has the same GPUs once more."""
 
-MISSING = f"the package wgpu is not installed; {extra_advice('gpu')}"
+MISSING = f"the package wgpu is not installed; {install_extra_advice('gpu')}"
 
 
 class Adapter(NamedTuple):
     """A GPU that may be opened. `is_software` if it is only a program for the processor.
 
-    `place` is that in the list of `adapters`, which has the same order in all processes.
+    `number` is its index in the list of `adapters`, which has the same order in all processes.
     """
 
     name: str
     driver: str
     is_software: bool
-    place: int
+    number: int
 
 
 def adapters() -> list[Adapter]:
@@ -45,7 +45,7 @@ def adapters() -> list[Adapter]:
 
     Raises `KernelUnavailable` if the package is missing or does not work here.
     """
-    return list(_handles())
+    return list(_adapter_handles())
 
 
 def check_installed() -> None:
@@ -55,7 +55,7 @@ def check_installed() -> None:
 
 
 @functools.cache
-def _handles() -> dict[Adapter, wgpu.GPUAdapter]:
+def _adapter_handles() -> dict[Adapter, wgpu.GPUAdapter]:
     check_installed()
     is_first_use = "wgpu" not in sys.modules
     # Mesa has a layer that sorts GPUs for a desktop. On a server it prints errors.
@@ -69,24 +69,24 @@ def _handles() -> dict[Adapter, wgpu.GPUAdapter]:
         logging.getLogger("wgpu").setLevel(logging.CRITICAL + 1)
     with contextlib.suppress(RuntimeError):  # The program has used wgpu before: that is fine too.
         set_instance_extras(backends=["Vulkan", "Metal", "DX12"])
-    found: dict[str, dict[Adapter, wgpu.GPUAdapter]] = {name: {} for name in BACKENDS}
+    by_backend: dict[str, dict[Adapter, wgpu.GPUAdapter]] = {name: {} for name in BACKENDS}
     for handle in wgpu.gpu.enumerate_adapters_sync():
         info = handle.info
         backend = str(info["backend_type"])
-        if backend in found:
+        if backend in by_backend:
             driver = " ".join(filter(None, (backend, str(info["description"]))))
             is_software = info["adapter_type"] == "CPU"
-            adapter = Adapter(str(info["device"]), driver, is_software, len(found[backend]))
-            found[backend][adapter] = handle
-    hardware = (each for each in found.values() if not all(a.is_software for a in each))
-    return next(hardware, next(filter(None, found.values()), {}))
+            adapter = Adapter(str(info["device"]), driver, is_software, len(by_backend[backend]))
+            by_backend[backend][adapter] = handle
+    hardware = (group for group in by_backend.values() if not all(a.is_software for a in group))
+    return next(hardware, next(filter(None, by_backend.values()), {}))
 
 
 class WebGpu:
     """An open GPU. Raises `KernelUnavailable` if this machine has it no more."""
 
     def __init__(self, adapter: Adapter) -> None:
-        handle = _handles().get(adapter)
+        handle = _adapter_handles().get(adapter)
         if handle is None:
             raise KernelUnavailable(f"{adapter.name} is gone")
         self.device = handle.request_device_sync()
@@ -123,8 +123,8 @@ class Dispatch:
         )
         constant = (device.create_buffer_with_data(data=t, usage=usage.STORAGE) for t in tables)
         entries = [
-            {"binding": place, "resource": {"buffer": buffer}}
-            for place, buffer in enumerate((self._job, *constant, self._found))
+            {"binding": binding, "resource": {"buffer": buffer}}
+            for binding, buffer in enumerate((self._job, *constant, self._found))
         ]
         layout = program.get_bind_group_layout(0)
         self._group = device.create_bind_group(layout=layout, entries=entries)

@@ -19,10 +19,10 @@ STATE_SIZE_MAX = 200
 State = tuple[int, ...]
 """The words between two blocks. After the last block they begin with the digest."""
 
-Order = Literal["big", "little"]
+ByteOrder = Literal["big", "little"]
 
 
-class Block(NamedTuple):
+class WordBlock(NamedTuple):
     """The words of a block, and where it stands in its message, which only some functions use."""
 
     words: Sequence[Word]
@@ -56,9 +56,9 @@ class Algorithm:
 
     name: str
     size: int = field(repr=False)
-    order: Order = field(repr=False)
+    order: ByteOrder = field(repr=False)
     initial: State = field(repr=False)
-    compress: Callable[[Sequence[Word], Block], list[Word]] = field(repr=False)
+    compress: Callable[[Sequence[Word], WordBlock], list[Word]] = field(repr=False)
     padding: Callable[[Algorithm, int], bytes] = field(repr=False)
     bits: int = field(default=WORD_BITS, repr=False)
     block_size: int = field(default=BLOCK_SIZE, repr=False)
@@ -119,7 +119,7 @@ class Algorithm:
         highs, lows = (parts[::2], parts[1::2])[:: 1 if self.order == "big" else -1]
         return [high.left(WORD_BITS) ^ low for high, low in zip(highs, lows, strict=True)]
 
-    def place_of(self, byte: int) -> int:
+    def byte_offset(self, byte: int) -> int:
         """Where a byte of a message stands if each part of 32 bits has its highest byte first."""
         return byte if self.order == "big" else byte ^ WORD_SIZE - 1
 

@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from typing import NamedTuple
 
 from nonsuch.search.generators.graph import Word, parity, repeat
-from nonsuch.search.generators.hashes.algorithm import BLOCK_WORDS, Algorithm, Block, State
+from nonsuch.search.generators.hashes.algorithm import BLOCK_WORDS, Algorithm, State, WordBlock
 from nonsuch.search.generators.hashes.sha256 import SHA256
 from nonsuch.search.generators.hashes.sha512 import SHA512
 
@@ -30,15 +30,17 @@ class _Blake2(NamedTuple):
     rounds: int
     counts: tuple[tuple[int, int], ...]
 
-    def compress(self, state: Sequence[Word], block: Block) -> list[Word]:
+    def compress(self, state: Sequence[Word], block: WordBlock) -> list[Word]:
         v = [*state, *map(block.hashed.graph.word, self.iv)]
         v[12] ^= block.hashed
         v[14] ^= block.is_last
         orders = itertools.islice(itertools.cycle(_SIGMA.split()), self.rounds)
-        first, *middle, last = ([block.words[int(digit, 16)] for digit in each] for each in orders)
+        first, *middle, last = (
+            [block.words[int(digit, 16)] for digit in order] for order in orders
+        )
         v = repeat(self._round, self._round(v, first), [*itertools.chain(*middle)], BLOCK_WORDS)
         v = self._round(v, last)
-        return [parity(*each) for each in zip(state, v[:8], v[8:], strict=True)]
+        return [parity(*words) for words in zip(state, v[:8], v[8:], strict=True)]
 
     def _round(self, before: Sequence[Word], message: Sequence[Word]) -> list[Word]:
         v, words = [*before], iter(message)
@@ -51,20 +53,22 @@ class _Blake2(NamedTuple):
         return v
 
 
-def _zeros(algorithm: Algorithm, length: int) -> bytes:
+def _zero_padding(algorithm: Algorithm, length: int) -> bytes:
     """A message with a nonce is never empty, which would need a whole block."""
     return bytes(-length % algorithm.block_size)
 
 
-def _blake2(name: str, sha: Algorithm, rounds: int, *counts: tuple[int, int]) -> Algorithm:
+def _make_algorithm(name: str, sha: Algorithm, rounds: int, *counts: tuple[int, int]) -> Algorithm:
     """It has the sizes of `sha`, whose initial state is its IV."""
     initial = sha.initial[0] ^ _NO_KEY_NO_TREE ^ sha.size, *sha.initial[1:]
     compress = _Blake2(sha.initial, rounds, counts).compress
-    return Algorithm(name, sha.size, "little", initial, compress, _zeros, sha.bits, sha.block_size)
+    return Algorithm(
+        name, sha.size, "little", initial, compress, _zero_padding, sha.bits, sha.block_size
+    )
 
 
-BLAKE2S = _blake2("blake2s", SHA256, 10, (16, 12), (8, 7))
-BLAKE2B = _blake2("blake2b", SHA512, 12, (32, 24), (16, 63))
+BLAKE2S = _make_algorithm("blake2s", SHA256, 10, (16, 12), (8, 7))
+BLAKE2B = _make_algorithm("blake2b", SHA512, 12, (32, 24), (16, 63))
 
 
 @functools.cache

@@ -10,13 +10,13 @@ from collections.abc import Iterator, Sequence
 from operator import xor
 
 from nonsuch.search.generators.graph import Word, parity, repeat
-from nonsuch.search.generators.hashes.algorithm import Algorithm, Block
+from nonsuch.search.generators.hashes.algorithm import Algorithm, WordBlock
 
 _ROUNDS = 24
 STATE_WORDS = 25
 
 
-def _constants() -> Iterator[int]:
+def _round_constants() -> Iterator[int]:
     """Section 3.2.5: seven bits of a shift register for each round."""
     register = 1
     for _ in range(_ROUNDS):
@@ -27,7 +27,7 @@ def _constants() -> Iterator[int]:
         yield constant
 
 
-def _counts() -> list[int]:
+def _rotation_counts() -> list[int]:
     """Section 3.2.2: how far each word is rotated."""
     counts, x, y = [0] * STATE_WORDS, 1, 0
     for t in range(STATE_WORDS - 1):
@@ -36,7 +36,7 @@ def _counts() -> list[int]:
     return counts
 
 
-CONSTANTS, COUNTS = [*_constants()], _counts()
+CONSTANTS, COUNTS = [*_round_constants()], _rotation_counts()
 
 
 def sources(row: int) -> list[int]:
@@ -44,7 +44,7 @@ def sources(row: int) -> list[int]:
     return [(y + 3 * row) % 5 + 5 * y for y in range(5)]
 
 
-def absorbed(state: Sequence[Word], block: Block) -> list[Word]:
+def absorbed(state: Sequence[Word], block: WordBlock) -> list[Word]:
     """The state that the permutation gets."""
     return [*map(xor, state, block.words), *state[len(block.words) :]]
 
@@ -63,7 +63,7 @@ def _rounds(state: Sequence[Word], constants: Sequence[Word]) -> list[Word]:
     return a
 
 
-def _compress(state: Sequence[Word], block: Block) -> list[Word]:
+def _compress(state: Sequence[Word], block: WordBlock) -> list[Word]:
     first, *middle, last = map(state[0].graph.word, CONSTANTS)
     return _rounds(repeat(_rounds, _rounds(absorbed(state, block), [first]), middle, 2), [last])
 
@@ -73,12 +73,12 @@ def _padding(first: int, algorithm: Algorithm, length: int) -> bytes:
     return (first | 1 << 8 * size - 1).to_bytes(size, "little")
 
 
-def _sponge(name: str, size: int, first: int) -> Algorithm:
+def _make_algorithm(name: str, size: int, first: int) -> Algorithm:
     padding, rate = functools.partial(_padding, first), 8 * STATE_WORDS - 2 * size
     return Algorithm(name, size, "little", (0,) * STATE_WORDS, _compress, padding, 64, rate)
 
 
 KECCAK_FORMS = (
-    *(_sponge(f"sha3_{bits}", bits // 8, 0x06) for bits in (224, 256, 384, 512)),
-    _sponge("keccak256", 32, 0x01),
+    *(_make_algorithm(f"sha3_{bits}", bits // 8, 0x06) for bits in (224, 256, 384, 512)),
+    _make_algorithm("keccak256", 32, 0x01),
 )

@@ -8,8 +8,8 @@ from math import sin
 from nonsuch.search.generators.graph import Word, parity
 from nonsuch.search.generators.hashes.algorithm import (
     Algorithm,
-    Block,
     Halves,
+    WordBlock,
     added,
     length_padding,
 )
@@ -25,9 +25,9 @@ _FUNCTIONS: Sequence[Callable[[Word, Word, Word], Word]] = (
 )
 
 
-def _sums(words: Sequence[Word]) -> list[Word]:
-    places = ((t, 5 * t + 1, 3 * t + 5, 7 * t)[t // 16] % 16 for t in range(64))
-    return [words[place] + constant for place, constant in zip(places, _CONSTANTS, strict=True)]
+def _round_inputs(words: Sequence[Word]) -> list[Word]:
+    indices = ((t, 5 * t + 1, 3 * t + 5, 7 * t)[t // 16] % 16 for t in range(64))
+    return [words[index] + constant for index, constant in zip(indices, _CONSTANTS, strict=True)]
 
 
 def _rounds(state: Sequence[Word], sums: Sequence[Word]) -> list[Word]:
@@ -38,10 +38,16 @@ def _rounds(state: Sequence[Word], sums: Sequence[Word]) -> list[Word]:
     return added(state, [a, b, c, d])
 
 
-def _compress(state: Sequence[Word], block: Block) -> list[Word]:
-    return _rounds(state, _sums(block.words))
+def _compress(state: Sequence[Word], block: WordBlock) -> list[Word]:
+    return _rounds(state, _round_inputs(block.words))
 
 
 MD5 = Algorithm(
-    "md5", 16, "little", _INITIAL_STATE, _compress, length_padding, halves=Halves(_sums, _rounds)
+    "md5",
+    16,
+    "little",
+    _INITIAL_STATE,
+    _compress,
+    length_padding,
+    halves=Halves(_round_inputs, _rounds),
 )

@@ -11,7 +11,7 @@ from nonsuch.search.generators.graph import Word, parity
 from nonsuch.search.generators.hashes.algorithm import (
     BLOCK_WORDS,
     Algorithm,
-    Block,
+    WordBlock,
     length_padding,
 )
 
@@ -45,7 +45,7 @@ _COUNTS = (
 """The rotation of a step, by its round and by the word that it reads."""
 
 
-def _line(
+def _run_line_rounds(
     state: Sequence[Word],
     words: Sequence[Word],
     positions: Sequence[int],
@@ -62,10 +62,10 @@ def _line(
     return [a, b, c, d, e]
 
 
-def _compress(state: Sequence[Word], block: Block) -> list[Word]:
+def _compress(state: Sequence[Word], block: WordBlock) -> list[Word]:
     """One line after the other: side by side, two vectors would not fit into AVX2's registers."""
-    left = _line(state, block.words, range(BLOCK_WORDS), _FUNCTIONS, _LEFT_CONSTANTS)
-    right = _line(state, block.words, _PI, _FUNCTIONS[::-1], _RIGHT_CONSTANTS)
+    left = _run_line_rounds(state, block.words, range(BLOCK_WORDS), _FUNCTIONS, _LEFT_CONSTANTS)
+    right = _run_line_rounds(state, block.words, _PI, _FUNCTIONS[::-1], _RIGHT_CONSTANTS)
     return [state[(i + 1) % 5] + left[(i + 2) % 5] + right[(i + 3) % 5] for i in range(5)]
 
 

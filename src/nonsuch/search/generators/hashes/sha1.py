@@ -9,8 +9,8 @@ from nonsuch.search.generators.graph import Word, parity
 from nonsuch.search.generators.hashes.algorithm import (
     BLOCK_WORDS,
     Algorithm,
-    Block,
     Halves,
+    WordBlock,
     added,
     length_padding,
 )
@@ -20,7 +20,7 @@ _CONSTANTS = [isqrt(number << 60) for number in (2, 3, 5, 10)]
 _FUNCTIONS = Word.choose, parity, Word.majority, parity
 
 
-def _schedule(words: Sequence[Word]) -> Iterator[Word]:
+def _expand_message(words: Sequence[Word]) -> Iterator[Word]:
     w = list(words)
     for t in range(80):
         if t >= BLOCK_WORDS:
@@ -28,8 +28,8 @@ def _schedule(words: Sequence[Word]) -> Iterator[Word]:
         yield w[t]
 
 
-def _sums(*parts: Sequence[Word]) -> Iterator[Word]:
-    for t, words in enumerate(zip(*map(_schedule, parts), strict=True)):
+def _round_inputs(*parts: Sequence[Word]) -> Iterator[Word]:
+    for t, words in enumerate(zip(*map(_expand_message, parts), strict=True)):
         yield parity(*words) + _CONSTANTS[t // 20]
 
 
@@ -41,11 +41,11 @@ def _rounds(state: Sequence[Word], sums: Iterable[Word]) -> list[Word]:
     return added(state, [a, b, c, d, e])
 
 
-def _compress(state: Sequence[Word], block: Block) -> list[Word]:
-    return _rounds(state, _sums(*block.parts or [block.words]))
+def _compress(state: Sequence[Word], block: WordBlock) -> list[Word]:
+    return _rounds(state, _round_inputs(*block.parts or [block.words]))
 
 
-_HALVES = Halves(_sums, _rounds)
+_HALVES = Halves(_round_inputs, _rounds)
 SHA1 = Algorithm(
     "sha1", 20, "big", _INITIAL_STATE, _compress, length_padding, halves=_HALVES, is_linear=True
 )
