@@ -28,7 +28,7 @@ FACADE = "the public names"
 MAY_IMPORT = {
     "errors": set[str](),
     "version": set[str](),
-    "basics": set(),
+    "basics": {"errors"},
     "reporting": set(),
     "system": set(),
     "text": {"system", "basics", "errors"},
@@ -63,7 +63,7 @@ MAY_IMPORT = {
     },
     "drivers": {
         *("networks", "live", "search", "system", "reporting", "node"),
-        *("protocols", "text", "work", "errors"),
+        *("protocols", "text", "basics", "work", "errors"),
     },
     "checking": {
         *("networks", "live", "search", "subprocesses", "system", "class_lists", "chain", "node"),
@@ -75,7 +75,7 @@ BELOW = set(MAY_IMPORT)
 MAY_IMPORT |= {"web": BELOW, "fleets": BELOW | {"web"}}
 MAY_IMPORT |= {"cli": BELOW | {"web", "fleets"}, "faces": BELOW | {"cli"}, "__main__": {"cli"}}
 MAY_IMPORT[FACADE] |= {"fleets"}  # lazily, for `Simulation`
-MAY_IMPORT |= {"solving": {"drivers", "live", "search", "text", "work", "errors"}}
+MAY_IMPORT |= {"solving": {"drivers", "live", "search", "text", "basics", "work", "errors"}}
 MAY_IMPORT[FACADE] |= {"solving"}
 MAY_IMPORT |= {"samples": BELOW | {"cli"}}
 MAY_IMPORT |= {"play": {"fleets", "web", "study", "scenarios", "registry", "text", "errors"}}

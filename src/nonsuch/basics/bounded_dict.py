@@ -9,7 +9,7 @@ K = TypeVar("K")
 V = TypeVar("V")
 
 
-class Recent(dict[K, V]):
+class BoundedDict(dict[K, V]):
     """The latest `entries_max` entries, oldest first. An entry that is set again is the latest."""
 
     def __init__(self, entries_max: int, entries: Mapping[K, V] | None = None) -> None:
@@ -22,6 +22,6 @@ class Recent(dict[K, V]):
         if len(self) > self.entries_max:
             del self[next(iter(self))]
 
-    def __reduce__(self) -> tuple[type[Recent[K, V]], tuple[int, dict[K, V]]]:
+    def __reduce__(self) -> tuple[type[BoundedDict[K, V]], tuple[int, dict[K, V]]]:
         """Pickle and copy the entries together with their limit."""
         return type(self), (self.entries_max, dict(self))

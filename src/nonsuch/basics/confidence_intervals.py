@@ -8,7 +8,7 @@ NORMAL_95 = 1.959964
 """95 % of a normal distribution lie within this number of standard deviations."""
 
 
-def wilson(part: int, whole: int) -> tuple[float, float]:
+def wilson_interval(part: int, whole: int) -> tuple[float, float]:
     """The interval after `part` of `whole` trials succeeded (Wilson 1927). `whole` must not be 0.
 
     It has a width even without any success.

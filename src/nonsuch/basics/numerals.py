@@ -38,7 +38,7 @@ def numeral(text: str, *, decimal_comma: bool = False) -> int | float | None:
     if decimal_comma and text.rfind(",") > text.rfind("."):
         text = text.replace(".", " ").replace(",", ".")
     text = re.sub(_DECIMAL_COMMA, r"\1.", text)
-    return _plain(re.sub(_GROUPS, lambda groups: groups[0].replace(groups[1], ""), text))
+    return _parse_digits(re.sub(_GROUPS, lambda groups: groups[0].replace(groups[1], ""), text))
 
 
 def whole_numeral(text: str) -> int | None:
@@ -56,11 +56,11 @@ def real_numeral(text: str, *, decimal_comma: bool = False) -> float | None:
         return None
 
 
-def _plain(text: str) -> int | float | None:
+def _parse_digits(text: str) -> int | float | None:
     """Read digits without separators."""
-    if (found := re.fullmatch(_DIGITS, text)) is None:
+    if (match := re.fullmatch(_DIGITS, text)) is None:
         return None
-    sign, whole, point, exponent = found.groups(default="")
+    sign, whole, point, exponent = match.groups(default="")
     if exponent or not point:
         zeros = int(exponent or 0) - len(point[1:])
         number, rest = divmod(

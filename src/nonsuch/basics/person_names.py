@@ -24,18 +24,18 @@ ABSENT_MAX = 1_000
 _NUMBER = re.compile(r" \(([2-9]|[1-9][0-9]{1,5})\)$")
 
 
-def _numbered(name: str, number: int) -> str:
-    behind = f" ({number})"
-    return name[: NAME_CHARACTERS_MAX - len(behind)] + behind
+def _with_number(name: str, number: int) -> str:
+    suffix = f" ({number})"
+    return name[: NAME_CHARACTERS_MAX - len(suffix)] + suffix
 
 
-def _is_numbered(name: str, wanted: str) -> bool:
+def _is_numbered_form(name: str, wanted: str) -> bool:
     """Whether a server may have given this name to a person who wanted the other one."""
-    found = _NUMBER.search(name)
-    return found is not None and name == _numbered(wanted, int(found[1]))
+    match = _NUMBER.search(name)
+    return match is not None and name == _with_number(wanted, int(match[1]))
 
 
-class _Numbers:
+class _NumberAllocator:
     """The numbers behind one name: `free` ones below `next`, and how many are `taken`."""
 
     def __init__(self) -> None:
@@ -59,18 +59,18 @@ class _Person(NamedTuple):
     host: str
 
 
-class Names:
+class PersonNames:
     """The names in use, and those of people who have left. `reserved` names are never given."""
 
     def __init__(self, *reserved: str) -> None:
         self._taken: dict[str, tuple[str, int] | None] = dict.fromkeys(reserved or ("",))
-        self._numbers: dict[str, _Numbers] = {}
+        self._numbers: dict[str, _NumberAllocator] = {}
         self._people: dict[str, _Person] = {}
         # The names of people by the name that they want, and their text.
-        self._known: dict[tuple[str, str], str] = {}
+        self._name_by_text: dict[tuple[str, str], str] = {}
         # The names of people who have left, the oldest first; and by the wanted name and the host.
         self._absent: dict[str, None] = {}
-        self._left: dict[tuple[str, str], str] = {}
+        self._absent_by_host: dict[tuple[str, str], str] = {}
 
     def take(self, wanted: str, text: str = "", host: str = "", *, before: str = "") -> str:
         """The earlier name of a person, or the wanted name, with a number if another one has it.
@@ -79,28 +79,28 @@ class Names:
         it had `before`, and gets that if it is free.
         """
         person = _Person(wanted, text, host)
-        earlier = self._known.get((wanted, text)), self._left.get((wanted, host))
-        name = next((each for each in earlier if each in self._absent), None)
+        earlier = self._name_by_text.get((wanted, text)), self._absent_by_host.get((wanted, host))
+        name = next((old for old in earlier if old in self._absent), None)
         if name is not None:
-            self._forget(name)
-        elif before not in self._taken and _is_numbered(before, wanted):
+            self._forget_absent(name)
+        elif before not in self._taken and _is_numbered_form(before, wanted):
             name = before
             self._taken[name] = None
         else:
-            name = self._new(wanted)
-        if text and (wanted, text) not in self._known:
+            name = self._allocate_name(wanted)
+        if text and (wanted, text) not in self._name_by_text:
             self._people[name] = person
-            self._known[wanted, text] = name
+            self._name_by_text[wanted, text] = name
         return name
 
-    def _new(self, wanted: str) -> str:
+    def _allocate_name(self, wanted: str) -> str:
         if wanted not in self._taken:
             self._taken[wanted] = None
             return wanted
-        numbers = self._numbers.setdefault(wanted, _Numbers())
+        numbers = self._numbers.setdefault(wanted, _NumberAllocator())
         numbers.taken += 1
         # A person may have chosen a name with such a number.
-        while (name := _numbered(wanted, number := numbers.take())) in self._taken:
+        while (name := _with_number(wanted, number := numbers.take())) in self._taken:
             pass
         self._taken[name] = wanted, number
         return name
@@ -109,24 +109,24 @@ class Names:
         """The one with this name has left."""
         person = self._people.get(name)
         if person is None:
-            self._free(name)
+            self._free_name(name)
             return
         self._absent[name] = None
         if person.host:
-            self._left[person.wanted, person.host] = name
+            self._absent_by_host[person.wanted, person.host] = name
         if len(self._absent) > ABSENT_MAX:
             oldest = next(iter(self._absent))
-            self._forget(oldest)
-            self._free(oldest)
+            self._forget_absent(oldest)
+            self._free_name(oldest)
 
-    def _forget(self, name: str) -> None:
+    def _forget_absent(self, name: str) -> None:
         """A person who has left comes back, or its name is free."""
         wanted, text, host = self._people.pop(name)
-        del self._absent[name], self._known[wanted, text]
-        if self._left.get((wanted, host)) == name:
-            del self._left[wanted, host]
+        del self._absent[name], self._name_by_text[wanted, text]
+        if self._absent_by_host.get((wanted, host)) == name:
+            del self._absent_by_host[wanted, host]
 
-    def _free(self, name: str) -> None:
+    def _free_name(self, name: str) -> None:
         numbered = self._taken.pop(name, None)
         if numbered is None:
             return

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Hashable
 
-from nonsuch.basics.bounded_dict import Recent
+from nonsuch.basics.bounded_dict import BoundedDict
 
 __all__ = ["Budget", "ErrorBudget", "Reports"]
 
@@ -19,7 +19,7 @@ FORGIVEN_SECONDS = 3600.0
 REPORTS_RATE, REPORTS_BURST = 0.1, 16
 """Reports about peers a second, and at once: peers cannot flood the log."""
 
-TOLD_AGAIN_SECONDS = 600.0
+REPORT_AGAIN_SECONDS = 600.0
 """Time after which a report about a peer is repeated."""
 
 REPORTS_KNOWN_MAX = 1000
@@ -77,16 +77,16 @@ class ErrorBudget(Budget):
 class Reports:
     """Decides which reports about peers are news: not the same one again soon, and not too many."""
 
-    __slots__ = ("_budget", "_told")
+    __slots__ = ("_budget", "_reported_at")
 
     def __init__(self) -> None:
         self._budget = Budget(REPORTS_RATE, REPORTS_BURST)
-        self._told: Recent[Hashable, float] = Recent(REPORTS_KNOWN_MAX)
+        self._reported_at: BoundedDict[Hashable, float] = BoundedDict(REPORTS_KNOWN_MAX)
 
     def is_news(self, now: float, report: Hashable) -> bool:
         """Whether to make this report now. It then counts as made."""
-        told_at = self._told.get(report, _NEVER)
-        if now < told_at + TOLD_AGAIN_SECONDS or not self._budget.spend(now):
+        reported_at = self._reported_at.get(report, _NEVER)
+        if now < reported_at + REPORT_AGAIN_SECONDS or not self._budget.spend(now):
             return False
-        self._told[report] = now
+        self._reported_at[report] = now
         return True

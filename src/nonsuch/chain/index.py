@@ -20,7 +20,8 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable
 from typing import TypeAlias
 
-from nonsuch.errors import LocalError, whole_number
+from nonsuch.basics.plain_numbers import whole_number
+from nonsuch.errors import LocalError
 
 __all__ = ["BUCKETS", "KEY_BYTES", "NUMBER_MAX", "CandidateIndex", "Candidates"]
 
@@ -33,8 +34,8 @@ KEY_BYTES = 8
 """Bytes at the beginning of a key that count."""
 
 SHORT_BYTES = 4
-"""Bytes of a key that are stored. Together with the bucket's number they tell a key from all but
-one in 2**44 others."""
+"""Bytes of a key that are stored. Together with the bucket's number they distinguish a key from all
+but one in 2**44 others."""
 
 NUMBER_BYTES = 4
 NUMBER_MAX = 2 ** (8 * NUMBER_BYTES) - 1
@@ -73,51 +74,51 @@ class CandidateIndex:
         self._count += len(keys)
         tail = number.to_bytes(NUMBER_BYTES, "big")
         for key in keys:
-            place = hash(key[:KEY_BYTES]) % BUCKETS
-            bucket = buckets[place]
+            index = hash(key[:KEY_BYTES]) % BUCKETS
+            bucket = buckets[index]
             if bucket is None:
-                bucket = buckets[place] = bytearray()
+                bucket = buckets[index] = bytearray()
             bucket += key[:SHORT_BYTES] + tail
 
     def remove(self, keys: Iterable[bytes], number: int) -> None:
         """Remove these keys with this number. Pairs that were never added are ignored."""
         tail = whole_number(number, "number").to_bytes(NUMBER_BYTES, "big")
         for key in keys:
-            place = hash(key[:KEY_BYTES]) % BUCKETS
-            bucket = self._buckets[place]
-            at = -1 if bucket is None else _find(bucket, key[:SHORT_BYTES] + tail, 0)
-            if bucket is not None and at >= 0:
-                del bucket[at : at + RECORD_BYTES]
+            index = hash(key[:KEY_BYTES]) % BUCKETS
+            bucket = self._buckets[index]
+            position = -1 if bucket is None else _find_record(bucket, key[:SHORT_BYTES] + tail, 0)
+            if bucket is not None and position >= 0:
+                del bucket[position : position + RECORD_BYTES]
                 self._count -= 1
                 if not bucket:
-                    self._buckets[place] = None
+                    self._buckets[index] = None
 
     def candidates(self, keys: Iterable[bytes]) -> Candidates:
         """Each key with each number where it may be found, in the order of `add`."""
-        found: Candidates = []
+        candidates: Candidates = []
         buckets = self._buckets
         for key in keys:
             bucket = buckets[hash(key[:KEY_BYTES]) % BUCKETS]
-            short = key[:SHORT_BYTES]
-            if bucket is not None and bucket.find(short) >= 0:
-                found += [(key, number) for number in _numbers(bucket, short)]
-        return found
+            prefix = key[:SHORT_BYTES]
+            if bucket is not None and bucket.find(prefix) >= 0:
+                candidates += [(key, number) for number in _numbers_with_prefix(bucket, prefix)]
+        return candidates
 
 
-def _find(bucket: bytearray, wanted: bytes, start: int) -> int:
-    """The position of the first record from `start` on that begins with `wanted`, or -1."""
-    at = bucket.find(wanted, start)
-    while at > 0 and at % RECORD_BYTES:
+def _find_record(bucket: bytearray, prefix: bytes, start: int) -> int:
+    """The position of the first record from `start` on that begins with `prefix`, or -1."""
+    position = bucket.find(prefix, start)
+    while position > 0 and position % RECORD_BYTES:
         # This match begins inside a record. A real one may overlap it, so go on one byte later.
-        at = bucket.find(wanted, at + 1)
-    return at
+        position = bucket.find(prefix, position + 1)
+    return position
 
 
-def _numbers(bucket: bytearray, short: bytes) -> list[int]:
+def _numbers_with_prefix(bucket: bytearray, prefix: bytes) -> list[int]:
     numbers = []
-    at = _find(bucket, short, 0)
-    while at >= 0:
-        behind = at + RECORD_BYTES
-        numbers.append(int.from_bytes(bucket[at + SHORT_BYTES : behind], "big"))
-        at = _find(bucket, short, behind)
+    position = _find_record(bucket, prefix, 0)
+    while position >= 0:
+        record_end = position + RECORD_BYTES
+        numbers.append(int.from_bytes(bucket[position + SHORT_BYTES : record_end], "big"))
+        position = _find_record(bucket, prefix, record_end)
     return numbers

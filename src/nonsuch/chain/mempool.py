@@ -16,7 +16,8 @@ from collections.abc import Hashable, Iterable, Iterator
 from itertools import islice
 from typing import ClassVar, Generic, NamedTuple, TypeVar
 
-from nonsuch.errors import RemoteError, shown, whole_number
+from nonsuch.basics.plain_numbers import whole_number
+from nonsuch.errors import RemoteError, shown
 
 __all__ = ["Mempool", "MempoolFull", "TransactionKnown", "TransactionRefused"]
 
@@ -38,7 +39,7 @@ class MempoolFull(TransactionRefused):
     """There is no room for the transaction."""
 
 
-class _Held(NamedTuple, Generic[T]):
+class _MempoolEntry(NamedTuple, Generic[T]):
     """A transaction and its bytes."""
 
     transaction: T
@@ -52,28 +53,28 @@ class Mempool(Generic[K, T]):
     exceed that.
     """
 
-    __slots__ = ("_bytes_max", "_count_max", "_held", "bytes")
+    __slots__ = ("_bytes_max", "_count_max", "_entries", "bytes")
 
     def __init__(self, count_max: int, bytes_max: int) -> None:
         self._count_max = count_max
         self._bytes_max = bytes_max
-        self._held: dict[K, _Held[T]] = {}
+        self._entries: dict[K, _MempoolEntry[T]] = {}
         self.bytes = 0
 
     def __contains__(self, key: object) -> bool:
-        return key in self._held
+        return key in self._entries
 
     def __len__(self) -> int:
-        return len(self._held)
+        return len(self._entries)
 
     def __iter__(self) -> Iterator[T]:
         """The transactions, first come, first served."""
-        return (held.transaction for held in self._held.values())
+        return (entry.transaction for entry in self._entries.values())
 
     def get(self, key: K) -> T | None:
         """The transaction with this key, or None."""
-        held = self._held.get(key)
-        return None if held is None else held.transaction
+        entry = self._entries.get(key)
+        return None if entry is None else entry.transaction
 
     def first(self, count: int) -> list[T]:
         """The next `count` transactions for a block, or all if there are fewer."""
@@ -82,38 +83,38 @@ class Mempool(Generic[K, T]):
     def add(self, key: K, transaction: T, size: int) -> None:
         """Add a new transaction at the end. Raises `TransactionKnown` or `MempoolFull`."""
         size = whole_number(size, "size")
-        if key in self._held:
+        if key in self._entries:
             raise TransactionKnown("the transaction is already in the mempool")
-        if len(self._held) >= self._count_max:
+        if len(self._entries) >= self._count_max:
             raise MempoolFull(
-                f"{len(self._held)} transactions are in the mempool; there is no room for more"
+                f"{len(self._entries)} transactions are in the mempool; there is no room for more"
             )
         if self.bytes + size > self._bytes_max:
             raise MempoolFull(
                 f"{self.bytes} of {self._bytes_max} bytes are taken;"
                 f" there is no room for {shown(size)}"
             )
-        self._held[key] = _Held(transaction, size)
+        self._entries[key] = _MempoolEntry(transaction, size)
         self.bytes += size
 
     def confirm(self, keys: Iterable[K]) -> None:
         """Remove the transactions with these keys, since a block includes them."""
         for key in keys:
-            held = self._held.pop(key, None)
-            if held is not None:
-                self.bytes -= held.size
+            entry = self._entries.pop(key, None)
+            if entry is not None:
+                self.bytes -= entry.size
 
     def restore(self, items: Iterable[tuple[K, T, int]]) -> int:
         """Put (key, transaction, size) of disconnected blocks to the front, in this order.
 
-        A transaction that is here already keeps its place. Returns how many were added. This takes
-        O(n), which is acceptable because reorganisations are rare.
+        A transaction that is here already stays where it is. Returns how many were added. This
+        takes O(n), which is acceptable because reorganisations are rare.
         """
-        returned: dict[K, _Held[T]] = {}
+        returned: dict[K, _MempoolEntry[T]] = {}
         for key, transaction, size in items:
-            if key in self._held or key in returned:
+            if key in self._entries or key in returned:
                 continue
-            returned[key] = _Held(transaction, whole_number(size, "size"))
+            returned[key] = _MempoolEntry(transaction, whole_number(size, "size"))
             self.bytes += returned[key].size
-        self._held = returned | self._held
+        self._entries = returned | self._entries
         return len(returned)

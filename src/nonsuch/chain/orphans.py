@@ -3,11 +3,11 @@
 Datagrams can arrive in the wrong order or get lost. A block that comes before its parent waits here
 for up to a minute, so that it need not be sent again. `missing` says which parents to ask for.
 
-**Bounds.** Of these blocks only the proof of work was checked. So the pool has limits for blocks,
-bytes and time, and shares its room fairly. If a limit is exceeded, the source with the most blocks
-or bytes loses its oldest block. Each source has a share: `count` or `bytes` divided by the number
-of sources that have blocks here. A source within its share loses nothing, however many blocks the
-others send.
+**Bounds.** Of these blocks only the proof of work was checked. So their store has limits for
+blocks, bytes and time, and shares its room fairly. If a limit is exceeded, the source with the most
+blocks or bytes loses its oldest block. Each source has a quota: `count` or `bytes` divided by the
+number of sources that have blocks here. A source within its quota loses nothing, however many
+blocks the others send.
 """
 
 from __future__ import annotations
@@ -18,8 +18,8 @@ from typing import Generic, NamedTuple, TypeVar
 
 import msgspec
 
+from nonsuch.basics.plain_numbers import whole_number
 from nonsuch.chain.block import Block
-from nonsuch.errors import whole_number
 
 __all__ = ["ORPHAN_LIMITS", "Awaiting", "Orphan", "OrphanLimits", "OrphanPool"]
 
@@ -66,13 +66,13 @@ class Awaiting(NamedTuple):
     work: int
 
 
-class _Source(Generic[B]):
-    """The blocks of one source, oldest first, and their total size."""
+class _SourceOrphans:
+    """The sizes of one source's blocks by their ids, oldest first, and the total."""
 
-    __slots__ = ("bytes", "orphans")
+    __slots__ = ("bytes", "sizes")
 
     def __init__(self) -> None:
-        self.orphans: dict[bytes, Orphan[B]] = {}
+        self.sizes: dict[bytes, int] = {}
         self.bytes = 0
 
 
@@ -85,7 +85,7 @@ class OrphanPool(Generic[B]):
         self._limits = limits
         self._orphans: dict[bytes, Orphan[B]] = {}
         self._by_parent: dict[bytes, dict[bytes, None]] = {}
-        self._by_source: dict[int, _Source[B]] = {}
+        self._by_source: dict[int, _SourceOrphans] = {}
         self.bytes = 0
 
     def __contains__(self, block_id: object) -> bool:
@@ -100,14 +100,13 @@ class OrphanPool(Generic[B]):
         size = whole_number(block.size, "a block's size")
         if size > self._limits.bytes:
             return
-        orphan = Orphan(block, source, now)
-        self._orphans[block.id] = orphan
+        self._orphans[block.id] = Orphan(block, source, now)
         self._by_parent.setdefault(block.parent, {})[block.id] = None
-        holder = self._by_source.setdefault(source, _Source())
-        holder.orphans[block.id] = orphan
-        holder.bytes += size
+        sender = self._by_source.setdefault(source, _SourceOrphans())
+        sender.sizes[block.id] = size
+        sender.bytes += size
         self.bytes += size
-        self._evict(holder)
+        self._evict_over_limits(sender)
 
     def since(self, block_id: bytes) -> float | None:
         """The time when this block came; None if it does not wait here."""
@@ -120,21 +119,21 @@ class OrphanPool(Generic[B]):
 
     def take(self, parent: bytes) -> list[Orphan[B]]:
         """Remove and return the blocks that wait for this parent, in the order they came."""
-        return [self._remove(block_id) for block_id in list(self._by_parent.get(parent, ()))]
+        return [self._remove_orphan(block_id) for block_id in list(self._by_parent.get(parent, ()))]
 
     def expire(self, now: float) -> None:
         """Remove blocks that have waited longer than the limit."""
         oldest = now - self._limits.seconds
-        late = list(takewhile(lambda each: each.since <= oldest, self._orphans.values()))
-        for orphan in late:
-            self._remove(orphan.block.id)
+        expired = list(takewhile(lambda orphan: orphan.since <= oldest, self._orphans.values()))
+        for orphan in expired:
+            self._remove_orphan(orphan.block.id)
 
     def missing(self, limit: int = MISSING_MAX) -> list[bytes]:
         """At most `limit` ids of missing parents, the latest first.
 
         A parent that waits here itself is not missing, but its own parent is.
         """
-        wanted = (each for each in reversed(self._by_parent) if each not in self._orphans)
+        wanted = (parent for parent in reversed(self._by_parent) if parent not in self._orphans)
         return list(islice(wanted, max(0, whole_number(limit, "limit"))))
 
     def awaiting(self, parent: bytes) -> Awaiting | None:
@@ -142,33 +141,33 @@ class OrphanPool(Generic[B]):
         since, most = math.inf, (0, 0)
         waiting = [(parent, 0, 0)]
         while waiting:
-            name, blocks, work = waiting.pop()
+            ancestor, blocks, work = waiting.pop()
             most = max(most, (work, blocks))
-            for block_id in self._by_parent.get(name, ()):
+            for block_id in self._by_parent.get(ancestor, ()):
                 orphan = self._orphans[block_id]
                 since = min(since, orphan.since)
                 waiting.append((block_id, blocks + 1, work + orphan.block.work))
         return Awaiting(since, most[1], most[0]) if most[0] else None
 
-    def _evict(self, sender: _Source[B]) -> None:
+    def _evict_over_limits(self, sender: _SourceOrphans) -> None:
         """Remove blocks until all limits hold; the source that holds the most loses first."""
         limits, sources = self._limits, self._by_source
-        while len(sender.orphans) > limits.per_source:
-            self._remove(next(iter(sender.orphans)))
+        while len(sender.sizes) > limits.per_source:
+            self._remove_orphan(next(iter(sender.sizes)))
         while len(self._orphans) > limits.count:
-            most = max(sources.values(), key=lambda source: len(source.orphans))
-            self._remove(next(iter(most.orphans)))
+            largest = max(sources.values(), key=lambda source: len(source.sizes))
+            self._remove_orphan(next(iter(largest.sizes)))
         while self.bytes > limits.bytes:
-            most = max(sources.values(), key=lambda source: source.bytes)
-            self._remove(next(iter(most.orphans)))
+            largest = max(sources.values(), key=lambda source: source.bytes)
+            self._remove_orphan(next(iter(largest.sizes)))
 
-    def _remove(self, block_id: bytes) -> Orphan[B]:
+    def _remove_orphan(self, block_id: bytes) -> Orphan[B]:
         orphan = self._orphans.pop(block_id)
-        block, source = orphan.block, self._by_source[orphan.source]
-        self.bytes -= int(block.size)
-        source.bytes -= int(block.size)
-        del source.orphans[block_id]
-        if not source.orphans:
+        block, sender = orphan.block, self._by_source[orphan.source]
+        size = sender.sizes.pop(block_id)
+        self.bytes -= size
+        sender.bytes -= size
+        if not sender.sizes:
             del self._by_source[orphan.source]
         siblings = self._by_parent[block.parent]
         del siblings[block_id]
@@ -178,14 +177,15 @@ class OrphanPool(Generic[B]):
 
     def check(self) -> None:
         """Assert that the three indices agree and that the bounds hold."""
-        limits, orphans = self._limits, self._orphans
-        by_parent = {each: None for ids in self._by_parent.values() for each in ids}
-        by_source = {each: None for held in self._by_source.values() for each in held.orphans}
-        assert set(orphans) == set(by_parent) == set(by_source)
+        limits, orphans, senders = self._limits, self._orphans, self._by_source
+        by_parent = {block_id for ids in self._by_parent.values() for block_id in ids}
+        by_source = {block_id for sender in senders.values() for block_id in sender.sizes}
+        assert set(orphans) == by_parent == by_source
         assert all(self._by_parent.values())
         assert len(orphans) <= limits.count
-        assert self.bytes == sum(int(each.block.size) for each in orphans.values()) <= limits.bytes
-        for number, held in self._by_source.items():
-            assert 0 < len(held.orphans) <= limits.per_source
-            assert held.bytes == sum(int(each.block.size) for each in held.orphans.values())
-            assert all(each.source == number for each in held.orphans.values())
+        assert self.bytes == sum(sender.bytes for sender in senders.values()) <= limits.bytes
+        for source, sender in senders.items():
+            assert 0 < len(sender.sizes) <= limits.per_source
+            assert sender.bytes == sum(sender.sizes.values())
+            for block_id, size in sender.sizes.items():
+                assert (orphans[block_id].source, orphans[block_id].block.size) == (source, size)

@@ -20,7 +20,8 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Protocol
 
-from nonsuch.errors import LocalError, make_whole, whole_number
+from nonsuch.basics.plain_numbers import make_whole, whole_number
+from nonsuch.errors import LocalError
 from nonsuch.work.target import Target
 
 __all__ = ["Ancestor", "Asert", "Fixed", "Periodic", "Retarget"]
@@ -29,7 +30,7 @@ CLAMP = 4
 """As in Bitcoin: the largest factor by which one adjustment changes a target."""
 
 RADIX_BITS = 16
-"""As in aserti3-2d: the number of binary places of the exponent."""
+"""As in aserti3-2d: the number of bits in the exponent's fraction."""
 
 SHIFTS_MAX = 512
 """Twice the bits of a target. With more, the result is 0 or the limit anyway."""
@@ -86,23 +87,23 @@ class Periodic:
         make_whole(self, "period", "spacing_seconds")
         if self.period < 2:
             raise LocalError(f"the period is {self.period} blocks, but must be 2 or more")
-        check_positive("a spacing", self.spacing_seconds)
+        validate_seconds("a spacing", self.spacing_seconds)
 
     def next_target(self, height: int, ancestor: Callable[[int], Ancestor]) -> Target:
         """The parent's target, except at the start of a period."""
         height = whole_number(height, "a height")
         if height == 0:
-            return compact(self.limit.value, self.limit)
+            return compact_target(self.limit.value, self.limit)
         parent = ancestor(height - 1)
         if height % self.period:
             return parent.target
         # There are period - 1 intervals between the first and the last block of a period, not
         # period. Bitcoin has this off-by-one error, and it is part of the consensus.
-        elapsed = _timestamp(parent) - _timestamp(ancestor(height - self.period))
+        elapsed = _timestamp_of(parent) - _timestamp_of(ancestor(height - self.period))
         span = self.period * self.spacing_seconds
         # In quarters of a second, so that a quarter of any span is a whole number.
         quarters = min(max(CLAMP * elapsed, span), CLAMP * CLAMP * span)
-        return compact(parent.target.value * quarters // (CLAMP * span), self.limit)
+        return compact_target(parent.target.value * quarters // (CLAMP * span), self.limit)
 
 
 @dataclass(frozen=True, slots=True)
@@ -129,8 +130,8 @@ class Asert:
     def __post_init__(self) -> None:
         make_whole(self, "anchor_parent_timestamp", "anchor_height")
         make_whole(self, "spacing_seconds", "half_life_seconds")
-        check_positive("a spacing", self.spacing_seconds)
-        check_positive("a half life", self.half_life_seconds)
+        validate_seconds("a spacing", self.spacing_seconds)
+        validate_seconds("a half life", self.half_life_seconds)
         if self.anchor_height < 0:
             raise LocalError(f"anchor height is {self.anchor_height}, but must be 0 or more")
         if self.anchor_target > self.limit:
@@ -140,21 +141,21 @@ class Asert:
         """The target by the schedule. It reads only the parent."""
         height = whole_number(height, "a height")
         if height <= self.anchor_height:
-            return compact(self.anchor_target.value, self.limit)
-        elapsed = _timestamp(ancestor(height - 1)) - self.anchor_parent_timestamp
+            return compact_target(self.anchor_target.value, self.limit)
+        elapsed = _timestamp_of(ancestor(height - 1)) - self.anchor_parent_timestamp
         late_seconds = elapsed - self.spacing_seconds * (height - self.anchor_height)
-        exponent = _truncated(late_seconds << RADIX_BITS, self.half_life_seconds)
+        exponent = _divide_toward_zero(late_seconds << RADIX_BITS, self.half_life_seconds)
         shifts = min(max(exponent >> RADIX_BITS, -SHIFTS_MAX), SHIFTS_MAX)
-        factor = _power_of_two(exponent & (1 << RADIX_BITS) - 1)
+        factor = _fixed_point_exp2(exponent & (1 << RADIX_BITS) - 1)
         scaled = (self.anchor_target.value * factor << SHIFTS_MAX + shifts) >> SHIFTS_MAX
-        return compact(scaled >> RADIX_BITS, self.limit)
+        return compact_target(scaled >> RADIX_BITS, self.limit)
 
 
-def _timestamp(block: Ancestor) -> int:
+def _timestamp_of(block: Ancestor) -> int:
     return whole_number(block.timestamp, "a timestamp")
 
 
-def _power_of_two(fraction: int) -> int:
+def _fixed_point_exp2(fraction: int) -> int:
     """2 ** (fraction / 2**16) * 2**16 for a fraction below 2**16, by the cubic of aserti3-2d.
 
     The error is at most 0.013%, and is the same on every machine.
@@ -165,18 +166,18 @@ def _power_of_two(fraction: int) -> int:
     return (1 << RADIX_BITS) + (cubic >> 48)
 
 
-def _truncated(dividend: int, divisor: int) -> int:
+def _divide_toward_zero(dividend: int, divisor: int) -> int:
     """The quotient rounded towards zero, as in C; Python rounds down."""
     quotient = abs(dividend) // divisor
     return quotient if dividend >= 0 else -quotient
 
 
-def compact(value: int, limit: Target) -> Target:
+def compact_target(value: int, limit: Target) -> Target:
     """The value, limited to [1, limit] and rounded to compact bits."""
     return Target.from_bits(Target(min(max(value, 1), limit.value)).bits)
 
 
-def check_positive(what: str, value: int) -> None:
+def validate_seconds(what: str, value: int) -> None:
     """Raise `LocalError` if a rule's setting in seconds is below 1."""
     if value < 1:
         raise LocalError(f"{what} is {value}, but must be 1 second or more")

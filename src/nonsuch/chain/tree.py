@@ -32,11 +32,12 @@ from typing import Generic, NamedTuple, TypeAlias, TypeVar
 
 import msgspec
 
-from nonsuch.basics.bounded_dict import Recent
+from nonsuch.basics.bounded_dict import BoundedDict
+from nonsuch.basics.plain_numbers import plain_number, whole_number
 from nonsuch.chain.block import Block
 from nonsuch.chain.orphans import ORPHAN_LIMITS, OrphanLimits, OrphanPool
 from nonsuch.chain.validation import InvalidBlock
-from nonsuch.errors import LocalError, plain_number, shown, whole_number
+from nonsuch.errors import LocalError, shown
 
 __all__ = [
     "EVICTED_MAX",
@@ -69,50 +70,49 @@ LOCATOR_MAX = 32
 """Ids in a locator. Its steps double, so 32 ids reach back over more than a billion blocks."""
 
 
-class Missing(NamedTuple):
+class MissingPart(NamedTuple):
     """What the missing beginning of a branch counts for: its work, and its last height."""
 
     work: int
     height: int
 
 
-_NOTHING = Missing(0, -1)
+_NONE_MISSING = MissingPart(0, -1)
 
 
 class Entry(Generic[B]):
-    """A block's place in the tree. Do not change it.
+    """A block with its parent, height and work in the tree. Do not change it.
 
     `parent` is None for a child of the root, whose `height` is 0, and for the first block of a
     branch without its beginning. `chainwork` is the work of the block and of all its ancestors,
     `order` the number of blocks connected before it.
     """
 
-    __slots__ = ("_followers", "block", "chainwork", "height", "order", "parent")
+    __slots__ = ("_children", "block", "chainwork", "height", "order", "parent")
 
     def __init__(
-        self, block: B, parent: Entry[B] | None, order: int, missing: Missing = _NOTHING
+        self, block: B, parent: Entry[B] | None, order: int, missing: MissingPart = _NONE_MISSING
     ) -> None:
         self.block = block
         self.parent = parent
         height = (parent or missing).height + 1
         # On a single branch these are equal; sharing one object saves memory.
         self.height: int = order if height == order else height
-        self.chainwork: int = plain_number(block.work) + (
-            parent.chainwork if parent else missing.work
-        )
+        work_before = parent.chainwork if parent else missing.work
+        self.chainwork: int = work_before + plain_number(block.work)
         self.order = order
         # Most entries have one child; it is stored without a tuple to save memory.
-        self._followers: Entry[B] | tuple[Entry[B], ...] = ()
+        self._children: Entry[B] | tuple[Entry[B], ...] = ()
 
     @property
     def children(self) -> tuple[Entry[B], ...]:
         """The entries whose parent is this one, oldest first."""
-        followers = self._followers
-        return followers if isinstance(followers, tuple) else (followers,)
+        children = self._children
+        return children if isinstance(children, tuple) else (children,)
 
     @children.setter
     def children(self, entries: tuple[Entry[B], ...]) -> None:
-        self._followers = entries[0] if len(entries) == 1 else entries
+        self._children = entries[0] if len(entries) == 1 else entries
 
     def __repr__(self) -> str:
         return f"Entry({self.block.id.hex()[:16]}, height={self.height})"
@@ -201,11 +201,11 @@ class BlockTree(Generic[B]):
 
     __slots__ = (
         "_best",
-        "_checked",
         "_entries",
-        "_forget_entry",
         "_leaves",
+        "_on_evicted",
         "_order",
+        "_order_at_check",
         "_siblings_max",
         "_validate",
         "adopted",
@@ -231,19 +231,19 @@ class BlockTree(Generic[B]):
         self.root = root
         self.orphans: OrphanPool[B] = OrphanPool(orphans)
         self.geneses: tuple[Entry[B], ...] = ()
-        self.adopted: dict[bytes, Missing] = {}
+        self.adopted: dict[bytes, MissingPart] = {}
         self.lowest = 0
         self.tip: Entry[B] | None = None
         """The last entry of the best chain, or None if the tree is empty. Do not set it."""
         self._validate = validate
-        self._forget_entry = forget
+        self._on_evicted = forget
         self._siblings_max = siblings_max
         self._entries: dict[bytes, Entry[B]] = {}
         self._leaves: dict[Entry[B], None] = {}
         self._best: list[Entry[B]] = []
         self._order = 0
-        self._checked = 0
-        self.evicted: Recent[bytes, None] = Recent(EVICTED_MAX)
+        self._order_at_check = 0
+        self.evicted: BoundedDict[bytes, None] = BoundedDict(EVICTED_MAX)
 
     # Entries.
 
@@ -299,13 +299,13 @@ class BlockTree(Generic[B]):
             return [Duplicate(block)]
         if block.id in self.evicted and not wanted and not self.orphans.wait_for(block.id):
             return [Duplicate(block)]
-        known = block.parent in self._entries or block.parent == self.root
-        if not known and block.parent not in self.adopted:
+        has_parent = block.parent in self._entries or block.parent == self.root
+        if not has_parent and block.parent not in self.adopted:
             self.orphans.add(block, source, now)
             return [Orphaned(block)]
-        changes = [self._connect(block, source, prefer)]
+        changes = [self._add_if_valid(block, source, prefer)]
         if self.orphans or self.adopted:
-            changes += self._connect_followers(changes[0])
+            changes += self._connect_orphans(changes[0])
         return changes
 
     def adopt(self, parent: bytes) -> list[Change[B]]:
@@ -314,14 +314,14 @@ class BlockTree(Generic[B]):
         Their branch has more work than the best chain at once, and at each restart from the same
         blocks.
         """
-        begun = {each.block.parent for each in self.geneses}
-        self.adopted = {each: part for each, part in self.adopted.items() if each in begun}
+        in_use = {genesis.block.parent for genesis in self.geneses}
+        self.adopted = {key: missing for key, missing in self.adopted.items() if key in in_use}
         tip = self.tip
-        self.adopted[parent] = _NOTHING if tip is None else Missing(tip.chainwork, tip.height)
+        self.adopted[parent] = MissingPart(tip.chainwork, tip.height) if tip else _NONE_MISSING
         changes: list[Change[B]] = []
         for orphan in self.orphans.take(parent):
-            changes.append(self._connect(orphan.block, orphan.source, False))
-            changes += self._connect_followers(changes[-1])
+            changes.append(self._add_if_valid(orphan.block, orphan.source, False))
+            changes += self._connect_orphans(changes[-1])
         return changes
 
     def restore(self, block: B, parent: Entry[B], *, prefer: bool = False) -> Change[B]:
@@ -329,7 +329,7 @@ class BlockTree(Generic[B]):
 
         No orphan may wait for it.
         """
-        return self._place(block, parent, prefer)
+        return self._add_valid_block(block, parent, prefer)
 
     def append(self, block: B) -> Entry[B]:
         """`restore` for a block that follows the tip. Returns its entry, the new tip.
@@ -339,7 +339,7 @@ class BlockTree(Generic[B]):
         tip = self._best[-1]
         entry = Entry(block, tip, self._order)
         self._order += 1
-        tip._followers = entry
+        tip._children = entry
         self._leaves.pop(tip)
         self._leaves[entry] = None
         self._entries[block.id] = entry
@@ -347,26 +347,24 @@ class BlockTree(Generic[B]):
         self.tip = entry
         return entry
 
-    def _connect(self, block: B, source: int, prefer: bool) -> Change[B]:
-        """Validate and add a block whose parent is in the tree."""
+    def _add_if_valid(self, block: B, source: int, prefer: bool) -> Change[B]:
         parent = self._entries.get(block.parent)
         try:
             self._validate(block, parent)
         except InvalidBlock as error:
             return Invalid(block, error, source)
-        return self._place(block, parent, prefer)
+        return self._add_valid_block(block, parent, prefer)
 
-    def _place(self, block: B, parent: Entry[B] | None, prefer: bool) -> Change[B]:
-        """Add a valid block."""
+    def _add_valid_block(self, block: B, parent: Entry[B] | None, prefer: bool) -> Change[B]:
         if parent is not None and parent is self.tip:
             self.append(block)
             return Extended(block)
-        entry = Entry(block, parent, self._order, self.adopted.get(block.parent, _NOTHING))
+        entry = Entry(block, parent, self._order, self.adopted.get(block.parent, _NONE_MISSING))
         self._order += 1
-        self._grow(entry)
-        return self._choose(entry, prefer)
+        self._insert_entry(entry)
+        return self._choose_tip(entry, prefer)
 
-    def _connect_followers(self, first: Change[B]) -> Iterator[Change[B]]:
+    def _connect_orphans(self, first: Change[B]) -> Iterator[Change[B]]:
         """Connect the orphans that waited for a block, and those that waited for them."""
         # One branch after the other, so that an eviction never removes the parent of a waiting
         # block.
@@ -374,24 +372,27 @@ class BlockTree(Generic[B]):
         change = first
         while True:
             if change.block.id in self.adopted and change.block.id in self._entries:
-                yield self._join(self._entries[change.block.id])
+                yield self._attach_adopted_branch(self._entries[change.block.id])
             error = change.error if isinstance(change, Invalid) else None
             orphans = self.orphans.take(change.block.id)
-            waiting += [(each.block, each.source, error) for each in reversed(orphans)]
+            waiting += [(orphan.block, orphan.source, error) for orphan in reversed(orphans)]
             if not waiting:
                 return
             block, source, error = waiting.pop()
-            change = Invalid(block, error, source) if error else self._connect(block, source, False)
+            if error:
+                change = Invalid(block, error, source)
+            else:
+                change = self._add_if_valid(block, source, False)
             yield change
 
-    def _grow(self, entry: Entry[B]) -> None:
+    def _insert_entry(self, entry: Entry[B]) -> None:
         """Add an entry to its parent's children; evict one of them first if there are too many."""
         parent = entry.parent
         siblings = self.geneses if parent is None else parent.children
         if len(siblings) >= self._siblings_max:
-            victim = self._least_of(siblings)
-            siblings = tuple(each for each in siblings if each is not victim)
-            self._forget(victim)
+            victim = self._sibling_to_evict(siblings)
+            siblings = tuple(sibling for sibling in siblings if sibling is not victim)
+            self._evict_subtree(victim)
         if parent is None:
             self.geneses = (*siblings, entry)
         else:
@@ -400,7 +401,7 @@ class BlockTree(Generic[B]):
         self._leaves[entry] = None
         self._entries[entry.block.id] = entry
 
-    def _choose(self, entry: Entry[B], prefer: bool) -> Change[B]:
+    def _choose_tip(self, entry: Entry[B], prefer: bool) -> Change[B]:
         """Make a new entry the tip if its branch took more work."""
         tip = self.tip
         if tip is None:
@@ -409,39 +410,39 @@ class BlockTree(Generic[B]):
             return Extended(entry.block)
         if entry.chainwork < tip.chainwork or (entry.chainwork == tip.chainwork and not prefer):
             return SideBranch(entry.block)
-        return self._reorganize(entry)
+        return self._switch_to_branch(entry)
 
-    def _join(self, entry: Entry[B]) -> Joined[B]:
+    def _attach_adopted_branch(self, entry: Entry[B]) -> Joined[B]:
         """Put the branch that was adopted without this entry behind it."""
         del self.adopted[entry.block.id]
-        tip, parted = self.tip, self.geneses
-        tops = tuple(each for each in parted if each.block.parent == entry.block.id)
-        self.geneses = tuple(each for each in parted if each not in tops)
+        tip, geneses = self.tip, self.geneses
+        tops = tuple(genesis for genesis in geneses if genesis.block.parent == entry.block.id)
+        self.geneses = tuple(genesis for genesis in geneses if genesis not in tops)
         entry.children = tops  # The entry is new, so it has no others yet.
         if tops:
             self._leaves.pop(entry, None)
         for top in tops:
             top.parent = entry
-            for each in _subtree(top):
-                assert each.parent is not None
-                each.height = each.parent.height + 1
-                each.chainwork = each.parent.chainwork + each.block.work
+            for descendant in _walk_subtree(top):
+                assert descendant.parent is not None
+                descendant.height = descendant.parent.height + 1
+                descendant.chainwork = descendant.parent.chainwork + descendant.block.work
         best = max(self._leaves, key=lambda leaf: (leaf.chainwork, leaf is tip, -leaf.order))
         before, self._best = self._best, [*branch(best)][::-1]
         self.lowest, self.tip = self._best[0].height, best
-        same = 0
-        for one, other in zip(before, self._best, strict=False):
-            if one is not other:
+        shared = 0
+        for old, new in zip(before, self._best, strict=False):
+            if old is not new:
                 break
-            same += 1
+            shared += 1
         return Joined(
             best.block,
-            before[same - 1] if same else None,
-            tuple(each.block for each in reversed(before[same:])),
-            tuple(each.block for each in self._best[same:]),
+            before[shared - 1] if shared else None,
+            tuple(old.block for old in reversed(before[shared:])),
+            tuple(new.block for new in self._best[shared:]),
         )
 
-    def _reorganize(self, entry: Entry[B]) -> Reorged[B]:
+    def _switch_to_branch(self, entry: Entry[B]) -> Reorged[B]:
         """Make an entry of a side branch the tip."""
         fork = self.fork(entry)
         start = 0 if fork is None else fork.height + 1 - self.lowest
@@ -453,27 +454,26 @@ class BlockTree(Generic[B]):
         return Reorged(
             entry.block,
             fork,
-            tuple(each.block for each in reversed(disconnected)),
-            tuple(each.block for each in connected),
+            tuple(old.block for old in reversed(disconnected)),
+            tuple(new.block for new in connected),
         )
 
     # Eviction.
 
-    def _least_of(self, siblings: tuple[Entry[B], ...]) -> Entry[B]:
+    def _sibling_to_evict(self, siblings: tuple[Entry[B], ...]) -> Entry[B]:
         """The child to evict: the oldest leaf, or else the one whose branch took the least work."""
-        spare = [each for each in siblings if not self.on_best(each)]
-        leaf = next((each for each in spare if not each.children), None)
-        return leaf or min(spare, key=lambda each: max(e.chainwork for e in _subtree(each)))
+        evictable = [sibling for sibling in siblings if not self.on_best(sibling)]
+        leaf = next((sibling for sibling in evictable if not sibling.children), None)
+        return leaf or min(evictable, key=lambda top: max(e.chainwork for e in _walk_subtree(top)))
 
-    def _forget(self, victim: Entry[B]) -> None:
-        """Remove an entry and all its descendants."""
-        for entry in list(_subtree(victim)):
+    def _evict_subtree(self, victim: Entry[B]) -> None:
+        for entry in list(_walk_subtree(victim)):
             del self._entries[entry.block.id]
             self._leaves.pop(entry, None)
             entry.children = ()
             self.evicted[entry.block.id] = None
-            if self._forget_entry is not None:
-                self._forget_entry(entry)
+            if self._on_evicted is not None:
+                self._on_evicted(entry)
 
     # The best chain.
 
@@ -489,12 +489,12 @@ class BlockTree(Generic[B]):
 
     def on_best(self, entry: Entry[B]) -> bool:
         """Whether an entry is on the best chain. O(1)."""
-        place = entry.height - self.lowest
-        return 0 <= place < len(self._best) and self._best[place] is entry
+        index = entry.height - self.lowest
+        return 0 <= index < len(self._best) and self._best[index] is entry
 
     def fork(self, entry: Entry[B]) -> Entry[B] | None:
         """The last entry on the best chain among this one and its ancestors, or None."""
-        return next((each for each in branch(entry) if self.on_best(each)), None)
+        return next((ancestor for ancestor in branch(entry) if self.on_best(ancestor)), None)
 
     def ancestor(self, entry: Entry[B], height: int) -> Entry[B]:
         """The entry at `height` on the branch that ends in `entry`, which may be `entry` itself.
@@ -506,10 +506,10 @@ class BlockTree(Generic[B]):
             raise LocalError(
                 f"a block at height {entry.height} has no ancestor at height {shown(height)}"
             )
-        for each in branch(entry):
-            if each.height == height:
-                return each
-            if self.on_best(each):
+        for ancestor in branch(entry):
+            if ancestor.height == height:
+                return ancestor
+            if self.on_best(ancestor):
                 return self.best(height)
         raise LocalError(f"the ancestor at height {shown(height)} is missing")
 
@@ -525,9 +525,9 @@ class BlockTree(Generic[B]):
         """
         if not self.adopted:
             return self.tip
-        tops = (each for each in self.geneses if each.block.parent == self.root)
-        whole = (each for top in tops for each in _subtree(top))
-        return max(whole, key=lambda each: each.chainwork, default=None)
+        tops = (genesis for genesis in self.geneses if genesis.block.parent == self.root)
+        whole = (entry for top in tops for entry in _walk_subtree(top))
+        return max(whole, key=lambda entry: entry.chainwork, default=None)
 
     # Peers use these to find the last block that both have.
 
@@ -543,7 +543,7 @@ class BlockTree(Generic[B]):
             ids.append(self._best[height - self.lowest].block.id)
             height -= step
             step *= 2 if len(ids) > 1 else 1
-        return [*ids, *(each.block.id for each in self._best[:1])]
+        return [*ids, *(entry.block.id for entry in self._best[:1])]
 
     def successors(self, block_id: bytes, limit: int) -> list[B]:
         """At most `limit` blocks of the best chain after this block, or after its fork.
@@ -552,38 +552,36 @@ class BlockTree(Generic[B]):
         are none for the tip and for an unknown id.
         """
         if block_id == self.root:
-            return self._blocks_from(self.lowest, limit)
-        entry = self._entries.get(block_id)
-        if entry is None:
+            fork = None
+        elif block_id in self._entries:
+            fork = self.fork(self._entries[block_id])
+        else:
             return []
-        fork = self.fork(entry)
-        return self._blocks_from(self.lowest if fork is None else fork.height + 1, limit)
+        start = 0 if fork is None else fork.height + 1 - self.lowest
+        stop = start + max(0, whole_number(limit, "limit", may_round=True))
+        return [entry.block for entry in self._best[start:stop]]
 
     def after(self, locator: Sequence[bytes], limit: int) -> list[B]:
         """`successors` of the first id of a locator that is in the tree, or of the root if none is.
 
         Only the first `LOCATOR_MAX` ids are read.
         """
-        known = (each for each in locator[:LOCATOR_MAX] if each in self._entries)
-        return self.successors(next(known, self.root), limit)
-
-    def _blocks_from(self, start: int, limit: int) -> list[B]:
-        place, limit = start - self.lowest, whole_number(limit, "limit", may_round=True)
-        return [each.block for each in self._best[place : place + max(0, limit)]]
+        known_ids = (block_id for block_id in locator[:LOCATOR_MAX] if block_id in self._entries)
+        return self.successors(next(known_ids, self.root), limit)
 
     def check(self) -> None:
         """Assert every invariant; for tests and the simulator.
 
         This takes O(n), unless no block was connected since the last time.
         """
-        assert not len(self.orphans) or not any(each.block.id in self.orphans for each in self)
+        assert not len(self.orphans) or not any(entry.block.id in self.orphans for entry in self)
         self.orphans.check()
-        if self._checked == self._order:
+        if self._order_at_check == self._order:
             return
-        self._checked = self._order
-        placed, leaves, previous = [*self.geneses], [], -1
-        assert len(placed) <= self._siblings_max
-        assert all(entry.parent is None for entry in placed)
+        self._order_at_check = self._order
+        linked, leaves, previous = [*self.geneses], [], -1
+        assert len(linked) <= self._siblings_max
+        assert all(entry.parent is None for entry in linked)
         for entry in self:
             assert previous < entry.order < self._order
             previous = entry.order
@@ -594,19 +592,19 @@ class BlockTree(Generic[B]):
             assert len(children) <= self._siblings_max
             for child in children:
                 assert child.parent is entry
-            placed += children
+            linked += children
         # So each entry is once among the geneses or among its parent's children.
-        assert len(placed) == len(self)
-        assert set(placed) == set(self)
+        assert len(linked) == len(self)
+        assert set(linked) == set(self)
         assert list(self._leaves) == leaves
-        self._check_best()
+        self._check_best_chain()
 
     def _check_entry(self, entry: Entry[B]) -> None:
         parent, block = entry.parent, entry.block
         assert self._entries[block.id] is entry
         assert block.work > 0
         if parent is None:
-            missing = _NOTHING if block.parent == self.root else self.adopted[block.parent]
+            missing = _NONE_MISSING if block.parent == self.root else self.adopted[block.parent]
             assert entry.height == missing.height + 1
             assert entry.chainwork == missing.work + block.work
         else:
@@ -614,7 +612,7 @@ class BlockTree(Generic[B]):
             assert entry.height == parent.height + 1
             assert entry.chainwork == parent.chainwork + block.work
 
-    def _check_best(self) -> None:
+    def _check_best_chain(self) -> None:
         """Assert that the best list is the tip's branch, and that no branch took more work."""
         tip = self.tip
         assert self._best == [*branch(tip)][::-1]
@@ -626,7 +624,7 @@ class BlockTree(Generic[B]):
             assert tip.chainwork == max(entry.chainwork for entry in self)
 
 
-def _subtree(top: Entry[B]) -> Iterator[Entry[B]]:
+def _walk_subtree(top: Entry[B]) -> Iterator[Entry[B]]:
     """An entry and all its descendants. Its children are read before it is yielded."""
     waiting = [top]
     while waiting:

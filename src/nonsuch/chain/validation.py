@@ -5,8 +5,8 @@ that ledger's module. Each rule is checked as early as possible: size and work b
 wait for its parent, and rules that depend on the parent in the `validate` function of the
 `BlockTree`. Log lines and metrics count errors by their `rule`.
 
-An honest peer checks a block before it relays it, so these errors cost a peer its budget. The
-exception is a timestamp that is too new, since our own clock may be wrong.
+An honest peer checks a block before it passes it on, so these errors cost a peer its budget.
+The exception is a timestamp that is too new, since our own clock may be wrong.
 
 **Roots.** The hash over a list of transactions is the Merkle tree hash of RFC 6962. Leaves and
 nodes are hashed with different prefixes, so that a node cannot pass for a leaf, and an odd node
@@ -192,9 +192,9 @@ def check_unique(keys: Collection[Hashable]) -> None:
 
 def check_root(root: bytes, leaves: Sequence[bytes]) -> None:
     """Raise `WrongRoot` unless `root` is the `merkle_root` of these transactions."""
-    right = merkle_root(leaves)
-    if root != right:
-        raise WrongRoot(f"the root is {root.hex()}, but the transactions have {right.hex()}")
+    expected = merkle_root(leaves)
+    if root != expected:
+        raise WrongRoot(f"the root is {root.hex()}, but the transactions have {expected.hex()}")
 
 
 def merkle_root(leaves: Sequence[bytes]) -> bytes:
@@ -208,8 +208,8 @@ def merkle_root(leaves: Sequence[bytes]) -> bytes:
         # The RFC splits the list from the top, at a power of two; pairs from the bottom give the
         # same tree. Each level overwrites the beginning of the level below.
         pairs = count // 2
-        for at in range(pairs):
-            nodes[at] = sha256(NODE + nodes[2 * at] + nodes[2 * at + 1]).digest()
+        for index in range(pairs):
+            nodes[index] = sha256(NODE + nodes[2 * index] + nodes[2 * index + 1]).digest()
         if count % 2:
             nodes[pairs] = nodes[count - 1]
             pairs += 1
