@@ -8,7 +8,7 @@ import sys
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 
-from nonsuch.system.signals import forget_interrupt, handle
+from nonsuch.system.signals import forget_interrupt, install_handler
 
 __all__ = ["EXIT_BAD_INPUT", "EXIT_NO", "EXIT_SIGNAL", "importing", "main"]
 
@@ -51,7 +51,7 @@ def main(arguments: Sequence[str] | None = None) -> None:
         terminated = True
         raise KeyboardInterrupt
 
-    restore = handle(signal.SIGTERM, terminate)
+    restore = install_handler(signal.SIGTERM, terminate)
     try:
         with importing():
             from nonsuch.cli.commands import run

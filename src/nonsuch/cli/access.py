@@ -12,17 +12,17 @@ from urllib.parse import parse_qs
 
 from nonsuch import LocalError
 from nonsuch.cli.terminal import errors, printable
-from nonsuch.errors import check_text, os_errors_told
-from nonsuch.live.sockets.interfaces import Resolve, own_name_advice, resolved
+from nonsuch.errors import as_local_error, check_text
+from nonsuch.live.sockets.interfaces import Resolve, host_ips, own_name_advice
 from nonsuch.live.tcp import Address, Wire, reason_of
 from nonsuch.protocols import service_detection
 from nonsuch.protocols.tokens import TOKEN_VARIABLE as TOKEN_VARIABLE
-from nonsuch.protocols.tokens import bare
+from nonsuch.protocols.tokens import strip_token
 from nonsuch.system import quoting
 from nonsuch.system.durable_files import first_bytes
 from nonsuch.system.permissions import hiding_commands
-from nonsuch.text.addresses import MINING_PAGE, THIS_MACHINE, Place, is_loopback, read_place
-from nonsuch.text.encodings import decode_text, saved_here
+from nonsuch.text.addresses import MINING_PAGE, THIS_MACHINE, HostPort, is_loopback, parse_host_port
+from nonsuch.text.encodings import ansi_guess, decode_text
 
 POOL_PORT = service_detection.POOL.port
 """The default port of a pool."""
@@ -35,9 +35,9 @@ SECRET_BYTES_MAX = 2**16
 UPSTREAM_TOKEN_VARIABLE = "NONSUCH_UPSTREAM_TOKEN"  # A relay has its own token too.
 
 
-def parse_address(text: str, what: str, default_port: int = POOL_PORT) -> Place:
-    """`addresses.read_place`, with the port of a pool as the default."""
-    return read_place(text, what, default_port)
+def parse_address(text: str, what: str, default_port: int = POOL_PORT) -> HostPort:
+    """`addresses.parse_host_port`, with the port of a pool as the default."""
+    return parse_host_port(text, what, default_port)
 
 
 def check_exposure(
@@ -46,7 +46,7 @@ def check_exposure(
     *,
     insecure: bool,
     switch: str = "--insecure",
-    resolve: Resolve = resolved,
+    resolve: Resolve = host_ips,
 ) -> None:
     """Raise `LocalError` if other machines could connect without a token.
 
@@ -54,24 +54,24 @@ def check_exposure(
     the error says what to type in its place.
     """
     if not (token or insecure or is_loopback(host)):
-        _check_name(host, resolve)
+        _refuse_loopback_name(host, resolve)
         raise LocalError(
             f"other machines can reach {host}: give a token (--token-file, or NONSUCH_TOKEN in the"
             f" environment), or add {switch} to let everyone in"
         )
 
 
-def check_strangers(host: str, peers: str, *, insecure: bool, resolve: Resolve = resolved) -> None:
+def check_strangers(host: str, peers: str, *, insecure: bool, resolve: Resolve = host_ips) -> None:
     """Raise `LocalError` if other machines could connect; the protocol of `peers` has no tokens."""
     if not (insecure or is_loopback(host)):
-        _check_name(host, resolve)
+        _refuse_loopback_name(host, resolve)
         raise LocalError(
             f"listening on {host} lets {peers} on other machines in, and they cannot show a token;"
             f" listen on {THIS_MACHINE}, or add --insecure to allow that"
         )
 
 
-def check_reach(host: str, peers: Sequence[Place], resolve: Resolve = resolved) -> None:
+def check_reach(host: str, peers: Sequence[HostPort], resolve: Resolve = host_ips) -> None:
     """Raise `LocalError` if `host` is a name at which only this machine hears its `peers`.
 
     It may be right if all peers are on this machine too.
@@ -83,8 +83,7 @@ def check_reach(host: str, peers: Sequence[Place], resolve: Resolve = resolved) 
                 raise LocalError(advice)
 
 
-def _check_name(host: str, resolve: Resolve) -> None:
-    """Raise `LocalError` if other machines cannot reach a name that was meant for them."""
+def _refuse_loopback_name(host: str, resolve: Resolve) -> None:
     if advice := own_name_advice(host, resolve):
         raise LocalError(advice)
 
@@ -97,7 +96,7 @@ def read_token(file: Path | None, variable: str = TOKEN_VARIABLE, name: str = "t
     if file is None:
         token = decode_text(os.fsencode(os.environ.get(variable, "")), variable).strip()
     else:
-        token = decode_text(_secret(file, name), str(file), saved_here(str(file))).strip()
+        token = decode_text(_read_secret_file(file, name), str(file), ansi_guess(str(file))).strip()
         if not token:
             raise LocalError(f"the {name} file {file} is empty")
     if "\0" in token:
@@ -130,30 +129,29 @@ def without_key(address: str) -> tuple[str, str]:
     Both are in KEY@HOST:PORT, HOST:PORT?key=KEY, and a dashboard's link for mining. The link has
     the dashboard's port, so the server's own port is the default one.
     """
-    text = bare(address)
+    text = strip_token(address)
     rest = text.removeprefix("http://").removeprefix("https://")
     where, _, query = rest.partition("?")
     typed = parse_qs(query)
     key = next((typed[name][0] for name in ("key", "token") if name in typed), "")
-    place, _, path = where.partition("/")
+    host_port, _, path = where.partition("/")
     if path.strip("/") == MINING_PAGE:
-        return parse_address(place, "the link's host").host, key
+        return parse_address(host_port, "the link's host").host, key
     before, at, host = where.rpartition("@")
     if at and rest == text:
         return host, before
-    return (place, key) if key else (address, "")
+    return (host_port, key) if key else (address, "")
 
 
-def _secret(file: Path, name: str) -> bytes:
+def _read_secret_file(file: Path, name: str) -> bytes:
     """The first `SECRET_BYTES_MAX` bytes of a file that only its owner should read."""
-    with os_errors_told(f"cannot read the {name} from {file}", file):
+    with as_local_error(f"cannot read the {name} from {file}", file):
         content = first_bytes(file, SECRET_BYTES_MAX)
-        _warn_of_readers(file)
+        _warn_if_others_can_read(file)
     return content
 
 
-def _warn_of_readers(file: Path) -> None:
-    """Warn on standard error if other users of the machine can read a secret."""
+def _warn_if_others_can_read(file: Path) -> None:
     if commands := ", then ".join(map(quoting.join_command, hiding_commands(file))):
         name = quoting.quote(str(file))
         _warn_once(f"nonsuch: other users of this machine can read {name}: {commands}")
@@ -175,20 +173,20 @@ def server_tls(certificate: Path | None, key: Path | None) -> ssl.SSLContext | N
     secret = key or certificate  # One file can hold both.
     try:
         context.load_cert_chain(certificate, key)
-        _warn_of_readers(secret)
+        _warn_if_others_can_read(secret)
     except OSError as error:
         what = f"the certificate {certificate} with the key in {secret}"
-        raise _unusable(what, error, "both must be PEM, and belong together") from None
+        raise _tls_file_error(what, error, "both must be PEM, and belong together") from None
     return context
 
 
 class Access(NamedTuple):
-    """What a client needs to connect to a server: its place, a token and TLS settings.
+    """What a client needs to connect to a server: its host and port, a token and TLS settings.
 
     `options` are the options that give another command the same access.
     """
 
-    place: Place
+    place: HostPort
     token: str = ""
     tls: ssl.SSLContext | None = None
     options: tuple[str, ...] = ()
@@ -207,8 +205,8 @@ class Access(NamedTuple):
     ) -> Access:
         """Make it from options and the environment. Messages call the address `what`."""
         address, in_address = without_key(address)
-        place = parse_address(address, what)
-        key = bare(key or in_address)
+        host_port = parse_address(address, what)
+        key = strip_token(key or in_address)
         options = [
             *(("--token-file", str(token_file)) if token_file is not None else ()),
             *(("--key", key) if key else ()),
@@ -216,10 +214,10 @@ class Access(NamedTuple):
             *(("--tls-ca", str(authority)) if authority is not None else ()),
         ]
         token = chosen_token(key, token_file, variable)
-        return cls(place, token, client_tls(tls=tls, authority=authority), tuple(options))
+        return cls(host_port, token, client_tls(tls=tls, authority=authority), tuple(options))
 
     def address(self, wire: Callable[[], Wire]) -> Address:
-        """The address for the driver: the place, the protocol and the TLS settings."""
+        """The address for the driver: host and port, the protocol and the TLS settings."""
         return Address(*self.place, wire, self.tls, has_token=bool(self.token))
 
 
@@ -230,10 +228,10 @@ def client_tls(*, tls: bool, authority: Path | None) -> ssl.SSLContext | None:
     try:
         return ssl.create_default_context(cafile=authority)
     except OSError as error:
-        raise _unusable(f"the certificate {authority}", error, "it must be PEM") from None
+        raise _tls_file_error(f"the certificate {authority}", error, "it must be PEM") from None
 
 
-def _unusable(what: str, error: OSError, rule: str) -> LocalError:
+def _tls_file_error(what: str, error: OSError, rule: str) -> LocalError:
     """The error for files that OpenSSL does not take. Its own texts name lines of its code."""
     why = rule if isinstance(error, ssl.SSLError) else reason_of(error)
     return LocalError(f"cannot use {what}: {why}")

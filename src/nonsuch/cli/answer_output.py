@@ -13,7 +13,7 @@ from typing import NamedTuple
 
 from nonsuch import Proof
 from nonsuch.cli import EXIT_NO
-from nonsuch.cli.puzzle_options import Task
+from nonsuch.cli.puzzle_options import PuzzleTask
 from nonsuch.cli.terminal import errors, output, print_json, printable_json, warn
 from nonsuch.search.proof_series import Series
 from nonsuch.text.formatting import (
@@ -47,7 +47,7 @@ class Source(NamedTuple):
     warning: str = ""
 
 
-class _Found(NamedTuple):
+class _ProofFields(NamedTuple):
     """One nonce. `nonce_text` is for programs that would round the number: see `add_nonce_text`.
 
     `characters` are the nonce as it stands in the text, and `text` is the template, event or block
@@ -62,7 +62,7 @@ class _Found(NamedTuple):
     id: str | None = None
 
 
-class _Report(NamedTuple):
+class _SearchReport(NamedTuple):
     """The output of `--json` after the first proof. Ranges are [first, last], both included."""
 
     found: bool
@@ -86,10 +86,10 @@ class _Report(NamedTuple):
     job: str | None = None
     trusted: str = ""
     warning: str = ""
-    proofs: list[_Found] | None = None
+    proofs: list[_ProofFields] | None = None
 
 
-def _json(*records: _Found | _Report) -> str:
+def _encode_json(*records: _ProofFields | _SearchReport) -> str:
     """One object with the fields of all records, except those that have their default."""
     from msgspec.json import encode
 
@@ -103,13 +103,13 @@ def _json(*records: _Found | _Report) -> str:
 
 
 @dataclass(eq=False, repr=False)
-class Answer:
+class AnswerPrinter:
     """The proofs of a series for a task. If they are still being searched, `source` is a function.
 
     If an error ends the search after some proofs, they get their report as those of a stopped one.
     """
 
-    task: Task
+    task: PuzzleTask
     series: Series
     proofs: Iterable[Proof]
     source: Source | Callable[[], Source]
@@ -119,17 +119,17 @@ class Answer:
 
     def print(self, *, json: bool) -> int:
         """Print it. Returns the exit code, unless a signal has stopped the search."""
-        for proof in self._until_error(json=json):
+        for proof in self._proofs_until_error(json=json):
             self._first, self._count = self._first or proof, self._count + 1
             self._are_admitted = self._are_admitted and self.task.admits(proof)
             if not json:
-                self._print_proof(self._found(proof))
+                self._print_proof(self._proof_fields(proof))
             elif self.task.proofs is not None:
-                text = printable_json(_json(self._found(proof)))
+                text = printable_json(_encode_json(self._proof_fields(proof)))
                 output.print(("," if self._count > 1 else '{"proofs":[') + text, end="")
         return 0 if self._print_report(json=json).found else EXIT_NO
 
-    def _until_error(self, *, json: bool) -> Iterator[Proof]:
+    def _proofs_until_error(self, *, json: bool) -> Iterator[Proof]:
         try:
             yield from self.proofs
         except (Exception, KeyboardInterrupt):
@@ -139,20 +139,21 @@ class Answer:
                     self._print_report(json=json)
             raise
 
-    def _print_report(self, *, json: bool) -> _Report:
+    def _print_report(self, *, json: bool) -> _SearchReport:
         source = self.source() if callable(self.source) else self.source
-        first, report = self._found(self._first or self.series.best), self._report(source)
+        first = self._proof_fields(self._first or self.series.best)
+        report = self._build_report(source)
         if not json:
-            self._print_lines(first, report, source)
+            self._print_as_text(first, report, source)
         elif self._count and self.task.proofs is not None:
-            print_json("]," + _json(first, report).removeprefix("{"))
+            print_json("]," + _encode_json(first, report).removeprefix("{"))
         else:
-            print_json(_json(first, report))
+            print_json(_encode_json(first, report))
         if report.warning:
             warn(report.warning)
         return report
 
-    def _report(self, source: Source) -> _Report:
+    def _build_report(self, source: Source) -> _SearchReport:
         """Without a proof, it has the best nonce that the search has met."""
         task, series = self.task, self.series
         subject, puzzle, target, nonces = task.question
@@ -161,7 +162,7 @@ class Answer:
         # Threads leave gaps, and people who go on behind the last number would skip nonces.
         covered = [range(nonces.start, series.next_nonce)] if series.stopped else series.covered
         hashes = series.next_nonce - nonces.start if series.stopped else series.hashes
-        return _Report(
+        return _SearchReport(
             found=not series.missing,
             stopped=series.stopped,
             verified=first is not None and bool(source.checked) and not warning,
@@ -186,10 +187,10 @@ class Answer:
             proofs=None if task.proofs is None or self._count else [],
         )
 
-    def _found(self, proof: Proof | None) -> _Found:
+    def _proof_fields(self, proof: Proof | None) -> _ProofFields:
         if proof is None:
-            return _Found(nonce=None, nonce_text=None, hash=None)
-        return _Found(
+            return _ProofFields(nonce=None, nonce_text=None, hash=None)
+        return _ProofFields(
             nonce=proof.nonce,
             nonce_text=str(proof.nonce),
             hash=proof.hexdigest,
@@ -198,18 +199,19 @@ class Answer:
             id=self.task.question.id(proof),
         )
 
-    def _print_proof(self, found: _Found) -> None:
+    def _print_proof(self, fields: _ProofFields) -> None:
         """Documents stand alone on standard output, so that a file or a pipe can take them."""
+        lines = self._nonce_lines(fields)
         if self.task.question.subject.preset.document is None:
-            output.print("\n".join([*self.task.text_lines(found.text), *self._nonce_lines(found)]))
+            output.print("\n".join([*self.task.text_lines(fields.text), *lines]))
             return
-        errors.print("\n".join(self._nonce_lines(found)))
-        if found.text:
-            print_json(found.text)
+        errors.print("\n".join(lines))
+        if fields.text:
+            print_json(fields.text)
 
-    def _print_lines(self, first: _Found, report: _Report, source: Source) -> None:
+    def _print_as_text(self, first: _ProofFields, report: _SearchReport, source: Source) -> None:
         if not report.found:
-            errors.print(f"nonsuch: {self._why_not()}")
+            errors.print(f"nonsuch: {self._why_not_found()}")
         lines = [] if self._count else [*self._nonce_lines(first)]
         lines += self._search_lines(report, source)
         document = self.task.question.subject.preset.document
@@ -217,27 +219,27 @@ class Answer:
             lines.append(f"next     {document.advice}")
         (output if document is None else errors).print("\n".join(lines))
 
-    def _why_not(self) -> str:
+    def _why_not_found(self) -> str:
         if self.series.stopped:
             return "stopped before the whole range was searched"
         if self._count:
             return f"this range has only {plural(self._count, 'proof')}"
         return "no nonce of this range meets the target"
 
-    def _nonce_lines(self, found: _Found) -> Iterator[str]:
-        if found.nonce is None:
+    def _nonce_lines(self, fields: _ProofFields) -> Iterator[str]:
+        if fields.nonce is None:
             return
         lowest = "the lowest" if self.task.puzzle.prefers_low else "the lowest rank"
         which = "the best so far" if self.series.stopped else lowest
-        yield from self.task.field_lines(found.nonce)
-        yield self.task.nonce_line(found.nonce) + ("" if self._count else f"   ({which})")
-        yield from self.task.hash_lines(found.hash, found.id)
+        yield from self.task.field_lines(fields.nonce)
+        yield self.task.nonce_line(fields.nonce) + ("" if self._count else f"   ({which})")
+        yield from self.task.hash_lines(fields.hash, fields.id)
 
-    def _search_lines(self, report: _Report, source: Source) -> Iterator[str]:
+    def _search_lines(self, report: _SearchReport, source: Source) -> Iterator[str]:
         yield from self.task.target_lines()
-        yield f"range    {_ranges([report.range])}"
+        yield f"range    {_format_ranges([report.range])}"
         if report.stopped:
-            yield f"covered  {_ranges(report.covered)}"
+            yield f"covered  {_format_ranges(report.covered)}"
         if source.checked:
             yield f"checked  {source.checked}"
         if report.trusted:
@@ -247,6 +249,6 @@ class Answer:
         yield f"work     {work}, {source.words}"
 
 
-def _ranges(ranges: list[tuple[int, int]]) -> str:
+def _format_ranges(ranges: list[tuple[int, int]]) -> str:
     parts = [f"{format_count(first)} to {format_count(last)}" for first, last in ranges]
     return ", ".join(parts) or "nothing"

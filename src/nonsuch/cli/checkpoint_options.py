@@ -15,15 +15,9 @@ from pathlib import Path
 from typing import NamedTuple
 
 from nonsuch import LocalError
-from nonsuch.cli.puzzle_options import Task, Typed, Wanted
+from nonsuch.cli.puzzle_options import PuzzleTask, TargetOptions, TypedQuestion
 from nonsuch.cli.terminal import errors, printable
-from nonsuch.live.checkpoints import (
-    Checkpoint,
-    Command,
-    Contents,
-    key_of,
-    read_search,
-)
+from nonsuch.live.checkpoints import Checkpoint, Command, SavedSearch, key_of, read_search
 from nonsuch.system import quoting
 from nonsuch.system.durable_files import state_folder
 from nonsuch.text.formatting import format_duration, plural
@@ -45,45 +39,45 @@ MESSAGE_CHARACTERS_SHOWN = 40
 _log = logging.getLogger(__name__)
 
 
-class Resumed(NamedTuple):
+class OpenSearch(NamedTuple):
     """A question as it was typed, its task, and its open file."""
 
-    typed: Typed
-    task: Task
+    typed: TypedQuestion
+    task: PuzzleTask
     checkpoint: Checkpoint
 
 
-def resumed(file: Path | None, typed: Typed | None) -> Resumed:
+def resume_search(file: Path | None, typed: TypedQuestion | None) -> OpenSearch:
     """Open the saved search of `--resume`, which may name the file, the question, both or none."""
     task = None if typed is None else typed.task()
     if file is None:
-        file = _only_file() if typed is None or task is None else _file_of(typed, task)
+        file = _only_file() if typed is None or task is None else _find_saved_file(typed, task)
     if (contents := read_search(file)) is None:
         why = "it has no saved search" if file.exists() else "there is no such file"
         raise LocalError(
             f"cannot continue the search in {file}: {why}; `nonsuch solve --resume` lists the"
             " saved searches, and a finished one leaves no file"
         )
-    typed = typed or _typed(file, contents)
-    return opened(file, typed, task or typed.task())
+    typed = typed or _saved_question(file, contents)
+    return open_search(file, typed, task or typed.task())
 
 
-def opened(file: Path, typed: Typed, task: Task) -> Resumed:
+def open_search(file: Path, typed: TypedQuestion, task: PuzzleTask) -> OpenSearch:
     """Open this file for this question, or make it."""
     subject, wanted, start, upto, count = typed
-    given = {name: value for name, value in wanted._asdict().items() if value is not None}
+    goal = {name: value for name, value in wanted._asdict().items() if value is not None}
     function = None if subject.function is None else str(subject.function)
-    command = Command(subject.message, subject.preset.name, function, given, start, upto, count)
-    checkpoint = Checkpoint(file, task.question, _key(typed, task), command)
-    return Resumed(typed, task._replace(question=checkpoint.question), checkpoint)
+    command = Command(subject.message, subject.preset.name, function, goal, start, upto, count)
+    checkpoint = Checkpoint(file, task.question, _question_key(typed, task), command)
+    return OpenSearch(typed, task._replace(question=checkpoint.question), checkpoint)
 
 
-def new_checkpoint(typed: Typed, task: Task) -> Checkpoint:
+def new_checkpoint(typed: TypedQuestion, task: PuzzleTask) -> Checkpoint:
     """A new file in the state folder. An earlier search for the same question keeps its own."""
-    earlier, key = _furthest(typed, task), _key(typed, task)[:KEY_CHARACTERS]
+    earlier, key = _furthest_file(typed, task), _question_key(typed, task)[:KEY_CHARACTERS]
     file = state_folder() / FOLDER / f"{key}-{secrets.token_hex(3)}{SUFFIX}"
     try:
-        checkpoint = opened(file, typed, task).checkpoint
+        checkpoint = open_search(file, typed, task).checkpoint
     except LocalError as error:
         raise LocalError(f"{error} (--checkpoint FILE, or --checkpoint off)") from None
     if earlier is not None:
@@ -99,12 +93,11 @@ def resume_command(file: Path, options: Sequence[str] = ()) -> str:
     return f"{program()} {quoting.join(['solve', '--resume', str(file.absolute()), *options])}"
 
 
-def _key(typed: Typed, task: Task) -> str:
+def _question_key(typed: TypedQuestion, task: PuzzleTask) -> str:
     return key_of(task.question, task.proofs or 1, typed.subject.message)
 
 
-def _files(key: str = "") -> list[Path]:
-    """The newest files of the state folder whose names fit this key."""
+def _newest_files(key: str = "") -> list[Path]:
     dates = {}
     with contextlib.suppress(OSError):
         for file in (state_folder() / FOLDER).glob(f"{key[:KEY_CHARACTERS]}*{SUFFIX}"):
@@ -113,19 +106,20 @@ def _files(key: str = "") -> list[Path]:
     return sorted(dates, key=dates.__getitem__, reverse=True)[:FILES_READ_MAX]
 
 
-def _furthest(typed: Typed, task: Task) -> Path | None:
+def _furthest_file(typed: TypedQuestion, task: PuzzleTask) -> Path | None:
     """Of the undamaged files for this question, the one that has come furthest."""
-    key, positions = _key(typed, task), {}
-    for file in _files(key):
+    key, positions = _question_key(typed, task), {}
+    for file in _newest_files(key):
         with contextlib.suppress(LocalError):
             if (contents := read_search(file)) and contents.search.key == key:
                 positions[file] = contents.position.next_nonce if contents.position else 0
     return max(positions, key=positions.__getitem__, default=None)
 
 
-def _file_of(typed: Typed, task: Task) -> Path:
+def _find_saved_file(typed: TypedQuestion, task: PuzzleTask) -> Path:
     """A damaged file is returned too, so that its error is shown."""
-    file = _furthest(typed, task) or next(iter(_files(_key(typed, task))), None)
+    key = _question_key(typed, task)
+    file = _furthest_file(typed, task) or next(iter(_newest_files(key)), None)
     if file is None:
         raise LocalError(
             "no search for this question is saved: remove --resume to begin it;"
@@ -135,7 +129,7 @@ def _file_of(typed: Typed, task: Task) -> Path:
 
 
 def _only_file() -> Path:
-    files = _files()
+    files = _newest_files()
     if not files:
         raise LocalError(
             f"no search is saved in {state_folder() / FOLDER}: a finished or short one leaves no"
@@ -144,12 +138,12 @@ def _only_file() -> Path:
     if len(files) == 1:
         return files[0]
     for file in files:
-        errors.print(printable(f"{_described(file)}\n  {resume_command(file)}", keep="\n"))
+        errors.print(printable(f"{_describe_file(file)}\n  {resume_command(file)}", keep="\n"))
     which = "the newest " if len(files) == FILES_READ_MAX else ""
     raise LocalError(f"these are {which}{len(files)} saved searches: run one of these commands")
 
 
-def _described(file: Path) -> str:
+def _describe_file(file: Path) -> str:
     """The question of a file in short, and how far its search is."""
     try:
         contents = read_search(file)
@@ -169,7 +163,7 @@ def _described(file: Path) -> str:
     return f"{' '.join([repr(short), *options])}: searched for {done}{proofs}"
 
 
-def _typed(file: Path, contents: Contents) -> Typed:
+def _saved_question(file: Path, contents: SavedSearch) -> TypedQuestion:
     command = contents.search.command
     if command is None:
         raise LocalError(
@@ -177,6 +171,6 @@ def _typed(file: Path, contents: Contents) -> Typed:
             " message and options to this command"
         )
     preset = TEMPLATE if command.preset == TEMPLATE.name else preset_named(command.preset)
-    wanted = Wanted._make(map(command.wanted.get, Wanted._fields))
+    wanted = TargetOptions._make(map(command.wanted.get, TargetOptions._fields))
     subject = Subject(preset, command.message, command.function)
-    return Typed(subject, wanted, command.start, command.upto, command.count)
+    return TypedQuestion(subject, wanted, command.start, command.upto, command.count)

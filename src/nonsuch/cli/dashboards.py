@@ -15,13 +15,13 @@ import msgspec
 from nonsuch import registry
 from nonsuch.cli import options
 from nonsuch.cli.access import parse_address
-from nonsuch.cli.join_instructions import address_remarks, opened
+from nonsuch.cli.join_instructions import address_remarks, public_command
 from nonsuch.cli.logs import add_nonce_text
 from nonsuch.cli.options import flag, option
 from nonsuch.cli.terminal import errors, output, print_json, printable
 from nonsuch.cli.typer_commands import running
 from nonsuch.live.sockets.interfaces import own_addresses, own_name_advice
-from nonsuch.text.addresses import ANY_ADDRESS, Place, is_loopback
+from nonsuch.text.addresses import ANY_ADDRESS, HostPort, is_loopback
 from nonsuch.web.access_settings import CONTROL, DASHBOARD_PORT, Access
 from nonsuch.web.listener import listen
 
@@ -31,7 +31,7 @@ if TYPE_CHECKING:
     from nonsuch.web.fleet import Fleet
     from nonsuch.web.mining import Mining
     from nonsuch.web.observations import Observation
-    from nonsuch.web.server import Serving
+    from nonsuch.web.server import RunningDashboard
 
 DashboardPort = Annotated[
     int | None, options.port("Port of the dashboard", f"{DASHBOARD_PORT}, or the next free one")
@@ -63,7 +63,7 @@ def new_token(host: str) -> str:
     return "" if is_local else secrets.token_hex(TOKEN_BYTES)
 
 
-class Say:
+class Printer:
     """Prints messages for people: on standard error if programs read standard output."""
 
     def __init__(self, *, json: bool) -> None:
@@ -74,7 +74,7 @@ class Say:
         self._console.print(printable(text))
 
 
-def observed(
+def observation_printer(
     network: str, *, json: bool, block_seconds: float = 0.0, virtual: bool = False
 ) -> Callable[[Observation], None]:
     """A function that prints observations: as JSON, or as sentences for people.
@@ -89,10 +89,10 @@ def observed(
             print_json(encoder.encode(observation).decode())
 
         return print_line
-    return _Lines(network, block_seconds, virtual=virtual).hear
+    return _EventPrinter(network, block_seconds, virtual=virtual).observe
 
 
-class _Lines:
+class _EventPrinter:
     """Prints a sentence for each event, and from time to time a summary if it has changed.
 
     Sentences about events say nothing while all goes well: a chain grows without one. So a summary
@@ -108,15 +108,15 @@ class _Lines:
         self._last = ""
         self._timer: asyncio.TimerHandle | None = None
 
-    def hear(self, observation: Observation) -> None:
+    def observe(self, observation: Observation) -> None:
         self._picture.fold(observation)
         lines = self._picture.board.sentences.lines
         while lines:
             output.print(printable(lines.popleft()))
         if self._timer is None:
-            self._timer = asyncio.get_running_loop().call_later(self._pause, self._summarise)
+            self._timer = asyncio.get_running_loop().call_later(self._pause, self._print_summary)
 
-    def _summarise(self) -> None:
+    def _print_summary(self) -> None:
         self._timer = None
         self._pause = min(2 * self._pause, SUMMARY_SECONDS_MAX)
         self._picture.take()  # Its changes have no reader, and would take more and more memory.
@@ -126,7 +126,7 @@ class _Lines:
             output.print(printable(text))
 
 
-class Dashboards:
+class DashboardServer:
     """Serves a dashboard, and prints its address.
 
     With `first`, the address shows this file, which people know by its `name`. A command that
@@ -163,13 +163,15 @@ class Dashboards:
         with listen(self._access.host, self._wanted) as self._listener:
             yield
 
-    async def serve(self, feed: Feed, fleet: Fleet) -> Serving:
+    async def serve(self, feed: Feed, fleet: Fleet) -> RunningDashboard:
         """Serve it and print its address. Raises `LocalError` if the port cannot be used."""
         served = await self.open(feed, fleet)
-        self.tell(served)
+        self.announce(served)
         return served
 
-    async def open(self, feed: Feed, fleet: Fleet, mining: Mining | None = None) -> Serving:
+    async def open(
+        self, feed: Feed, fleet: Fleet, mining: Mining | None = None
+    ) -> RunningDashboard:
         """Serve it. With `mining`, other devices can mine for its pool.
 
         Raises `LocalError` if the port cannot be used.
@@ -179,17 +181,17 @@ class Dashboards:
 
         app = Dashboard(feed, fleet, self._access, mining=mining, first=self._first)
         served = await serve_on(app, self._listener or listen(self._access.host, self._wanted))
-        app.links.known = partial(self._invitation, served)
+        app.links.known = partial(self._invitation_to, served)
         return served
 
-    def tell(self, served: Serving, *more: str) -> None:
+    def announce(self, served: RunningDashboard, *more: str) -> None:
         """Print an address at which a browser can reach it, and `more` remarks.
 
         If other devices can mine for its pool, print their link too.
         """
         if self._wanted and served.port != self._wanted:
             self._say(f"port {self._wanted} is taken: the {self._name} has the next free one")
-        url, *remarks = self._reached(served)
+        url, *remarks = self._url_and_remarks(served)
         if self._makes_token and self._access.token:
             url += f"?token={self._access.token}"
             remarks.append("this link has a new token; --token-file FILE keeps one for next time")
@@ -199,7 +201,7 @@ class Dashboards:
         for remark in (*remarks, *more):
             self._say(f"           {remark}")
         for page, content in registry.find(served.network).pages.items():
-            self._say(f"{page:10} {self._invitation(served, page).link}")
+            self._say(f"{page:10} {self._invitation_to(served, page).link}")
             self._say(f"           {content}")
         if served.has_public or (self._access.is_open and self._access.token):
             query = f"token={self._access.token}" if self._access.token else CONTROL
@@ -207,38 +209,36 @@ class Dashboards:
             self._say(f"control    {url}?{query}")
             self._say(f"           this link has {has}: keep the link for yourself")
         if served.has_mining and not is_loopback(self._access.host):
-            self._say(f"mining     {self._invitation(served, 'mine').link}")
+            self._say(f"mining     {self._invitation_to(served, 'mine').link}")
             self._say("           any phone, tablet or laptop that opens this link can mine")
 
-    def _invitation(self, served: Serving, page: str) -> Invitation:
-        """The invitation to the page of this name."""
+    def _invitation_to(self, served: RunningDashboard, page: str) -> Invitation:
         from nonsuch.web.device_link import link_to
 
         context = running.get(None)
         if not is_loopback(self._access.host) or self._access.names or context is None:
-            url, *remarks = self._reached(served)
+            url, *remarks = self._url_and_remarks(served)
             return link_to(page, url, self._access, *remarks)
-        command = opened(context, makes_token=self._opens_alone)
+        command = public_command(context, makes_token=self._opens_alone)
         return link_to(page, served.url, self._access, command=command)
 
-    def _reached(self, served: Serving) -> tuple[str, ...]:
-        """The address of the page, and remarks on how to reach it."""
+    def _url_and_remarks(self, served: RunningDashboard) -> tuple[str, ...]:
         host, port = self._access.host, served.port
         if is_loopback(host):
             # With a further name, others come by a proxy.
-            typed = "" if self._access.names else _opening(makes_token=self._opens_alone)
+            typed = "" if self._access.names else _options_for_others(makes_token=self._opens_alone)
             remark = f"only this machine can open it; {typed} lets others in"
             return (served.url, remark) if typed else (served.url,)
         if host not in ANY_ADDRESS:
             return (served.url, *filter(None, (own_name_advice(host),)))
         own = own_addresses(host)
         if not own:
-            here = f"http://{Place('127.0.0.1', port)}/"
+            here = f"http://{HostPort('127.0.0.1', port)}/"
             return here, "from other machines, use this machine's address instead of 127.0.0.1"
-        return f"http://{Place(own[0].address, port)}/", *address_remarks(own, port)
+        return f"http://{HostPort(own[0].address, port)}/", *address_remarks(own, port)
 
 
-def _opening(*, makes_token: bool) -> str:
+def _options_for_others(*, makes_token: bool) -> str:
     """The options of the running command that let others open its dashboard, if they are missing.
 
     A node that lets others in without a token has a dashboard for its own machine.

@@ -41,17 +41,17 @@ def direct_call(command: FunctionType, words: Sequence[str]) -> Callable[[], obj
     """
     hints = get_type_hints(command, include_extras=True)
     parameters = {name: marked for name, hint in hints.items() if (marked := get_args(hint))}
-    if (typed := _typed(parameters, words)) is None:
+    if (typed := _parse_words(parameters, words)) is None:
         return None
     arguments = {}
     for name, value in typed.items():
         kind, declared = parameters[name]
-        arguments[name] = parameter_types.read(value, name, declared, kind)
+        arguments[name] = parameter_types.parse_value(value, name, declared, kind)
     check_threads(arguments.get("threads"))
     return partial(command, _Context(typed), **arguments)
 
 
-def _typed(parameters: Parameters, words: Sequence[str]) -> dict[str, str | bool] | None:
+def _parse_words(parameters: Parameters, words: Sequence[str]) -> dict[str, str | bool] | None:
     """The texts of the parameters by name, in the order in which Typer reads them."""
     free = [name for name, (_, declared) in parameters.items() if declared.is_argument]
     names = {

@@ -17,7 +17,7 @@ from collections.abc import AsyncIterator, Callable, Iterator
 from contextlib import suppress
 
 from nonsuch import LocalError
-from nonsuch.system.console import pieces_of
+from nonsuch.system.console import input_chunks
 from nonsuch.text.encodings import declared_encoding
 
 LINE_BYTES_MAX = 2**16
@@ -35,7 +35,7 @@ async def read_lines(descriptor: int) -> AsyncIterator[bytes]:
 
     Call it in the main thread. Raises `LocalError` for text that is invalid in its encoding.
     """
-    pieces = pieces_of(descriptor)
+    pieces = input_chunks(descriptor)
     loop = asyncio.get_running_loop()
     lines: asyncio.Queue[bytes | LocalError | None] = asyncio.Queue()
     room = threading.Semaphore(LINES_AHEAD)
@@ -47,7 +47,7 @@ async def read_lines(descriptor: int) -> AsyncIterator[bytes]:
     def read() -> None:
         with suppress(RuntimeError):  # The event loop is closed: the command has ended.
             try:
-                _split(_in_utf_8(pieces), put)
+                _split_lines(_convert_to_utf_8(pieces), put)
                 put(None)
             except LocalError as error:
                 put(error)
@@ -60,7 +60,7 @@ async def read_lines(descriptor: int) -> AsyncIterator[bytes]:
         yield line
 
 
-def _in_utf_8(pieces: Iterator[bytes]) -> Iterator[bytes]:
+def _convert_to_utf_8(pieces: Iterator[bytes]) -> Iterator[bytes]:
     """Convert text with a byte-order mark to UTF-8 without one; leave other bytes as they are."""
     beginning = b""
     for piece in pieces:
@@ -82,7 +82,7 @@ def _in_utf_8(pieces: Iterator[bytes]) -> Iterator[bytes]:
         raise LocalError(f"cannot read further lines: {reason}; save it as UTF-8") from None
 
 
-def _split(pieces: Iterator[bytes], put: Callable[[bytes], None]) -> None:
+def _split_lines(pieces: Iterator[bytes], put: Callable[[bytes], None]) -> None:
     rest = b""
     for data in pieces:
         *whole, rest = (rest + data).split(b"\n")

@@ -8,7 +8,7 @@ from typing import BinaryIO
 
 from nonsuch import LocalError, Target
 from nonsuch.cli.terminal import warn
-from nonsuch.errors import os_errors_told, shown
+from nonsuch.errors import as_local_error, shown
 from nonsuch.search.message_input import MESSAGE_BYTES_MAX, hex_message, text_message
 from nonsuch.search.target_options import Wording, parse_target
 from nonsuch.text.encodings import decode_text
@@ -70,8 +70,8 @@ def read_message(
     if message is not None and file is not None:
         raise LocalError("give a message or --file, not both")
     if message is not None and message != "-":
-        return hex_message(message, "the message") if hexadecimal else _text_bytes(message)
-    content, source = _read_source(file)
+        return hex_message(message, "the message") if hexadecimal else _encode_argument(message)
+    content, source = _read_file_or_stdin(file)
     if not content and message is None and file is None:
         raise MessageMissing(_NO_MESSAGE + '; use "" for an empty one')
     if binary or (mail and not hexadecimal and is_mail(content)):
@@ -81,9 +81,9 @@ def read_message(
     return text_message(content, source, "--binary", is_file=file is not None)
 
 
-def _read_source(file: Path | None) -> tuple[bytes, str]:
+def _read_file_or_stdin(file: Path | None) -> tuple[bytes, str]:
     source = "standard input" if file is None else str(file)
-    with os_errors_told(f"cannot read {source}", file):
+    with as_local_error(f"cannot read {source}", file):
         if file is not None:
             with file.open("rb") as stream:
                 return _read_bounded(stream, source), source
@@ -101,7 +101,7 @@ def _read_bounded(stream: BinaryIO, source: str) -> bytes:
     return content
 
 
-def _text_bytes(message: str) -> bytes:
+def _encode_argument(message: str) -> bytes:
     """The bytes of an argument, which must be UTF-8 text."""
     content = message.encode("utf-8", "surrogateescape")
     try:

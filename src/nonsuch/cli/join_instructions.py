@@ -22,10 +22,10 @@ from nonsuch.cli.parameter_types import WITHOUT_VALUE
 from nonsuch.cli.terminal import errors, printable
 from nonsuch.cli.typer_commands import running
 from nonsuch.live.child_processes import has_parent
-from nonsuch.live.sockets.interfaces import Own, in_container, own_addresses, own_name_advice
+from nonsuch.live.sockets.interfaces import OwnIp, in_container, own_addresses, own_name_advice
 from nonsuch.protocols.tokens import key_of
 from nonsuch.system import quoting
-from nonsuch.text.addresses import ANY_ADDRESS, Place, is_loopback
+from nonsuch.text.addresses import ANY_ADDRESS, HostPort, is_loopback
 from nonsuch.text.program_name import (
     as_typed,
     option_of,
@@ -41,7 +41,7 @@ _TYPED = "  "
 """Before a command, in the lines for people."""
 
 
-class Way(NamedTuple):
+class JoinMethod(NamedTuple):
     """How others take part in what one command runs.
 
     `others` are their nodes or clients, `opening` lets them in, and `command` is what they type.
@@ -58,13 +58,13 @@ class Way(NamedTuple):
     same: tuple[str, ...] = ()
     is_secret: bool = False
     remark: str = ""
-    also: tuple[str, Way] | None = None
+    also: tuple[str, JoinMethod] | None = None
 
 
 F = TypeVar("F")
 
 
-def joined(way: Way) -> Callable[[F], F]:
+def joinable(way: JoinMethod) -> Callable[[F], F]:
     """Say how others join the node of this command. Its options are read from its context."""
 
     def mark(command: F) -> F:
@@ -74,7 +74,7 @@ def joined(way: Way) -> Callable[[F], F]:
     return mark
 
 
-class _Call(NamedTuple):
+class _ClientOptions(NamedTuple):
     """How others call a node: its host, their options, and the files that they need for these."""
 
     host: str
@@ -83,7 +83,7 @@ class _Call(NamedTuple):
     remark: str = ""
 
 
-def invite(addresses: Sequence[tuple[str, int]]) -> None:
+def print_invitation(addresses: Sequence[tuple[str, int]]) -> None:
     """Print how others take part in what the running command has opened at these addresses."""
     if is_for_people():
         for line in invitation(running.get(), addresses):
@@ -104,31 +104,31 @@ def typed_elsewhere(addresses: Sequence[tuple[str, int]]) -> str:
 
 
 def invitation(
-    context: typer.Context, addresses: Sequence[tuple[str, int]], own: Sequence[Own] | None = None
+    context: typer.Context, addresses: Sequence[tuple[str, int]], own: Sequence[OwnIp] | None = None
 ) -> list[str]:
     """The lines for people; none if the command runs nothing that others can join.
 
     `own` are the addresses of this machine, by default as the system has them.
     """
     params = context.params
-    way: Way | None = getattr(context.command.callback, "way", None)
+    way: JoinMethod | None = getattr(context.command.callback, "way", None)
     if way is None or not addresses:
         return []
     typed = params.get("host") or parse_address(str(params.get("address")), "ADDRESS").host
-    lines = _lines(way, context, str(typed), addresses, own)
+    lines = _invitation_lines(way, context, str(typed), addresses, own)
     if way.also and (address := params.get(way.also[0])):
-        name, other = way.also
-        place = parse_address(str(address), option_of(name), other.port)
-        lines += _lines(other, context, place.host, [place], own)
+        name, second = way.also
+        server = parse_address(str(address), option_of(name), second.port)
+        lines += _invitation_lines(second, context, server.host, [server], own)
     return lines
 
 
-def _lines(
-    way: Way,
+def _invitation_lines(
+    way: JoinMethod,
     context: typer.Context,
     typed: str,
     addresses: Sequence[tuple[str, int]],
-    own: Sequence[Own] | None,
+    own: Sequence[OwnIp] | None,
 ) -> list[str]:
     """The lines about these addresses, which belong to the host that a person has `typed`."""
     host = addresses[0][0]
@@ -137,25 +137,27 @@ def _lines(
     if is_loopback(host):
         return [f"nonsuch: only {way.others} on this machine can connect; {way.opening} others in"]
     if host not in ANY_ADDRESS:
-        own = [Own(host)]
+        own = [OwnIp(host)]
     elif own is None:
         own = own_addresses(host)
     if not own:
         return [f"nonsuch: {way.others} on other machines can connect once this one has a network"]
-    return _told(way, context, own, list(dict.fromkeys(port for _host, port in addresses)))
+    return _command_lines(way, context, own, list(dict.fromkeys(port for _host, port in addresses)))
 
 
-def _told(way: Way, context: typer.Context, own: Sequence[Own], ports: Sequence[int]) -> list[str]:
+def _command_lines(
+    way: JoinMethod, context: typer.Context, own: Sequence[OwnIp], ports: Sequence[int]
+) -> list[str]:
     """The command that others type, what they need for it, and remarks."""
-    call = _call(context.params, own) if way.is_secret else _Call(own[0].address)
-    place = call.host if ports[0] == way.port else str(Place(call.host, ports[0]))
+    call = _client_options(context.params, own) if way.is_secret else _ClientOptions(own[0].address)
+    address = call.host if ports[0] == way.port else str(HostPort(call.host, ports[0]))
     name = re.sub(r"[^\w-]", "-", str(context.params.get("name")))
     tcp = "tcps" if context.params.get("tls_cert") else "tcp"
     command = way.command.format(
-        place=place,
+        place=address,
         name=name,
         call=f"nc {call.host} {ports[0]}",
-        places=" ".join(str(Place(call.host, port)) for port in ports),
+        places=" ".join(str(HostPort(call.host, port)) for port in ports),
         tcp=tcp,
         program=program_elsewhere(),
     )
@@ -165,18 +167,18 @@ def _told(way: Way, context: typer.Context, own: Sequence[Own], ports: Sequence[
     remarks = [python, devices, call.remark, *address_remarks(own, ports[0])]
     return [
         f"nonsuch: {way.others} on other machines {needed}:",
-        f"{_TYPED}{' '.join([command, *call.options, *_same(way, context)])}",
+        f"{_TYPED}{' '.join([command, *call.options, *_shared_options(way, context)])}",
         *(f"nonsuch: {remark}" for remark in remarks if remark),
     ]
 
 
-def _same(way: Way, context: typer.Context) -> list[str]:
+def _shared_options(way: JoinMethod, context: typer.Context) -> list[str]:
     """The options that all nodes of a network must have in common, if this one has them."""
     typed = (name for name in way.same if is_typed(context, name))
     return [quoting.join_portable([option_of(name), str(context.params[name])]) for name in typed]
 
 
-def address_remarks(own: Sequence[Own], port: int) -> list[str]:
+def address_remarks(own: Sequence[OwnIp], port: int) -> list[str]:
     """What to know about the first of this machine's addresses before others call it."""
     remarks = []
     if in_container():
@@ -184,7 +186,7 @@ def address_remarks(own: Sequence[Own], port: int) -> list[str]:
             f"this is a container: publish port {port}, and give others the address of the machine"
             " that runs it"
         )
-    if others := [f"{each.address} ({each.interface})" for each in own[1:]]:
+    if others := [f"{ip.address} ({ip.interface})" for ip in own[1:]]:
         remarks.append(f"if {own[0].address} does not answer, try {' or '.join(others)}")
     return remarks
 
@@ -192,32 +194,32 @@ def address_remarks(own: Sequence[Own], port: int) -> list[str]:
 # Tokens and certificates.
 
 
-def _call(params: Mapping[str, object], own: Sequence[Own]) -> _Call:
+def _client_options(params: Mapping[str, object], own: Sequence[OwnIp]) -> _ClientOptions:
     """How to call a node that has a token, a certificate, both or neither."""
-    call = _Call(own[0].address)
+    call = _ClientOptions(own[0].address)
     certificate, key = params.get("tls_cert"), params.get("tls_key")
     if isinstance(certificate, Path):
-        call = _by_certificate(certificate, own, has_key=key in (None, certificate))
+        call = _tls_options(certificate, own, has_key=key in (None, certificate))
     file = params.get("token_file")
     key = key_of(read_token(file if isinstance(file, Path) else None))
     return call._replace(options=(f"--key {key}", *call.options)) if key else call
 
 
-def _by_certificate(certificate: Path, own: Sequence[Own], *, has_key: bool) -> _Call:
+def _tls_options(certificate: Path, own: Sequence[OwnIp], *, has_key: bool) -> _ClientOptions:
     """How to call a node by a name in its certificate.
 
     With `has_key` the file has the private key too, which others must not get.
     """
-    names = _names_in(certificate)
+    names = _self_signed_names(certificate)
     if names is None:
         remark = (
             f"HOST is a name in {certificate.name}; machines that do not trust this certificate"
             " need a copy of the one that has signed it, and --tls-ca COPY in place of --tls"
         )
-        return _Call("HOST", ("--tls",), remark=remark)
-    addresses = [each.address for each in own]
-    hosts = [each for each in names if not is_loopback(each) and "*" not in each]
-    host = next((each for each in (*addresses, *hosts) if each in hosts), "")
+        return _ClientOptions("HOST", ("--tls",), remark=remark)
+    addresses = [ip.address for ip in own]
+    hosts = [name for name in names if not is_loopback(name) and "*" not in name]
+    host = next((name for name in (*addresses, *hosts) if name in hosts), "")
     remark = ""
     if names and not host:
         remark = (
@@ -228,21 +230,21 @@ def _by_certificate(certificate: Path, own: Sequence[Own], *, has_key: bool) -> 
     if has_key:
         name = f"public-{name}"
         file = f"{name} (openssl x509 -in {certificate.name} -out {name})"
-    return _Call(
+    return _ClientOptions(
         host or addresses[0], (quoting.join_portable(["--tls-ca", name]),), (file,), remark
     )
 
 
-def _names_in(certificate: Path) -> list[str] | None:
+def _self_signed_names(certificate: Path) -> list[str] | None:
     """The hosts that a certificate names which has signed itself; None for every other one.
 
     Also None if it is not marked as an authority: `ssl` does not list such a certificate.
     """
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     context.load_verify_locations(certificate)
-    for each in context.get_ca_certs():
-        if each["subject"] == each["issuer"]:
-            return [str(pair[1]) for pair in each.get("subjectAltName", ())]
+    for ca in context.get_ca_certs():
+        if ca["subject"] == ca["issuer"]:
+            return [str(pair[1]) for pair in ca.get("subjectAltName", ())]
     return None
 
 
@@ -255,16 +257,16 @@ REPLACED = frozenset({"host", "insecure"})
 TOKEN_FILE = "pool.token"  # the name of the file, not a secret
 
 
-def opened(context: typer.Context, *, makes_token: bool) -> str:
+def public_command(context: typer.Context, *, makes_token: bool) -> str:
     """The command for a shell. If it neither has nor `makes_token`, a line before it makes one."""
-    words = [*quoting.split(context.command_path), *_typed(context), *OPEN]
+    words = [*quoting.split(context.command_path), *_typed_options(context), *OPEN]
     if makes_token or context.params.get("token_file") or os.environ.get(TOKEN_VARIABLE):
         return quoting.join_command(words)
     command = quoting.join_command([*words, "--token-file", TOKEN_FILE])
     return f"{program()} token {TOKEN_FILE}\n{command}"
 
 
-def _typed(context: typer.Context) -> Iterator[str]:
+def _typed_options(context: typer.Context) -> Iterator[str]:
     """The options that a person has typed, without those that are replaced.
 
     The commands with such a dashboard, `up` and `pool`, have no arguments.
@@ -280,5 +282,5 @@ def _typed(context: typer.Context) -> Iterator[str]:
         elif option in WITHOUT_VALUE and value == "":
             yield option
         else:
-            for each in value if isinstance(value, list | tuple) else (value,):
-                yield from (option, str(each))
+            for item in value if isinstance(value, list | tuple) else (value,):
+                yield from (option, str(item))

@@ -39,19 +39,19 @@ def add_nonce_text(values: dict[str, object]) -> None:
 
 def fact_logger(*, json: bool, verbose: bool = False, rare: Collection[type[Fact]] = ()) -> Logger:
     """A function that logs facts; frequent ones only if `verbose`, or if they are `rare` here."""
-    log = _for_programs if json else _for_people
+    log = _log_as_json if json else _log_as_text
 
-    def tell(fact: object) -> None:
+    def log_fact(fact: object) -> None:
         if verbose or type(fact) in rare or not (isinstance(fact, Fact) and fact.is_frequent):
             try:
                 log(fact)
             except (TypeError, ValueError):  # For example, JSON has no keys that are bytes.
                 log(text_of(fact))
 
-    return tell
+    return log_fact
 
 
-def _for_programs(fact: object) -> None:
+def _log_as_json(fact: object) -> None:
     """Write a fact as JSON. A pool does this for each of the thousands that connect at once."""
     values = values_of(fact, MICROSECONDS)
     add_nonce_text(values)
@@ -60,15 +60,15 @@ def _for_programs(fact: object) -> None:
     print(_encode(values), flush=True)
 
 
-def _for_people(fact: object) -> None:
+def _log_as_text(fact: object) -> None:
     """Write a fact as a line. In a terminal it has colours, and is above the line that changes."""
     parts = [(time.strftime("%H:%M:%S "), "dim"), (event_name(type(fact)), "bold")]
     values = values_of(fact, MILLISECONDS)
     if isinstance(fact, Fact):
         values |= fact.for_people()
     for name, value in values.items():
-        if text := _worded(value):
-            parts += [(f" {name}", "cyan"), ("=", ""), (_quoted(text), "magenta")]
+        if text := _format_value(value):
+            parts += [(f" {name}", "cyan"), ("=", ""), (_quote_if_needed(text), "magenta")]
     if errors.is_terminal:
         from rich.text import Text  # Nodes without a terminal start sooner without it.
 
@@ -77,7 +77,7 @@ def _for_people(fact: object) -> None:
         errors.print("".join(text for text, _style in parts))
 
 
-def _worded(value: object, *, is_inner: bool = False) -> str:
+def _format_value(value: object, *, is_inner: bool = False) -> str:
     """A value without the notation of Python; empty if there is nothing to say."""
     match value:
         case None:
@@ -87,15 +87,15 @@ def _worded(value: object, *, is_inner: bool = False) -> str:
         case float():
             return f"{Decimal(repr(value)):f}"
         case dict():
-            items = [f"{key}: {_worded(each, is_inner=True)}" for key, each in value.items()]
+            items = [f"{key}: {_format_value(item, is_inner=True)}" for key, item in value.items()]
         case list() | tuple():
-            items = [_worded(each, is_inner=True) for each in value]
+            items = [_format_value(item, is_inner=True) for item in value]
         case _:
             return str(value)
     return f"({', '.join(items)})" if is_inner else ", ".join(items)
 
 
-def _quoted(value: str) -> str:
+def _quote_if_needed(value: str) -> str:
     """A value of a log line. Control characters, which a peer's text can have, are replaced."""
     text = printable(value)
     if _QUOTED.isdisjoint(text):

@@ -1,9 +1,9 @@
 """`--dashboard`: a page for browsers that shows what one node knows of its network.
 
 The dashboard runs in the process of its node. It gets every fact that the node logs, and asks the
-node once a second for what it does not log (`nonsuch.web.node_reports`). It cannot stop nodes or cut
-links, as that of `nonsuch up` can: the other nodes belong to other people. With `--control` it can
-give the node work.
+node once a second for what it does not log (`nonsuch.web.node_reports`). It cannot stop nodes or
+cut links, as that of `nonsuch up` can: the other nodes belong to other people. With `--control` it
+can give the node work.
 """
 
 from __future__ import annotations
@@ -27,18 +27,18 @@ from nonsuch.cli.logs import Logger
 from nonsuch.cli.terminal import errors, printable
 from nonsuch.live.driver import Node
 from nonsuch.reporting import Fact
-from nonsuch.text.addresses import PORT_MAX, THIS_MACHINE, Place, is_loopback, own_host
+from nonsuch.text.addresses import PORT_MAX, THIS_MACHINE, HostPort, is_loopback, own_host
 from nonsuch.text.quantities import check_bounds, parse_number
 from nonsuch.web.fleet import Fleet, ProcessStarted
 from nonsuch.web.observations import observed_fact
 from nonsuch.web.rows import About
 
 if TYPE_CHECKING:
-    from nonsuch.cli.dashboards import Dashboards
+    from nonsuch.cli.dashboards import DashboardServer
     from nonsuch.web.feed import Feed
     from nonsuch.web.mining import Mining
 
-LOOK_SECONDS = 1.0
+POLL_SECONDS = 1.0
 """How often the dashboard asks its node for what it does not log."""
 
 BLOCKS_SHOWN = 100
@@ -52,12 +52,12 @@ Public = Callable[[object], Iterable[object]]
 
 B = TypeVar("B", bound=Block)
 
-FleetAt = Callable[[About, Place], Fleet]
-"""Makes the fleet of a page. The place is where this process reaches its own node."""
+FleetAt = Callable[[About, HostPort], Fleet]
+"""Makes the fleet of a page. The address is where this process reaches its own node."""
 
 
-MiningAt = Callable[[Place], "Mining | None"]
-"""Makes what lets browsers mine for the pool at this place; None for other nodes."""
+MiningAt = Callable[[HostPort], "Mining | None"]
+"""Makes what lets browsers mine for the pool at this address; None for other nodes."""
 
 
 class DashboardServed(Fact, frozen=True):
@@ -92,7 +92,7 @@ class Page(NamedTuple):
     public: Public | None = None
 
 
-class Watching:
+class NodeDashboard:
     """The dashboard of a node, if `--dashboard` asks for one; otherwise it does nothing.
 
     The node's `Service` gets `log` as its logger, and `serve` as a job. If the dashboard
@@ -106,83 +106,83 @@ class Watching:
         log: Logger,
         *,
         look: Look = lambda _now: (),
-        fleet: FleetAt = lambda about, _place: Fleet(about),
-        mining: MiningAt = lambda _place: None,
+        fleet: FleetAt = lambda about, _address: Fleet(about),
+        mining: MiningAt = lambda _address: None,
         is_optional: bool = False,
     ) -> None:
         self.log: Logger = log
-        self._tell = log
+        self._log = log
         self._page = page
         self._look = look
         self._fleet = fleet
-        self._mining = mining
+        self._new_browser_mining = mining
         self._is_optional = is_optional
-        self._opened: tuple[Feed, Dashboards] | None = None
+        self._opened: tuple[Feed, DashboardServer] | None = None
         if option is not None:
             port = parse_number(option, "--dashboard") if option else None
-            self._opened = _feed(page), _dashboards(page, port)
-            self.log = self._hear
+            self._opened = _create_feeds(page), _create_server(page, port)
+            self.log = self._log_and_observe
 
-    def _hear(self, fact: object) -> None:
-        self._tell(fact)
-        self._observe(fact)
+    def _log_and_observe(self, fact: object) -> None:
+        self._log(fact)
+        self._add_to_feed(fact)
 
     @property
     def counted(self) -> Logger | None:
         """What gets the counts of the node's hashes; None without a dashboard."""
-        return None if self._opened is None else self._observe
+        return None if self._opened is None else self._add_to_feed
 
-    def _observe(self, fact: object) -> None:
+    def _add_to_feed(self, fact: object) -> None:
         if self._opened is not None:
             feed, _dashboards = self._opened
             page, now = self._page, time.time()
             feed.observe(observed_fact(fact, page.reporter, now))
             if feed.public is not None and page.public is not None:
-                for each in page.public(fact):
-                    feed.public.observe(observed_fact(each, page.reporter, now))
+                for public in page.public(fact):
+                    feed.public.observe(observed_fact(public, page.reporter, now))
 
     async def serve(self, node: Node) -> None:
         """Serve the dashboard until the node stops. Raises `LocalError` if no port is free."""
         try:
-            await self._serve(node)
+            await self._serve_dashboard(node)
         except LocalError as error:
             if not self._is_optional:
                 raise
-            self._tell(DashboardFailed(str(error)))
+            self._log(DashboardFailed(str(error)))
 
-    async def _serve(self, node: Node) -> None:
+    async def _serve_dashboard(self, node: Node) -> None:
         if self._opened is None:
             return
         feed, dashboards = self._opened
-        for each in filter(None, (feed, feed.public)):
-            each.describe(structs.replace(each.picture.about, join=self._typed(node)))
+        for view in filter(None, (feed, feed.public)):
+            view.describe(structs.replace(view.picture.about, join=self._join_command(node)))
         host, port = node.addresses[0]
-        place = Place(own_host(host), port)
-        fleet = self._fleet(feed.picture.about, place)
-        served = await dashboards.open(feed, fleet, self._mining(place))
+        address = HostPort(own_host(host), port)
+        fleet = self._fleet(feed.picture.about, address)
+        served = await dashboards.open(feed, fleet, self._new_browser_mining(address))
         try:
             if self._page.json:
-                self._tell(DashboardServed(served.url))
+                self._log(DashboardServed(served.url))
             else:
-                dashboards.tell(served)
-            await self._look_often()
+                dashboards.announce(served)
+            await self._poll_node()
         finally:
             await served.close()
 
-    def _typed(self, node: Node) -> str:
+    def _join_command(self, node: Node) -> str:
         """What people type to take part; empty if they cannot."""
         return typed_elsewhere(node.addresses)
 
-    async def _look_often(self) -> None:
+    async def _poll_node(self) -> None:
         """Observe what the node knows whenever that has changed."""
         clock = asyncio.get_running_loop().time
-        known: dict[type, object] = {}
+        latest: dict[type, object] = {}
         while True:
             for fact in self._look(clock()):
-                if known.get(type(fact)) != fact:
-                    known[type(fact)] = fact
-                    self._observe(fact)
-            await asyncio.sleep(LOOK_SECONDS)
+                if latest.get(type(fact)) != fact:
+                    latest[type(fact)] = fact
+                    self._add_to_feed(fact)
+            await asyncio.sleep(POLL_SECONDS)
 
 
 class ChainView:
@@ -204,7 +204,7 @@ class ChainView:
         """
         first = max(tree.lowest, tree.height + 1 - BLOCKS_SHOWN)
         best = {height: tree.best(height).block for height in range(first, tree.height + 1)}
-        before, self._shown = self._shown, {height: each.id for height, each in best.items()}
+        before, self._shown = self._shown, {height: block.id for height, block in best.items()}
         for height, block in best.items():
             if before.get(height) != block.id:
                 if content is not None:
@@ -230,18 +230,18 @@ def dashboard_token(option: str | None, token_file: Path | None, *, control: boo
     return "" if option is None else read_token(token_file)
 
 
-def _feed(page: Page) -> Feed:
+def _create_feeds(page: Page) -> Feed:
     now = time.time()
     about = About(
         page.network, title=page.title, control=page.control, started=now, reporter=page.reporter
     )
-    feed = _begun(about, page.role)
+    feed = _new_feed(about, page.role)
     if page.public is not None:
-        feed.public = _begun(structs.replace(about, control=False, public=True), page.role)
+        feed.public = _new_feed(structs.replace(about, control=False, public=True), page.role)
     return feed
 
 
-def _begun(about: About, role: str) -> Feed:
+def _new_feed(about: About, role: str) -> Feed:
     from nonsuch.web.feed import Feed
     from nonsuch.web.picture import Picture
 
@@ -250,11 +250,11 @@ def _begun(about: About, role: str) -> Feed:
     return Feed(picture, clock=time.time)
 
 
-def _dashboards(page: Page, port: int | None) -> Dashboards:
-    from nonsuch.cli.dashboards import Dashboards
+def _create_server(page: Page, port: int | None) -> DashboardServer:
+    from nonsuch.cli.dashboards import DashboardServer
     from nonsuch.web.access_settings import Access
 
     import_module("nonsuch.web.server")  # This takes a second, in which no node could answer.
     host = page.host if page.token or is_loopback(page.host) else THIS_MACHINE
     access = Access(host, token=page.token, control=page.control, is_open=page.is_open)
-    return Dashboards(access, port, lambda text: errors.print(printable(text)))
+    return DashboardServer(access, port, lambda text: errors.print(printable(text)))

@@ -11,7 +11,7 @@ from dataclasses import replace
 
 from nonsuch import Alphabet, Decimal, Hex, LocalError, Mask, Proof, Puzzle
 from nonsuch.cli.inputs import parse_nonce
-from nonsuch.work.nonce import WIDTH_MAX, Written
+from nonsuch.work.nonce import WIDTH_MAX, TextEncoding
 from nonsuch.work.questions import TEMPLATE, Question
 
 _PADDED = f"0[0-9]{{1,{WIDTH_MAX - 1}}}"
@@ -20,13 +20,13 @@ SHOWN_BYTES_MAX = 30
 """What a warning shows of the text on each side of the nonce."""
 
 
-def readings(typed: str, question: Question) -> list[Proof]:
+def possible_proofs(typed: str, question: Question) -> list[Proof]:
     """The one or two proofs that this nonce may mean. If neither is valid, the first is shown."""
     puzzle, preset = question.puzzle, question.subject.preset
     if isinstance(puzzle.nonce, Alphabet | Mask):
-        return [puzzle.prove(_from_alphabet(typed, puzzle.nonce))]
+        return [puzzle.prove(_parse_alphabet_nonce(typed, puzzle.nonce))]
     if isinstance(puzzle.nonce, Hex):
-        return [puzzle.prove(_from_hex(typed.strip(), puzzle.nonce))]
+        return [puzzle.prove(_parse_hex_nonce(typed.strip(), puzzle.nonce))]
     number = puzzle.prove(parse_nonce(typed, "--nonce", puzzle.nonce.count))
     # The other networks send a nonce as a number, so they never hash leading zeros.
     is_text = preset.name == "plain" or preset is TEMPLATE or preset.document is not None
@@ -36,7 +36,7 @@ def readings(typed: str, question: Question) -> list[Proof]:
 
 
 def as_written(digits: str, puzzle: Puzzle) -> Proof:
-    """The proof that has exactly these decimal digits in the place of the nonce."""
+    """The proof that has exactly these decimal digits as its nonce."""
     if not re.fullmatch("[0-9]+", digits):
         raise LocalError(
             f"the message has the nonce {digits[:40]!r}; only decimal numbers can be checked here"
@@ -49,31 +49,31 @@ def within_message(typed: str, question: Question) -> Proof | None:
     """The proof whose whole text is the message, if that has this nonce in it already."""
     if question.subject.preset.name != "plain" or not re.fullmatch("[0-9]{1,19}", typed):
         return None
-    before, found, after = question.subject.message.partition(typed.encode())
+    before, separator, after = question.subject.message.partition(typed.encode())
     puzzle = replace(question.puzzle, prefix=before, suffix=after)
-    return as_written(typed, puzzle) if found else None
+    return as_written(typed, puzzle) if separator else None
 
 
-def doubt(typed: str, shown: Proof, proofs: list[Proof], *, is_valid: bool) -> str:
+def ambiguity_warning(typed: str, shown: Proof, proofs: list[Proof], *, is_valid: bool) -> str:
     """A warning if the user may expect another text than that of the shown proof; else empty."""
     encoding, digits = shown.puzzle.nonce, typed.strip()
-    if not isinstance(encoding, Written):
+    if not isinstance(encoding, TextEncoding):
         return ""
     if encoding.encode(shown.nonce).decode("latin-1") in (typed, digits):
         if isinstance(encoding, Alphabet | Mask) and digits.isdecimal() and not is_valid:
             return f"--nonce {digits} is read as characters, which `status` shows as `written`"
         if shown is proofs[0]:
             return ""
-        return f"--nonce {digits} is valid in {_text(shown)}, but not in {_text(proofs[0])}"
-    if len(proofs) == 1 and not _looks_copied(digits, encoding):
+        return f"--nonce {digits} is valid in {_excerpt(shown)}, but not in {_excerpt(proofs[0])}"
+    if len(proofs) == 1 and not _looks_like_characters(digits, encoding):
         return ""
-    other = f"; {_text(proofs[1])} is invalid too" if len(proofs) > 1 and not is_valid else ""
+    remark = f"; {_excerpt(proofs[1])} is invalid too" if len(proofs) > 1 and not is_valid else ""
     if isinstance(encoding, Hex) and digits.isdecimal():
-        other = f"; for hex digits, write 0x{digits}"
-    return f"--nonce {digits} is read as a number, so the hashed text is {_text(shown)}{other}"
+        remark = f"; for hex digits, write 0x{digits}"
+    return f"--nonce {digits} is read as a number, so the hashed text is {_excerpt(shown)}{remark}"
 
 
-def _looks_copied(digits: str, encoding: Written) -> bool:
+def _looks_like_characters(digits: str, encoding: TextEncoding) -> bool:
     if isinstance(encoding, Alphabet | Mask) or re.fullmatch("0[0-9]+", digits):
         return True
     if not isinstance(encoding, Hex) or not re.fullmatch("[0-9a-fA-F]+", digits):
@@ -81,22 +81,22 @@ def _looks_copied(digits: str, encoding: Written) -> bool:
     return not digits.isdecimal() or encoding.width in (None, len(digits))
 
 
-def _text(proof: Proof) -> str:
+def _excerpt(proof: Proof) -> str:
     """The hashed text around the nonce, in quotes."""
     puzzle, most = proof.puzzle, SHOWN_BYTES_MAX
     text = puzzle.prefix[-most:] + puzzle.nonce.encode(proof.nonce) + puzzle.suffix[:most]
-    before, after = ("…" * (len(each) > most) for each in (puzzle.prefix, puzzle.suffix))
+    before, after = ("…" * (len(part) > most) for part in (puzzle.prefix, puzzle.suffix))
     return repr(before + text.decode(errors="replace") + after)
 
 
-def _from_alphabet(typed: str, alphabet: Alphabet | Mask) -> int:
+def _parse_alphabet_nonce(typed: str, alphabet: Alphabet | Mask) -> int:
     """Its characters. If the alphabet has bytes that cannot be typed, also its number with 0x."""
     if typed.startswith("0x") and not re.fullmatch(b"[ -~]+", b"".join(alphabet.digits.classes)):
         return parse_nonce(typed, "--nonce", alphabet.count)
     return alphabet.decode(typed)
 
 
-def _from_hex(typed: str, encoding: Hex) -> int:
+def _parse_hex_nonce(typed: str, encoding: Hex) -> int:
     """The digits as they stand in the text, unless they are a plain decimal number."""
     width = f"{{{encoding.width}}}" if encoding.width else "+"
     is_copied = re.fullmatch(f"(?![1-9][0-9]*$)[0-9a-fA-F]{width}", typed)

@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, NamedTuple, Protocol, TypeVar, cast
 
 from nonsuch import LocalError
-from nonsuch.text.addresses import PORT_MAX, checked_host
+from nonsuch.text.addresses import PORT_MAX, validate_host
 from nonsuch.text.program_name import option_of, program
 from nonsuch.work.presets import PRESETS
 
@@ -80,30 +80,30 @@ def options_of(settings: S) -> S:
     A parameter gets the option as its default: `jobs: int = SETTINGS.jobs_max`. For mypy the option
     has the type of the field.
     """
-    return cast(S, _Options(settings))
+    return cast(S, _SettingOptions(settings))
 
 
-class _Options:
+class _SettingOptions:
     def __init__(self, settings: Settings) -> None:
         self._settings = settings
 
     def __getattr__(self, field: str) -> object:
-        setting = _declaration(type(self._settings), field)
-        return _option(setting, getattr(self._settings, field))
+        setting = _declared_setting(type(self._settings), field)
+        return _typer_option(setting, getattr(self._settings, field))
 
 
 def text_option(settings: type[Settings], field: str) -> object:
     """The option for a field that the command itself reads from text; None without the option."""
-    return _option(_declaration(settings, field))
+    return _typer_option(_declared_setting(settings, field))
 
 
-def _declaration(settings: type[Settings], field: str) -> Setting:
-    from nonsuch.settings import declared  # It imports msgspec, which `nonsuch --help` leaves out.
+def _declared_setting(settings: type[Settings], field: str) -> Setting:
+    from nonsuch.settings import declared_settings  # `nonsuch --help` does without its msgspec.
 
-    return declared(settings)[field]
+    return declared_settings(settings)[field]
 
 
-def _option(setting: Setting, default: object = ...) -> object:
+def _typer_option(setting: Setting, default: object = ...) -> object:
     import typer
 
     return typer.Option(
@@ -149,7 +149,7 @@ def port_argument(text: str) -> object:
 
 def host(text: str) -> object:
     """The option for an address to listen on."""
-    return Declared("HOST", text, ("--host",), check=checked_host)
+    return Declared("HOST", text, ("--host",), check=validate_host)
 
 
 def port(text: str, usual: str | bool = True) -> object:

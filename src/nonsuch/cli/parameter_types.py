@@ -28,7 +28,7 @@ WITHOUT_FILE = frozenset({"--resume"})
 """Options that may stand alone, or have a file as their value."""
 
 
-def completed(arguments: list[str]) -> list[str]:
+def fill_optional_values(arguments: list[str]) -> list[str]:
     """Add an empty value to each option that has none but may have one: `--dashboard=`.
 
     The next word is its value if it is a number, or for a file if it is not an option. Typer only
@@ -36,25 +36,25 @@ def completed(arguments: list[str]) -> list[str]:
     """
     end = arguments.index("--") if "--" in arguments else len(arguments)
     whole = [
-        f"{word}=" if _stands_alone(word, after) else word
+        f"{word}=" if _lacks_optional_value(word, after) else word
         for word, after in pairwise([*arguments[:end], ""])
     ]
     return whole + arguments[end:]
 
 
-def _stands_alone(word: str, after: str) -> bool:
+def _lacks_optional_value(word: str, after: str) -> bool:
     if word in WITHOUT_FILE:
         return after[:1] in ("", "-")
     return word in WITHOUT_VALUE and not usage_hints.is_number(after)
 
 
-def read(value: object, name: str, declared: Declared, kind: object) -> object:
+def parse_value(value: object, name: str, declared: Declared, kind: object) -> object:
     """Read a value that was typed, as a parameter of this type has it. Other values are defaults.
 
     Raises `LocalError` for an invalid number or name.
     """
     if isinstance(value, list | tuple):
-        return [read(word, name, declared, str) for word in value]
+        return [parse_value(word, name, declared, str) for word in value]
     if not isinstance(value, str):
         return value
     kinds = get_args(kind) or (kind,)
@@ -68,16 +68,16 @@ def read(value: object, name: str, declared: Declared, kind: object) -> object:
             )
         return number
     if Path in kinds:
-        return Path(_expanded(value))
-    return _expanded(value) if declared.metavar in FILE_METAVARS else _text(value)
+        return Path(_expand_home(value))
+    return _expand_home(value) if declared.metavar in FILE_METAVARS else _decode_argument(value)
 
 
-def _text(value: str) -> str:
+def _decode_argument(value: str) -> str:
     """The bytes that were typed, read as UTF-8 in any locale; invalid bytes become surrogates."""
     return os.fsencode(value).decode("utf-8", "surrogateescape")
 
 
-def _expanded(name: str) -> str:
+def _expand_home(name: str) -> str:
     """The name of a file or ledger, with the user's folder in place of `~`.
 
     No shell expands it in `--journal=~/x`.

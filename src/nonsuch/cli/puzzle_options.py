@@ -12,7 +12,7 @@ from typing import NamedTuple
 from nonsuch import Alphabet, Hex, LocalError, Mask, Proof, Puzzle
 from nonsuch.cli.inputs import FLAGS, parse_nonce, read_message
 from nonsuch.cli.terminal import printable, printable_json, warn
-from nonsuch.search.target_options import Wanted as Wanted
+from nonsuch.search.target_options import TargetOptions as TargetOptions
 from nonsuch.search.target_options import hex_digits
 from nonsuch.text.formatting import format_characters
 from nonsuch.work import bitcoin_header
@@ -50,37 +50,39 @@ def read_subject(
     return Subject(TEMPLATE, read_message(typed, file, hexadecimal=False, binary=binary), function)
 
 
-class Task(NamedTuple):
+class PuzzleTask(NamedTuple):
     """A question, the options that asked it, and the number of `proofs` of --count."""
 
     question: Question
-    wanted: Wanted
+    wanted: TargetOptions
     proofs: int | None = None
 
     @classmethod
     def to_search(
         cls,
         subject: Subject,
-        wanted: Wanted,
+        wanted: TargetOptions,
         start: str | None,
         upto: str | None,
         count: int | None,
-    ) -> Task:
+    ) -> PuzzleTask:
         """The task of `solve` and `submit`. With --upto alone, the lowest hash is wanted."""
-        from nonsuch.search.arguments import begun
+        from nonsuch.search.arguments import with_stamp_fields
 
-        subject = begun(subject)
+        subject = with_stamp_fields(subject)
         nonces = subject.puzzle.nonce.count
         first = None if start is None else parse_nonce(start, "--start", nonces)
         stop = None if upto is None else parse_nonce(upto, "--upto", nonces) + 1
         question = wanted.ask(subject, first, stop, FLAGS, has_count=count is not None)
-        return cls(_warned(question), wanted, count)
+        return cls(_with_warnings_printed(question), wanted, count)
 
     @classmethod
-    def to_verify(cls, subject: Subject, wanted: Wanted, *, commits: bool = True) -> Task:
+    def to_verify(
+        cls, subject: Subject, wanted: TargetOptions, *, commits: bool = True
+    ) -> PuzzleTask:
         """The task of `verify`. A nonce outside `question.nonces` is invalid."""
         question = subject.ask(wanted.read(subject, FLAGS) or subject.target, commits=commits)
-        return cls(_warned(question), wanted)
+        return cls(_with_warnings_printed(question), wanted)
 
     @property
     def puzzle(self) -> Puzzle:
@@ -115,7 +117,7 @@ class Task(NamedTuple):
     def field_lines(self, nonce: int) -> list[str]:
         """The lines that show a block's header field by field; empty for other subjects."""
         is_block = self.question.subject.preset.takes_blocks
-        return bitcoin_header.lines_of(self.puzzle.preimage(nonce)) if is_block else []
+        return bitcoin_header.format_fields(self.puzzle.preimage(nonce)) if is_block else []
 
     def hash_lines(self, hexdigest: str | None, block: str | None) -> list[str]:
         """The lines that show a hash, and the id of its block."""
@@ -149,21 +151,21 @@ class Task(NamedTuple):
         return [] if text is None else [f"text     {escaped(text)}"]
 
 
-class Typed(NamedTuple):
+class TypedQuestion(NamedTuple):
     """A question of `solve` as it was typed: a stamp does not have its random field yet."""
 
     subject: Subject
-    wanted: Wanted
+    wanted: TargetOptions
     start: str | None
     upto: str | None
     proofs: int | None
 
-    def task(self) -> Task:
+    def task(self) -> PuzzleTask:
         """Read it. Raises `LocalError`."""
-        return Task.to_search(*self)
+        return PuzzleTask.to_search(*self)
 
 
-def _warned(question: Question) -> Question:
+def _with_warnings_printed(question: Question) -> Question:
     if question.too_many_zeros:  # Python's functions only warn: programs rely on their result.
         raise LocalError(question.too_many_zeros)
     for text in question.warnings():

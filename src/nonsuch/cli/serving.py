@@ -1,7 +1,7 @@
 """How a command runs a node: its journal, connections and engine, the jobs beside it, and its end.
 
 A command makes a core, and passes it to a `Service` with its ports, its engine and its jobs. The
-service logs the addresses of the node, tells people how others can join, then starts the jobs, and
+service logs the addresses of the node, prints how others can join, then starts the jobs, and
 stops at a signal.
 """
 
@@ -19,15 +19,15 @@ from typing import TYPE_CHECKING, Protocol, TypeVar
 
 from nonsuch.cli.access import parse_address
 from nonsuch.cli.facts import ConnectionsLimited, Listening, MetricsServed, Stopped
-from nonsuch.cli.join_instructions import invite
+from nonsuch.cli.join_instructions import print_invitation
 from nonsuch.cli.logs import Logger, fact_logger
 from nonsuch.cli.terminal import is_shown_live, live_line
 from nonsuch.errors import LocalError
 from nonsuch.live.driver import Node
-from nonsuch.live.journal import Journal, JournalUsed, JournalWithoutLocks
+from nonsuch.live.journal import Journal, JournalInUse, JournalWithoutLocks
 from nonsuch.live.run import run
 from nonsuch.live.search_effects import Searching as Searching
-from nonsuch.live.search_effects import tell_capacity as tell_capacity
+from nonsuch.live.search_effects import send_capacity as send_capacity
 from nonsuch.live.tcp import Address, Listener, reason_of
 from nonsuch.live.udp import Datagrams
 from nonsuch.node import LOCAL, Clock, Core, Received
@@ -38,10 +38,10 @@ from nonsuch.system.clock import monotonic
 from nonsuch.system.durable_files import state_folder
 from nonsuch.system.open_files import files_advice, open_files_max
 from nonsuch.tally import COUNT_VARIABLE
-from nonsuch.text.addresses import Place
+from nonsuch.text.addresses import HostPort
 
 if TYPE_CHECKING:
-    from nonsuch.cli.node_dashboard import Watching
+    from nonsuch.cli.node_dashboard import NodeDashboard
 
 NAME_CHARACTERS_MAX = 64
 
@@ -97,7 +97,7 @@ class Service:
         core: Core,
         log: Logger,
         *jobs: Job,
-        watching: Watching | None = None,
+        watching: NodeDashboard | None = None,
         started: Callable[[Node], None] | None = None,
         listeners: Iterable[Listener] = (),
         dial: Address | Mapping[str, Address] | None = None,
@@ -111,10 +111,10 @@ class Service:
         self._log = log
         self._observe = log if watching is None else watching.log
         self._jobs = jobs if watching is None else (watching.serve, *jobs)
-        self._started = started or self._tell_addresses
+        self._started = started or self._log_addresses
         self._invites = False
-        self._reached: asyncio.Queue[Node] = asyncio.Queue(1)
-        self._make: Callable[[], Node] = lambda: Node(
+        self._ready_node: asyncio.Queue[Node] = asyncio.Queue(1)
+        self._make_node: Callable[[], Node] = lambda: Node(
             core,
             listeners=listeners,
             dial=dial,
@@ -124,8 +124,8 @@ class Service:
             engine=engine,
             observe=self._observe,
             local=local,
-            ready=self._ready,
-            counted=_counted(watching),
+            ready=self._on_ready,
+            counted=_hash_count_logger(watching),
         )
 
     def run(self, *, crowd: bool = False, refused: str = "") -> int:
@@ -139,7 +139,7 @@ class Service:
             `failure`: the reason why another node has refused this one.
         """
         self._invites = True
-        run(self._make, self._do_jobs, crowd=crowd)
+        run(self._make_node, self._run_jobs, crowd=crowd)
         self._log(Stopped())
         if (why := getattr(self._core, "failure", None)) is not None:
             raise LocalError(f"{refused}: {why}")
@@ -147,32 +147,32 @@ class Service:
 
     async def run_beside(self, _node: Node) -> None:
         """Run as a job of another service, until that one stops."""
-        await _side_by_side(self._make().run(), self._do_jobs())
+        await _run_concurrently(self._make_node().run(), self._run_jobs())
 
-    def _tell_addresses(self, node: Node) -> None:
+    def _log_addresses(self, node: Node) -> None:
         for host, port in node.addresses:
-            self._observe(Listening(str(Place(host, port))))
+            self._observe(Listening(str(HostPort(host, port))))
 
-    def _ready(self, node: Node) -> None:
+    def _on_ready(self, node: Node) -> None:
         self._started(node)
         if self._invites:
-            invite(node.addresses)
-        self._reached.put_nowait(node)
+            print_invitation(node.addresses)
+        self._ready_node.put_nowait(node)
 
-    async def _do_jobs(self) -> None:
+    async def _run_jobs(self) -> None:
         """Run the jobs until the node stops, even if all of them end before."""
-        node = await self._reached.get()
-        await _side_by_side(asyncio.Event().wait(), *(job(node) for job in self._jobs))
+        node = await self._ready_node.get()
+        await _run_concurrently(asyncio.Event().wait(), *(job(node) for job in self._jobs))
 
 
-def _counted(watching: Watching | None) -> Logger | None:
+def _hash_count_logger(watching: NodeDashboard | None) -> Logger | None:
     """What gets the counts of a node's hashes: the dashboard of `nonsuch up`, or its own."""
     if os.environ.get(COUNT_VARIABLE):
         return fact_logger(json=True)
     return None if watching is None else watching.counted
 
 
-async def _side_by_side(*works: Awaitable[object]) -> None:
+async def _run_concurrently(*works: Awaitable[object]) -> None:
     """Run all of these until one raises or this is cancelled; then stop and await the others.
 
     Each is cancelled only once: a second time would interrupt its cleaning up.
@@ -197,14 +197,14 @@ def origin_seconds() -> float:
     return time.time() - monotonic()
 
 
-async def tell_time(node: Node) -> None:
+async def send_time(node: Node) -> None:
     """Send a core the time, which it writes into its records: it has no clock."""
     while True:
         node.deliver((Received(LOCAL, Clock(time.time())),))
         await asyncio.sleep(CLOCK_SECONDS)
 
 
-def show(
+def display_job(
     draw: Callable[[float], Picture],
     shown: Callable[[], AbstractContextManager[Callable[[Picture], None]]],
 ) -> Job:
@@ -236,22 +236,22 @@ def serve_metrics(
     `statistics` returns those of the core at a time of the event loop, and `report` what it knows
     of an address, for JSON. Raises `LocalError` if the option is not an address.
     """
-    place = None if option is None else _metrics_place(option)
+    endpoint = None if option is None else _parse_metrics_address(option)
 
     async def serve(_node: Node) -> None:
-        if place is None:
+        if endpoint is None:
             return
-        from nonsuch.web.metrics import served  # It imports an HTTP server.
+        from nonsuch.web.metrics import serve_metrics  # It imports an HTTP server.
 
         clock = asyncio.get_running_loop().time
         try:
             about = None if report is None else lambda address: report(clock(), address)
-            server = await served(lambda: statistics(clock()), *place, about)
+            server = await serve_metrics(lambda: statistics(clock()), *endpoint, about)
         except OSError as error:
             raise LocalError(
-                f"cannot serve metrics on {place}: {reason_of(error)}; choose another port"
+                f"cannot serve metrics on {endpoint}: {reason_of(error)}; choose another port"
             ) from None
-        log(MetricsServed(f"http://{Place(*server.address)}/metrics"))
+        log(MetricsServed(f"http://{HostPort(*server.address)}/metrics"))
         try:
             await asyncio.Event().wait()
         finally:
@@ -260,14 +260,14 @@ def serve_metrics(
     return serve
 
 
-def _metrics_place(option: str) -> Place:
+def _parse_metrics_address(option: str) -> HostPort:
     """Read `[HOST:]PORT`. A port alone is one of this machine's loopback address; 0 is any."""
     if option.strip() == "0":
-        return Place("127.0.0.1", 0)
+        return HostPort("127.0.0.1", 0)
     return parse_address(option, "--metrics", METRICS_PORT)
 
 
-def is_news(connections: int, wanted: int) -> bool:
+def is_limit_notable(connections: int, wanted: int) -> bool:
     """Whether to log that the system allows only this many of the connections wanted."""
     return connections < min(wanted, MANY) or wanted >= 2 * connections
 
@@ -282,7 +282,7 @@ def connections_possible(wanted: int, log: Logger) -> int:
     if files is None or files >= wanted + OTHER_FILES:
         return wanted
     connections = max(1, files - OTHER_FILES)
-    if is_news(connections, wanted):
+    if is_limit_notable(connections, wanted):
         log(ConnectionsLimited(connections, wanted, files_advice()))
     return connections
 
@@ -321,7 +321,7 @@ def open_journal(
         return None
     try:
         return Journal(path, records.encode_record, records.decode_record, owner)
-    except JournalUsed:
+    except JournalInUse:
         if option is not None:
             raise
         # Only a second node with the same names finds the usual journal in use.
@@ -333,9 +333,6 @@ def open_journal(
         if option is not None:
             raise
         raise LocalError(f"{error}, and name it in the variable XDG_STATE_HOME") from None
-
-
-# The engine.
 
 
 def opened_engine(

@@ -10,11 +10,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from typing import TYPE_CHECKING
 
-from nonsuch.system.console import (
-    has_few_symbols,
-    is_in_background,
-    may_be_recoded,
-)
+from nonsuch.system.console import has_few_symbols, is_in_background, may_be_recoded
 from nonsuch.text.encodings import escape_controls, json_escapes
 from nonsuch.text.encodings import printable as printable
 from nonsuch.text.streams import errors as errors
@@ -24,10 +20,10 @@ if TYPE_CHECKING:
     from rich.console import RenderableType
 
 
-def print_result(result: object, tell: Callable[[], None], *, json: bool) -> None:
-    """Print what a command has found: as one JSON object, or for people, which `tell` does."""
+def print_result(result: object, print_text: Callable[[], None], *, json: bool) -> None:
+    """Print what a command has found: as one JSON object, or for people with `print_text`."""
     if not json:
-        tell()
+        print_text()
         return
     from msgspec.json import encode
 
@@ -56,7 +52,7 @@ def printable_json(text: str) -> str:
     """
     encoding = codecs.lookup(getattr(sys.stdout, "encoding", None) or "utf-8").name
     if encoding != "utf-8" or may_be_recoded(sys.stdout):
-        text = re.sub(r"[^\x00-\x7f]+", lambda found: json_escapes(found[0]), text)
+        text = re.sub(r"[^\x00-\x7f]+", lambda match: json_escapes(match[0]), text)
     return escape_controls(text)
 
 
@@ -68,13 +64,13 @@ def escape_unwritable() -> None:
 
     Otherwise a "€" in a help text or in a client's message would raise in a Latin-1 locale.
     """
-    codecs.register_error(_ESCAPE, _escaped)
+    codecs.register_error(_ESCAPE, _escape_unencodable)
     for stream in (sys.stdout, sys.stderr):
         if isinstance(stream, io.TextIOWrapper):
             stream.reconfigure(errors=_ESCAPE)
 
 
-def _escaped(error: UnicodeError) -> tuple[str, int]:
+def _escape_unencodable(error: UnicodeError) -> tuple[str, int]:
     """Escape as JSON does, so that JSON stays valid."""
     assert isinstance(error, UnicodeEncodeError)
     return json_escapes(error.object[error.start : error.end]), error.end

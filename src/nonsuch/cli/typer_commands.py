@@ -1,8 +1,8 @@
 """Commands as Typer parses them: with their values, their misplaced words, and their help.
 
-The type of a function's parameter says how its value is read (`parameter_types.py`). Typer's own readers
-would refuse `--port 7,270` in other words than `--upto 7,270`, and import pydantic, which takes
-longer than a short search. Typer imports it even for a text, or for a `parser` of our own.
+The type of a function's parameter says how its value is read (`parameter_types.py`). Typer's own
+readers would refuse `--port 7,270` in other words than `--upto 7,270`, and import pydantic, which
+takes longer than a short search. Typer imports it even for a text, or for a `parser` of our own.
 
 So this file, and no other, uses the classes of commands and parameters that Typer does not
 document. pyproject.toml has an upper bound for its version.
@@ -30,7 +30,7 @@ from nonsuch.cli.options import Context, Declared, refuse_stray
 running: ContextVar[typer.Context] = ContextVar("running")
 """The command that runs, with its parameters."""
 
-Ending = Callable[[Sequence[str]], str]
+Epilog = Callable[[Sequence[str]], str]
 """Makes the end of a command's help from its arguments."""
 
 
@@ -44,7 +44,7 @@ class _Parameter(Protocol):
     param_type_name: str
 
 
-class Reading(TyperCommand):
+class BaseCommand(TyperCommand):
     """A command whose arguments are read by this file.
 
     Typer does not publish the class of `ctx` either; it has all that `typer.Context` has.
@@ -55,25 +55,25 @@ class Reading(TyperCommand):
         kinds = get_type_hints(inspect.unwrap(self.callback)) if self.callback else {}
         names = {parameter.name for parameter in self.params}
         try:
-            given, ctx.args, typed = self.make_parser(ctx).parse_args(args)
+            values, ctx.args, typed = self.make_parser(ctx).parse_args(args)
         except typer.TyperException as error:
             unknown = getattr(error, "option_name", "") if hasattr(error, "possibilities") else ""
             if advice := usage_hints.advice_on_option(unknown, names):
                 raise LocalError(f"No such option: {unknown[:40]}: {advice}") from None
             raise
-        _take_words(ctx, given, names)
+        _assign_extra_words(ctx, values, names)
         parameters = dict.fromkeys([*typed, *self.get_params(ctx)])
-        for each in sorted(parameters, key=lambda each: not each.is_eager):
-            value, source = each.consume_value(ctx, given)
-            if each.required and each.value_is_missing(value):
-                each.handle_parse_result(ctx, given, ctx.args)  # It raises Typer's error.
+        for option in sorted(parameters, key=lambda option: not option.is_eager):
+            value, source = option.consume_value(ctx, values)
+            if option.required and option.value_is_missing(value):
+                option.handle_parse_result(ctx, values, ctx.args)  # It raises Typer's error.
                 continue
-            ctx.set_parameter_source(each.name, source)
-            value = _read(value, cast(_Parameter, each), kinds.get(each.name))
-            if each.callback is not None:
-                value = each.callback(ctx, each, value)
-            if each.expose_value:
-                ctx.params[each.name] = value
+            ctx.set_parameter_source(option.name, source)
+            value = _parse_parameter(value, cast(_Parameter, option), kinds.get(option.name))
+            if option.callback is not None:
+                value = option.callback(ctx, option, value)
+            if option.expose_value:
+                ctx.params[option.name] = value
         return ctx.args
 
     def invoke(self, ctx: typer.Context) -> object:  # type: ignore[override]
@@ -81,7 +81,7 @@ class Reading(TyperCommand):
         if ctx.invoked_subcommand is not None:
             refuse_stray(ctx)
             return 0
-        _check_words(ctx)
+        _refuse_extra_words(ctx)
         check_threads(ctx.params.get("threads"))
         before = running.set(ctx)
         try:
@@ -98,13 +98,13 @@ class _Formatter(Protocol):
     def write_dl(self, rows: Sequence[tuple[str, str]]) -> None: ...
 
 
-def _write_parameters(command: Reading, context: typer.Context, formatter: _Formatter) -> None:
+def _write_parameters(command: BaseCommand, context: typer.Context, formatter: _Formatter) -> None:
     lists: dict[str, list[tuple[str, str]]] = {"Arguments": [], "Options": []}
-    for each in command.get_params(context):
-        if (row := each.get_help_record(context)) is None:
+    for parameter in command.get_params(context):
+        if (row := parameter.get_help_record(context)) is None:
             continue
-        if each.param_type_name == "argument":
-            lists["Arguments"].append((f"{each.metavar}", row[1]))
+        if parameter.param_type_name == "argument":
+            lists["Arguments"].append((f"{parameter.metavar}", row[1]))
         else:
             lists["Options"].append(row)
     for title, rows in lists.items():
@@ -113,13 +113,13 @@ def _write_parameters(command: Reading, context: typer.Context, formatter: _Form
                 formatter.write_dl(rows)
 
 
-class _Single(Reading):
+class _LeafCommand(BaseCommand):
     """A command without others below it. Its help shows an argument by its name: `POOL`.
 
     Typer would write `{POOL}` and `POOL <str>`.
     """
 
-    ending: Ending | None = None
+    ending: Epilog | None = None
 
     def parse_args(self, ctx: typer.Context, args: list[str]) -> list[str]:  # type: ignore[override]
         """Parse the arguments. The end of the help takes time, so it is made only for the help."""
@@ -129,8 +129,8 @@ class _Single(Reading):
 
     def collect_usage_pieces(self, ctx: object) -> list[str]:
         """What follows the name of the command in the first line of the help."""
-        arguments = [each for each in self.params if each.param_type_name == "argument"]
-        names = (f"{each.metavar}" if each.required else f"[{each.metavar}]" for each in arguments)
+        arguments = [param for param in self.params if param.param_type_name == "argument"]
+        names = (f"{arg.metavar}" if arg.required else f"[{arg.metavar}]" for arg in arguments)
         return ["[OPTIONS]", *names]
 
     def format_options(self, ctx: typer.Context, formatter: _Formatter) -> None:  # type: ignore[override]
@@ -143,12 +143,12 @@ class Listed(Protocol):
 
     sections: dict[str, dict[str, str]]
 
-    def __getitem__(self, name: str) -> Reading: ...
+    def __getitem__(self, name: str) -> BaseCommand: ...
 
     def __iter__(self) -> Iterator[str]: ...
 
 
-class Group(TyperGroup, Reading):
+class Group(TyperGroup, BaseCommand):
     """`nonsuch`, or a command that has others below it."""
 
     commands: Listed  # type: ignore[assignment]
@@ -189,51 +189,50 @@ def typer_of(name: str, text: str, kind: type[Group] = Group) -> typer.Typer:
     )
 
 
-def group_of(name: str, text: str, function: FunctionType, below: Listed) -> Reading:
+def group_of(name: str, text: str, function: FunctionType, below: Listed) -> BaseCommand:
     """The command of a function, with other commands `below` it."""
     commands = typer_of(name, text)
-    commands.callback()(_for_typer(function))
-    made = get_command(commands)
-    assert isinstance(made, Group)
-    made.commands = below
-    return made
+    commands.callback()(_wrap_for_typer(function))
+    command = get_command(commands)
+    assert isinstance(command, Group)
+    command.commands = below
+    return command
 
 
 def command_of(
-    name: str, text: str, function: FunctionType, ending: Ending | None, *, takes_unknown: bool
-) -> Reading:
+    name: str, text: str, function: FunctionType, ending: Epilog | None, *, takes_unknown: bool
+) -> BaseCommand:
     """The command of a function. If it `takes_unknown` options, they are in `Context.args`."""
     commands = typer_of(name, text)
-    commands.command(name, cls=_Single, help=text)(_for_typer(function))
-    made = get_command(commands)
-    assert isinstance(made, _Single)
-    made.ignore_unknown_options, made.ending = takes_unknown, ending
-    return made
+    commands.command(name, cls=_LeafCommand, help=text)(_wrap_for_typer(function))
+    command = get_command(commands)
+    assert isinstance(command, _LeafCommand)
+    command.ignore_unknown_options, command.ending = takes_unknown, ending
+    return command
 
 
-def _take_words(context: typer.Context, given: dict[str, object], names: set[str]) -> None:
+def _assign_extra_words(context: typer.Context, values: dict[str, object], names: set[str]) -> None:
     """Give a word that is left over to the option that it must be meant for.
 
-    If an option has the text, the word in the place of the message is left over too.
+    If an option has the text, the word in the position of the message is left over too.
     """
-    has_text = not given.keys().isdisjoint(("template", "file"))
-    message = given.get("message")
+    has_text = not values.keys().isdisjoint(("template", "file"))
+    message = values.get("message")
     words = [message, *context.args] if has_text and isinstance(message, str) else context.args
-    if name := usage_hints.meant_parameter(f"{context.info_name}", words, names - given.keys()):
-        given[name], context.args = words[0], []
+    if name := usage_hints.meant_parameter(f"{context.info_name}", words, names - values.keys()):
+        values[name], context.args = words[0], []
         if has_text:
-            given.pop("message", None)
+            values.pop("message", None)
 
 
-def _check_words(context: typer.Context) -> None:
-    """Raise `LocalError` for arguments that the command does not take."""
+def _refuse_extra_words(context: typer.Context) -> None:
     if context.args and not context.ignore_unknown_options:
         advice = usage_hints.advice_on_words(context.args, context.params)
         advice = advice or f"see {context.command_path} --help"
         raise LocalError(f"extra argument {' '.join(context.args)[:80]!r}: {advice}")
 
 
-def _read(value: object, parameter: _Parameter, kind: object) -> object:
+def _parse_parameter(value: object, parameter: _Parameter, kind: object) -> object:
     """A plug-in may have declared the parameter with Typer itself."""
     declared = Declared(
         metavar=parameter.metavar,
@@ -241,10 +240,10 @@ def _read(value: object, parameter: _Parameter, kind: object) -> object:
         most=parameter.max,
         is_argument=parameter.param_type_name != "option",
     )
-    return parameter_types.read(value, parameter.name, declared, kind)
+    return parameter_types.parse_value(value, parameter.name, declared, kind)
 
 
-def _for_typer(function: FunctionType) -> FunctionType:
+def _wrap_for_typer(function: FunctionType) -> FunctionType:
     """The same function, with Typer's classes in its annotations."""
 
     @functools.wraps(function)
@@ -252,7 +251,7 @@ def _for_typer(function: FunctionType) -> FunctionType:
         return function(**arguments)
 
     hints, signature = get_type_hints(function, include_extras=True), inspect.signature(function)
-    command.__annotations__ = {name: _annotation(hint) for name, hint in hints.items()}
+    command.__annotations__ = {name: _typer_annotation(hint) for name, hint in hints.items()}
     # Some versions of Typer read the signature, which would be that of the wrapped function.
     parameters = [
         parameter.replace(annotation=command.__annotations__.get(name, parameter.empty))
@@ -262,14 +261,15 @@ def _for_typer(function: FunctionType) -> FunctionType:
     return cast(FunctionType, command)
 
 
-def _annotation(hint: object) -> object:
+def _typer_annotation(hint: object) -> object:
     if get_origin(hint) is not Annotated:
         return typer.Context if hint is Context else hint
     kind, *marks = get_args(hint)
-    return Annotated[kind, *(_info(mark) if isinstance(mark, Declared) else mark for mark in marks)]
+    marks = [_typer_parameter(mark) if isinstance(mark, Declared) else mark for mark in marks]
+    return Annotated[kind, *marks]
 
 
-def _info(declared: Declared) -> object:
+def _typer_parameter(declared: Declared) -> object:
     return (typer.Argument if declared.is_argument else typer.Option)(
         *declared.flags,
         metavar=declared.metavar,

@@ -49,7 +49,7 @@ def is_number(word: str) -> bool:
     return whole_numeral(word) is not None
 
 
-def _is_function(word: str) -> bool:
+def _is_hash_function(word: str) -> bool:
     try:
         hash_function(word)
     except LocalError:
@@ -61,8 +61,8 @@ _WITHOUT_OPTION: Mapping[str, Mapping[str, Callable[[str], bool]]] = {
     "verify": {"nonce": is_number},
     "up": {"network": lambda word: not is_number(word)},
     "simulate": {"network": lambda word: not is_number(word)},
-    "bench": {"preset": PRESETS.__contains__, "function": _is_function},
-    "info": {"function": _is_function},
+    "bench": {"preset": PRESETS.__contains__, "function": _is_hash_function},
+    "info": {"function": _is_hash_function},
 }
 """For each command, the parameters whose option may be left out, and their words."""
 

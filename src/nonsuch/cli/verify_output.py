@@ -8,7 +8,7 @@ from typing import NamedTuple
 import msgspec
 
 from nonsuch import LocalError, Proof
-from nonsuch.cli.puzzle_options import Task, Wanted
+from nonsuch.cli.puzzle_options import PuzzleTask, TargetOptions
 from nonsuch.cli.terminal import printable
 from nonsuch.search.target_options import hex_digits
 from nonsuch.work import bitcoin_header
@@ -38,7 +38,7 @@ class FieldReport(msgspec.Struct):
     value: int | str
 
 
-class Report(msgspec.Struct, omit_defaults=True):
+class VerifyReport(msgspec.Struct, omit_defaults=True):
     """The output of `--json`. `nonce_text` is for programs that would round the number.
 
     The counter of a stamp is any text, so it is only in `nonce_text`. If a mail has several stamps,
@@ -61,33 +61,33 @@ class Report(msgspec.Struct, omit_defaults=True):
     id: str | None = None
     fields: list[FieldReport] | None = None
     stamp: StampReport | None = None
-    stamps: list[Report] | None = None
+    stamps: list[VerifyReport] | None = None
     cause: str | None = None
 
 
-class Verdict(NamedTuple):
+class ProofVerdict(NamedTuple):
     """The report on a proof. `claimed` is the hash that it should have, in lower case."""
 
-    task: Task
+    task: PuzzleTask
     proof: Proof
     claimed: str | None
-    report: Report
+    report: VerifyReport
 
     @classmethod
-    def of(cls, task: Task, proof: Proof, claimed: str | None) -> Verdict:
+    def of(cls, task: PuzzleTask, proof: Proof, claimed: str | None) -> ProofVerdict:
         """Compare the proof with the claimed hash, and with the target of the task."""
-        claimed = None if claimed is None else _digits(claimed, proof)
-        verdict = cls(task, proof, claimed, _report(task, proof, claimed))
+        claimed = None if claimed is None else _parse_claimed_hash(claimed, proof)
+        verdict = cls(task, proof, claimed, _build_report(task, proof, claimed))
         if not verdict.report.valid:
-            verdict.report.cause = verdict._cause()
+            verdict.report.cause = verdict._diagnose_failure()
         return verdict
 
     def refuse(self) -> None:
         """Say that the work does not count, whatever its hash is."""
         self.report.meets_target = self.report.valid = False
-        self.report.cause = self._cause()
+        self.report.cause = self._diagnose_failure()
 
-    def _cause(self) -> str | None:
+    def _diagnose_failure(self) -> str | None:
         task, proof, claimed, report = self
         subject, target = task.question.subject, task.question.target
         if proof.nonce < (first := subject.preset.first_nonce):
@@ -96,7 +96,7 @@ class Verdict(NamedTuple):
             return why
         if report.meets_target is not False:
             return None
-        is_of_bits = subject.preset.takes_blocks and task.wanted == Wanted()
+        is_of_bits = subject.preset.takes_blocks and task.wanted == TargetOptions()
         return cause_of_work(subject, proof, None if is_of_bits else target)
 
     def lines(self) -> list[str]:
@@ -127,7 +127,7 @@ class Verdict(NamedTuple):
         return _OF_BLOCK if report.fields and report.valid else ""
 
 
-def _digits(claimed: str, proof: Proof) -> str:
+def _parse_claimed_hash(claimed: str, proof: Proof) -> str:
     digits, function = hex_digits(claimed), proof.puzzle.function
     if not re.fullmatch(f"[0-9a-f]{{{2 * function.size}}}", digits):
         raise LocalError(
@@ -137,12 +137,12 @@ def _digits(claimed: str, proof: Proof) -> str:
     return digits
 
 
-def _report(task: Task, proof: Proof, claimed: str | None) -> Report:
+def _build_report(task: PuzzleTask, proof: Proof, claimed: str | None) -> VerifyReport:
     question = task.question
     target, block = question.target, question.id(proof)
     matches = None if claimed is None else claimed in (proof.hexdigest, block)
     meets = None if target is None else task.admits(proof)
-    return Report(
+    return VerifyReport(
         nonce=proof.nonce,
         nonce_text=str(proof.nonce),
         hash=proof.hexdigest,
@@ -156,15 +156,15 @@ def _report(task: Task, proof: Proof, claimed: str | None) -> Report:
         characters=task.characters(proof.nonce),
         function=task.function,
         id=block,
-        fields=_fields(proof) if question.subject.preset.takes_blocks else None,
+        fields=_header_fields(proof) if question.subject.preset.takes_blocks else None,
     )
 
 
-def _fields(proof: Proof) -> list[FieldReport]:
+def _header_fields(proof: Proof) -> list[FieldReport]:
     header = proof.puzzle.preimage(proof.nonce)
     return [
-        FieldReport(each.keys[0], header[each.place].hex(), bitcoin_header.value_of(each, header))
-        for each in bitcoin_header.FIELDS
+        FieldReport(field.keys[0], header[field.span].hex(), bitcoin_header.value_of(field, header))
+        for field in bitcoin_header.FIELDS
     ]
 
 

@@ -37,13 +37,13 @@ from nonsuch.live.run import run
 from nonsuch.live.udp import Datagrams
 from nonsuch.networks.gossip import messages
 from nonsuch.networks.gossip.cli.blocktree import draw_tree
-from nonsuch.networks.gossip.messages import NONCE_SIZE, ROOT, Announcement
+from nonsuch.networks.gossip.messages import NONCE_SIZE, ROOT, Announcement, GossipBlock
 from nonsuch.networks.gossip.miner import Miner as Core
 from nonsuch.networks.gossip.settings import FIRST_NONCE_MAX, GOSSIP_PORT, GossipSettings
 from nonsuch.networks.gossip.wire import PARENT_FIELD, GossipWire
 from nonsuch.node import LOCAL, Received
 from nonsuch.search.searcher import search
-from nonsuch.text.addresses import Place, checked_host
+from nonsuch.text.addresses import HostPort, validate_host
 from nonsuch.work.goals import First
 from nonsuch.work.presets import GOSSIP_TARGET, gossip
 from nonsuch.work.target import Target
@@ -64,45 +64,45 @@ DRAWN_ROWS = 16
 T = TypeVar("T")
 
 
-def _one_of(handouts: T | None, other: T | None, name: str) -> T:
+def _pick_argument(handouts: T | None, earlier: T | None, name: str) -> T:
     """An argument that has two names: the handout's, `name`, and one of an earlier release."""
-    given = [each for each in (handouts, other) if each is not None]
-    if len(given) != 1:
+    passed = [value for value in (handouts, earlier) if value is not None]
+    if len(passed) != 1:
         raise TypeError(f"pass the argument {name} once, and not None")
-    return given[0]
+    return passed[0]
 
 
-def _checked_data(value: object) -> bytes:
-    data = _checked_bytes(value, "the data", 'b"one coffee"')
+def _validate_data(value: object) -> bytes:
+    data = _validate_bytes(value, "the data", 'b"one coffee"')
     if len(data) > messages.DATA_BYTES_MAX:
         raise LocalError(f"the data has {len(data)} bytes, over {messages.DATA_BYTES_MAX}")
     return data
 
 
-def _checked_previous_hash(value: object) -> bytes:
-    previous_hash = _checked_bytes(value, "the previous hash", "previous.hash()")
+def _validate_previous_hash(value: object) -> bytes:
+    previous_hash = _validate_bytes(value, "the previous hash", "previous.hash()")
     if len(previous_hash) != len(ROOT):
         raise LocalError(f"a hash must have {len(ROOT)} bytes, not {len(previous_hash)}")
     return previous_hash
 
 
-def _checked_p_o_w(value: object) -> bytes:
-    p_o_w = b"" if value is None else _checked_bytes(value, "the p_o_w", 'n.to_bytes(8, "big")')
+def _validate_p_o_w(value: object) -> bytes:
+    p_o_w = b"" if value is None else _validate_bytes(value, "the p_o_w", 'n.to_bytes(8, "big")')
     if len(p_o_w) not in (0, NONCE_SIZE):
         raise LocalError(f"a p_o_w must have {NONCE_SIZE} bytes, not {len(p_o_w)}")
     return p_o_w
 
 
-def _checked_bytes(value: object, what: str, example: str) -> bytes:
+def _validate_bytes(value: object, what: str, example: str) -> bytes:
     if not isinstance(value, bytes | bytearray):
         raise LocalError(f"{what} must be bytes, such as {example}, not {repr(value)[:80]}")
     return bytes(value)
 
 
-_CHECKS: dict[str, Callable[[object], bytes]] = {
-    "data": _checked_data,
-    "previous_hash": _checked_previous_hash,
-    "p_o_w": _checked_p_o_w,
+_VALIDATORS: dict[str, Callable[[object], bytes]] = {
+    "data": _validate_data,
+    "previous_hash": _validate_previous_hash,
+    "p_o_w": _validate_p_o_w,
 }
 
 
@@ -130,13 +130,13 @@ class Block:
         previous: bytes | None = None,
     ) -> None:
         """`previous` is the handout's name for `previous_hash`. A genesis block has neither."""
-        given = previous_hash if previous is None else previous
+        parent = previous_hash if previous is None else previous
         self.data = data
-        self.previous_hash = ROOT if given is None else given
+        self.previous_hash = ROOT if parent is None else parent
         self.p_o_w = b"" if p_o_w is None else p_o_w
 
     def __setattr__(self, name: str, value: object) -> None:
-        check = _CHECKS.get(name)
+        check = _VALIDATORS.get(name)
         super().__setattr__(name, value if check is None else check(value))
 
     def __hash__(self) -> int:
@@ -156,7 +156,7 @@ class Block:
 
     def encode(self) -> bytes:
         """The block as a datagram. The field `p_o_w` is missing until the block has one."""
-        return GossipWire().encode(_announcement(self))
+        return GossipWire().encode(_announcement_of(self))
 
     @staticmethod
     def decode(datagram: bytes | None = None, *, b: bytes | None = None) -> Block:
@@ -164,31 +164,31 @@ class Block:
 
         Raises `RemoteProtocolError` if the datagram is invalid.
         """
-        (announcement,) = GossipWire(needs_work=False).feed(_one_of(b, datagram, "b"))
+        (announcement,) = GossipWire(needs_work=False).feed(_pick_argument(b, datagram, "b"))
         assert isinstance(announcement, Announcement)
         return Block(announcement.data, announcement.previous, announcement.p_o_w)
 
 
-def _announcement(block: Block) -> Announcement:
+def _announcement_of(block: Block) -> Announcement:
     """The message for a block. Students may use a class of their own, at first without a p_o_w."""
     checked = Block(block.data, block.previous_hash, getattr(block, "p_o_w", None))
     return Announcement(checked.data, checked.previous_hash, checked.p_o_w)
 
 
-class _Linked(messages.Block):
+class _TreeBlock(GossipBlock):
     """A block of the tree, and the object that the program appended for it."""
 
-    __slots__ = ("given",)
+    __slots__ = ("original",)
 
-    def __init__(self, given: Block, work: int) -> None:
-        announcement = _announcement(given)
+    def __init__(self, original: Block, work: int) -> None:
+        announcement = _announcement_of(original)
         super().__init__(announcement.data, announcement.previous, announcement.p_o_w, work)
-        self.given = given
+        self.original = original
 
 
-def _given(entry: Entry[messages.Block]) -> Block:
-    assert isinstance(entry.block, _Linked)
-    return entry.block.given
+def _original_block(entry: Entry[GossipBlock]) -> Block:
+    assert isinstance(entry.block, _TreeBlock)
+    return entry.block.original
 
 
 class BlockChain:
@@ -200,9 +200,9 @@ class BlockChain:
 
     def __init__(self, genesis_block: Block, target: int = TARGET) -> None:
         self.root = genesis_block
-        genesis = _announcement(genesis_block)
+        genesis = _announcement_of(genesis_block)
         self._target = Target(target) if genesis.p_o_w else None
-        self._appended: dict[bytes, _Linked] = {}
+        self._appended: dict[bytes, _TreeBlock] = {}
         self._tree = self._new_tree()
         if genesis.previous != ROOT:
             raise LocalError("a genesis block must have no parent: its previous hash is all zeros")
@@ -212,8 +212,8 @@ class BlockChain:
                 " give the same target to BlockChain"
             )
 
-    def _new_tree(self) -> BlockTree[messages.Block]:
-        return BlockTree(ROOT, self._validate, orphans=ORPHANS, siblings_max=SIBLINGS_MAX)
+    def _new_tree(self) -> BlockTree[GossipBlock]:
+        return BlockTree(ROOT, self._validate_genesis, orphans=ORPHANS, siblings_max=SIBLINGS_MAX)
 
     def __getstate__(self) -> dict[str, object]:
         # For another process. `pickle` would recurse once for each block of the tree.
@@ -231,9 +231,9 @@ class BlockChain:
         A block that comes before its parent is added when the parent comes. `new_block` is the
         handout's name for `block`.
         """
-        block = _one_of(new_block, block, "new_block")
+        block = _pick_argument(new_block, block, "new_block")
         target = self._target
-        linked = _Linked(block, 1 if target is None else target.work)
+        linked = _TreeBlock(block, 1 if target is None else target.work)
         try:
             if target is not None:
                 check_work(linked.rank, target)
@@ -244,15 +244,15 @@ class BlockChain:
         waits = linked.id not in self._tree
         return None if waits or isinstance(first, Orphaned | Invalid) else block
 
-    def _validate(self, block: messages.Block, parent: Entry[messages.Block] | None) -> None:
+    def _validate_genesis(self, block: GossipBlock, parent: Entry[GossipBlock] | None) -> None:
         if parent is None:
-            check_genesis(block.id, _Linked(self.root, 0).id)
+            check_genesis(block.id, _TreeBlock(self.root, 0).id)
 
     @property
     def tip(self) -> Block:
         """The last block of the longest branch: the one to mine on."""
         assert self._tree.tip is not None
-        return _given(self._tree.tip)
+        return _original_block(self._tree.tip)
 
     def __len__(self) -> int:
         """Number of blocks of the longest branch."""
@@ -260,21 +260,21 @@ class BlockChain:
 
     def blocks(self) -> list[Block]:
         """The longest branch, genesis first."""
-        return [_given(entry) for entry in branch(self._tree.tip)][::-1]
+        return [_original_block(entry) for entry in branch(self._tree.tip)][::-1]
 
     def __str__(self) -> str:
         return draw_tree(self._tree, lambda _: False, DRAWN_ROWS).plain
 
 
-def _place(address: str | tuple[str, int]) -> Place:
-    text = address if isinstance(address, str) else str(Place(*address))
+def _parse_peer(address: str | tuple[str, int]) -> HostPort:
+    text = address if isinstance(address, str) else str(HostPort(*address))
     return parse_address(text, "a miner", GOSSIP_PORT)
 
 
-def _send(datagram: bytes, peer: Place) -> None:
+def _send_datagram(datagram: bytes, peer: HostPort) -> None:
     """Send from a temporary port. Raises `OSError` if the peer cannot be reached."""
-    found = socket.getaddrinfo(*peer, type=socket.SOCK_DGRAM)
-    family, kind, protocol, _, address = min(found, key=lambda each: each[0] != socket.AF_INET)
+    infos = socket.getaddrinfo(*peer, type=socket.SOCK_DGRAM)
+    family, kind, protocol, _, address = min(infos, key=lambda info: info[0] != socket.AF_INET)
     with socket.socket(family, kind, protocol) as sender:
         sender.sendto(datagram, address)
 
@@ -305,9 +305,9 @@ class Miner:
         parent_field: str = PARENT_FIELD,
     ) -> None:
         # Programs may pass a part of their arguments, which is text.
-        own = Place(checked_host(host), int(port))
+        own = HostPort(validate_host(host), int(port))
         others = miners.split(",") if isinstance(miners, str) else miners
-        self._peers = tuple(place for place in map(_place, others) if place != own)
+        self._peers = tuple(peer for peer in map(_parse_peer, others) if peer != own)
         self._settings = GossipSettings(
             name=str(own),
             target=Target(target),
@@ -317,9 +317,9 @@ class Miner:
         )
         self._own = own
         self._parent_field = parent_field
-        self._begin()
+        self._init_process_state()
 
-    def _begin(self) -> None:
+    def _init_process_state(self) -> None:
         """Make the parts that belong to one process: `_OWN_PARTS`."""
         self._core = Core(self._settings)
         self._wire = GossipWire(self._parent_field)
@@ -331,13 +331,13 @@ class Miner:
 
     def __setstate__(self, state: dict[str, object]) -> None:
         vars(self).update(state)
-        self._begin()
+        self._init_process_state()
 
     @property
     def chain(self) -> list[Block]:
         """The chain as this miner knows it now, genesis first."""
         blocks = [entry.block for entry in branch(self._core.tree.tip)]
-        return [Block(each.data, each.parent, each.p_o_w) for each in reversed(blocks)]
+        return [Block(block.data, block.parent, block.p_o_w) for block in reversed(blocks)]
 
     def broadcast(self, block: Block) -> None:
         """Send a block to all miners. Those that cannot be reached are skipped.
@@ -345,13 +345,13 @@ class Miner:
         If this miner runs, and the block has a p_o_w, it is also added to the miner's own tree. May
         be called from any thread.
         """
-        announcement = _announcement(block)
+        announcement = _announcement_of(block)
         if announcement.p_o_w:
-            self._tell_node(lambda node: node.deliver((Received(LOCAL, announcement),)))
+            self._call_in_node_thread(lambda node: node.deliver((Received(LOCAL, announcement),)))
         datagram = self._wire.encode(announcement)
         for peer in self._peers:
             with contextlib.suppress(OSError):
-                _send(datagram, peer)
+                _send_datagram(datagram, peer)
 
     def run(self) -> None:
         """Mine and exchange blocks until a signal comes or `stop` is called.
@@ -360,7 +360,7 @@ class Miner:
         """
         datagrams = Datagrams(*self._own, self._peers, lambda: self._wire)
         try:
-            run(lambda: Node(self._core, datagrams=datagrams, ready=self._ready))
+            run(lambda: Node(self._core, datagrams=datagrams, ready=self._on_ready))
         except RuntimeError as error:
             if "shutdown" not in str(error):  # Python's thread pools end with the main thread.
                 raise
@@ -371,7 +371,7 @@ class Miner:
             self._running = None
             self._stop_asked = False
 
-    def _ready(self, node: Node) -> None:
+    def _on_ready(self, node: Node) -> None:
         self._running = asyncio.get_running_loop(), node
         if self._stop_asked:
             node.stop()
@@ -379,9 +379,9 @@ class Miner:
     def stop(self) -> None:
         """End `run`, from any thread; also a `run` whose thread has only just been started."""
         self._stop_asked = True
-        self._tell_node(Node.stop)
+        self._call_in_node_thread(Node.stop)
 
-    def _tell_node(self, call: Callable[[Node], None]) -> None:
+    def _call_in_node_thread(self, call: Callable[[Node], None]) -> None:
         """Have the thread of `run` call this, if the miner runs."""
         if running := self._running:
             loop, node = running

@@ -19,7 +19,7 @@ from nonsuch.networks.peer import original
 from nonsuch.networks.peer.block import BLOCK_TRANSACTIONS
 from nonsuch.networks.peer.dialects.messages import Entry
 from nonsuch.networks.peer.dialects.pickle import PICKLE
-from nonsuch.networks.peer.dialects.plain_blocks import plain
+from nonsuch.networks.peer.dialects.plain_blocks import block_as_dict
 from nonsuch.networks.peer.original import is_transaction
 
 __all__ = ["Block", "Blockchain"]
@@ -36,7 +36,7 @@ class Block(TypedDict):
     currentHash: str
 
 
-def _now() -> str:
+def _timestamp_now() -> str:
     return datetime.now().astimezone().strftime("%Y-%m-%d %H:%M:%S.%f")
 
 
@@ -47,7 +47,7 @@ class Blockchain:
     """
 
     def __init__(self) -> None:
-        self.blockchain = [cast(Block, plain(original.genesis(PICKLE, _now())))]
+        self.blockchain = [cast(Block, block_as_dict(original.genesis(PICKLE, _timestamp_now())))]
         self.pool: list[str | Entry] = []
         self.pool_limit = BLOCK_TRANSACTIONS
 
@@ -74,7 +74,7 @@ class Blockchain:
         taken, self.pool = self.pool[: self.pool_limit], self.pool[self.pool_limit :]
         block = Block(
             index=len(self.blockchain) + 1,
-            timestamp=_now(),
+            timestamp=_timestamp_now(),
             transaction=taken,
             proof=proof,
             previousHash=parent,

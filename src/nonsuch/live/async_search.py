@@ -17,10 +17,10 @@ from nonsuch.errors import LocalError
 from nonsuch.search.arguments import first_question, subject_of
 from nonsuch.search.findings import Outcome
 from nonsuch.search.halt import Halt
-from nonsuch.subprocesses.refused_threads import refusals_explained
 from nonsuch.search.progress import Progress
 from nonsuch.search.searcher import PROGRESS_SECONDS, search
 from nonsuch.search.shortcuts import first_proof
+from nonsuch.subprocesses.refused_threads import refusals_explained
 from nonsuch.work.goals import Goal
 from nonsuch.work.hashes import OwnFunction
 from nonsuch.work.puzzle import Proof, Puzzle
@@ -28,7 +28,7 @@ from nonsuch.work.target import Target
 
 T = TypeVar("T")
 
-Watching = Callable[[Progress], None] | bool | None
+Reporter = Callable[[Progress], None] | bool | None
 
 
 async def search_async(
@@ -51,30 +51,30 @@ async def search_async(
     227
     """
 
-    def work(report: Watching, halt: Halt) -> Outcome:
-        named = functools.partial(search, preset=preset, hash=hash, threads=threads)
-        return named(puzzle, nonces, goal, progress=report, halt=halt)
+    def work(reporter: Reporter, halt: Halt) -> Outcome:
+        bound_search = functools.partial(search, preset=preset, hash=hash, threads=threads)
+        return bound_search(puzzle, nonces, goal, progress=reporter, halt=halt)
 
-    return await awaited(work, progress, Halt())
+    return await run_in_thread(work, progress, Halt())
 
 
-async def awaited(work: Callable[[Watching, Halt], T], progress: Watching, halt: Halt) -> T:
+async def run_in_thread(work: Callable[[Reporter, Halt], T], progress: Reporter, halt: Halt) -> T:
     """Call `work` in a thread, with `halt` and with what it should use for `progress`."""
-    check_progress(progress)
+    validate_progress(progress)
     loop = asyncio.get_running_loop()
-    raised: list[Exception] = []
+    callback_errors: list[Exception] = []
     is_cancelled = False
 
-    def report(now: Progress) -> None:
+    def report(snapshot: Progress) -> None:
         try:
-            if callable(progress) and not (raised or is_cancelled):
-                progress(now)
+            if callable(progress) and not (callback_errors or is_cancelled):
+                progress(snapshot)
         except Exception as error:  # noqa: BLE001  # raised again in the task
-            raised.append(error)
+            callback_errors.append(error)
             halt.set()
 
-    def report_in_loop(now: Progress) -> None:
-        loop.call_soon_threadsafe(report, now)
+    def report_in_loop(snapshot: Progress) -> None:
+        loop.call_soon_threadsafe(report, snapshot)
 
     reporter = report_in_loop if callable(progress) else progress
     searching = asyncio.ensure_future(asyncio.to_thread(work, reporter, halt))
@@ -88,19 +88,19 @@ async def awaited(work: Callable[[Watching, Halt], T], progress: Watching, halt:
         await asyncio.wait([searching])
         searching.exception()  # Or asyncio would log that the search was halted.
         raise
-    if raised:
+    if callback_errors:
         searching.exception()  # It is only the effect of the halt.
-        raise raised[0]
+        raise callback_errors[0]
     with refusals_explained():
         return searching.result()
 
 
-class Due(Exception):
-    """`until_due` has cancelled its work."""
+class WorkCancelled(Exception):
+    """`run_until_due` has cancelled its work."""
 
 
-async def until_due(work: Coroutine[object, object, T], is_due: Callable[[], bool] | None) -> T:
-    """The result of `work`. As soon as `is_due` says so, cancel it and raise `Due`."""
+async def run_until_due(work: Coroutine[object, object, T], is_due: Callable[[], bool] | None) -> T:
+    """The result of `work`. As soon as `is_due` says so, cancel it and raise `WorkCancelled`."""
     if is_due is None:
         return await work
     task = asyncio.ensure_future(work)
@@ -111,11 +111,11 @@ async def until_due(work: Coroutine[object, object, T], is_due: Callable[[], boo
         if task.cancel():
             await asyncio.wait([task])
     if task.cancelled():
-        raise Due
+        raise WorkCancelled
     return task.result()
 
 
-def check_progress(progress: object) -> None:
+def validate_progress(progress: object) -> None:
     """Raise `LocalError` for a coroutine function: to call it would do nothing."""
     if inspect.iscoroutinefunction(progress):
         raise LocalError("progress must be a plain function: write `def`, not `async def`")
@@ -139,4 +139,4 @@ async def first_async(
     60067
     """
     question = first_question(subject_of(subject, preset, hash), target, start, stop)
-    return await awaited(functools.partial(first_proof, question, threads), progress, Halt())
+    return await run_in_thread(functools.partial(first_proof, question, threads), progress, Halt())

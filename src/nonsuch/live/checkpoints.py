@@ -22,14 +22,14 @@ from typing import NamedTuple
 
 import msgspec
 
-from nonsuch.errors import LocalError, os_errors_told
-from nonsuch.live.journal import Journal, JournalUsed
-from nonsuch.live.journal.file import write
+from nonsuch.errors import LocalError, as_local_error
+from nonsuch.live.journal import Journal, JournalInUse
+from nonsuch.live.journal.file import write_new
 from nonsuch.live.journal.lines import BEGINNING, Damaged, Reader, Unreadable
 from nonsuch.node import Persist
-from nonsuch.search.proof_series import Saved, Series
+from nonsuch.search.proof_series import SavedProgress, Series
 from nonsuch.system.files import remove
-from nonsuch.system.locks import claimed, locked
+from nonsuch.system.locks import claimed, open_locked
 from nonsuch.system.quoting import quote
 from nonsuch.work.puzzle import Proof
 from nonsuch.work.questions import Question
@@ -69,7 +69,7 @@ class _Proofs(msgspec.Struct, frozen=True, tag="proofs"):
 
 
 class Position(msgspec.Struct, frozen=True, tag="progress"):
-    """How far a search is: see `Saved`."""
+    """How far a search is: see `SavedProgress`."""
 
     next_nonce: int
     found: int
@@ -77,10 +77,10 @@ class Position(msgspec.Struct, frozen=True, tag="progress"):
     seconds: float
 
 
-_decode = msgspec.json.Decoder(Search | _Proofs | Position).decode
+_decode_record = msgspec.json.Decoder(Search | _Proofs | Position).decode
 
 
-class Contents(NamedTuple):
+class SavedSearch(NamedTuple):
     """What the file of a saved search has."""
 
     search: Search
@@ -107,13 +107,13 @@ def key_of(question: Question, count: int, stamp: bytes = b"") -> str:
     return hashlib.sha256(b"".join(hashlib.sha256(part).digest() for part in parts)).hexdigest()
 
 
-def read_search(path: Path) -> Contents | None:
+def read_search(path: Path) -> SavedSearch | None:
     """Read a file without a lock or a change; None if it has no search yet.
 
     Raises `LocalError` for any other file than a saved search.
     """
     cannot = f"cannot continue the search in {path}"
-    with os_errors_told(cannot, path):
+    with as_local_error(cannot, path):
         if not path.exists():
             return None
         if not path.is_file():
@@ -126,7 +126,7 @@ def read_search(path: Path) -> Contents | None:
             except Damaged:
                 file.seek(0)
                 if file.read(len(BEGINNING)) == BEGINNING:
-                    raise _damaged(path, "its first line has changed") from None
+                    raise _damage_error(path, "its first line has changed") from None
                 raise LocalError(f"{cannot}: it is not a saved search; name another file") from None
             except Unreadable as error:
                 raise LocalError(f"{cannot}: {error}") from None
@@ -135,18 +135,19 @@ def read_search(path: Path) -> Contents | None:
                 raise LocalError(f"{cannot}: it is the journal of {whose}; name another file")
             if damage := reader.read(stops_at_damage=True):
                 mend = f"nonsuch journal mend {quote(str(path))}"
-                raise _damaged(path, damage, f"keep what stands before the damage ({mend}), or ")
-    return _contents(path, [record for _, _, record in reader.kept()])
+                advice = f"keep what stands before the damage ({mend}), or "
+                raise _damage_error(path, damage, advice)
+    return _parse_contents(path, [record for _, _, record in reader.kept()])
 
 
-def _contents(path: Path, records: Sequence[bytes]) -> Contents | None:
+def _parse_contents(path: Path, records: Sequence[bytes]) -> SavedSearch | None:
     if not records:
         return None
     try:
         version = msgspec.json.decode(records[0], type=_Version).version
-        search, *others = map(_decode, records) if version == VERSION else (None,)
+        search, *others = map(_decode_record, records) if version == VERSION else (None,)
     except (msgspec.DecodeError, UnicodeError, RecursionError) as error:
-        raise _damaged(path, error) from None
+        raise _damage_error(path, error) from None
     if not isinstance(search, Search):
         raise LocalError(
             f"cannot continue the search in {path}: its format has version {version}, and this"
@@ -155,11 +156,11 @@ def _contents(path: Path, records: Sequence[bytes]) -> Contents | None:
     runs = [record.run for record in others if isinstance(record, _Proofs)]
     position = next((record for record in others if isinstance(record, Position)), None)
     if sum(run.count(" ") + 1 for run in runs) != (0 if position is None else position.found):
-        raise _damaged(path, "proofs are missing")
-    return Contents(search, runs, position)
+        raise _damage_error(path, "proofs are missing")
+    return SavedSearch(search, runs, position)
 
 
-def _damaged(path: Path, why: object, advice: str = "") -> LocalError:
+def _damage_error(path: Path, why: object, advice: str = "") -> LocalError:
     return LocalError(
         f"the saved search {path} is damaged: {why}; {advice}delete the file and search again"
     )
@@ -177,22 +178,22 @@ class Checkpoint:
     ) -> None:
         self.path = path
         self.question = question
-        self.saved: Saved | None = None
-        self._target = Path(os.path.realpath(path))
+        self.saved: SavedProgress | None = None
+        self._real_path = Path(os.path.realpath(path))
         read_search(path)  # A journal would repair or convert some files that are not ours.
-        self._journal = _opened(path)
+        self._journal = _open_journal(path)
         try:
-            contents = _contents(path, [*map(_as_bytes, self._journal.read())])
+            contents = _parse_contents(path, [*map(_as_bytes, self._journal.read())])
             if contents is None:
                 stamp = question.puzzle.prefix.decode() if question.subject.is_stamp else ""
                 self._journal.commit([Persist("search", Search(VERSION, key, stamp, command))])
             else:
-                self._take(contents, key)
+                self._restore(contents, key)
         except BaseException:
             self.close(keeps=True)
             raise
 
-    def _take(self, contents: Contents, key: str) -> None:
+    def _restore(self, contents: SavedSearch, key: str) -> None:
         search, runs, position = contents
         if search.key != key:
             raise LocalError(
@@ -207,22 +208,23 @@ class Checkpoint:
             return
         is_best_inside = position.best is None or position.best in nonces
         if not (nonces.start <= position.next_nonce <= nonces.stop and is_best_inside):
-            raise _damaged(self.path, "a nonce lies outside its range")
+            raise _damage_error(self.path, "a nonce lies outside its range")
         best = None if position.best is None else puzzle.prove(position.best)
-        proofs = self._proofs(runs, position.next_nonce)
-        self.saved = Saved(position.next_nonce, position.found, proofs, best, position.seconds)
+        proofs = self._verified_proofs(runs, position.next_nonce)
+        self.saved = SavedProgress(
+            position.next_nonce, position.found, proofs, best, position.seconds
+        )
 
-    def _proofs(self, runs: list[str], stop: int) -> Iterator[Proof]:
-        """The saved proofs, each hashed again."""
+    def _verified_proofs(self, runs: list[str], stop: int) -> Iterator[Proof]:
         _, puzzle, target, nonces = self.question
         start = nonces.start
         for run in runs:
             if not all(map(str.isdecimal, distances := run.split(" "))):
-                raise _damaged(self.path, "a proof is not a number")
+                raise _damage_error(self.path, "a proof is not a number")
             for nonce in itertools.accumulate(map(int, distances)):
                 proof = puzzle.prove(nonce) if start <= nonce < stop else None
                 if proof is None or (target is not None and not target.admits(proof.rank)):
-                    raise _damaged(self.path, f"nonce {nonce} is not its next proof")
+                    raise _damage_error(self.path, f"nonce {nonce} is not its next proof")
                 start = nonce + 1
                 yield proof
 
@@ -239,19 +241,19 @@ class Checkpoint:
             self._journal.close()
         if not keeps:
             with contextlib.suppress(OSError):
-                remove(self._target)
+                remove(self._real_path)
 
 
-def _opened(path: Path) -> Journal:
+def _open_journal(path: Path) -> Journal:
     """An empty file, such as one of `tempfile`, is a new one: a journal would warn of it."""
     with contextlib.suppress(OSError):  # The journal says why.
         if not path.stat().st_size:
-            with claimed(Path(os.path.realpath(path))), locked(path) as file:
+            with claimed(Path(os.path.realpath(path))), open_locked(path) as file:
                 if not os.fstat(file.fileno()).st_size:
-                    write(file, OWNER, ())
+                    write_new(file, OWNER, ())
     try:
         return Journal(path, msgspec.json.encode, bytes, OWNER)
-    except JournalUsed:
+    except JournalInUse:
         raise LocalError(
             f"another process continues the search in {path}: wait for its answer, or stop it"
         ) from None

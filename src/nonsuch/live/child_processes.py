@@ -23,12 +23,12 @@ from typing import cast
 
 from nonsuch.errors import LocalError
 from nonsuch.live.tcp import reason_of
-from nonsuch.subprocesses.refused_threads import refusal_error, refusals_explained
 from nonsuch.subprocesses.interpreters import command_of, environment
+from nonsuch.subprocesses.refused_threads import refusal_error, refusals_explained
 from nonsuch.system import fork_server
 from nonsuch.system.processes import PARENT_VARIABLE, Group, Lifeline, parent_waiter
 from nonsuch.system.signals import terminate_self
-from nonsuch.system.threaded_process import Piped
+from nonsuch.system.threaded_process import ThreadedTransport
 from nonsuch.system.timers import Timer, timeout
 
 END_SECONDS = 2.0
@@ -71,22 +71,22 @@ class Child:
 class Children:
     """The processes that this one has started; `close` ends them.
 
-    `hear` gets each line that a child writes, without the line's end. `died` gets the name and the
+    `on_line` gets each line that a child writes, without its end. `on_exit` gets the name and the
     exit status (or minus the signal) of each child that ends without a request from here, after its
     last line. Both are called in the event loop. A name can be used again when its child has ended.
-    Stopping or freezing a child that has ended does nothing. A child that was told to end and still
-    runs after `end_seconds` is killed.
+    Stopping or freezing a child that has ended does nothing. A child that was asked to end and
+    still runs after `end_seconds` is killed.
     """
 
     def __init__(
         self,
-        hear: Callable[[str, str], None],
-        died: Callable[[str, int], None],
+        on_line: Callable[[str, str], None],
+        on_exit: Callable[[str, int], None],
         *,
         end_seconds: float = END_SECONDS,
     ) -> None:
-        self._hear = hear
-        self._died = died
+        self._on_line = on_line
+        self._on_exit = on_exit
         self._end_seconds = end_seconds
         self._processes: dict[str, _Process] = {}
         self._closed = False
@@ -97,7 +97,7 @@ class Children:
     def running(self) -> dict[str, int]:
         """The process number of each child that has not ended, by name."""
         processes = self._processes.items()
-        return {name: each.number for name, each in processes if not each.ended.is_set()}
+        return {name: child.number for name, child in processes if not child.ended.is_set()}
 
     def number(self, name: str) -> int | None:
         """The process number of a child; None unless it runs. Any thread may ask."""
@@ -111,12 +111,13 @@ class Children:
 
     async def start(self, child: Child) -> None:
         """Start a process. Raises `LocalError` if that is impossible."""
-        self._check_room(child.name)
+        self._refuse_if_unstartable(child.name)
         group = Group(self._lifeline)
-        process = self._processes[child.name] = _Process(child.name, group, self._hear, self._died)
+        process = _Process(child.name, group, self._on_line, self._on_exit)
+        self._processes[child.name] = process
         try:
             with refusals_explained():
-                await self._spawn(child, group, process)
+                await self._fork_or_spawn(child, group, process)
         except BaseException as error:
             process.ended.set()
             if isinstance(error, BlockingIOError):  # The limit on threads holds for processes too.
@@ -125,21 +126,21 @@ class Children:
                 raise
             raise LocalError(f"cannot start {child.name}: {reason_of(error)}") from None
         if self._closed:
-            await _kill([process])
+            await _kill_all([process])
             raise LocalError(f"cannot start {child.name}: this program is stopping")
-        process.started()
+        process.mark_started()
 
-    async def _spawn(self, child: Child, group: Group, process: _Process) -> None:
+    async def _fork_or_spawn(self, child: Child, group: Group, process: _Process) -> None:
         env = {**environment(), **OUTPUT_VARIABLES, **child.variables}
         if child.may_fork and fork_server.IS_USED:
             self._forks = self._forks or fork_server.ForkServer(child.program, env, self._lifeline)
             if (fork := await self._forks.fork(child.arguments)) is not None:
-                Piped(fork, process)
+                ThreadedTransport(fork, process)
                 return
         stdin = asyncio.subprocess.PIPE if child.reads else asyncio.subprocess.DEVNULL
         await group.start_in_loop(process, [*child.program, *child.arguments], stdin=stdin, env=env)
 
-    def _check_room(self, name: str) -> None:
+    def _refuse_if_unstartable(self, name: str) -> None:
         if self._closed:
             raise LocalError(f"cannot start {name}: this program is stopping")
         if name in self.running:
@@ -149,25 +150,25 @@ class Children:
 
     async def stop(self, name: str) -> None:
         """Send a child SIGTERM, wait until it has ended, and kill it if it does not end in time."""
-        await _end([self._named(name)], self._end_seconds)
+        await _terminate_all([self._process_named(name)], self._end_seconds)
 
     async def kill(self, name: str) -> None:
         """Kill a child, as `kill -9` does, and wait until it has ended."""
-        await _kill([self._named(name)])
+        await _kill_all([self._process_named(name)])
 
     def freeze(self, name: str) -> None:
         """Pause a child, whatever it is doing."""
-        self._named(name).act(Group.freeze)
+        self._process_named(name).apply(Group.freeze)
 
     def thaw(self, name: str) -> None:
         """Let a frozen child continue."""
-        self._named(name).act(Group.thaw)
+        self._process_named(name).apply(Group.thaw)
 
     def write(self, name: str, line: str) -> None:
         """Write a line to the standard input of a child that `reads`."""
-        self._named(name).write(f"{line}\n".encode())
+        self._process_named(name).write(f"{line}\n".encode())
 
-    def _named(self, name: str) -> _Process:
+    def _process_named(self, name: str) -> _Process:
         if name not in self._processes:
             raise LocalError(f"no process with the name {name!r} was started")
         return self._processes[name]
@@ -177,7 +178,7 @@ class Children:
         if not self._closed:
             self._closed = True
             try:
-                await _end(self._processes.values(), self._end_seconds)
+                await _terminate_all(self._processes.values(), self._end_seconds)
             finally:
                 self._lifeline.close()
                 if self._forks is not None:
@@ -191,14 +192,14 @@ class _Process(asyncio.SubprocessProtocol):
         self,
         name: str,
         group: Group,
-        hear: Callable[[str, str], None],
-        died: Callable[[str, int], None],
+        on_line: Callable[[str, str], None],
+        on_exit: Callable[[str, int], None],
     ) -> None:
         self._name = name
         self._group = group
-        self._hear = hear
-        self._died = died
-        self._rest = b""
+        self._on_line = on_line
+        self._on_exit = on_exit
+        self._partial_line = b""
         self._transport: asyncio.SubprocessTransport | None = None
         self.number = 0
         self._has_started = False
@@ -206,17 +207,17 @@ class _Process(asyncio.SubprocessProtocol):
         self.was_stopped = False
         self.ended = asyncio.Event()
 
-    def started(self) -> None:
-        """After a successful start `died` is called, at once if the child has already ended."""
+    def mark_started(self) -> None:
+        """After a successful start `on_exit` is called, at once if the child has already ended."""
         self._has_started = True
         if self.ended.is_set():
-            self._report_end()
+            self._report_exit()
 
-    def _report_end(self) -> None:
+    def _report_exit(self) -> None:
         if self._has_started and not self.was_stopped:
-            self._died(self._name, self._status)
+            self._on_exit(self._name, self._status)
 
-    def act(self, action: Callable[[Group], None]) -> None:
+    def apply(self, action: Callable[[Group], None]) -> None:
         """Stop, kill, freeze or thaw the child and the processes that it has started."""
         if self._transport is not None and self._transport.get_returncode() is None:
             action(self._group)
@@ -234,27 +235,27 @@ class _Process(asyncio.SubprocessProtocol):
         self.number = self._group.number = self._transport.get_pid()
 
     def pipe_data_received(self, fd: int, data: bytes) -> None:
-        *lines, self._rest = (self._rest + data).split(b"\n")
+        *lines, self._partial_line = (self._partial_line + data).split(b"\n")
         for line in lines:
-            self._say(line)
-        if len(self._rest) >= LINE_BYTES_MAX:
-            self._say(self._rest)
-            self._rest = b""
+            self._report_line(line)
+        if len(self._partial_line) >= LINE_BYTES_MAX:
+            self._report_line(self._partial_line)
+            self._partial_line = b""
 
-    def _say(self, line: bytes) -> None:
+    def _report_line(self, line: bytes) -> None:
         line = line.removesuffix(b"\r")
-        for at in range(0, max(1, len(line)), LINE_BYTES_MAX):
-            self._hear(self._name, line[at : at + LINE_BYTES_MAX].decode(errors="replace"))
+        for start in range(0, max(1, len(line)), LINE_BYTES_MAX):
+            self._on_line(self._name, line[start : start + LINE_BYTES_MAX].decode(errors="replace"))
 
     def pipe_connection_lost(self, fd: int, exc: Exception | None) -> None:
-        if self._rest and fd != 0:
-            self._say(self._rest)
-            self._rest = b""
+        if self._partial_line and fd != 0:
+            self._report_line(self._partial_line)
+            self._partial_line = b""
 
     def process_exited(self) -> None:
-        Timer(OUTPUT_SECONDS, self._cut)
+        Timer(OUTPUT_SECONDS, self._kill_descendants)
 
-    def _cut(self) -> None:
+    def _kill_descendants(self) -> None:
         """Kill the processes that the child has started and that still have its output open."""
         if self._transport is not None and not self.ended.is_set():
             self._group.kill()
@@ -266,25 +267,25 @@ class _Process(asyncio.SubprocessProtocol):
         self._transport.close()
         self._group.close()
         self.ended.set()
-        self._report_end()
+        self._report_exit()
 
 
-async def _end(processes: Iterable[_Process], seconds: float) -> None:
+async def _terminate_all(processes: Iterable[_Process], seconds: float) -> None:
     processes = list(processes)
     for process in processes:
         process.was_stopped = True
-        process.act(Group.terminate)
+        process.apply(Group.terminate)
     with contextlib.suppress(TimeoutError):
         async with timeout(seconds):
             for process in processes:
                 await process.ended.wait()
-    await _kill(processes)
+    await _kill_all(processes)
 
 
-async def _kill(processes: Iterable[_Process]) -> None:
+async def _kill_all(processes: Iterable[_Process]) -> None:
     for process in processes:
         process.was_stopped = True
-        process.act(Group.kill)
+        process.apply(Group.kill)
     for process in processes:
         await process.ended.wait()
 
@@ -292,13 +293,13 @@ async def _kill(processes: Iterable[_Process]) -> None:
 # In the child.
 
 
-_watches: list[threading.Thread] = []
+_parent_watchers: list[threading.Thread] = []
 """The thread of `end_with_parent`, which takes the parent's variable out of the environment."""
 
 
 def has_parent() -> bool:
     """Whether another `nonsuch` started this process."""
-    return PARENT_VARIABLE in os.environ or bool(_watches)
+    return PARENT_VARIABLE in os.environ or bool(_parent_watchers)
 
 
 def end_with_parent() -> None:
@@ -307,13 +308,15 @@ def end_with_parent() -> None:
     This process then gets a SIGTERM, and is ended if it still runs after `END_SECONDS`.
     """
     if (wait := parent_waiter()) is not None:
-        watch = threading.Thread(target=_watch, args=(wait,), name="nonsuch-parent", daemon=True)
-        _watches.append(watch)
+        watcher = threading.Thread(
+            target=_exit_after_parent, args=(wait,), name="nonsuch-parent", daemon=True
+        )
+        _parent_watchers.append(watcher)
         with refusals_explained():
-            watch.start()
+            watcher.start()
 
 
-def _watch(wait: Callable[[], object]) -> None:
+def _exit_after_parent(wait: Callable[[], object]) -> None:
     with contextlib.suppress(OSError):
         wait()
     terminate_self()

@@ -18,16 +18,16 @@ import tempfile
 from collections.abc import Iterator
 from pathlib import Path
 
-from nonsuch.errors import LocalError, os_errors_told
-from nonsuch.system.durable_files import discard, draft_of
+from nonsuch.errors import LocalError, as_local_error
+from nonsuch.system.durable_files import discard, draft_path
 from nonsuch.system.files import open_file, remove_folder, replace
 from nonsuch.system.fork_descriptors import close_unshared, keep_from_forks
-from nonsuch.system.locks import try_lock, try_to_hold
+from nonsuch.system.locks import try_lock, try_lock_file
 from nonsuch.system.permissions import (
     create_private,
     create_private_folder,
+    ensure_private_folder,
     is_ours,
-    private_folder,
 )
 
 PREFIX = "nonsuch-"
@@ -46,7 +46,7 @@ def temporary_folder(parent: Path | None = None) -> Iterator[Path]:
     It is in `parent`, or in the system's folder for temporary files. Raises `LocalError` if no
     folder can be made.
     """
-    with os_errors_told("cannot make a temporary folder"):
+    with as_local_error("cannot make a temporary folder"):
         parent = parent or Path(tempfile.gettempdir())
         remove_abandoned(parent)
         # On Windows, `tempfile` tries two billion names in a folder that it may not write.
@@ -54,7 +54,7 @@ def temporary_folder(parent: Path | None = None) -> Iterator[Path]:
         create_private_folder(folder)
     owner = os.getpid()
     try:
-        with _owned(folder):
+        with _hold_owner_lock(folder):
             yield folder
     finally:
         if os.getpid() == owner:  # A fork also leaves this block when it exits.
@@ -67,11 +67,11 @@ def kept_folder(folder: Path) -> Iterator[Path]:
 
     Raises `LocalError` if it is not writable, or if another network uses it.
     """
-    with os_errors_told(f"cannot use {folder}"):
-        private_folder(folder)
-        create_private(probe := draft_of(folder / KEPT_LOCK)).close()  # Before any node starts.
+    with as_local_error(f"cannot use {folder}"):
+        ensure_private_folder(folder)
+        create_private(probe := draft_path(folder / KEPT_LOCK)).close()  # Before any node starts.
         discard(probe)
-        handle = try_to_hold(folder / KEPT_LOCK, is_private=True)
+        handle = try_lock_file(folder / KEPT_LOCK, is_private=True)
     if handle is None:
         raise LocalError(f"cannot use {folder}: another `nonsuch up` uses it, or a LocalPool")
     keep_from_forks(handle)
@@ -82,7 +82,7 @@ def kept_folder(folder: Path) -> Iterator[Path]:
 
 
 @contextlib.contextmanager
-def _owned(folder: Path) -> Iterator[None]:
+def _hold_owner_lock(folder: Path) -> Iterator[None]:
     handle = open_file(folder / NEW_LOCK, os.O_CREAT, is_private=True, others_may="rename")
     keep_from_forks(handle)
     try:
@@ -98,11 +98,11 @@ def remove_abandoned(parent: Path) -> None:
     """Remove abandoned folders. A folder that cannot be removed, or is another user's, stays."""
     with contextlib.suppress(OSError):
         for lock in sorted(parent.glob(f"{PREFIX}*/{LOCK}"))[:ABANDONED_MAX]:
-            if _is_free(lock):
+            if _is_abandoned(lock):
                 remove_folder(lock.parent, LOCK, seconds=0)
 
 
-def _is_free(lock: Path) -> bool:
+def _is_abandoned(lock: Path) -> bool:
     with contextlib.suppress(OSError):
         if is_ours(lock.parent) and is_ours(lock):
             with lock.open("r+b") as file:

@@ -15,7 +15,7 @@ from typing import TypeAlias, TypeVar
 
 T = TypeVar("T")
 
-Done: TypeAlias = Callable[[BaseException | None], None]
+OnDone: TypeAlias = Callable[[BaseException | None], None]
 """Gets the error of a call, or None."""
 
 
@@ -27,14 +27,14 @@ class DiskThread:
 
     def __init__(self, loop: asyncio.AbstractEventLoop) -> None:
         self._loop = loop
-        self._calls: SimpleQueue[tuple[Callable[[], object], Done] | None] = SimpleQueue()
+        self._calls: SimpleQueue[tuple[Callable[[], object], OnDone] | None] = SimpleQueue()
         self._thread: threading.Thread | None = None
 
-    def begin(self, call: Callable[[], object], done: Done) -> None:
+    def submit(self, call: Callable[[], object], done: OnDone) -> None:
         """Have the thread make this call. Afterwards the event loop calls `done`."""
         if self._thread is None:
             # A daemon, or a program that leaves its event loop without `close` could not end.
-            thread = threading.Thread(target=self._work, name="nonsuch-journal", daemon=True)
+            thread = threading.Thread(target=self._run_calls, name="nonsuch-journal", daemon=True)
             thread.start()
             self._thread = thread
         self._calls.put((call, done))
@@ -43,7 +43,7 @@ class DiskThread:
         """Have the thread make this call, and return its result."""
         results: list[T] = []
         ended: asyncio.Future[None] = self._loop.create_future()
-        self.begin(lambda: results.append(call()), partial(_settle, ended))
+        self.submit(lambda: results.append(call()), partial(_resolve_future, ended))
         await ended
         return results.pop()  # The thread refers to the list until its next call.
 
@@ -54,7 +54,7 @@ class DiskThread:
             self._thread.join()
             self._thread = None
 
-    def _work(self) -> None:
+    def _run_calls(self) -> None:
         for call, done in iter(self._calls.get, None):
             failure = None
             try:
@@ -67,7 +67,7 @@ class DiskThread:
                 return
 
 
-def _settle(ended: asyncio.Future[None], error: BaseException | None) -> None:
+def _resolve_future(ended: asyncio.Future[None], error: BaseException | None) -> None:
     if ended.cancelled():
         return
     if error is None:

@@ -88,34 +88,34 @@ class Node:
         self._ready = ready
         self._check = check
         self._counted = counted
-        self._effects = EffectQueue(self._carry_out, keeps=journal is not None)
+        self._effects = EffectQueue(self._execute_effect, keeps=journal is not None)
         self._is_committing = False
         self._is_busy = False
         self._gathers_until = math.inf
         self._commit_ended = asyncio.Event()
         self._timer: asyncio.TimerHandle | None = None
         self._fires_at = math.inf
-        self._over = asyncio.Event()
+        self._ending = asyncio.Event()
         self._closed = False
-        self._held = False
+        self._is_paused = False
         self._may_search = True
         self._error: BaseException | None = None
         self._loop: asyncio.AbstractEventLoop  # from `run` on
         self._disk: DiskThread  # likewise
         book = {"": replace(dial, needed=True)} if isinstance(dial, Address) else dial
         self._datagram_peers = 0 if datagrams is None else len(datagrams.peers)
-        self._datagrams = None if datagrams is None else self._datagram_network(datagrams)
+        self._datagrams = None if datagrams is None else self._create_udp_network(datagrams)
         self._network = Network(
             self.deliver,
             {} if book is None else book,
             self._datagram_peers,
-            fail=self._fail,
+            fail=self._fail_with,
             own_ports=(listener.port for listener in self._listeners),
         )
         self._engine, self._threads = engine, threads
         self._searches: Searches | None = None
 
-    def _datagram_network(self, datagrams: Datagrams) -> DatagramNetwork:
+    def _create_udp_network(self, datagrams: Datagrams) -> DatagramNetwork:
         from nonsuch.live.udp import DatagramNetwork
 
         return DatagramNetwork(self.deliver, datagrams)
@@ -135,7 +135,7 @@ class Node:
 
     def stop(self) -> None:
         """End `run`, after the core has handled `Stopping`."""
-        self._over.set()
+        self._ending.set()
 
     async def persisted(self) -> None:
         """Wait until the records of all events until now are on disk, or that has failed."""
@@ -153,31 +153,30 @@ class Node:
         self._disk = DiskThread(self._loop)
         try:
             # The node keeps no reference to the records, to free their memory.
-            self.deliver((node.Started(await self._records()),))
-            await self._settled()  # Peers must not see the core before it is restored.
+            self.deliver((node.Started(await self._load_records()),))
+            await self._wait_for_commits()  # Peers must not see the core before it is restored.
             if self._error is None:
-                await self._serve()
+                await self._serve_until_stopped()
         finally:
-            self._over.set()
-            await self._close()
+            self._ending.set()
+            await self._shut_down()
         if self._error is not None:
             raise self._error
 
-    async def _serve(self) -> None:
-        """Let peers in until the node stops."""
+    async def _serve_until_stopped(self) -> None:
         for listener in self._listeners:
-            await self._unless_over(self._network.listen(listener))
+            await self._run_unless_stopped(self._network.listen(listener))
         if self._datagrams is not None:
             await self._datagrams.listen()
-        if self._ready is not None and not self._over.is_set():
+        if self._ready is not None and not self._ending.is_set():
             self._ready(self)
         if self._journal is not None:
-            await self._unless_over(self._keep(self._journal))
-        await self._over.wait()
+            await self._run_unless_stopped(self._watch_journal(self._journal))
+        await self._ending.wait()
         self.deliver((node.Stopping(),))
-        await self._settled()
+        await self._wait_for_commits()
 
-    async def _keep(self, journal: Journal) -> None:
+    async def _watch_journal(self, journal: Journal) -> None:
         """Notice that the journal was moved or changed, also while nothing is written."""
         from nonsuch.live.journal import CHECK_SECONDS
 
@@ -186,11 +185,11 @@ class Node:
                 await asyncio.sleep(CHECK_SECONDS)
                 await self._disk.run(journal.check)
         except LocalError as error:
-            self._fail(error)
+            self._fail_with(error)
 
-    async def _unless_over(self, work: Coroutine[None, None, None]) -> None:
+    async def _run_unless_stopped(self, work: Coroutine[None, None, None]) -> None:
         """Do this, but no longer than until the node stops: a port may be free much later."""
-        task, over = asyncio.ensure_future(work), asyncio.ensure_future(self._over.wait())
+        task, over = asyncio.ensure_future(work), asyncio.ensure_future(self._ending.wait())
         await asyncio.wait((task, over), return_when=asyncio.FIRST_COMPLETED)
         over.cancel()
         if task.done():
@@ -199,15 +198,14 @@ class Node:
             task.cancel()
             await asyncio.wait((task, over))
 
-    async def _records(self) -> tuple[object, ...]:
+    async def _load_records(self) -> tuple[object, ...]:
         return () if self._journal is None else await self._disk.run(self._journal.read)
 
-    async def _settled(self) -> None:
-        """Wait until no effect waits for the disk."""
+    async def _wait_for_commits(self) -> None:
         while self._is_committing:
             await self._commit_ended.wait()
 
-    async def _close(self) -> None:
+    async def _shut_down(self) -> None:
         if self._timer is not None:
             self._timer.cancel()
         self._may_search = False
@@ -216,7 +214,7 @@ class Node:
         if self._datagrams is not None:
             await self._datagrams.close()
         await self._network.close(STOP_SECONDS)
-        await self._settled()
+        await self._wait_for_commits()
         self._closed = True
         try:
             if self._journal is not None:
@@ -241,82 +239,84 @@ class Node:
                 if self._check:
                     node.check_invariants(self.core)
                 self._effects.add(effects)
-            self._hand_over(now)
-            if len(self._effects.waiting) > EFFECTS_WAITING_MAX and not self._held:
-                self._hold()
-            self._arm()
+            self._flush_effects(now)
+            if len(self._effects.waiting) > EFFECTS_WAITING_MAX and not self._is_paused:
+                self._pause_reading()
+            self._set_timer()
         except BaseException as error:  # noqa: BLE001  # raised again by `run`
-            self._fail(error)
+            self._fail_with(error)
 
-    def _deliver_of_search(self, events: Iterable[node.Event]) -> None:
+    def _deliver_search_events(self, events: Iterable[node.Event]) -> None:
         self.deliver(filterfalse(self._effects.is_cancelled, events))
 
-    def _hold(self) -> None:
+    def _pause_reading(self) -> None:
         """Stop reading from peers: their own systems then limit what they send.
 
         The core's timer stops too, or the core would take its peers for silent. When the timer runs
         again, the core notices the pause by itself (`BaseCore.at_silence`).
         """
-        self._held = True
+        self._is_paused = True
         if self._timer is not None:
             self._timer.cancel()
         self._fires_at = math.inf
         self._network.hold()
         if self._datagrams is not None:
-            self._datagrams.hold()
+            self._datagrams.pause_reading()
 
-    def _go_on(self) -> None:
-        self._held = False
-        self._arm()
+    def _resume_reading(self) -> None:
+        self._is_paused = False
+        self._set_timer()
         self._network.go_on()
         if self._datagrams is not None:
-            self._datagrams.go_on()
+            self._datagrams.resume_reading()
 
-    def _fail(self, error: BaseException) -> None:
+    def _fail_with(self, error: BaseException) -> None:
         self._error = self._error or error
-        self._over.set()
+        self._ending.set()
 
-    def _arm(self) -> None:
+    def _set_timer(self) -> None:
         """Set the timer, unless it fires before the core's deadline anyway."""
         deadline = self.core.deadline()
-        if deadline is None or deadline >= self._fires_at or self._held or self._over.is_set():
+        is_off = self._is_paused or self._ending.is_set()
+        if deadline is None or deadline >= self._fires_at or is_off:
             return
         if self._timer is not None:
             self._timer.cancel()
         self._fires_at = deadline
         # Not `call_at`: a program's own loop on Windows has another clock.
-        self._timer = self._loop.call_later(deadline + ROUNDED_SECONDS - monotonic(), self._tick)
+        seconds = deadline + ROUNDED_SECONDS - monotonic()
+        self._timer = self._loop.call_later(seconds, self._on_timer)
 
-    def _tick(self) -> None:
+    def _on_timer(self) -> None:
         self._timer, self._fires_at = None, math.inf
         deadline = self.core.deadline()
         if deadline is not None and deadline <= monotonic():
             self.deliver((node.Tick(),))
         else:
-            self._arm()
+            self._set_timer()
 
     # Effects out.
 
-    def _hand_over(self, now: float) -> None:
+    def _flush_effects(self, now: float) -> None:
         """Plan a commit if effects wait for one, and send the messages."""
         if self._is_committing:
             self._is_busy = True
             if now > self._gathers_until:
                 self._start_commit()
         elif self._effects.waiting:
-            self._plan_commit(now)
+            self._schedule_commit(now)
         self._network.flush()
 
-    def _plan_commit(self, now: float) -> None:
+    def _schedule_commit(self, now: float) -> None:
         """Start a commit at once, unless events came during the last one: more may come now too."""
         if self._is_busy:
             self._is_committing, self._is_busy = True, False
             self._gathers_until = now + GATHER_SECONDS_MAX
-            self._loop.call_soon(self._gather, 0)
+            self._loop.call_soon(self._commit_when_idle, 0)
         else:
             self._start_commit()
 
-    def _gather(self, before: int) -> None:
+    def _commit_when_idle(self, before: int) -> None:
         """Start the commit once a whole round of the event loop has added no effect to `before`."""
         if self._gathers_until == math.inf:
             return  # It has started, because its time was over.
@@ -324,15 +324,15 @@ class Node:
         if count == before:
             self._start_commit()
         else:
-            self._loop.call_soon(self._gather, count)
+            self._loop.call_soon(self._commit_when_idle, count)
 
     def _start_commit(self) -> None:
         assert self._journal is not None  # Without a journal, no effect waits.
         self._is_committing, self._gathers_until = True, math.inf
         commit = functools.partial(self._journal.commit, self._effects.begin_commit())
-        self._disk.begin(commit, self._committed)
+        self._disk.submit(commit, self._on_committed)
 
-    def _committed(self, failure: BaseException | None) -> None:
+    def _on_committed(self, failure: BaseException | None) -> None:
         """Carry out the effects that waited for this commit, and start the next one."""
         try:
             if failure is not None:
@@ -343,17 +343,17 @@ class Node:
             else:
                 self._is_committing = False
             self._network.flush()
-            if self._held and len(self._effects.waiting) <= EFFECTS_WAITING_MAX:
-                self._go_on()
+            if self._is_paused and len(self._effects.waiting) <= EFFECTS_WAITING_MAX:
+                self._resume_reading()
         except BaseException as error:  # noqa: BLE001  # raised again by `run`
             self._is_committing = False
-            self._fail(error)
+            self._fail_with(error)
         self._commit_ended.set()  # This wakes only those that wait now.
         self._commit_ended.clear()
 
-    def _carry_out(self, effect: node.Effect) -> None:
+    def _execute_effect(self, effect: node.Effect) -> None:
         if isinstance(effect, node.Send):  # First, because most effects are messages.
-            self._send(effect.peer, effect.message)
+            self._send_message(effect.peer, effect.message)
             return
         match effect:
             case node.Emit(fact=fact):
@@ -361,8 +361,8 @@ class Node:
                     self._observe(fact)
             case node.Search():
                 self._start_search(effect)
-            case node.Cancel(task=task):
-                self._cancel_search(task)
+            case node.Cancel(task=task) if self._searches is not None:
+                self._searches.cancel(task)
             case node.Close(peer=peer, why=why):
                 self._network.hang_up(peer, why)
             case node.Dial(address=address):
@@ -370,27 +370,23 @@ class Node:
             case node.Listen(is_open=is_open):
                 self._network.set_open(is_open=is_open)
             case node.Finish():
-                self._over.set()
+                self._ending.set()
             case _:
-                pass  # A `Persist` without a journal needs nothing.
+                pass  # Nothing to do: a `Persist` without a journal, a `Cancel` before any search.
 
     def _start_search(self, effect: node.Search) -> None:
         if self._searches is None and self._may_search:
             from nonsuch.live.search_effects import Searches
             from nonsuch.tally import Tally
 
-            deliver, tally = self._deliver_of_search, None
+            deliver, tally = self._deliver_search_events, None
             if self._counted is not None:
                 tally = Tally(monotonic, self._loop.call_later, self._counted)
-            self._searches = Searches(self._engine, self._threads, deliver, self._fail, tally)
+            self._searches = Searches(self._engine, self._threads, deliver, self._fail_with, tally)
         if self._searches is not None:
             self._searches.start(effect)
 
-    def _cancel_search(self, task: int) -> None:
-        if self._searches is not None:
-            self._searches.cancel(task)
-
-    def _send(self, peer: int, message: object) -> None:
+    def _send_message(self, peer: int, message: object) -> None:
         if peer > self._datagram_peers:
             self._network.send(peer, message)
         elif peer > node.LOCAL and self._datagrams is not None:

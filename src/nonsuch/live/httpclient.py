@@ -1,7 +1,7 @@
 """Posts JSON to the HTTP servers of others: Bitcoin nodes and chat services.
 
 Each request has a connection of its own, which ends with the answer. The time is limited by the
-callers, because they tell people what took too long.
+callers, because they report what took too long.
 
 Requests have a password or a token, and a person may have typed http:// for https://. So the first
 request to another machine without TLS is a probe without them, and so is the first after a failure.
@@ -20,8 +20,8 @@ from urllib.parse import quote
 import h11
 
 from nonsuch.errors import RemoteProtocolError
-from nonsuch.live.sockets.outgoing import connected, resolved
-from nonsuch.text.addresses import Place, Url, is_loopback
+from nonsuch.live.sockets.outgoing import connect_host, resolve_tcp
+from nonsuch.text.addresses import HostPort, Url, is_loopback
 
 READ_BYTES = 2**18
 
@@ -29,7 +29,7 @@ _IN_TARGET = "".join(sorted(set(string.punctuation) - set('"<>\\^`{|}')))
 """Characters that stand in a URL as they are (RFC 3986); `%` is already part of an escape."""
 
 USUAL_PORTS = {"https": 443, "http": 80}
-"""By scheme. `read_url` takes the first one for a URL without a scheme."""
+"""By scheme. `parse_url` takes the first one for a URL without a scheme."""
 
 _WANTS_TLS = re.compile(rb"\b(HTTPS|SSL|TLS)\b")
 """In the plain answers of nginx, Apache and Go's servers on a port with TLS."""
@@ -37,7 +37,7 @@ _WANTS_TLS = re.compile(rb"\b(HTTPS|SSL|TLS)\b")
 Streams = tuple[asyncio.StreamReader, asyncio.StreamWriter]
 
 
-class Reply(NamedTuple):
+class HttpReply(NamedTuple):
     """The answer of a server. The names of its headers are in lower case."""
 
     status: int
@@ -49,33 +49,33 @@ class HttpClient:
     """Posts to one URL, whose scheme is `http` or `https`."""
 
     def __init__(self, url: Url) -> None:
-        self._place = url.place
-        self._is_usual = url.place.port == USUAL_PORTS[url.scheme]
+        self._address = url.address
+        self._has_default_port = url.address.port == USUAL_PORTS[url.scheme]
         self._target = quote((url.path or "/") + url.query.partition("#")[0], safe=_IN_TARGET)
         self._tls = ssl.create_default_context() if url.scheme == "https" else None
-        self._is_exposed = self._tls is None and not is_loopback(url.place.host)
+        self._is_exposed = self._tls is None and not is_loopback(url.address.host)
         self._needs_probe = self._is_exposed
 
     @property
     def host(self) -> str:
         """The value of the header `Host`."""
-        name = self._place.host.encode("idna").decode()
-        place = str(Place(name, self._place.port))
-        return place.rpartition(":")[0] if self._is_usual else place
+        name = self._address.host.encode("idna").decode()
+        address = str(HostPort(name, self._address.port))
+        return address.rpartition(":")[0] if self._has_default_port else address
 
     async def connect(self) -> Streams:
         """A connection for one request. Raises `OSError`; for a wrong certificate, `SSLError`."""
         try:
-            raw = await connected(*self._place, resolved)
+            raw = await connect_host(*self._address, resolve_tcp)
         except BaseException:
             self._needs_probe = self._is_exposed  # The server may come back with TLS.
             raise
-        name = None if self._tls is None else self._place.host
+        name = None if self._tls is None else self._address.host
         return await asyncio.open_connection(sock=raw, ssl=self._tls, server_hostname=name)
 
     async def post(
         self, streams: Streams, body: bytes, headers: dict[str, str], *, bytes_max: int
-    ) -> Reply:
+    ) -> HttpReply:
         """Send a request, and close the connection after the answer.
 
         A body of more than `bytes_max` bytes is cut, but it stays longer than that.
@@ -84,7 +84,7 @@ class HttpClient:
         common = [("Host", self.host), ("Connection", "close")]
         if self._needs_probe:
             probe = h11.Request(method="GET", target="/", headers=common)
-            reply = await _exchange(streams, probe, b"", READ_BYTES)
+            reply = await _send_request(streams, probe, b"", READ_BYTES)
             if reply.status == HTTPStatus.BAD_REQUEST and _WANTS_TLS.search(reply.body):
                 return reply
             self._needs_probe = False
@@ -93,43 +93,47 @@ class HttpClient:
         fields = [*common, *content, *headers.items()]
         request = h11.Request(method="POST", target=self._target, headers=fields)
         try:
-            return await _exchange(streams, request, body, bytes_max)
+            return await _send_request(streams, request, body, bytes_max)
         except BaseException:
             self._needs_probe = self._is_exposed
             raise
 
 
-async def _exchange(streams: Streams, request: h11.Request, body: bytes, bytes_max: int) -> Reply:
+async def _send_request(
+    streams: Streams, request: h11.Request, body: bytes, bytes_max: int
+) -> HttpReply:
     reader, writer = streams
     http = h11.Connection(h11.CLIENT)
     try:
         for event in (request, h11.Data(data=body), h11.EndOfMessage()):
             writer.write(http.send(event) or b"")
         await writer.drain()
-        return await _reply(http, reader, bytes_max)
+        return await _read_reply(http, reader, bytes_max)
     finally:
         writer.transport.abort()  # A server that hangs would delay an orderly end.
 
 
-async def _reply(http: h11.Connection, reader: asyncio.StreamReader, bytes_max: int) -> Reply:
+async def _read_reply(
+    http: h11.Connection, reader: asyncio.StreamReader, bytes_max: int
+) -> HttpReply:
     status, headers, body = 0, dict[str, str](), bytearray()
-    is_heard = has_ended = False
+    has_bytes = has_ended = False
     try:
         while True:
             match http.next_event():
-                case h11.Response(status_code=status, headers=found):
-                    headers = {name.decode(): value.decode("latin-1") for name, value in found}
+                case h11.Response(status_code=status, headers=fields):
+                    headers = {name.decode(): value.decode("latin-1") for name, value in fields}
                 case h11.Data(data=data) if len(body) <= bytes_max:
                     body += data
                 case h11.Data() | h11.EndOfMessage():
-                    return Reply(status, headers, bytes(body))
+                    return HttpReply(status, headers, bytes(body))
                 case h11.NEED_DATA:
                     data = await reader.read(READ_BYTES)
-                    is_heard, has_ended = is_heard or bool(data), not data
+                    has_bytes, has_ended = has_bytes or bool(data), not data
                     http.receive_data(data)
                 case _:
                     pass
     except h11.RemoteProtocolError as error:
-        if has_ended and (status or not is_heard):
+        if has_ended and (status or not has_bytes):
             raise ConnectionError("incomplete answer" if status else "no answer") from None
         raise RemoteProtocolError(str(error)) from None

@@ -23,7 +23,7 @@ from uvicorn.protocols.http.flow_control import FlowControl
 from uvicorn.protocols.http.h11_impl import H11Protocol
 from uvicorn.server import ServerState
 
-from nonsuch.live.sockets.listeners import opened
+from nonsuch.live.sockets.listeners import open_server
 from nonsuch.system.timers import Timer
 
 if TYPE_CHECKING:
@@ -47,7 +47,7 @@ config_of = partial(uvicorn.Config, ws="none", log_config=None, log_level="error
 """Settings for uvicorn, without WebSockets and with a log of errors only."""
 
 
-class Connection:
+class BodyWriter:
     """Writes the body of a response directly to its connection, after the head was sent.
 
     This takes less than half the time of a write through uvicorn.
@@ -87,9 +87,9 @@ class _Connections(ServerState):
         super().__init__()
         self._connections_max = connections_max
         self.seconds = seconds
-        self.incomplete: dict[_Protocol, None] = {}
+        self.incomplete: dict[_TimedHttp, None] = {}
 
-    def admit(self) -> None:
+    def make_room(self) -> None:
         """Make room for a new connection: if there are too many, close the slowest."""
         if self.count() > self._connections_max:
             slowest = next(iter(self.incomplete))
@@ -101,72 +101,71 @@ class _Connections(ServerState):
         """The connections that count towards the limit."""
         return len(self.connections)
 
-    def answered(self, connection: _Protocol) -> None:
+    def on_response(self, connection: _TimedHttp) -> None:
         """A connection may send another request. Its time begins with the first byte."""
         self.incomplete[connection] = None
 
     def abort(self) -> None:
-        """Close every connection now."""
         for connection in list(self.connections):
             connection.transport.abort()
 
 
-class _Programs(_Connections):
+class _ProgramConnections(_Connections):
     """Connections whose time includes the body of a request, and the pause before it."""
 
     timed = _INCOMPLETE
 
     def count(self) -> int:
-        return sum(not each.transport.is_closing() for each in self.connections)
+        return sum(not client.transport.is_closing() for client in self.connections)
 
-    def answered(self, connection: _Protocol) -> None:
-        connection.expect()
+    def on_response(self, connection: _TimedHttp) -> None:
+        connection.start_timeout()
 
 
-class _Protocol(H11Protocol):
+class _TimedHttp(H11Protocol):
     """A connection with a time limit for requests. Each request has it as `state.connection`."""
 
     server_state: _Connections
-    _late: Timer | None = None
+    _timeout: Timer | None = None
 
     def connection_made(self, transport: asyncio.Transport) -> None:  # type: ignore[override]
         super().connection_made(transport)
-        self.app_state = {**self.app_state, "connection": Connection(transport, self.flow)}
-        self.expect()
-        self.server_state.admit()
+        self.app_state = {**self.app_state, "connection": BodyWriter(transport, self.flow)}
+        self.start_timeout()
+        self.server_state.make_room()
 
     def data_received(self, data: bytes) -> None:
-        self.expect()
+        self.start_timeout()
         super().data_received(data)
         if self.conn.their_state not in self.server_state.timed:
-            self._expect_no_more()
+            self._cancel_timeout()
         if self.conn.their_state not in _INCOMPLETE:
             self.server_state.incomplete.pop(self, None)
 
     def on_response_complete(self) -> None:
         super().on_response_complete()
         if self.conn.their_state in _INCOMPLETE and self in self.connections:
-            self.server_state.answered(self)
+            self.server_state.on_response(self)
 
     def connection_lost(self, exc: Exception | None) -> None:
-        self._expect_no_more()
+        self._cancel_timeout()
         self.server_state.incomplete.pop(self, None)
         super().connection_lost(exc)
 
-    def expect(self) -> None:
+    def start_timeout(self) -> None:
         """Begin the time for a request, unless it runs already."""
-        if self._late is None:
+        if self._timeout is None:
             self.server_state.incomplete.setdefault(self)
-            self._late = Timer(self.server_state.seconds(), self.transport.abort)
+            self._timeout = Timer(self.server_state.seconds(), self.transport.abort)
 
-    def _expect_no_more(self) -> None:
-        if self._late is not None:
-            self._late.cancel()
-            self._late = None
+    def _cancel_timeout(self) -> None:
+        if self._timeout is not None:
+            self._timeout.cancel()
+            self._timeout = None
 
 
 class BrowserServer(uvicorn.Server):
-    """A uvicorn server that leaves signals to the program, and tells when it is `ready`.
+    """A uvicorn server that leaves signals to the program, and reports when it is `ready`.
 
     It has at most `connections_max` connections, and the head of each request must come within
     `seconds()`. `backlog` connections may wait to be accepted.
@@ -179,7 +178,7 @@ class BrowserServer(uvicorn.Server):
         seconds: Callable[[], float],
         backlog: int,
     ) -> None:
-        config.http = _Protocol
+        config.http = _TimedHttp
         super().__init__(config)
         self.server_state = self._connections = _Connections(connections_max, seconds)
         self.ready = asyncio.Event()
@@ -212,7 +211,7 @@ class HttpServer:
 
     def __init__(self, app: ASGIApp) -> None:
         self._app = app
-        self._state = _Programs(CONNECTIONS_MAX, lambda: REQUEST_SECONDS)
+        self._state = _ProgramConnections(CONNECTIONS_MAX, lambda: REQUEST_SECONDS)
         self._server: asyncio.Server | None = None
         self.address = "", 0
 
@@ -225,7 +224,7 @@ class HttpServer:
             h11_max_incomplete_event_size=HEAD_BYTES_MAX,
         )
         config.load()
-        self._server = await opened(partial(_Protocol, config, self._state, {}), host, port)
+        self._server = await open_server(partial(_TimedHttp, config, self._state, {}), host, port)
         self.address = self._server.sockets[0].getsockname()[:2]
 
     async def close(self) -> None:

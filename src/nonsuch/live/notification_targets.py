@@ -18,21 +18,18 @@ from urllib.parse import unquote
 import msgspec
 
 from nonsuch.errors import RemoteProtocolError
-from nonsuch.live.httpclient import USUAL_PORTS, HttpClient, Reply
-from nonsuch.live.notifications import Answer
+from nonsuch.live.httpclient import USUAL_PORTS, HttpClient, HttpReply
+from nonsuch.live.notifications import SendOutcome
 from nonsuch.live.tcp import reason_of
 from nonsuch.system.processes import Group
 from nonsuch.system.programs import startable
 from nonsuch.system.timers import timeout
-from nonsuch.text.addresses import read_url
+from nonsuch.text.addresses import parse_url
 
 ANSWER_SECONDS = 20.0
 """How long a receiver may take."""
 
 ANSWER_BYTES_MAX = 64 * 1024
-
-
-# To a web address.
 
 
 class WebReceiver:
@@ -43,20 +40,20 @@ class WebReceiver:
     """
 
     def __init__(self, url: str, agent: str) -> None:
-        found = read_url(
+        parts = parse_url(
             url,
             USUAL_PORTS,
             "--notify needs a URL such as https://ntfy.sh/TOPIC; write an @ in it as %40",
         )
-        self.name = found.place.host
-        self._client = HttpClient(found)
+        self.name = parts.address.host
+        self._client = HttpClient(parts)
         # Discord blocks programs that do not name themselves in this form.
         self._headers = {"User-Agent": f"DiscordBot ({agent.replace('/', ', ')})"}
-        if found.login:
-            login = b64encode(unquote(found.login).encode()).decode()
+        if parts.login:
+            login = b64encode(unquote(parts.login).encode()).decode()
             self._headers["Authorization"] = f"Basic {login}"
 
-    async def take(self, text: str) -> Answer:
+    async def send(self, text: str) -> SendOutcome:
         """Post one text."""
         body = msgspec.json.encode({"text": text, "content": text, "message": text})
         try:
@@ -66,14 +63,14 @@ class WebReceiver:
                     streams, body, self._headers, bytes_max=ANSWER_BYTES_MAX
                 )
         except ssl.SSLCertVerificationError as error:
-            return Answer(f"its certificate is not trusted here ({error.verify_message})")
+            return SendOutcome(f"its certificate is not trusted here ({error.verify_message})")
         except TimeoutError:
-            return Answer(f"it has not answered for {ANSWER_SECONDS:.0f} s")
+            return SendOutcome(f"it has not answered for {ANSWER_SECONDS:.0f} s")
         except OSError as error:
-            return Answer(f"it cannot be reached: {reason_of(error)}")
+            return SendOutcome(f"it cannot be reached: {reason_of(error)}")
         except RemoteProtocolError:
-            return Answer("its answer is not HTTP")
-        return answer_of(reply)
+            return SendOutcome("its answer is not HTTP")
+        return outcome_of(reply)
 
 
 class _Parameters(msgspec.Struct):
@@ -87,22 +84,22 @@ class _Limited(msgspec.Struct):
     retry_after: float = 0.0
 
 
-def answer_of(reply: Reply) -> Answer:
+def outcome_of(reply: HttpReply) -> SendOutcome:
     """What an answer over HTTP means."""
     status = reply.status
     if 200 <= status < 300:
-        return Answer()
-    said = f"it answers with HTTP status {status}"
+        return SendOutcome()
+    why = f"it answers with HTTP status {status}"
     if status == HTTPStatus.TOO_MANY_REQUESTS:
-        return Answer(f"{said}: too many messages", wait_seconds=_seconds_to_wait(reply))
+        return SendOutcome(f"{why}: too many messages", wait_seconds=_seconds_to_wait(reply))
     if status >= 500 or status == HTTPStatus.REQUEST_TIMEOUT:
-        return Answer(said)
+        return SendOutcome(why)
     if 300 <= status < 400:
-        return Answer(f"{said}: type the address to which it has moved", is_final=True)
-    return Answer(f"{said}: check the address, and the token in it", is_final=True)
+        return SendOutcome(f"{why}: type the address to which it has moved", is_final=True)
+    return SendOutcome(f"{why}: check the address, and the token in it", is_final=True)
 
 
-def _seconds_to_wait(reply: Reply) -> float:
+def _seconds_to_wait(reply: HttpReply) -> float:
     """How long a service wants to be left alone, as far as it says so.
 
     Discord's first header always has seconds. Its other numbers are milliseconds in old versions of
@@ -120,9 +117,6 @@ def _seconds_to_wait(reply: Reply) -> float:
     return max(0.0, limited.parameters.retry_after, limited.retry_after)
 
 
-# To a command.
-
-
 class CommandReceiver:
     """Runs a command with the text as its last argument. The text cannot run anything."""
 
@@ -130,7 +124,7 @@ class CommandReceiver:
         self.name = command[0]
         self._command = command
 
-    async def take(self, text: str) -> Answer:
+    async def send(self, text: str) -> SendOutcome:
         """Run the command for one text. It ends after `ANSWER_SECONDS` at the latest."""
         # uvloop would start it in the thread that serves the miners.
         group = Group()
@@ -140,21 +134,21 @@ class CommandReceiver:
         try:
             process = await asyncio.shield(starting)
         except (OSError, RuntimeError) as error:  # A RuntimeError: the system has no thread left.
-            return Answer(f"it cannot be started: {reason_of(error)}")
+            return SendOutcome(f"it cannot be started: {reason_of(error)}")
         except asyncio.CancelledError:
             with contextlib.suppress(OSError):
-                _kill(group, await starting)
+                _kill_command(group, await starting)
             raise
         try:
             status = await asyncio.to_thread(process.wait, ANSWER_SECONDS)
         except subprocess.TimeoutExpired:
-            return Answer(f"it has not exited after {ANSWER_SECONDS:.0f} s")
+            return SendOutcome(f"it has not exited after {ANSWER_SECONDS:.0f} s")
         finally:
-            _kill(group, process)
-        return Answer(f"it exits with status {status}" if status else "")
+            _kill_command(group, process)
+        return SendOutcome(f"it exits with status {status}" if status else "")
 
 
-def _kill(group: Group, process: subprocess.Popen[bytes]) -> None:
+def _kill_command(group: Group, process: subprocess.Popen[bytes]) -> None:
     """End a command that still runs, and what it has started."""
     if process.poll() is None:
         group.kill()

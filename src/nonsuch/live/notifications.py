@@ -2,7 +2,7 @@
 
 Each receiver has an `Outbox`, so one that hangs delays no other. A text that fails is sent again
 after ever longer pauses. Chat services limit how often a program may write, and say how long it
-must wait (HTTP status 429). `live.receivers` has the receivers.
+must wait (HTTP status 429). `notification_targets.py` has the receivers.
 """
 
 from __future__ import annotations
@@ -24,14 +24,14 @@ PAUSE_SECONDS = 5.0
 PAUSE_SECONDS_MAX = 600.0
 """A text is left out after this many tries, in six hours: a connection may fail at night."""
 
-TOLD_TO_WAIT_MAX = 3600.0
+RETRY_AFTER_MAX = 3600.0
 """The longest pause that a service can ask for."""
 
 TEXT_CHARACTERS_MAX = 1000
 """Telegram takes 4,096 characters, ntfy 4,096 bytes, and Discord 2,000 characters."""
 
 
-class Answer(NamedTuple):
+class SendOutcome(NamedTuple):
     """What a receiver has made of a text. `why` is empty if it took the text.
 
     Otherwise the text is tried again, after `wait_seconds` at least, unless it `is_final`.
@@ -49,14 +49,14 @@ class Receiver(Protocol):
     def name(self) -> str:
         """What people call it, without secrets."""
 
-    async def take(self, text: str) -> Answer:
+    async def send(self, text: str) -> SendOutcome:
         """Pass on one text."""
 
 
 class Outbox:
     """The texts that wait for one receiver. Time is an argument.
 
-    `take` returns the next text, if one is due, and `judge` hears what became of it.
+    `send` returns the next text, if one is due, and `settle` hears what became of it.
     """
 
     def __init__(self) -> None:
@@ -79,7 +79,7 @@ class Outbox:
 
     @property
     def due_at(self) -> float:
-        """When `take` returns the next text; infinite if none waits."""
+        """When `send` returns the next text; infinite if none waits."""
         return self._next_at if self._sent or self._waiting else math.inf
 
     def take(self, now: float) -> str:
@@ -89,15 +89,15 @@ class Outbox:
         self._sent = self._sent or self._waiting.popleft()
         return self._sent
 
-    def judge(self, answer: Answer, now: float) -> None:
+    def settle(self, outcome: SendOutcome, now: float) -> None:
         """Keep the text if it is worth another try."""
         self._tries += 1
-        if answer.why and not answer.is_final and self._tries < TRIES_MAX:
-            wait_seconds = min(answer.wait_seconds, TOLD_TO_WAIT_MAX)
+        if outcome.why and not outcome.is_final and self._tries < TRIES_MAX:
+            wait_seconds = min(outcome.wait_seconds, RETRY_AFTER_MAX)
             self._next_at = now + max(wait_seconds, self._backoff.next_seconds(0.0))
             return
         self._sent, self._tries = "", 0
-        if not answer.why:
+        if not outcome.why:
             self._backoff.reset()
 
 
@@ -108,9 +108,9 @@ class Sender:
         self.outbox = Outbox()
         self.name = receiver.name
         self._receiver = receiver
-        self._failed = failed
+        self._on_failure = failed
         self._added: asyncio.Event | None = None
-        self._told = ""
+        self._last_failure = ""
         self._ends_at = math.inf
 
     def put(self, text: str) -> None:
@@ -125,11 +125,11 @@ class Sender:
         added = self._added = asyncio.Event()
         while self.outbox.due_at <= self._ends_at:
             if text := self.outbox.take(clock()):
-                answer = await self._receiver.take(text)
-                self.outbox.judge(answer, clock())
-                if answer.why and answer.why != self._told:
-                    self._failed(self.name, answer.why)
-                self._told = answer.why
+                outcome = await self._receiver.send(text)
+                self.outbox.settle(outcome, clock())
+                if outcome.why and outcome.why != self._last_failure:
+                    self._on_failure(self.name, outcome.why)
+                self._last_failure = outcome.why
                 continue
             added.clear()
             with contextlib.suppress(TimeoutError):

@@ -60,8 +60,8 @@ def run(
     Returns the signal that stopped it, or 0. Raises what the node or `beside` raises.
     """
     end_with_parent()
-    work = functools.partial(_run, make, beside, takes_signals=takes_signals)
-    if _has_loop():  # As a notebook has. There Ctrl-C raises `KeyboardInterrupt`.
+    work = functools.partial(_run_node, make, beside, takes_signals=takes_signals)
+    if _is_loop_running():  # As a notebook has. There Ctrl-C raises `KeyboardInterrupt`.
         return run_beside(lambda _: work())
     return run_in_loop(work(), (lambda: crowd_loop(may_start_threads)) if crowd else new_loop)
 
@@ -77,13 +77,12 @@ def run_until_signal(work: Callable[[], Awaitable[object]]) -> int:
 
 async def _run_until_signal(work: Callable[[], Awaitable[object]]) -> int:
     task = asyncio.ensure_future(work())
-    with _stopped_by_signals(task.cancel) as received, contextlib.suppress(asyncio.CancelledError):
+    with _stop_on_signals(task.cancel) as received, contextlib.suppress(asyncio.CancelledError):
         await task
     return received[0] if received else 0
 
 
-def _has_loop() -> bool:
-    """Whether an event loop runs in this thread already."""
+def _is_loop_running() -> bool:
     try:
         asyncio.get_running_loop()
     except RuntimeError:
@@ -96,14 +95,14 @@ def _is_main_thread() -> bool:
     return threading.current_thread() is threading.main_thread()
 
 
-async def _run(
+async def _run_node(
     make: Callable[[], Node], beside: Callable[[], Awaitable[None]] | None, *, takes_signals: bool
 ) -> int:
     node = make()
     with (
-        _stopped_by_signals(node.stop, ENDING if takes_signals else ()) as received,
-        _rare_collections() if _is_main_thread() else contextlib.nullcontext(),
-        _full_files_logged_once(),
+        _stop_on_signals(node.stop, ENDING if takes_signals else ()) as received,
+        _collect_garbage_rarely() if _is_main_thread() else contextlib.nullcontext(),
+        _log_file_limit_once(),
     ):
         main = asyncio.ensure_future(node.run())
         tasks = [main] if beside is None else [main, asyncio.ensure_future(beside())]
@@ -114,22 +113,22 @@ async def _run(
         finally:
             for task in tasks:
                 task.cancel()
-            ended = await asyncio.gather(*tasks, return_exceptions=True)
-    for error in ended:
+            results = await asyncio.gather(*tasks, return_exceptions=True)
+    for error in results:
         if isinstance(error, Exception):
             raise error
     return received[0] if received else 0
 
 
 @contextlib.contextmanager
-def _full_files_logged_once() -> Iterator[None]:
+def _log_file_limit_once() -> Iterator[None]:
     """Log only once that this process has too many open files: new peers must then wait.
 
     asyncio alone would write thousands of tracebacks a second. Logging may itself need a file.
     """
     spare = [os.open(os.devnull, os.O_RDONLY)]
 
-    def hear(loop: asyncio.AbstractEventLoop, context: dict[str, object]) -> None:
+    def on_error(loop: asyncio.AbstractEventLoop, context: dict[str, object]) -> None:
         error = context.get("exception")
         if not isinstance(error, OSError) or error.errno not in _OUT_OF_FILES:
             loop.default_exception_handler(context)
@@ -137,16 +136,16 @@ def _full_files_logged_once() -> Iterator[None]:
             os.close(spare.pop())
             _log.warning(f"{os.strerror(error.errno)}: new connections wait until another one ends")
 
-    asyncio.get_running_loop().set_exception_handler(hear)
+    asyncio.get_running_loop().set_exception_handler(on_error)
     try:
         yield
     finally:
-        for each in spare:
-            os.close(each)
+        for descriptor in spare:
+            os.close(descriptor)
 
 
 @contextlib.contextmanager
-def _rare_collections() -> Iterator[None]:
+def _collect_garbage_rarely() -> Iterator[None]:
     """Exempt existing objects from garbage collection, and collect new ones less often."""
     before = gc.get_threshold()
     gc.freeze()
@@ -159,7 +158,7 @@ def _rare_collections() -> Iterator[None]:
 
 
 @contextlib.contextmanager
-def _stopped_by_signals(
+def _stop_on_signals(
     stop: Callable[[], object], numbers: Sequence[int] = ENDING
 ) -> Iterator[list[int]]:
     """Call `stop` at the first signal. Gives the list of received signals."""
@@ -171,13 +170,13 @@ def _stopped_by_signals(
         for number in signals:
             loop.remove_signal_handler(number)
 
-    def hear(number: int) -> None:
+    def on_signal(number: int) -> None:
         received.append(number)
         restore()
         stop()
 
     for number in signals:
-        loop.add_signal_handler(number, hear, number)
+        loop.add_signal_handler(number, on_signal, number)
     try:
         yield received
     finally:

@@ -2,8 +2,8 @@
 
 On threads, each search uses all of them, and several searches share the processors
 (`nonsuch.search.engines.local`). On any other engine a search is cut into pieces
-(`nonsuch.search.engines.distributed_search`). The core may then run as many searches at once as it wants: it
-was told how many slots there are.
+(`nonsuch.search.engines.distributed_search`). The core may then run as many searches at once as it
+wants: it knows how many slots there are.
 """
 
 from __future__ import annotations
@@ -17,11 +17,11 @@ import msgspec
 
 from nonsuch.errors import LocalError
 from nonsuch.node import LOCAL, Advanced, Capacity, Event, Received, Search, Searched
-from nonsuch.search.candidates import judge_of
-from nonsuch.search.engines.distributed_search import REVIEW_SECONDS, Spreader
+from nonsuch.search.candidates import make_evaluator
+from nonsuch.search.engines.distributed_search import REVIEW_SECONDS, PieceDispatcher
 from nonsuch.search.engines.engine import Engine, PieceEngine
 from nonsuch.search.engines.local import ThreadEngine, ThreadSearch, ThreadSearches
-from nonsuch.search.engines.pieces import Spread
+from nonsuch.search.engines.pieces import SplitSearch
 from nonsuch.search.findings import Outcome
 from nonsuch.search.hash_cost import is_costly, weight_of
 from nonsuch.search.searcher import run_search
@@ -45,7 +45,7 @@ TINY_TURN_SECONDS = 0.005
 """How long it does one such search after the other, before it reads from its peers again."""
 
 ADVANCED_SECONDS = 0.5
-"""How often a core is told how far a search is."""
+"""How often a core gets the progress of a search."""
 
 
 class Searches:
@@ -63,21 +63,21 @@ class Searches:
         fail: Callable[[BaseException], None],
         tally: Tally | None = None,
     ) -> None:
-        self._way: Spreader | ThreadSearches
+        self._runner: PieceDispatcher | ThreadSearches
         if isinstance(engine, PieceEngine):
-            self._way = Spreader(engine)
+            self._runner = PieceDispatcher(engine)
         elif isinstance(engine, ThreadEngine):
-            self._way = ThreadSearches(engine.threads, engine.gpus)
+            self._runner = ThreadSearches(engine.threads, engine.gpus)
         else:
-            self._way = ThreadSearches(threads)
-        self._own = ThreadSearches(1)
+            self._runner = ThreadSearches(threads)
+        self._one_thread = ThreadSearches(1)
         self._deliver = deliver
         self._fail = fail
         self._tally = tally
-        self._running: dict[int, Spread | ThreadSearch] = {}
+        self._running: dict[int, SplitSearch | ThreadSearch] = {}
         self._tiny: dict[int, Search] = {}
         self._is_tiny_due = False
-        self._told: dict[int, int] = {}
+        self._reported: dict[int, int] = {}
         self._timer: asyncio.TimerHandle | None = None
         self._review_at = 0.0
         self._closed = False
@@ -93,83 +93,83 @@ class Searches:
             raise LocalError(f"a core may want {WANTED_MAX} searches at once, and no more")
         loop = asyncio.get_running_loop()
 
-        def tell(future: Future[Outcome]) -> None:
+        def on_done(future: Future[Outcome]) -> None:
             if not future.cancelled():
-                loop.call_soon_threadsafe(self._ended, effect, future)
+                loop.call_soon_threadsafe(self._on_search_done, effect, future)
 
-        way = self._own if effect.needs_no_worker else self._way
-        if isinstance(way, Spreader) and not way.serves(effect.puzzle):
-            way = self._own
-        if isinstance(way, ThreadSearches) and _is_tiny(effect):
+        runner = self._one_thread if effect.needs_no_worker else self._runner
+        if isinstance(runner, PieceDispatcher) and not runner.serves(effect.puzzle):
+            runner = self._one_thread
+        if isinstance(runner, ThreadSearches) and _is_tiny_search(effect):
             self._tiny[effect.task] = effect
-            self._count_begin(effect, lambda: 0)
+            self._begin_tally(effect, lambda: 0)
             if not self._is_tiny_due:
                 self._is_tiny_due = True
-                loop.call_soon(self._search_tiny)
+                loop.call_soon(self._run_tiny_searches)
             return
-        running = way.start(effect.puzzle, effect.nonces, effect.goal)
+        running = runner.start(effect.puzzle, effect.nonces, effect.goal)
         self._running[effect.task] = running
-        self._count_begin(effect, lambda: running.snapshot().hashes)
-        running.outcome.add_done_callback(tell)
+        self._begin_tally(effect, lambda: running.snapshot().hashes)
+        running.outcome.add_done_callback(on_done)
         if self._timer is None:
-            self._timer = loop.call_later(ADVANCED_SECONDS, self._look)
+            self._timer = loop.call_later(ADVANCED_SECONDS, self._on_timer)
 
-    def _count_begin(self, effect: Search, hashes: Callable[[], int]) -> None:
+    def _begin_tally(self, effect: Search, hashes: Callable[[], int]) -> None:
         if self._tally is not None:
             self._tally.begin(effect, hashes)
 
-    def _count_end(self, task: int, hashes: int | None = None) -> None:
+    def _end_tally(self, task: int, hashes: int | None = None) -> None:
         if self._tally is not None:
             self._tally.end(task, hashes)
 
-    def _search_tiny(self) -> None:
+    def _run_tiny_searches(self) -> None:
         """The core's messages about all these results leave together."""
         self._deliver(self._tiny_results(monotonic() + TINY_TURN_SECONDS))
         self._is_tiny_due = bool(self._tiny)
         if self._tiny:
-            asyncio.get_running_loop().call_soon(self._search_tiny)
+            asyncio.get_running_loop().call_soon(self._run_tiny_searches)
 
     def _tiny_results(self, until: float) -> Iterator[Searched]:
         """The core may start or cancel searches after each of them."""
         while self._tiny and monotonic() < until:
             effect = self._tiny.pop(next(iter(self._tiny)))
-            searched = _searched_at_once(effect)
-            self._count_end(effect.task, searched.stop - effect.nonces.start)
+            searched = _search_inline(effect)
+            self._end_tally(effect.task, searched.stop - effect.nonces.start)
             yield searched
 
-    def _look(self) -> None:
-        """Tell the core how far all searches are, and repeat pieces that are overdue."""
+    def _on_timer(self) -> None:
+        """Send the core the progress of all searches, and repeat pieces that are overdue."""
         loop = asyncio.get_running_loop()
-        self._timer = loop.call_later(ADVANCED_SECONDS, self._look) if self._running else None
+        self._timer = loop.call_later(ADVANCED_SECONDS, self._on_timer) if self._running else None
         if loop.time() >= self._review_at:
             self._review_at = loop.time() + REVIEW_SECONDS
-            self._way.review()
+            self._runner.review()
         for task, running in list(self._running.items()):
             hashes = running.snapshot().hashes
-            if hashes > self._told.get(task, 0) and task in self._running:
-                self._told[task] = hashes
+            if hashes > self._reported.get(task, 0) and task in self._running:
+                self._reported[task] = hashes
                 self._deliver([Advanced(task, hashes)])
 
     def cancel(self, task: int) -> None:
         """Stop a search; the core gets no more events of it."""
-        self._count_end(task)
+        self._end_tally(task)
         self._tiny.pop(task, None)
-        self._told.pop(task, None)
+        self._reported.pop(task, None)
         running = self._running.pop(task, None)
         if running is not None:
             running.outcome.cancel()
 
-    def _ended(self, effect: Search, future: Future[Outcome]) -> None:
-        """Tell the core the result of a search, or the node its error."""
-        self._told.pop(effect.task, None)
+    def _on_search_done(self, effect: Search, future: Future[Outcome]) -> None:
+        """Give the core the result of a search, or the node its error."""
+        self._reported.pop(effect.task, None)
         if self._running.pop(effect.task, None) is None:
             return  # It was cancelled meanwhile.
         error = future.exception()
         if error is not None:
             self._fail(error)
         else:
-            self._count_end(effect.task, future.result().hashes)
-            self._deliver([_searched(effect, future.result())])
+            self._end_tally(effect.task, future.result().hashes)
+            self._deliver([_searched_event(effect, future.result())])
 
     def close(self) -> None:
         """Stop all searches. The engine stays open: its owner closes it."""
@@ -180,20 +180,20 @@ class Searches:
         self._tiny.clear()
         if self._timer is not None:
             self._timer.cancel()
-        self._way.close()
-        self._own.close()
+        self._runner.close()
+        self._one_thread.close()
 
 
-def _is_tiny(effect: Search) -> bool:
+def _is_tiny_search(effect: Search) -> bool:
     puzzle, count = effect.puzzle, effect.nonces.stop - effect.nonces.start
     return not is_costly(puzzle) and count * weight_of(puzzle) <= TINY_NONCES
 
 
-def _searched_at_once(effect: Search) -> Searched:
+def _search_inline(effect: Search) -> Searched:
     puzzle, nonces, goal = effect.puzzle, effect.nonces, effect.goal
     if len(nonces) > FEW_NONCES or not isinstance(goal, Shares):
-        return _searched(effect, run_search(puzzle, nonces, goal, threads=1))
-    judge, shares = judge_of(puzzle, goal.limit, goal.until), list[int]()
+        return _searched_event(effect, run_search(puzzle, nonces, goal, threads=1))
+    judge, shares = make_evaluator(puzzle, goal.limit, goal.until), list[int]()
     for first in range(0, len(nonces), FEW_NONCES_STEP):
         step = nonces[first : first + FEW_NONCES_STEP]
         verdict = judge(step, puzzle.digests(step))
@@ -204,7 +204,7 @@ def _searched_at_once(effect: Search) -> Searched:
     return Searched(effect.task, nonces.stop, tuple(shares))
 
 
-def _searched(effect: Search, outcome: Outcome) -> Searched:
+def _searched_event(effect: Search, outcome: Outcome) -> Searched:
     """The event for an outcome; see `nonsuch.node.Searched`."""
     nonces = list(outcome.shares)
     proof = outcome.proof
@@ -228,8 +228,8 @@ class Searching(msgspec.Struct, frozen=True):
     workers: int
 
 
-class Delivering(Protocol):
-    """What `tell_capacity` needs of a `Node`."""
+class EventTarget(Protocol):
+    """What `send_capacity` needs of a `Node`."""
 
     def deliver(self, events: Iterable[Event]) -> None:
         """Hand events to the core."""
@@ -242,13 +242,13 @@ def capacity_of(engine: Engine) -> Capacity:
     return Capacity(engine.slots(), engine.workers())
 
 
-async def tell_capacity(node: Delivering, engine: Engine, tell: Callable[[object], None]) -> None:
+async def send_capacity(node: EventTarget, engine: Engine, emit: Callable[[object], None]) -> None:
     """Report the size of an engine to a core and to the log, now and after each change."""
     reported: Searching | None = None
     while True:
-        now = Searching(engine.name, engine.slots(), engine.workers())
-        if now != reported:
-            reported = now
-            tell(now)
+        size = Searching(engine.name, engine.slots(), engine.workers())
+        if size != reported:
+            reported = size
+            emit(size)
             node.deliver((Received(LOCAL, capacity_of(engine)),))
         await asyncio.sleep(REVIEW_SECONDS)

@@ -32,9 +32,9 @@ from typing import BinaryIO, NamedTuple
 
 from nonsuch.system.files import open_file, remove, replace, sync
 from nonsuch.system.locks import lock_bytes
-from nonsuch.system.permissions import create_private, give
+from nonsuch.system.permissions import copy_ownership, create_private
 
-HERE: set[Path] = set()
+OPEN_DATABASES: set[Path] = set()
 """Databases that this process may have open. Do not open them as plain files: when a process closes
 any descriptor of a file, the system drops all its locks on that file, SQLite's included."""
 
@@ -76,22 +76,22 @@ _PAGE_BYTES = frozenset(2**power for power in range(9, 17))
 _log = logging.getLogger("nonsuch")
 
 
-class _Version(NamedTuple):
+class _PageVersion(NamedTuple):
     """The two numbers that distinguish the versions of page 1."""
 
     changes: int
     schema: int
 
     @classmethod
-    def of(cls, page: bytes) -> _Version:
+    def of(cls, page: bytes) -> _PageVersion:
         return cls(*struct.unpack_from(">I12xI", page, 24))
 
-    def is_or_follows(self, other: _Version) -> bool:
+    def is_or_follows(self, other: _PageVersion) -> bool:
         """Whether this version is `other`, or can be the next one after it."""
         return self.changes - other.changes in (0, 1) and self.schema - other.schema in (0, 1)
 
 
-class Frame(NamedTuple):
+class WalFrame(NamedTuple):
     """A page in a PATH-wal. A commit ends with a frame that `is_end`."""
 
     page_number: int
@@ -99,89 +99,89 @@ class Frame(NamedTuple):
     page: bytes
 
 
-def frames(log: BinaryIO) -> Iterator[Frame | None]:
+def wal_frames(log: BinaryIO) -> Iterator[WalFrame | None]:
     """The frames of a log; None for those of earlier logs, which may stand after its end."""
-    page_bytes, salts = _LOG.unpack(log_beginning(log).ljust(_LOG.size, b"\0"))
+    page_bytes, salts = _LOG.unpack(read_wal_header(log).ljust(_LOG.size, b"\0"))
     if page_bytes not in _PAGE_BYTES:
         return  # The log is empty, or damaged.
     while len(data := log.read(_FRAME.size + page_bytes)) == _FRAME.size + page_bytes:
         number, pages, frame_salts = _FRAME.unpack_from(data)
-        yield Frame(number, pages > 0, data[_FRAME.size :]) if frame_salts == salts else None
+        yield WalFrame(number, pages > 0, data[_FRAME.size :]) if frame_salts == salts else None
 
 
 def has_moved_frames(log: BinaryIO) -> bool:
     """Whether bytes are missing or were added in a log. SQLite ignores the frames behind them."""
-    page_bytes, salts = _LOG.unpack(log_beginning(log).ljust(_LOG.size, b"\0"))
+    page_bytes, salts = _LOG.unpack(read_wal_header(log).ljust(_LOG.size, b"\0"))
     frame_bytes, at = _FRAME.size + page_bytes, _FRAME.size - 2 * len(salts)
     return any(
-        (found.start() - at) % frame_bytes for found in re.finditer(re.escape(salts), log.read())
+        (match.start() - at) % frame_bytes for match in re.finditer(re.escape(salts), log.read())
     )
 
 
-def log_beginning(log: BinaryIO) -> bytes:
+def read_wal_header(log: BinaryIO) -> bytes:
     """The first bytes of a log. They change when SQLite starts to overwrite the log."""
     log.seek(0)
     return log.read(_LOG.size)
 
 
-def _is_ignored(log: BinaryIO) -> bool:
+def _has_bad_wal_header(log: BinaryIO) -> bool:
     """Whether SQLite finds no commits in a PATH-wal because the head of the log has changed.
 
     A log of zeros never had any: a crash has interrupted its first write.
     """
-    head = log_beginning(log)
+    head = read_wal_header(log)
     words = _LOG_WORDS.get(head[:4])
     if words is None or len(head) < _LOG.size:
         return bool((head + log.read()).strip(b"\0"))
-    one = other = 0
+    sum_1 = sum_2 = 0
     values = iter(words.unpack_from(head))
     for first, second in zip(values, values, strict=True):
-        one = (one + first + other) % 2**32
-        other = (other + second + one) % 2**32
-    return head[words.size :] != struct.pack(">II", one, other)
+        sum_1 = (sum_1 + first + sum_2) % 2**32
+        sum_2 = (sum_2 + second + sum_1) % 2**32
+    return head[words.size :] != struct.pack(">II", sum_1, sum_2)
 
 
-def _continues(database: BinaryIO, log: BinaryIO) -> bool:
+def _wal_belongs_to(database: BinaryIO, log: BinaryIO) -> bool:
     """Whether a PATH-wal belongs to this database.
 
     An empty log belongs to every database, and no other log to an empty database.
     """
-    header = _header(database)
+    header = _read_header(database)
     if len(header) < HEADER_BYTES:
-        return not log_beginning(log)
-    own = _Version.of(header)
-    versions = [_Version.of(each.page) for each in frames(log) if each and each.page_number == 1]
+        return not read_wal_header(log)
+    own = _PageVersion.of(header)
+    frames = filter(None, wal_frames(log))
+    versions = [_PageVersion.of(frame.page) for frame in frames if frame.page_number == 1]
     return not versions or versions[0].is_or_follows(own) or own in versions
 
 
-def _undoes(database: BinaryIO, log: BinaryIO) -> bool:
-    """Whether a PATH-journal belongs to this database."""
-    header, head = _header(database), log.read(_UNDO.size)
+def _rollback_belongs_to(database: BinaryIO, log: BinaryIO) -> bool:
+    header, head = _read_header(database), log.read(_UNDO.size)
     if len(header) < HEADER_BYTES or not head.startswith(_UNDO_MAGIC):
         return True  # SQLite does not apply it.
     (pages,) = struct.unpack_from(">I", head, 16)
-    own = _Version.of(header)
+    own = _PageVersion.of(header)
     if not pages:  # SQLite would empty the database, which may be a copy with one commit.
-        return not own.changes or (own.changes == 1 and _is_cut(database))
-    for page in _old_pages(log):
+        return not own.changes or (own.changes == 1 and _is_truncated(database))
+    for page in _rollback_pages(log):
         if page.startswith(_FIRST):
-            return own.is_or_follows(_Version.of(page[len(_FIRST) :]))
+            return own.is_or_follows(_PageVersion.of(page[len(_FIRST) :]))
     return struct.unpack_from(">I", header, 28) == (pages,)  # Page 1 was not changed yet.
 
 
-def _header(database: BinaryIO) -> bytes:
+def _read_header(database: BinaryIO) -> bytes:
     database.seek(0)
     return database.read(HEADER_BYTES)
 
 
-def _is_cut(database: BinaryIO) -> bool:
+def _is_truncated(database: BinaryIO) -> bool:
     """Whether a database is shorter than its header says: a commit was interrupted."""
-    header = _header(database)
+    header = _read_header(database)
     page_bytes, pages = (int.from_bytes(header[part]) for part in (slice(16, 18), slice(28, 32)))
     return database.seek(0, os.SEEK_END) < (page_bytes if page_bytes > 1 else 2**16) * pages
 
 
-def _old_pages(log: BinaryIO) -> Iterator[bytes]:
+def _rollback_pages(log: BinaryIO) -> Iterator[bytes]:
     """The pages in a PATH-journal, each after its number. A long log has several parts."""
     begin = 0
     while log.seek(begin) == begin and len(head := log.read(_UNDO.size)) == _UNDO.size:
@@ -199,33 +199,33 @@ def _old_pages(log: BinaryIO) -> Iterator[bytes]:
 
 # Files.
 
-_BELONGS = {_WRITE_AHEAD: _continues, _ROLLBACK: _undoes}
+_BELONGS = {_WRITE_AHEAD: _wal_belongs_to, _ROLLBACK: _rollback_belongs_to}
 
 
-def log_of(database: Path) -> Path:
+def wal_path(database: Path) -> Path:
     """The path of a database's PATH-wal, which may not exist."""
-    return _beside(database, _WRITE_AHEAD)
+    return _side_file(database, _WRITE_AHEAD)
 
 
 def has_damaged_log(database: Path) -> bool:
     """Whether SQLite would ignore the commits in the PATH-wal of a database, and delete them."""
-    with contextlib.suppress(OSError), log_of(database).open("rb") as log:
-        return _is_ignored(log)
+    with contextlib.suppress(OSError), wal_path(database).open("rb") as log:
+        return _has_bad_wal_header(log)
     return False
 
 
-def _beside(database: Path, ending: str) -> Path:
+def _side_file(database: Path, ending: str) -> Path:
     return database.with_name(database.name + ending)
 
 
 @contextlib.contextmanager
-def alone(database: Path) -> Iterator[BinaryIO | None]:
+def lock_if_unused(database: Path) -> Iterator[BinaryIO | None]:
     """Lock a database that no process uses, and give its open file.
 
     Gives None if a process uses it. Read the database only through this file: closing any other
     descriptor of it would end the lock.
     """
-    if database in HERE:
+    if database in OPEN_DATABASES:
         yield None
         return
     with os.fdopen(open_file(database, 0), "r+b") as file:
@@ -242,22 +242,22 @@ def put_stray_log_aside(database: Path, application: int) -> Path | None:
 
     Databases with another `application_id` belong to other programs: their logs stay.
     """
-    found = [ending for ending in _BELONGS if _beside(database, ending).exists()]
-    if not found or not database.exists():
+    endings = [ending for ending in _BELONGS if _side_file(database, ending).exists()]
+    if not endings or not database.exists():
         return None
-    with alone(database) as file:
+    with lock_if_unused(database) as file:
         if file is None:
             return None
-        header = _header(file)
+        header = _read_header(file)
         if header and not header.startswith(application.to_bytes(4, "big"), _APPLICATION_AT):
             return None
-        with _beside(database, found[0]).open("rb") as log:
-            if _BELONGS[found[0]](file, log):
+        with _side_file(database, endings[0]).open("rb") as log:
+            if _BELONGS[endings[0]](file, log):
                 return None
-        return put_aside(database, found[0])
+        return put_aside(database, endings[0])
 
 
-def keep_apart(database: Path, application: int) -> None:
+def warn_of_stray_log(database: Path, application: int) -> None:
     """Call this before opening a database: it renames a log of another database, and logs that."""
     if aside := put_stray_log_aside(database, application):
         _log.warning(
@@ -269,7 +269,9 @@ def keep_apart(database: Path, application: int) -> None:
 def free_name(database: Path) -> Path:
     """A free name in the same folder, for a database that is to be replaced."""
     names = (database.with_name(f"{database.name}.old-{number}") for number in itertools.count(1))
-    return next(name for name in names if not any(_beside(name, end).exists() for end in _ENDINGS))
+    return next(
+        name for name in names if not any(_side_file(name, end).exists() for end in _ENDINGS)
+    )
 
 
 def put_aside(database: Path, *endings: str, stays: bool = False) -> Path | None:
@@ -279,13 +281,13 @@ def put_aside(database: Path, *endings: str, stays: bool = False) -> Path | None
     have their old names too: so a crash before something replaces them loses nothing.
     """
     aside = free_name(database)
-    named = _kept if stays else _renamed
-    moved = [ending for ending in endings or _ENDINGS if named(database, aside, ending)]
-    return _beside(aside, moved[0]) if moved else None
+    move = _link_or_copy if stays else _rename_if_exists
+    moved = [ending for ending in endings or _ENDINGS if move(database, aside, ending)]
+    return _side_file(aside, moved[0]) if moved else None
 
 
-def _kept(database: Path, aside: Path, ending: str) -> bool:
-    old, new = _beside(database, ending), _beside(aside, ending)
+def _link_or_copy(database: Path, aside: Path, ending: str) -> bool:
+    old, new = _side_file(database, ending), _side_file(aside, ending)
     if not old.exists():
         return False
     try:
@@ -295,13 +297,13 @@ def _kept(database: Path, aside: Path, ending: str) -> bool:
             shutil.copyfileobj(file, copy)
             copy.flush()
             sync(copy.fileno())
-        give(new, old)
+        copy_ownership(new, old)
     return True
 
 
-def _renamed(database: Path, aside: Path, ending: str) -> bool:
+def _rename_if_exists(database: Path, aside: Path, ending: str) -> bool:
     try:
-        replace(_beside(database, ending), _beside(aside, ending))
+        replace(_side_file(database, ending), _side_file(aside, ending))
     except FileNotFoundError:
         return False
     return True
@@ -310,4 +312,4 @@ def _renamed(database: Path, aside: Path, ending: str) -> bool:
 def remove_logs(database: Path) -> None:
     """Delete what SQLite had beside a database that was replaced by another file."""
     for ending in filter(None, _ENDINGS):
-        remove(_beside(database, ending))
+        remove(_side_file(database, ending))

@@ -5,7 +5,7 @@ Event loops read at most 256 KB from a peer at a time. The node decodes and hand
 peers their turns one by one. Between two turns it reads from all others, so they hardly notice how
 much a busy peer sends. So ten thousand connections need no buffers, and a peer that sends faster
 than the core can handle is slowed down by its own socket. `connections` has one connection,
-`listening` lets peers in, and `dialling` calls them.
+`listeners` lets peers in, and `service_calls` calls them.
 
 A peer may close its sending half and still wait for answers, if its wire is `HalfClosable`. The
 node reads no more from such a connection, so it checks every second whether the connection has
@@ -16,16 +16,16 @@ peer has sent, and only what the core answers at once still reaches the peer.
 from __future__ import annotations
 
 import asyncio
-import functools
 import math
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from functools import partial
 
 from nonsuch.errors import LocalError, RemoteProtocolError
-from nonsuch.live.sockets.connections import WRITE_BYTES_MAX, Connection, Read, Waiting, reason_of
+from nonsuch.live.sockets.connections import WRITE_BYTES_MAX, Connection, Read, Unhandled, reason_of
 from nonsuch.live.sockets.listeners import Listener, Listeners
-from nonsuch.live.sockets.outgoing import Address, Resolve, resolved
-from nonsuch.live.sockets.service_calls import Calls
+from nonsuch.live.sockets.outgoing import Address, Resolve, resolve_tcp
+from nonsuch.live.sockets.service_calls import Dialer
 from nonsuch.node import Connected, Disconnected, Erred, Event, HalfClosable, Received, Wire
 from nonsuch.protocols import service_detection
 from nonsuch.system.clock import monotonic
@@ -53,7 +53,7 @@ TURN_SECONDS = 0.002
 PIECE_BYTES = 2048
 """Bytes that are decoded at once: a millisecond for a thousand of the shortest requests."""
 
-LOOK_SECONDS = 1.0
+POLL_SECONDS = 1.0
 """How often to check whether a peer that has closed its half is still connected."""
 
 
@@ -72,20 +72,20 @@ class Network:
         number: int = 0,
         *,
         fail: Callable[[LocalError], None],
-        resolve: Resolve = resolved,
+        resolve: Resolve = resolve_tcp,
         own_ports: Iterable[int] = (),
     ) -> None:
         self._deliver = deliver
         self._book = book
-        self._held_calls: dict[int, list[str]] = {port: [] for port in own_ports}
+        self._deferred_dials: dict[int, list[str]] = {port: [] for port in own_ports}
         self._listeners = Listeners(self, fail)
-        self._calls = Calls(self, book, deliver=deliver, fail=fail, resolve=resolve)
+        self._dialer = Dialer(self, book, deliver=deliver, fail=fail, resolve=resolve)
         self._connections: dict[int, Connection] = {}
         self._number = number
         self._unsent: dict[Connection, None] = {}
         self._busy: deque[Connection] = deque()
         self._closing = False
-        self._held = False
+        self._is_paused = False
         self._empty = asyncio.Event()
 
     @property
@@ -96,7 +96,7 @@ class Network:
     async def listen(self, listener: Listener) -> None:
         """Let peers in. Raises `LocalError` if the port is not available."""
         await self._listeners.listen(listener)
-        for name in self._held_calls.pop(listener.port, ()):
+        for name in self._deferred_dials.pop(listener.port, ()):
             self.dial(name)
 
     def set_open(self, *, is_open: bool) -> None:
@@ -104,12 +104,12 @@ class Network:
         self._listeners.set_open(is_open=is_open)
 
     def dial(self, name: str) -> None:
-        """Call the address of this name. An event tells the core how the call ended."""
+        """Call the address of this name. The core gets the result as an event."""
         address = self._book.get(name)
-        if address is not None and address.port in self._held_calls:
-            self._held_calls[address.port].append(name)
+        if address is not None and address.port in self._deferred_dials:
+            self._deferred_dials[address.port].append(name)
         else:
-            self._calls.dial(name)
+            self._dialer.dial(name)
 
     # Reports of connections; see `connections.ConnectionHandler`.
 
@@ -118,18 +118,18 @@ class Network:
         name = connection.dialled
         if name is not None:
             # First, because a core that hangs up at once may dial again.
-            self._calls.stood(name)
+            self._dialer.on_connected(name)
         self._number += 1
         connection.number = self._number
         if self._closing:
             connection.cut(STOPPING)
             return
         self._connections[connection.number] = connection
-        if self._held:
+        if self._is_paused:
             # Python 3.11 begins to read after this call, even if reading was paused.
-            asyncio.get_running_loop().call_soon(self._hold_newcomer, connection)
+            asyncio.get_running_loop().call_soon(self._pause_new_connection, connection)
         if name is not None:
-            self._calls.greet(connection, name)
+            self._dialer.await_greeting(connection, name)
         wire = connection.wire.name
         is_self = name is not None and self._listeners.is_reached_by(connection)
         self._deliver((Connected(connection.number, connection.address, wire, name, is_self),))
@@ -140,8 +140,8 @@ class Network:
             return
         first = b"" if connection.is_heard else data
         connection.is_heard = True
-        if not (first and self._calls.is_other(connection, first)):
-            self._hear(connection, _reads(connection.wire, data), first)
+        if not (first and self._dialer.rejects_service(connection, first)):
+            self._on_reads(connection, _split_into_reads(connection.wire, data), first)
 
     def ended(self, connection: Connection) -> bool:
         """The peer will send no more bytes. Returns whether the connection stays open."""
@@ -149,64 +149,64 @@ class Network:
             return False
         wire = connection.wire
         if isinstance(wire, HalfClosable):
-            self._hear(connection, (wire.end,))
+            self._on_reads(connection, (wire.end,))
             if not connection.has_tls:
-                self._look(connection)
+                self._poll_half_closed(connection)
                 return True
         # The transport closes after this call. Over TLS, some of the peer's bytes may still wait.
-        self._take_turn(connection, math.inf)
+        self._serve_peer(connection, math.inf)
         return False
 
-    def _look(self, connection: Connection) -> None:
-        """Check every `LOOK_SECONDS` whether a connection that is not read any more has ended."""
+    def _poll_half_closed(self, connection: Connection) -> None:
+        """Check every `POLL_SECONDS` whether a connection that is not read any more has ended."""
         if connection.number not in self._connections:
             return
         if fault := connection.take_fault():
             connection.cut(fault)
         else:
-            asyncio.get_running_loop().call_later(LOOK_SECONDS, self._look, connection)
+            asyncio.get_running_loop().call_later(POLL_SECONDS, self._poll_half_closed, connection)
 
-    def _hear(self, connection: Connection, reads: Sequence[Read], first: bytes = b"") -> None:
+    def _on_reads(self, connection: Connection, reads: Sequence[Read], first: bytes = b"") -> None:
         """Handle a single message at once, as most come, and more of them in turns."""
         if connection.waiting is not None:
             connection.waiting.reads.extend(reads)
             return
-        messages = self._read(connection, reads[0], first)
+        messages = self._decode_bytes(connection, reads[0], first)
         if len(reads) > 1 or len(messages) > 1:
-            connection.waiting = Waiting(deque(messages), deque(reads[1:]))
-            self._take_turn(connection, TURN_SECONDS)
+            connection.waiting = Unhandled(deque(messages), deque(reads[1:]))
+            self._serve_peer(connection, TURN_SECONDS)
         elif messages:
             self._deliver((Received(connection.number, messages[0]),))
 
-    def _take_turn(self, connection: Connection, seconds: float) -> None:
+    def _serve_peer(self, connection: Connection, seconds: float) -> None:
         """Work for this peer for `seconds`, and leave the rest for its next turn."""
         waiting = connection.waiting
         until = monotonic() + seconds
         while waiting is not None and any(waiting) and not connection.why:
             if not waiting.messages:
-                waiting.messages.extend(self._read(connection, waiting.reads.popleft()))
+                waiting.messages.extend(self._decode_bytes(connection, waiting.reads.popleft()))
             if waiting.messages:
-                self._deliver(_turn(connection.number, waiting.messages, until))
+                self._deliver(_messages_until(connection.number, waiting.messages, until))
             if any(waiting) and monotonic() > until:
                 connection.hold()
                 if not self._busy:
-                    asyncio.get_running_loop().call_soon(self._next_turn)
+                    asyncio.get_running_loop().call_soon(self._serve_next_busy_peer)
                 self._busy.append(connection)
                 return
         connection.waiting = None
         if connection.lost:
-            self._remove(connection, connection.lost)
+            self._remove_connection(connection, connection.lost)
 
-    def _next_turn(self) -> None:
+    def _serve_next_busy_peer(self) -> None:
         """Let one busy peer have its turn, and read from all others before the next one."""
         connection = self._busy.popleft()
         if self._busy:
-            asyncio.get_running_loop().call_soon(self._next_turn)
-        self._take_turn(connection, TURN_SECONDS)
-        if connection.waiting is None and not self._held:
+            asyncio.get_running_loop().call_soon(self._serve_next_busy_peer)
+        self._serve_peer(connection, TURN_SECONDS)
+        if connection.waiting is None and not self._is_paused:
             connection.go_on()
 
-    def _read(self, connection: Connection, read: Read, first: bytes = b"") -> list[object]:
+    def _decode_bytes(self, connection: Connection, read: Read, first: bytes = b"") -> list[object]:
         """Decode the next bytes of a peer. After an error, end the connection."""
         number = connection.number
         try:
@@ -224,17 +224,17 @@ class Network:
             self.hang_up(number, reason)
             return []
         if messages and connection.dialled is not None:
-            self._calls.understood(connection.dialled)
+            self._dialer.on_valid_message(connection.dialled)
         return messages
 
     def closed(self, connection: Connection, why: str) -> None:
         """A connection has ended. What the peer has sent before still counts."""
         if connection.waiting is None or connection.why:
-            self._remove(connection, why)
+            self._remove_connection(connection, why)
         else:
             connection.lost = why
 
-    def _remove(self, connection: Connection, why: str) -> None:
+    def _remove_connection(self, connection: Connection, why: str) -> None:
         self._unsent.pop(connection, None)
         if self._connections.pop(connection.number, None) is not None:
             self._deliver((Disconnected(connection.number, why),))
@@ -269,17 +269,17 @@ class Network:
 
     def hold(self) -> None:
         """Read from no peer until `go_on`, new ones included."""
-        self._held = True
+        self._is_paused = True
         for connection in self._connections.values():
             connection.hold()
 
-    def _hold_newcomer(self, connection: Connection) -> None:
-        if self._held:
+    def _pause_new_connection(self, connection: Connection) -> None:
+        if self._is_paused:
             connection.hold()
 
     def go_on(self) -> None:
         """Read again, but from a busy peer only after its turns."""
-        self._held = False
+        self._is_paused = False
         for connection in self._connections.values():
             if connection.waiting is None:
                 connection.go_on()
@@ -299,31 +299,30 @@ class Network:
     async def close(self, seconds: float) -> None:
         """End all connections; waiting messages have `seconds` to be sent."""
         self._closing = True
-        if tasks := self._calls.close() | await self._listeners.close():
+        if tasks := self._dialer.close() | await self._listeners.close():
             await asyncio.wait(tasks)
         self.flush()
         for number in list(self._connections):
             self.hang_up(number, STOPPING)
         self._empty.clear()
         if self._connections:
-            asyncio.get_running_loop().call_later(seconds, self._cut_all)
+            asyncio.get_running_loop().call_later(seconds, self._abort_connections)
             await self._empty.wait()
 
-    def _cut_all(self) -> None:
+    def _abort_connections(self) -> None:
         for connection in list(self._connections.values()):
             connection.cut(STOPPING)
 
 
-def _reads(wire: Wire, data: bytes) -> Sequence[Read]:
-    """Calls that decode these bytes, `PIECE_BYTES` each."""
+def _split_into_reads(wire: Wire, data: bytes) -> Sequence[Read]:
     if len(data) <= PIECE_BYTES:
-        return (functools.partial(wire.feed, data),)
-    part = getattr(wire, "feed_part", wire.feed)
-    *pieces, last = (data[at : at + PIECE_BYTES] for at in range(0, len(data), PIECE_BYTES))
-    return (*(functools.partial(part, each) for each in pieces), functools.partial(wire.feed, last))
+        return (partial(wire.feed, data),)
+    feed = getattr(wire, "feed_part", wire.feed)
+    *pieces, last = (data[i : i + PIECE_BYTES] for i in range(0, len(data), PIECE_BYTES))
+    return (*(partial(feed, piece) for piece in pieces), partial(wire.feed, last))
 
 
-def _turn(number: int, messages: deque[object], until: float) -> Iterator[Received]:
+def _messages_until(number: int, messages: deque[object], until: float) -> Iterator[Received]:
     """The next messages of this peer, at least one, up to this time."""
     while messages:
         yield Received(number, messages.popleft())

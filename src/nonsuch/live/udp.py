@@ -7,7 +7,7 @@ the common one, is not connected and gets everything else. Sockets take turns: e
 before any is read again.
 
 If a system cannot share a port like this, the common socket gets everything, and a table of
-addresses tells the peers apart.
+addresses distinguishes the peers.
 
 **Machines move.** All datagrams are sent from the common socket, because the system then chooses
 the source address anew for each of them: a new network or address of this machine costs nothing. A
@@ -44,7 +44,7 @@ from nonsuch.node import (
     Received,
     Wire,
 )
-from nonsuch.system.sockets import SHARED, SHARES_PORT, bound
+from nonsuch.system.sockets import SHARED, SHARES_PORT, bound_socket
 
 PEERS_MAX = 1024
 """Peers that one node may have."""
@@ -63,7 +63,7 @@ READS_MAX = 16
 SEND_BYTES = 2**20
 """Send buffer of the common socket: a new block for each of a thousand peers."""
 
-AGAIN_SECONDS = 1.0
+RESEND_SECONDS = 1.0
 """How soon a datagram is sent again if no program received it: systems report that once a second
 (RFC 1812, 4.3.2.8)."""
 
@@ -114,7 +114,7 @@ class Datagrams:
 class _Peer:
     """A peer: its `address` once its name is known, and its own `socket` if it has one.
 
-    `last` is the last datagram sent to it; `again` is the timer for sending that one again.
+    `last` is the last datagram sent to it; `resend_timer` is the timer for sending that one again.
     """
 
     number: int
@@ -124,7 +124,7 @@ class _Peer:
     socket: socket.socket | None = None
     made_at: float = -math.inf
     last: bytes = b""
-    again: asyncio.TimerHandle | None = None
+    resend_timer: asyncio.TimerHandle | None = None
 
 
 class DatagramNetwork:
@@ -140,7 +140,7 @@ class DatagramNetwork:
         self._numbers: dict[tuple[object, object], int] = {}
         self._socket: socket.socket | None = None
         self._watched: dict[socket.socket, _Peer | None] = {}
-        self._held = False
+        self._is_paused = False
         self._tasks: list[asyncio.Task[None]] = []
         self._look_ups = asyncio.Semaphore(LOOK_UPS_MAX)
         # By port: set when an unknown address sends from it, because a peer may have moved there.
@@ -154,119 +154,119 @@ class DatagramNetwork:
         return [] if self._socket is None else [self._socket.getsockname()[:2]]
 
     async def listen(self) -> None:
-        """Take the port, and tell the core of its peers.
+        """Take the port, and report the peers to the core.
 
         Raises `LocalError` if the port is not available, or a peer has another address family.
         """
         if not isinstance(asyncio.get_running_loop(), asyncio.SelectorEventLoop):
             # The usual loop on Windows has no `add_reader`; uvloop stops reading after an error.
             raise LocalError("this event loop is not for datagrams: use a SelectorEventLoop")
-        made = await _bound(self._datagrams.host, self._datagrams.port)
-        made.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, SEND_BYTES)
-        self._watch(made, None)
+        raw = await _bind_exclusively(self._datagrams.host, self._datagrams.port)
+        raw.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, SEND_BYTES)
+        self._watch_socket(raw, None)
         if SHARES_PORT:
             # Set only now. A socket that was bound without this option has the port alone, so a
             # second program with the same port is refused. From here on, sockets of the same user
             # that set the option may share the port: those of the peers.
             for option in SHARED:
-                made.setsockopt(*option)
-        self._socket = made
+                raw.setsockopt(*option)
+        self._socket = raw
         # A socket on `::` reaches IPv4 addresses too.
-        family = socket.AF_UNSPEC if made.getsockname()[0] == "::" else made.family
+        family = socket.AF_UNSPEC if raw.getsockname()[0] == "::" else raw.family
         for peer in self._peers:
-            self._find(peer, family)
+            self._resolve_peer(peer, family)
         name = self._wire.name
         self._deliver(
-            [Connected(each.number, f"{each.host}:{each.port}", name) for each in self._peers]
+            [Connected(peer.number, f"{peer.host}:{peer.port}", name) for peer in self._peers]
         )
 
-    def _watch(self, made: socket.socket, peer: _Peer | None) -> None:
-        if not self._held:
-            asyncio.get_running_loop().add_reader(made, self._read, made, peer)
-        self._watched[made] = peer
+    def _watch_socket(self, raw: socket.socket, peer: _Peer | None) -> None:
+        if not self._is_paused:
+            asyncio.get_running_loop().add_reader(raw, self._read_datagrams, raw, peer)
+        self._watched[raw] = peer
 
-    def _unwatch(self, made: socket.socket) -> None:
-        asyncio.get_running_loop().remove_reader(made)
-        del self._watched[made]
-        made.close()
+    def _close_socket(self, raw: socket.socket) -> None:
+        asyncio.get_running_loop().remove_reader(raw)
+        del self._watched[raw]
+        raw.close()
 
     # Addresses of peers.
 
-    def _find(self, peer: _Peer, family: int) -> None:
+    def _resolve_peer(self, peer: _Peer, family: int) -> None:
         """Use a numeric address at once, and look a name up in the background."""
         try:
             kind = socket.SOCK_DGRAM
-            found = socket.getaddrinfo(peer.host, peer.port, type=kind, flags=socket.AI_NUMERICHOST)
+            infos = socket.getaddrinfo(peer.host, peer.port, type=kind, flags=socket.AI_NUMERICHOST)
         except (OSError, ValueError):
-            self._tasks.append(asyncio.create_task(self._follow(peer, family)))
+            self._tasks.append(asyncio.create_task(self._keep_resolving(peer, family)))
             return
-        if family not in (found[0][0], socket.AF_UNSPEC):
+        if family not in (infos[0][0], socket.AF_UNSPEC):
             here = self._datagrams.host
             raise LocalError(f"{here} cannot reach {peer.host}: use IPv4 or IPv6 for both")
-        self._found(peer, _as_written(found[0][4], family))
+        self._set_peer_address(peer, _map_to_ipv6(infos[0][4], family))
 
-    async def _follow(self, peer: _Peer, family: int) -> None:
+    async def _keep_resolving(self, peer: _Peer, family: int) -> None:
         """Look a name up again and again: its machine may start later, or move."""
         pauses = Backoff(ceiling_seconds=LOOK_UP_SECONDS_MAX)
         stranger_heard = self._stranger_heard.setdefault(peer.port, asyncio.Event())
         while True:
             async with self._look_ups:
-                found = await look_up(peer.host, peer.port, family)
-            addresses = [_as_written(each, family) for each in found]
+                answers = await look_up(peer.host, peer.port, family)
+            addresses = [_map_to_ipv6(answer, family) for answer in answers]
             if addresses and peer.address not in addresses:
                 pauses.reset()
-                self._found(peer, addresses[0])
-                self._send_last(peer)
+                self._set_peer_address(peer, addresses[0])
+                self._send_last_datagram(peer)
             pause = pauses.next_seconds(random.random())
             seconds = pause if addresses else min(pause, UNKNOWN_SECONDS_MAX)
-            await self._pause(seconds, stranger_heard)
+            await self._wait_for_next_look_up(seconds, stranger_heard)
 
     @staticmethod
-    async def _pause(seconds: float, stranger_heard: asyncio.Event) -> None:
+    async def _wait_for_next_look_up(seconds: float, stranger_heard: asyncio.Event) -> None:
         """Wait this long, or until the peer may have moved."""
         await asyncio.sleep(min(seconds, LOOK_UP_SECONDS_MIN))
         with contextlib.suppress(TimeoutError):
             await asyncio.wait_for(stranger_heard.wait(), seconds - LOOK_UP_SECONDS_MIN)
         stranger_heard.clear()
 
-    def _found(self, peer: _Peer, address: SockAddress) -> None:
+    def _set_peer_address(self, peer: _Peer, address: SockAddress) -> None:
         moved, peer.address = peer.address is not None, address
         if moved:  # Another peer may have its old address now.
-            placed = ((each.address, each.number) for each in self._peers)
-            self._numbers = {at[:2]: number for at, number in placed if at is not None}
+            pairs = ((known.address, known.number) for known in self._peers)
+            self._numbers = {at[:2]: number for at, number in pairs if at is not None}
         else:
             self._numbers[address[0], address[1]] = peer.number
-        self._connect(peer, address)
+        self._renew_peer_socket(peer, address)
 
-    def _connect(self, peer: _Peer, address: SockAddress) -> None:
+    def _renew_peer_socket(self, peer: _Peer, address: SockAddress) -> None:
         """Give a peer a new socket of its own, if it may have one."""
         if not SHARES_PORT or peer.number > OWN_SOCKETS_MAX:
             return
         peer.made_at = asyncio.get_running_loop().time()
         if peer.socket is not None:
-            self._unwatch(peer.socket)
-        peer.socket = self._connected(address)
+            self._close_socket(peer.socket)
+        peer.socket = self._open_connected_socket(address)
         if peer.socket is not None:
-            self._watch(peer.socket, peer)
+            self._watch_socket(peer.socket, peer)
 
-    def _connected(self, address: SockAddress) -> socket.socket | None:
+    def _open_connected_socket(self, address: SockAddress) -> socket.socket | None:
         """A socket for datagrams from this address; None if the system refuses one."""
         assert self._socket is not None
         own, kind = self._socket.getsockname(), socket.SOCK_DGRAM
         try:
-            made = bound(self._socket.family, kind, own, *SHARED, RECEIVES)
+            raw = bound_socket(self._socket.family, kind, own, *SHARED, RECEIVES)
         except OSError:
             return None
         try:
-            made.connect(address)
+            raw.connect(address)
         except OSError:
-            made.close()
+            raw.close()
             return None
-        return made
+        return raw
 
     # Datagrams in.
 
-    def _read(self, ready: socket.socket, owner: _Peer | None) -> None:
+    def _read_datagrams(self, ready: socket.socket, owner: _Peer | None) -> None:
         """Read one turn of a peer's own socket, or of the common one.
 
         The sender is always taken from the source address: for a moment after `bind`, until
@@ -279,22 +279,22 @@ class DatagramNetwork:
             except BlockingIOError:
                 break
             except OSError:
-                self._refused(owner)
+                self._on_send_refused(owner)
                 continue
             number = self._numbers.get(source[:2], STRANGER)
             if owner is None:
-                self._heard_by_common_socket(number, source[1])
-            events += self._events(number, count)
+                self._on_common_datagram(number, source[1])
+            events += self._decode_to_events(number, count)
         if events:
             self._deliver(events)
 
-    def _refused(self, peer: _Peer | None) -> None:
+    def _on_send_refused(self, peer: _Peer | None) -> None:
         """No program has received the last datagram: send it again later."""
-        if peer is not None and peer.again is None:
+        if peer is not None and peer.resend_timer is None:
             loop = asyncio.get_running_loop()
-            peer.again = loop.call_later(AGAIN_SECONDS, self._send_last, peer)
+            peer.resend_timer = loop.call_later(RESEND_SECONDS, self._send_last_datagram, peer)
 
-    def _heard_by_common_socket(self, number: int, port: object) -> None:
+    def _on_common_datagram(self, number: int, port: object) -> None:
         """The common socket got a datagram: perhaps the peer or this machine has moved."""
         if number == STRANGER:
             if port in self._stranger_heard:
@@ -303,10 +303,9 @@ class DatagramNetwork:
         peer = self._peers[number - 1]
         now = asyncio.get_running_loop().time()
         if peer.address is not None and now >= peer.made_at + REMADE_SECONDS:
-            self._connect(peer, peer.address)
+            self._renew_peer_socket(peer, peer.address)
 
-    def _events(self, number: int, count: int) -> Sequence[Event]:
-        """The events for the first `count` bytes of the buffer."""
+    def _decode_to_events(self, number: int, count: int) -> Sequence[Event]:
         if count > DATAGRAM_BYTES_MAX:
             return (Erred(number, RemoteProtocolError.cost, "the datagram is too long"),)
         try:
@@ -323,28 +322,27 @@ class DatagramNetwork:
         if data:
             peer = self._peers[number - 1]
             peer.last = data
-            self._send_last(peer)
+            self._send_last_datagram(peer)
 
-    def _send_last(self, peer: _Peer) -> None:
-        """Send a peer its last datagram, perhaps again."""
-        if peer.again is not None:
-            peer.again.cancel()
-            peer.again = None
+    def _send_last_datagram(self, peer: _Peer) -> None:
+        if peer.resend_timer is not None:
+            peer.resend_timer.cancel()
+            peer.resend_timer = None
         if self._socket is not None and peer.address is not None and peer.last:
             with contextlib.suppress(OSError):
                 self._socket.sendto(peer.last, peer.address)
 
-    def hold(self) -> None:
-        """Read nothing until `go_on`: the system keeps datagrams while its buffers have room."""
-        self._held = True
-        for each in self._watched:
-            asyncio.get_running_loop().remove_reader(each)
+    def pause_reading(self) -> None:
+        """Read nothing: the system keeps datagrams while its buffers have room."""
+        self._is_paused = True
+        for raw in self._watched:
+            asyncio.get_running_loop().remove_reader(raw)
 
-    def go_on(self) -> None:
+    def resume_reading(self) -> None:
         """Read again."""
-        self._held = False
-        for each, peer in self._watched.items():
-            asyncio.get_running_loop().add_reader(each, self._read, each, peer)
+        self._is_paused = False
+        for raw, peer in self._watched.items():
+            asyncio.get_running_loop().add_reader(raw, self._read_datagrams, raw, peer)
 
     async def close(self) -> None:
         """Close all sockets and end the look-ups."""
@@ -353,14 +351,14 @@ class DatagramNetwork:
         if self._tasks:
             await asyncio.wait(self._tasks)
         for peer in self._peers:
-            if peer.again is not None:
-                peer.again.cancel()
-        for each in list(self._watched):
-            self._unwatch(each)
+            if peer.resend_timer is not None:
+                peer.resend_timer.cancel()
+        for raw in list(self._watched):
+            self._close_socket(raw)
         self._socket = None
 
 
-def _as_written(address: SockAddress, family: int) -> SockAddress:
+def _map_to_ipv6(address: SockAddress, family: int) -> SockAddress:
     """An address as the node's socket writes it: on `::` it has IPv4 addresses as `::ffff:…`."""
     if family != socket.AF_UNSPEC or len(address) != 2:
         return address
@@ -368,16 +366,16 @@ def _as_written(address: SockAddress, family: int) -> SockAddress:
     return f"::ffff:{host!s}", int(port), 0, 0
 
 
-async def _bound(host: str, port: int) -> socket.socket:
+async def _bind_exclusively(host: str, port: int) -> socket.socket:
     """A socket that has this port alone. Raises `LocalError` if the port is not available."""
     loop = asyncio.get_running_loop()
     kind, flags = socket.SOCK_DGRAM, socket.AI_PASSIVE
     try:
-        found = await loop.getaddrinfo(host or None, port, type=kind, flags=flags)
+        infos = await loop.getaddrinfo(host or None, port, type=kind, flags=flags)
         # If the name has IPv4 and IPv6 addresses, take IPv4: more peers have it.
-        family, *_, address = min(found, key=lambda each: each[0] != socket.AF_INET)
+        family, *_, address = min(infos, key=lambda info: info[0] != socket.AF_INET)
         # On `::` IPv4 too, whatever the system's default is.
         both = [(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY, 0)] if address[0] == "::" else []
-        return bound(family, kind, address, RECEIVES, *both)
+        return bound_socket(family, kind, address, RECEIVES, *both)
     except (OSError, ValueError) as error:
         raise LocalError(f"cannot listen on {host}:{port}: {reason_of(error)}") from None

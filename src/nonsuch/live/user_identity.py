@@ -17,7 +17,7 @@ from nonsuch.system.durable_files import (
     write_private,
     write_private_once,
 )
-from nonsuch.system.permissions import private_folder
+from nonsuch.system.permissions import ensure_private_folder
 
 PERSON_BYTES = 16
 PERSON_CHARACTERS_MAX = 2 * PERSON_BYTES
@@ -40,17 +40,17 @@ def own_account() -> str:
     return (login + own_name()).encode(errors="replace").decode()[:ACCOUNT_CHARACTERS_MAX]
 
 
-def own_person() -> str:
+def own_user_secret() -> str:
     """The text for this user on this machine; another one each time if it cannot be kept."""
     new = secrets.token_hex(PERSON_BYTES)
     file = state_folder() / FILE_NAME
     with suppress(OSError, ValueError):
-        private_folder(file.parent)
+        ensure_private_folder(file.parent)
         if not file.exists():
             write_private_once(file, new.encode())
-        kept = first_bytes(file, FILE_BYTES_MAX).decode("ascii", "replace").strip()
-        kept = kept[:PERSON_CHARACTERS_MAX]
-        if kept.isalnum():
-            return kept
+        saved = first_bytes(file, FILE_BYTES_MAX).decode("ascii", "replace").strip()
+        saved = saved[:PERSON_CHARACTERS_MAX]
+        if saved.isalnum():
+            return saved
         write_private(file, new.encode())  # The file is damaged.
     return new

@@ -96,13 +96,13 @@ class FrameWire(Generic[M]):
         while position < len(buffer):
             # The first byte alone is judged: a typed `pb` is shorter than a length.
             if (least := buffer[position] * _FIRST_BYTE) > self._frame_bytes_max:
-                raise self._too_long(f"at least {least}")
+                raise self._frame_size_error(f"at least {least}")
             begin = position + LENGTH_BYTES
             if begin > len(buffer):
                 break
             length = int.from_bytes(buffer[position:begin], "big")
             if length > self._frame_bytes_max:
-                raise self._too_long(str(length))
+                raise self._frame_size_error(str(length))
             if len(buffer) - begin < length:
                 break
             position = begin + length
@@ -116,7 +116,7 @@ class FrameWire(Generic[M]):
         self._buffer = buffer[position:]
         return messages
 
-    def _too_long(self, length: str) -> RemoteProtocolError:
+    def _frame_size_error(self, length: str) -> RemoteProtocolError:
         allowed = self._frame_bytes_max
         return RemoteProtocolError(f"a frame of {length} bytes, where {allowed} are allowed")
 

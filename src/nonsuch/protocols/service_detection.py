@@ -59,7 +59,7 @@ BEGINNING_BYTES = 512
 """Bytes at the beginning of a server's output to look at."""
 
 _SIGNS = (
-    *((re.escape(each.sign.encode()), each) for each in (POOL, KEEPER, PEER, STRATUM, CONTEST)),
+    *((re.escape(ours.sign.encode()), ours) for ours in (POOL, KEEPER, PEER, STRATUM, CONTEST)),
     (rb"\A(HTTP/|<!doctype|<html)", WEB),
     (rb"\A\x15\x03[\x00-\x04]\x00\x02", TLS),
     (rb"\ASSH-", Service("an SSH server")),
@@ -68,7 +68,7 @@ _SIGNS = (
     (rb"\A(Transaction received\.|(A|The) transaction )", RACE_NODE),
     (rb"\A\x00\x00..[\x92\x93]\xa7refused.{1,2}no message: ", OTHER),  # of an earlier version
 )
-_SERVERS = tuple((re.compile(sign, re.DOTALL | re.IGNORECASE), each) for sign, each in _SIGNS)
+_SERVERS = tuple((re.compile(sign, re.DOTALL | re.IGNORECASE), service) for sign, service in _SIGNS)
 
 _WEB_REQUEST = re.compile(rb"[A-Z]{3,7} [^\r\n]* HTTP/1\.[01]\r?\n")
 _CALLERS = (
@@ -80,7 +80,7 @@ _CALLERS = (
 _TYPED = re.compile(rb"[\t\n\r -~][^\x00-\x08\x0e-\x1f]*")
 """Text in UTF-8 or a similar encoding. A frame, a pickle and TLS begin with other bytes."""
 
-QUESTION = b"HEAD /\xff HTTP/1.0\r\n\r\n"
+HTTP_PROBE = b"HEAD /\xff HTTP/1.0\r\n\r\n"
 """A request that web servers answer. It is not valid UTF-8, so race nodes do not take it as a
 transaction."""
 
@@ -103,40 +103,40 @@ def service_of(wire: object) -> Service | None:
     return service
 
 
-def recognised(beginning: bytes) -> Service | None:
+def detect_service(beginning: bytes) -> Service | None:
     """The service that sends these first bytes, or None if they are not known."""
     seen = beginning[:BEGINNING_BYTES]
     return next((service for sign, service in _SERVERS if sign.search(seen)), None)
 
 
-def wrong_service(place: str, found: Service, wanted: Service) -> str:
-    """The message for a person if another service than the expected one answers at `place`."""
+def wrong_service(address: str, found: Service, wanted: Service) -> str:
+    """The message for a person if another service than the expected one answers at `address`."""
     if found is TLS and wanted.has_tls:
-        return f"{place} speaks TLS: connect with --tls or --tls-ca (a relay: --upstream-tls)"
+        return f"{address} speaks TLS: connect with --tls or --tls-ca (a relay: --upstream-tls)"
     usual = f"; {wanted.name} listens on {wanted.port}" if wanted.port else ""
-    return f"{place} is {found.name}{usual or f', not {wanted.name}'}"
+    return f"{address} is {found.name}{usual or f', not {wanted.name}'}"
 
 
-def wrong_tls(place: str) -> str:
+def wrong_tls(address: str) -> str:
     """The message for a person who used TLS with a service that does not support it."""
-    return f"{place} does not speak TLS: connect without --tls and --tls-ca"
+    return f"{address} does not speak TLS: connect without --tls and --tls-ca"
 
 
-def unanswered_probe(place: str, fault: str) -> str:
+def unanswered_probe(address: str, fault: str) -> str:
     """The message for a person if a server has not said that it speaks without TLS."""
     return (
-        f"cannot reach {place}: {fault}, so the token was not sent; if it speaks TLS, connect with"
-        " --tls or --tls-ca"
+        f"cannot reach {address}: {fault}, so the token was not sent; if it speaks TLS, connect"
+        " with --tls or --tls-ca"
     )
 
 
-def wrong_certificate(place: str, why: str, code: int = 0) -> str:
+def wrong_certificate(address: str, why: str, code: int = 0) -> str:
     """The message for a person if a service's certificate is not trusted.
 
     `code` is OpenSSL's number of the reason.
     """
     advice = _CERTIFICATE_ADVICE.get(code, "name it with --tls-ca")
-    return f"{place} shows a certificate that is not trusted here ({why.rstrip('.')}): {advice}"
+    return f"{address} shows a certificate that is not trusted here ({why.rstrip('.')}): {advice}"
 
 
 def refusal(service: Service, beginning: bytes, reason: str) -> str:

@@ -34,40 +34,40 @@ Right = Literal["all", "own", ""]
 """What a text allows: everything, everything but to cancel jobs of others, or nothing."""
 
 
-def bare(text: str) -> str:
+def strip_token(text: str) -> str:
     """A token or key without what is around it."""
     return text.strip(_AROUND) or text.strip()
 
 
-def is_token(given: str, token: str) -> bool:
+def is_token(offered: str, token: str) -> bool:
     """Whether this is the token. The comparison takes the same time for every wrong one."""
-    return _is_same(bare(given), bare(token))
+    return _is_same_secret(strip_token(offered), strip_token(token))
 
 
-def is_key(given: str, token: str) -> bool:
+def is_key(offered: str, token: str) -> bool:
     """Whether this is the key of the token. False if the server has no token."""
-    typed = bare(given).lower()
-    return len(typed) == _KEY_CHARACTERS and _is_same(typed, key_of(token))
+    typed = strip_token(offered).lower()
+    return len(typed) == _KEY_CHARACTERS and _is_same_secret(typed, key_of(token))
 
 
-def right_of(given: str, token: str) -> Right:
-    """What a caller may do that has `given` this text to a server with this token."""
-    if is_token(given, token):
+def right_of(offered: str, token: str) -> Right:
+    """What a caller may do that has `offered` this text to a server with this token."""
+    if is_token(offered, token):
         return "all"
-    return "own" if is_key(given, token) else ""
+    return "own" if is_key(offered, token) else ""
 
 
 def key_of(token: str) -> str:
     """The key of a token; empty without one."""
-    return _key(bare(token)) if token else ""
+    return _derive_key(strip_token(token)) if token else ""
 
 
 @functools.lru_cache(maxsize=8)
-def _key(token: str) -> str:
+def _derive_key(token: str) -> str:
     salt = b"nonsuch mining"
     key = hashlib.pbkdf2_hmac("sha256", token.encode(errors="replace"), salt, KEY_ROUNDS, KEY_BYTES)
     return base64.b32encode(key).decode().lower()
 
 
-def _is_same(given: str, wanted: str) -> bool:
-    return hmac.compare_digest(given.encode(errors="replace"), wanted.encode(errors="replace"))
+def _is_same_secret(offered: str, wanted: str) -> bool:
+    return hmac.compare_digest(offered.encode(errors="replace"), wanted.encode(errors="replace"))

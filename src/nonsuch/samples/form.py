@@ -80,7 +80,7 @@ class Form:
             return False
         if not Puzzle(challenge).prove(nonce).verify(self.target):
             return False
-        self._used = {each: end for each, end in self._used.items() if end >= now}
+        self._used = {challenge: end for challenge, end in self._used.items() if end >= now}
         self._used[challenge] = expires
         return True
 
@@ -134,7 +134,7 @@ def ask(port: int, path: str, body: str | None = None) -> str:
 def with_a_loop(challenge: str, target: Target) -> int:
     """What a visitor's simple script does: one hash after the other."""
     hashes = (hashlib.sha256(f"{challenge}{n}".encode()).digest() for n in itertools.count())
-    return next(n for n, each in enumerate(hashes) if int.from_bytes(each) <= target.value)
+    return next(n for n, digest in enumerate(hashes) if int.from_bytes(digest) <= target.value)
 
 
 def with_nonsuch(challenge: str, target: Target) -> int:

@@ -14,7 +14,7 @@ def address_of(text: str) -> tuple[str, int]:
 if len(sys.argv) < 4:
     sys.exit(__doc__)
 target = int(sys.argv[1])
-peers = [address_of(each) for each in sys.argv[3].split(",")]
+peers = [address_of(peer) for peer in sys.argv[3].split(",")]
 makes_genesis = sys.argv[4:] == ["genesis"]
 
 signal.signal(signal.SIGINT, signal.SIG_DFL)  # On Windows, Ctrl-C would wait for the socket.

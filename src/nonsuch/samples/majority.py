@@ -36,19 +36,19 @@ def lost(percent: int, seed: int) -> int:
             genesis_data=b"%d %d" % (percent, seed),  # other blocks, other luck
             echo_seconds=5.0,
         )
-        peers = Datagrams(tuple(each for each in NAMES if each != name), GossipWire)
+        peers = Datagrams(tuple(peer for peer in NAMES if peer != name), GossipWire)
         rate = RATE * part / 100
         world.add(name, partial(Miner, settings), hash_rate=rate, datagrams=peers)
 
     def all_know_the_genesis() -> bool:
-        return sum(isinstance(each.fact, GenesisSeen) for each in world.facts) == len(NAMES)
+        return sum(isinstance(event.fact, GenesisSeen) for event in world.facts) == len(NAMES)
 
     world.run_until(all_know_the_genesis, 10_000)
     world.partition({"mallory"}, set(HONEST), seconds=600)
     back = world.seconds + 600
     world.run(back + 60)
-    told = [each.fact for each in world.facts if each.node == "alice" and each.seconds >= back]
-    return max((fact.left for fact in told if isinstance(fact, Reorganised)), default=0)
+    facts = [event.fact for event in world.facts if event.node == "alice" and event.seconds >= back]
+    return max((fact.left for fact in facts if isinstance(fact, Reorganised)), default=0)
 
 
 for percent in (10, 30, 45, 50, 55, 70):

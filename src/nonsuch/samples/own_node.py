@@ -55,5 +55,5 @@ world.add("customer", lambda: Customer(world.new_rng()), dials="stamper")
 world.crash("stamper")
 world.at(3, lambda: world.restart("stamper"))
 world.run(until=20)
-for told in world.facts:
-    print(f"{told.seconds:5.2f} s  {told.node}: {told.fact}")
+for event in world.facts:
+    print(f"{event.seconds:5.2f} s  {event.node}: {event.fact}")

@@ -59,7 +59,7 @@ def play(seed: int) -> str:
     assert isinstance(client, Client)
     assert client.answer
     assert client.answer.nonce == nonsuch.solve("hello", LAST).nonce
-    lost = sum(isinstance(told.fact, LeaseLost) for told in world.facts)
+    lost = sum(isinstance(event.fact, LeaseLost) for event in world.facts)
     return (
         f"seed {seed}: nonce {client.answer.nonce} after {world.seconds:.1f} virtual seconds,"
         f" {lost} leases lost, {world.events} events, {world.trace_hash[:8]}"

@@ -72,10 +72,10 @@ class Pool:
 
     def send(self, message: Message) -> None:
         body, before = b"\xff\x82", -1
-        for place, value in enumerate(message._replace(type=2 * message.type)):
+        for index, value in enumerate(message._replace(type=2 * message.type)):
             if value:  # A field is left out if it is zero or empty.
-                body += _number(place - before) + _field(Message._fields[place], value)
-                before = place
+                body += _number(index - before) + _field(Message._fields[index], value)
+                before = index
         self._socket.sendall(_number(len(body) + 1) + body + b"\0")
 
     def receive(self) -> Message:
@@ -84,12 +84,12 @@ class Pool:
             body = io.BytesIO(_read(self._stream, _read_number(self._stream)))
             if _read_number(body) % 2 == 0:  # An odd number begins a description.
                 break
-        data, numbers, place = "", [0] * len(Message._fields), -1
+        data, numbers, index = "", [0] * len(Message._fields), -1
         while distance := _read_number(body):
-            place += distance
-            numbers[place] = _read_number(body)
-            if Message._fields[place] == "data":
-                data = _read(body, numbers[place]).decode()
+            index += distance
+            numbers[index] = _read_number(body)
+            if Message._fields[index] == "data":
+                data = _read(body, numbers[index]).decode()
         return Message(numbers[0] // 2, data, *numbers[2:])
 
 

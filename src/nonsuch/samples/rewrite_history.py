@@ -17,17 +17,17 @@ TARGET = Target.from_work(2**16)  # easy, so that this takes seconds; the usual 
 
 def words(payee: str, number: int) -> list[str]:
     """Five transactions for the block of this number."""
-    return [f"pay {payee} {number} {each}" for each in range(5)]
+    return [f"pay {payee} {number} {index}" for index in range(5)]
 
 
 def entries(payee: str, number: int) -> list[tuple[str, str]]:
     """The same in the form of the original rule: each with its time."""
-    return [(f"tx|abcd1234|{each}", WHEN) for each in words(payee, number)]
+    return [(f"tx|abcd1234|{text}", WHEN) for text in words(payee, number)]
 
 
 def transactions(payee: str, number: int) -> list[Transaction]:
     """The same in the form of the committed rule."""
-    return [Transaction("abcd1234", each, 0) for each in words(payee, number)]
+    return [Transaction("abcd1234", text, 0) for text in words(payee, number)]
 
 
 def rewrite_original() -> None:

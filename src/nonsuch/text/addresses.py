@@ -34,16 +34,16 @@ BYTE_MAX = 255
 
 # The patterns stay texts until they are needed: each start would compile them all.
 _PORT = r"[0-9]{1,5}"
-_SITE = r"\w+://([^/]+)"
-_PLACE = r"(?:\[(?P<ipv6>[^\[\]]+)\]|(?P<host>[\w.-]+))(?::(?P<port>[0-9]{1,5}))?"
+_URL_HOST = r"\w+://([^/]+)"
+_HOST_PORT = r"(?:\[(?P<ipv6>[^\[\]]+)\]|(?P<host>[\w.-]+))(?::(?P<port>[0-9]{1,5}))?"
 _NUMBER = r"(?:\d+|0[xX][0-9a-fA-F]*)"
 _URL = (
-    r"(?:(?P<scheme>[\w+.-]+)://)?(?:(?P<login>[^/?#]*)@)?(?P<place>[^/?#@]*)"
+    r"(?:(?P<scheme>[\w+.-]+)://)?(?:(?P<login>[^/?#]*)@)?(?P<address>[^/?#@]*)"
     r"(?P<path>[^?#@]*)(?P<query>[^@]*)"
 )
 
 
-class Place(NamedTuple):
+class HostPort(NamedTuple):
     """A host and a port."""
 
     host: str
@@ -58,32 +58,32 @@ class Url(NamedTuple):
 
     scheme: str
     login: str
-    place: Place
+    address: HostPort
     path: str
     query: str
 
 
-def read_place(text: str, what: str, default_port: int) -> Place:
+def parse_host_port(text: str, what: str, default_port: int) -> HostPort:
     """Read `host:port`, `host`, `[ipv6]:port`, `ipv6`, or a port of this machine.
 
     For any other text it raises `LocalError`, in which `what` names the argument or option.
     """
-    given = text.strip()
-    if url := re.match(_SITE, given):
-        raise LocalError(f"{what} must be HOST:PORT, not the URL {given[:80]!r}: type {url[1]}")
-    _check_unambiguous(given, what)
-    if re.fullmatch(_PORT, given):
-        given = f"{THIS_MACHINE}:{given}"
-    elif _is_ipv6(given):
-        given = f"[{given}]"
-    found = re.fullmatch(_PLACE, given)
-    if found and (
-        _is_ipv6(found["ipv6"] or "") or (found["host"] and not is_number(found["host"]))
+    stripped = text.strip()
+    if url := re.match(_URL_HOST, stripped):
+        raise LocalError(f"{what} must be HOST:PORT, not the URL {stripped[:80]!r}: type {url[1]}")
+    _refuse_ambiguous_ipv6(stripped, what)
+    if re.fullmatch(_PORT, stripped):
+        stripped = f"{THIS_MACHINE}:{stripped}"
+    elif _is_ipv6(stripped):
+        stripped = f"[{stripped}]"
+    match = re.fullmatch(_HOST_PORT, stripped)
+    if match and (
+        _is_ipv6(match["ipv6"] or "") or (match["host"] and not is_number(match["host"]))
     ):
-        place = Place(found["host"] or found["ipv6"], int(found["port"] or default_port))
-        if 1 <= place.port <= PORT_MAX:
-            return place
-    if found and (fault := _fault_of(found["host"] or "")):
+        address = HostPort(match["host"] or match["ipv6"], int(match["port"] or default_port))
+        if 1 <= address.port <= PORT_MAX:
+            return address
+    if match and (fault := _ipv4_mistake(match["host"] or "")):
         raise LocalError(f"{what} is HOST:PORT or HOST, and {fault}")
     raise LocalError(
         f"{what} is HOST:PORT, such as {THIS_MACHINE}:{default_port}, with a port from 1 to"
@@ -91,33 +91,33 @@ def read_place(text: str, what: str, default_port: int) -> Place:
     )
 
 
-def read_url(text: str, ports: Mapping[str, int], advice: str) -> Url:
-    """Read a URL whose host is as in `read_place`. `ports` has the default port of each scheme.
+def parse_url(text: str, ports: Mapping[str, int], advice: str) -> Url:
+    """Read a URL whose host is as in `parse_host_port`. `ports` has each scheme's default port.
 
     The first scheme may be left out. For any other text it raises `LocalError` with the `advice`
     alone, because the text may have a password.
     """
-    found = re.fullmatch(_URL, text.strip())
-    scheme = next(iter(ports)) if found is None else found["scheme"] or next(iter(ports))
+    match = re.fullmatch(_URL, text.strip())
+    scheme = next(iter(ports)) if match is None else match["scheme"] or next(iter(ports))
     port = ports.get(scheme.lower())
-    if found is not None and port is not None:
+    if match is not None and port is not None:
         with suppress(LocalError):
-            place = read_place(found["place"], "the host", port)
-            return Url(scheme.lower(), found["login"] or "", place, found["path"], found["query"])
+            address = parse_host_port(match["address"], "the host", port)
+            return Url(scheme.lower(), match["login"] or "", address, match["path"], match["query"])
     raise LocalError(advice)
 
 
-def checked_host(host: str) -> str:
+def validate_host(host: str) -> str:
     """The same host. Raises `LocalError` if it is a number, such as a port."""
     if is_number(host):
-        why = _fault_of(host) or "a port has an option or an argument of its own"
+        why = _ipv4_mistake(host) or "a port has an option or an argument of its own"
         raise LocalError(
             f"{host[:80]!r} is not a host: type an address such as {THIS_MACHINE}, or a name; {why}"
         )
     return host
 
 
-def _fault_of(host: str) -> str:
+def _ipv4_mistake(host: str) -> str:
     """What is wrong with an IPv4 address such as 192.168.120; empty if it is not like one."""
     parts = host.split(".")
     if len(parts) == 1 or not all(part.isascii() and part.isdigit() for part in parts):
@@ -143,7 +143,7 @@ def is_number(host: str) -> bool:
     return False
 
 
-def _check_unambiguous(text: str, what: str) -> None:
+def _refuse_ambiguous_ipv6(text: str, what: str) -> None:
     """Raise `LocalError` for `::1:7270`: its end can be a port or the last part of the address."""
     host, _, port = text.rpartition(":")
     is_port = re.fullmatch(_PORT, port) and USER_PORT_MIN <= int(port) <= PORT_MAX
@@ -182,7 +182,7 @@ def is_loopback(host: str) -> bool:
         return False
 
 
-def unmapped(host: str) -> str:
+def unmap_ipv4(host: str) -> str:
     """The IPv4 address 192.0.2.7 for `::ffff:192.0.2.7`, as a socket for both protocols writes it.
 
     Every other host is returned as it is (RFC 4291, section 2.5.5.2).

@@ -58,7 +58,7 @@ _QUOTED_CELL = re.compile(r'"(?<![^\n,;\t|]")[^"]*+"(?![^\n,;\t|])')
 """A whole cell in quotation marks, in a text whose doubled quotation marks were removed."""
 
 _CELL_WITH_LINES = "\uffff"
-"""Stands for a cell of several lines in `_outline`. Unicode keeps it free for such uses."""
+"""Stands for a cell of several lines in `_mask_quoted_cells`. Unicode reserves it for such uses."""
 
 _CELL_START = r"""((?:^|[,;|\t\n])(?:[^\S\t\n]|["\u200b-\u200d\u2060\ufeff])*+)"""
 """A spreadsheet may split a row at another separator than ours, and may drop blanks and quotes."""
@@ -77,7 +77,7 @@ _DIRECTION_MARKS = "\u200e\u200f\u061c"
 _DECLARATION = re.compile(r'"?sep=(.)"?[,;\t]*\n', re.IGNORECASE)
 """The first line by which some programs tell Excel the separator. Excel does not show it."""
 
-_ELSEWHERE = frozenset("ðþý")
+_ICELANDIC = frozenset("ðþý")
 """Letters of Iceland. In a list read as Windows-1252 they are more often Turkish or Czech ones."""
 
 
@@ -88,7 +88,7 @@ class Row(NamedTuple):
     cells: Sequence[str]
 
 
-class Table(NamedTuple):
+class CsvTable(NamedTuple):
     """A row has one cell for each column."""
 
     separator: str
@@ -104,47 +104,47 @@ class Reading(NamedTuple):
     broken: str
     """Why the rest cannot be read."""
 
-    def table(self, file: str, columns: Sequence[str], rows: Sequence[Row]) -> Table:
+    def table(self, file: str, columns: Sequence[str], rows: Sequence[Row]) -> CsvTable:
         """These of its rows as a table. Raises `LocalError` if they do not fit the columns."""
         if self.broken:
             raise LocalError(f"{file}, {self.broken}")
         if len(rows) * len(columns) > CELLS_MAX:
-            raise too_large(file, CELLS_MAX, "cells")
+            raise too_large_error(file, CELLS_MAX, "cells")
         separator = SEPARATORS[0] if self.separator == NOT_SEPARATED else self.separator
-        return Table(separator, columns, [fitted(file, row, len(columns)) for row in rows])
+        return CsvTable(separator, columns, [fit_row(file, row, len(columns)) for row in rows])
 
 
-def too_large(file: str, limit: int, things: str) -> LocalError:
+def too_large_error(file: str, limit: int, unit: str) -> LocalError:
     """The error for a table that is beyond a limit."""
-    return LocalError(f"{file} has more than {limit} {things}: check that it is the right file")
+    return LocalError(f"{file} has more than {limit} {unit}: check that it is the right file")
 
 
 def is_workbook(path: Path) -> bool:
-    """Whether this is the name of a file for `workbooks.read_sheet`."""
+    """Whether this is the name of a file for `class_lists.workbooks.read_sheet`."""
     return path.suffix.lower() in (".xlsx", ".xlsm")
 
 
-def folded(name: str) -> str:
+def fold_name(name: str) -> str:
     """The name of a column without capitals, accents, blanks and signs."""
     apart = unicodedata.normalize("NFKD", name[:COMPARED_CHARACTERS_MAX].casefold())
     return "".join(filter(str.isalnum, apart))
 
 
-def read_table(path: Path, known: Collection[str], bytes_max: int = FILE_BYTES_MAX) -> Table:
-    """Read a table that has at least one of the `known` columns (`folded`).
+def read_table(path: Path, names: Collection[str], bytes_max: int = FILE_BYTES_MAX) -> CsvTable:
+    """Read a table that has at least one of the `names` columns (`fold_name`).
 
     Raises `LocalError`, with the row, for a file that cannot be understood.
     """
-    found = find_header(
+    header = find_header(
         readings_of(path, bytes_max=bytes_max),
-        lambda rows, place: sum(folded(each) in known for each in rows[place].cells),
+        lambda rows, index: sum(fold_name(cell) in names for cell in rows[index].cells),
     )
-    if found is None:
+    if header is None:
         raise LocalError(
             f"{path.name} has no row with the names of its columns: check that it is the right file"
         )
-    reading, place = found
-    return reading.table(path.name, reading.rows[place].cells, reading.rows[place + 1 :])
+    reading, index = header
+    return reading.table(path.name, reading.rows[index].cells, reading.rows[index + 1 :])
 
 
 def readings_of(
@@ -153,26 +153,26 @@ def readings_of(
     """The file with each separator that it may have. It counts the lines first: that is quick."""
     text = read_table_text(path, bytes_max).replace("\r", "\n")
     if max(map(text.count, SEPARATORS)) > CELLS_MAX:
-        raise too_large(path.name, CELLS_MAX, "cells")
-    outline = _outline(text)
+        raise too_large_error(path.name, CELLS_MAX, "cells")
+    outline = _mask_quoted_cells(text)
     if outline.count("\n") > ROW_NUMBER_MAX:
-        raise too_large(path.name, ROW_NUMBER_MAX, "rows")
+        raise too_large_error(path.name, ROW_NUMBER_MAX, "rows")
     if (lines := sum(1 for _ in _FILLED_LINE.finditer(outline))) > lines_max:
         raise LocalError(
             f"{path.name} has {lines} rows; the limit is {lines_max}: check that it is the right"
             " file"
         )
     # Another separator would make rows of the lines in such a cell.
-    sure = [each for each in SEPARATORS if each + _CELL_WITH_LINES in outline]
-    separators = [NOT_SEPARATED, *(sure or (each for each in SEPARATORS if each in outline))]
+    sure = [sign for sign in SEPARATORS if sign + _CELL_WITH_LINES in outline]
+    separators = [NOT_SEPARATED, *(sure or (sign for sign in SEPARATORS if sign in outline))]
     if declared := _DECLARATION.match(text):
         separators, text = [declared[1]], text[declared.end() :]
     # All readings are in memory at one time. Decimal commas double the cells of a table.
     if sum(map(outline.count, separators)) > 2 * CELLS_MAX:
-        raise too_large(path.name, CELLS_MAX, "cells")
+        raise too_large_error(path.name, CELLS_MAX, "cells")
     if not lines:
         return []
-    return [_read(text, separator, lines_max, bytes_max // 4) for separator in separators]
+    return [_parse_rows(text, separator, lines_max, bytes_max // 4) for separator in separators]
 
 
 def lines_in(text: str) -> Iterator[str]:
@@ -180,7 +180,7 @@ def lines_in(text: str) -> Iterator[str]:
     return (line[0] for line in _LINE.finditer(text))
 
 
-def _outline(text: str) -> str:
+def _mask_quoted_cells(text: str) -> str:
     """The text with one character for each quoted cell, which may hold a student's program."""
     return _QUOTED_CELL.sub(
         lambda cell: _CELL_WITH_LINES if "\n" in cell[0] else "x", text.replace('""', ""), CELLS_MAX
@@ -190,33 +190,33 @@ def _outline(text: str) -> str:
 def find_header(
     readings: Iterable[Reading], score: Callable[[Sequence[Row], int], int]
 ) -> tuple[Reading, int] | None:
-    """The row with the highest score above 0: its reading, and its place there.
+    """The row with the highest score above 0: its reading, and its index there.
 
-    `score` gets all rows and a place. In a tie, the widest row wins, and then the first one. A
+    `score` gets all rows and an index. In a tie, the widest row wins, and then the first one. A
     comma loses the last tie, because headers such as `Last, First` have one too.
     """
     headers = [
-        ((points, len(row.cells), -place, reading.separator != ","), reading, place)
+        ((points, len(row.cells), -index, reading.separator != ","), reading, index)
         for reading in readings
-        for place, row in enumerate(reading.rows[:HEADER_ROWS_MAX])
-        if (points := score(reading.rows, place))
+        for index, row in enumerate(reading.rows[:HEADER_ROWS_MAX])
+        if (points := score(reading.rows, index))
     ]
-    return max(headers, key=lambda each: each[0])[1:] if headers else None
+    return max(headers, key=lambda header: header[0])[1:] if headers else None
 
 
 def read_table_text(path: Path, bytes_max: int = FILE_BYTES_MAX) -> str:
     """The text of a table."""
-    return read_text(path, bytes_max, partial(_from_windows, path.name))
+    return read_text(path, bytes_max, partial(_guess_windows_1252, path.name))
 
 
-def _from_windows(file: str, content: bytes) -> str | None:
+def _guess_windows_1252(file: str, content: bytes) -> str | None:
     """The text of plain CSV from Excel in Western Europe; None if it seems to be from elsewhere.
 
-    People are told, with a word that shows a wrong guess: the file does not say its encoding.
+    The warning has a word that shows a wrong guess: the file does not say its encoding.
     """
     text = content.decode("cp1252", "replace")
     words = [word[0] for word in islice(_ACCENTED_WORD.finditer(text), GUESSED_WORDS_MAX)]
-    if "\ufffd" in text or not all(map(_is_likely, words)):
+    if "\ufffd" in text or not all(map(_is_western_word, words)):
         return None
     example = f', with words such as "{words[0]}"' if words else ""
     advice = 'if that is wrong, save it as "CSV UTF-8"'
@@ -224,15 +224,15 @@ def _from_windows(file: str, content: bytes) -> str | None:
     return text
 
 
-def _is_likely(word: str) -> bool:
+def _is_western_word(word: str) -> bool:
     """Whether this is a word of Western Europe. Encodings of others give `MŸller` or `Pawe³`."""
-    accented = {each for each in word.lower() if not each.isascii()}
+    accented = {letter for letter in word.lower() if not letter.isascii()}
     is_cased = word.istitle() or word.isupper() or word.islower()
     has_others = len(word) == 1 or any(map(str.isascii, word))
-    return is_cased and has_others and "".join(accented).isalpha() and not accented & _ELSEWHERE
+    return is_cased and has_others and "".join(accented).isalpha() and not accented & _ICELANDIC
 
 
-def _read(text: str, separator: str, rows_max: int, characters_max: int) -> Reading:
+def _parse_rows(text: str, separator: str, rows_max: int, characters_max: int) -> Reading:
     records: list[list[str]] = []
     broken = ""
     usual_limit = csv.field_size_limit(characters_max)  # Python's limit is less than a long essay.
@@ -257,10 +257,10 @@ def filled_rows(records: Iterable[Sequence[str]]) -> Iterator[Row]:
     """The rows that are not empty, with their numbers and each cell `from_text`."""
     for number, cells in enumerate(records, 1):
         if any(map(_FILLED_LINE.search, cells)):
-            yield Row(number, [from_text(each) for each in cells])
+            yield Row(number, [from_text(cell) for cell in cells])
 
 
-def fitted(file: str, row: Row, width: int) -> Row:
+def fit_row(file: str, row: Row, width: int) -> Row:
     """The row with one cell for each column."""
     if any(map(str.strip, row.cells[width:])):
         raise LocalError(
@@ -278,27 +278,27 @@ def as_text(cell: str) -> str:
     """
     if _NEGATIVE.fullmatch(cell):
         return cell
-    return _FORMULA.sub(r"\1'", _UNUSUAL.sub(_escaped, cell))
+    return _FORMULA.sub(r"\1'", _UNUSUAL.sub(_escape_match, cell))
 
 
 def from_text(cell: str) -> str:
     """The cell before `as_text`."""
     if "'" not in cell and "\\" not in cell:  # Nearly all cells of a large table.
         return cell
-    return _ESCAPE.sub(_unescaped, _MARKED.sub(r"\1", cell))
+    return _ESCAPE.sub(_unescape_match, _MARKED.sub(r"\1", cell))
 
 
-def _is_escaped(character: str) -> bool:
+def _needs_escape(character: str) -> bool:
     return character in f"\\{_DIRECTION_MARKS}" or escape_controls(character) != character
 
 
-def _escaped(found: re.Match[str]) -> str:
-    return f"\\u{ord(found[0]):04x}" if _is_escaped(found[0]) else found[0]
+def _escape_match(match: re.Match[str]) -> str:
+    return f"\\u{ord(match[0]):04x}" if _needs_escape(match[0]) else match[0]
 
 
-def _unescaped(found: re.Match[str]) -> str:
-    character = chr(int(found[1], 16))
-    return character if _is_escaped(character) else found[0]
+def _unescape_match(match: re.Match[str]) -> str:
+    character = chr(int(match[1], 16))
+    return character if _needs_escape(character) else match[0]
 
 
 def table_bytes(separator: str, rows: Iterable[Sequence[str]]) -> bytes:

@@ -9,9 +9,9 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from nonsuch.errors import LocalError, os_errors_told
+from nonsuch.errors import LocalError, as_local_error
 from nonsuch.system.durable_files import write_result
-from nonsuch.text.figure_files import check_library, converted
+from nonsuch.text.figure_files import convert_svg, require_matplotlib
 
 SUFFIXES = (".svg", ".pdf", ".png")
 
@@ -25,12 +25,12 @@ class Drawing:
     def save(self, path: str | os.PathLike[str]) -> Path:
         """Write an .svg, .pdf or .png file, and return its path. PDF and PNG need matplotlib."""
         path = Path(path).expanduser()
-        check_picture(path, "the path")
+        validate_picture_path(path, "the path")
         kind = path.suffix.lower()[1:]
-        return write_file(path, self.svg.encode() if kind == "svg" else converted(self.svg, kind))
+        return write_file(path, self.svg.encode() if kind == "svg" else convert_svg(self.svg, kind))
 
     def __repr__(self) -> str:
-        return f"<picture; .save(path) writes it as {_either(SUFFIXES)}>"
+        return f"<picture; .save(path) writes it as {_join_with_or(SUFFIXES)}>"
 
     def _repr_html_(self) -> str:
         """An image is a document of its own, so its styles cannot change the page."""
@@ -43,26 +43,26 @@ class Drawing:
         return self.svg, {"isolated": True}
 
 
-def check_picture(path: Path, what: str) -> None:
+def validate_picture_path(path: Path, what: str) -> None:
     """Raise `LocalError` if a picture cannot be saved here. The message calls the path `what`."""
-    check_file(path, what, SUFFIXES)
+    validate_output_path(path, what, SUFFIXES)
     if path.suffix.lower() != ".svg":
-        check_library(path.name)
+        require_matplotlib(path.name)
 
 
-def check_file(path: Path, what: str, suffixes: Sequence[str]) -> None:
+def validate_output_path(path: Path, what: str, suffixes: Sequence[str]) -> None:
     """Raise `LocalError` for a file that could not be written after hours of work."""
     if path.suffix.lower() not in suffixes:
-        raise LocalError(f"{what} must end with {_either(suffixes)}, not '{path}'")
+        raise LocalError(f"{what} must end with {_join_with_or(suffixes)}, not '{path}'")
     if path.is_dir() or not os.access(path if path.exists() else path.parent, os.W_OK):
         raise LocalError(f"cannot write {path}: choose another file for {what}")
 
 
 def write_file(path: Path, content: bytes) -> Path:
     """Write a result, and return the file that has it: a spare one if `path` is in use."""
-    with os_errors_told(f"cannot write {path}"):
+    with as_local_error(f"cannot write {path}"):
         return write_result(path, content)
 
 
-def _either(words: Sequence[str]) -> str:
+def _join_with_or(words: Sequence[str]) -> str:
     return f"{', '.join(words[:-1])} or {words[-1]}"

@@ -17,7 +17,7 @@ from functools import partial
 from pathlib import Path
 from typing import TypeAlias
 
-from nonsuch.errors import LocalError, os_errors_told
+from nonsuch.errors import LocalError, as_local_error
 from nonsuch.system.console import ansi_encoding
 
 _log = logging.getLogger("nonsuch")
@@ -88,7 +88,7 @@ def read_text(path: Path, bytes_max: int, guess: Guess | None = None) -> str:
 
 def read_bytes(path: Path, bytes_max: int) -> bytes:
     """The content of a file. Raises `LocalError` if it is unreadable or has too many bytes."""
-    with os_errors_told(f"cannot read {path}", path), path.open("rb") as file:
+    with as_local_error(f"cannot read {path}", path), path.open("rb") as file:
         # Python first reserves all that is asked for. A pipe or a device has the size 0.
         size = os.fstat(file.fileno()).st_size
         content = file.read(size + 1) if size <= bytes_max else b""
@@ -99,12 +99,12 @@ def read_bytes(path: Path, bytes_max: int) -> bytes:
     return content
 
 
-def saved_here(source: str) -> Guess:
+def ansi_guess(source: str) -> Guess:
     """The guess for a file that a person has written: on Windows, the system's ANSI code page."""
-    return partial(_from_ansi, source)
+    return partial(_decode_ansi, source)
 
 
-def _from_ansi(source: str, content: bytes) -> str | None:
+def _decode_ansi(source: str, content: bytes) -> str | None:
     if (name := ansi_encoding()) is None:
         return None
     try:
@@ -127,7 +127,7 @@ def escape_controls(text: str) -> str:
 
     So different names stay different, and JSON keeps its values.
     """
-    return re.sub(_CONTROL, lambda found: json_escapes(found[0]), text)
+    return re.sub(_CONTROL, lambda match: json_escapes(match[0]), text)
 
 
 def json_escapes(characters: str) -> str:

@@ -15,7 +15,7 @@ from importlib import import_module
 from typing import TYPE_CHECKING, Literal
 from xml.etree.ElementTree import Element, fromstring
 
-from nonsuch.errors import LocalError, extra_advice
+from nonsuch.errors import LocalError, install_extra_advice
 
 if TYPE_CHECKING:
     from matplotlib.artist import Artist
@@ -44,12 +44,14 @@ _ANCHORS: Mapping[str, Literal["left", "center", "right"]] = {
 _UNDRAWN = ("svg", "g", "title", "desc", "style")
 
 
-def check_library(what: str) -> None:
+def require_matplotlib(what: str) -> None:
     """Raise `LocalError` if matplotlib is missing."""
     try:
         import_module("matplotlib")
     except ImportError:
-        raise LocalError(f"{what} needs the package matplotlib: {extra_advice('plots')}") from None
+        raise LocalError(
+            f"{what} needs the package matplotlib: {install_extra_advice('plots')}"
+        ) from None
 
 
 @contextlib.contextmanager
@@ -65,7 +67,7 @@ def new_figure(inches: tuple[float, float]) -> Iterator[Figure]:
         yield Figure(figsize=inches)
 
 
-def file_of(figure: Figure, kind: str) -> bytes:
+def encode_figure(figure: Figure, kind: str) -> bytes:
     """A figure as "pdf", "png" or "svg". A PDF has no date, so that it repeats byte for byte."""
     width, height = figure.get_size_inches()
     dots = min(DOTS_PER_INCH, int((DOTS_MAX / (width * height)) ** 0.5))
@@ -75,7 +77,7 @@ def file_of(figure: Figure, kind: str) -> bytes:
     return content.getvalue()
 
 
-def converted(svg: str, kind: str) -> bytes:
+def convert_svg(svg: str, kind: str) -> bytes:
     """One of our pictures as "pdf" or "png"."""
     from matplotlib.transforms import Affine2D
 
@@ -83,35 +85,36 @@ def converted(svg: str, kind: str) -> bytes:
     width, height = float(root.attrib["width"]), float(root.attrib["height"])
     with new_figure((width / PIXELS_PER_INCH, height / PIXELS_PER_INCH)) as figure:
         page = Affine2D().scale(1 / width, -1 / height).translate(0, 1) + figure.transFigure
-        for artist, x, y in _artists(root, {}, 0, 0):
+        for artist, x, y in _artists_of(root, {}, 0, 0):
             artist.set(transform=Affine2D().translate(x, y) + page, zorder=1, snap=False)
             figure.add_artist(artist)
-        return file_of(figure, kind)
+        return encode_figure(figure, kind)
 
 
-def _artists(
+def _artists_of(
     element: Element, inherited: Mapping[str, str], x: float, y: float
 ) -> Iterator[tuple[Artist, float, float]]:
-    """What draws an element and its children, each with the place of its origin."""
+    """What draws an element and its children, each with the position of its origin."""
     tag, style = element.tag.rpartition("}")[2], {**inherited, **element.attrib}
     if moved := element.get("transform"):
-        right, down = _numbers(moved.removeprefix("translate(").removesuffix(")"))
+        right, down = _parse_numbers(moved.removeprefix("translate(").removesuffix(")"))
         x, y = x + right, y + down
     if tag == "text":
-        yield _text(element.text or "", style), x, y
+        yield _text_artist(element.text or "", style), x, y
     elif tag in ("path", "rect"):
-        yield _shape(element.get("d", "") if tag == "path" else _outline(element), style), x, y
+        outline = element.get("d", "") if tag == "path" else _rect_to_svg_path(element)
+        yield _shape_artist(outline, style), x, y
     elif tag not in _UNDRAWN:
         raise LocalError(f"a PDF or PNG file cannot have the element <{tag}>: save it as .svg")
     for child in element:
-        yield from _artists(child, style, x, y)
+        yield from _artists_of(child, style, x, y)
 
 
-def _numbers(text: str) -> list[float]:
-    return [float(each) for each in re.findall(r"[^\s,]+", text)]
+def _parse_numbers(text: str) -> list[float]:
+    return [float(word) for word in re.findall(r"[^\s,]+", text)]
 
 
-def _text(text: str, style: Mapping[str, str]) -> Artist:
+def _text_artist(text: str, style: Mapping[str, str]) -> Artist:
     from matplotlib.text import Text
 
     return Text(
@@ -126,14 +129,14 @@ def _text(text: str, style: Mapping[str, str]) -> Artist:
     )
 
 
-def _shape(outline: str, style: Mapping[str, str]) -> Artist:
+def _shape_artist(outline: str, style: Mapping[str, str]) -> Artist:
     from matplotlib.patches import PathPatch
 
     width, opacity = float(style.get("stroke-width", 1)), float(style.get("opacity", 1))
-    dashes = [each / width for each in _numbers(style.get("stroke-dasharray", ""))]
+    dashes = [length / width for length in _parse_numbers(style.get("stroke-dasharray", ""))]
     fill = style.get("fill", "none")  # In SVG it is black, but a PDF shows even a fill of no width.
     return PathPatch(
-        _path(outline),
+        _parse_svg_path(outline),
         facecolor=(fill, opacity * float(style.get("fill-opacity", 1))),
         edgecolor=(style.get("stroke", "none"), opacity),
         linewidth=width * POINTS_PER_PIXEL,
@@ -141,8 +144,7 @@ def _shape(outline: str, style: Mapping[str, str]) -> Artist:
     )
 
 
-def _outline(rect: Element) -> str:
-    """A rectangle as a path."""
+def _rect_to_svg_path(rect: Element) -> str:
     x, y, width, height, radius = (
         float(rect.get(name, 0)) for name in ("x", "y", "width", "height", "rx")
     )
@@ -154,7 +156,7 @@ def _outline(rect: Element) -> str:
     return f"{top}h{-across}{arc}{-r},{-r}v{-down}{arc}{r},{-r}z"
 
 
-def _path(outline: str) -> Path:
+def _parse_svg_path(outline: str) -> Path:
     from fontTools.pens.recordingPen import RecordingPen
     from fontTools.svgLib.path import parse_path
     from matplotlib.path import Path

@@ -33,7 +33,7 @@ def format_hashes(count: int) -> str:
 
 def format_characters(characters: str) -> str:
     """A nonce's characters. If some cannot be seen, they are in quotes, as Python writes them."""
-    return characters if all("!" <= each <= "~" for each in characters) else ascii(characters)
+    return characters if all("!" <= char <= "~" for char in characters) else ascii(characters)
 
 
 def format_part(done: int, total: int, decimals: int = 1) -> str:

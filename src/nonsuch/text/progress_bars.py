@@ -46,21 +46,21 @@ _ONE_LINE = "white-space: nowrap; overflow: hidden; text-overflow: ellipsis"
 T = TypeVar("T")
 
 
-class State(NamedTuple):
+class BarState(NamedTuple):
     """What a bar shows: its filled part from 0 to 1, or None if no end is known, and a text."""
 
     part: float | None
     text: str
 
 
-def command_bar(describe: Callable[[T], State], beginning: str = "") -> Bar[T]:
+def command_bar(describe: Callable[[T], BarState], beginning: str = "") -> Bar[T]:
     """The bar of a command, on standard error. With a `beginning`, it shows that text at once."""
-    return Bar(_Terminal(beginning) if errors.is_terminal else _Log(errors.print), describe)
+    return Bar(_TerminalBar(beginning) if errors.is_terminal else _LogBar(errors.print), describe)
 
 
 def observer_of(
     progress: Callable[[T], None] | bool | None,
-    describe: Callable[[T], State],
+    describe: Callable[[T], BarState],
     summarize: Callable[[T], str],
 ) -> AbstractContextManager[Callable[[T], None] | None]:
     """What a public function calls with its reports: the caller's function, a bar, or nothing.
@@ -72,29 +72,29 @@ def observer_of(
         return nullcontext(progress)
     if progress not in (True, False, None):
         raise LocalError(f"progress must be True, False or a function, not {progress!r:.40}")
-    return Bar(_place_of_call(), describe, summarize) if progress else nullcontext()
+    return Bar(_choose_surface(), describe, summarize) if progress else nullcontext()
 
 
 class Bar(Generic[T]):
-    """Shows the reports that it is called with, as often as its place allows."""
+    """Shows the reports that it is called with, as often as its surface allows."""
 
     def __init__(
         self,
-        place: _Place,
-        describe: Callable[[T], State],
+        surface: _Surface,
+        describe: Callable[[T], BarState],
         summarize: Callable[[T], str] | None = None,
     ) -> None:
         self.end = "done"
         """The first word of the last state, unless an exception ends the work."""
-        self._place = place
+        self._surface = surface
         self._describe = describe
         self._summarize = summarize
         self._latest: T | None = None
-        self._next = monotonic() + place.first_seconds
+        self._next = monotonic() + surface.first_seconds
 
     def __enter__(self) -> Callable[[T], None]:
         try:
-            self._place.open()
+            self._surface.open()
         except KeyboardInterrupt:  # The bar may be there already.
             self.__exit__(KeyboardInterrupt)
             raise
@@ -104,28 +104,28 @@ class Bar(Generic[T]):
         """Take a report."""
         self._latest = report
         if monotonic() >= self._next:
-            self._next = monotonic() + self._place.pause_seconds
-            self._place.draw(self._describe(report))
+            self._next = monotonic() + self._surface.pause_seconds
+            self._surface.draw(self._describe(report))
 
     def hide(self) -> None:
         """Take the bar off a terminal until the next report, so that other text can be printed."""
-        self._place.close(None)
+        self._surface.close(None)
 
     def __exit__(self, kind: type[BaseException] | None, *_: object) -> None:
-        self._place.close(self._last_state(kind))
+        self._surface.close(self._last_state(kind))
 
-    def _last_state(self, kind: type[BaseException] | None) -> State | None:
+    def _last_state(self, kind: type[BaseException] | None) -> BarState | None:
         if self._summarize is None:
             return None
         # Ctrl-C and a cancelled task raise no `Exception`.
         word = self.end if kind is None else "failed" if issubclass(kind, Exception) else "stopped"
         if self._latest is None:
-            return State(0.0, word)
+            return BarState(0.0, word)
         part = 1.0 if word == "done" else self._describe(self._latest).part or 0.0
-        return State(part, f"{word} · {self._summarize(self._latest)}")
+        return BarState(part, f"{word} · {self._summarize(self._latest)}")
 
 
-class _Place:
+class _Surface:
     """Where a bar is drawn."""
 
     first_seconds: float = SHORT_SECONDS
@@ -134,26 +134,26 @@ class _Place:
     def open(self) -> None:
         """The work begins."""
 
-    def draw(self, state: State) -> None:
+    def draw(self, state: BarState) -> None:
         """Replace what is shown."""
         raise NotImplementedError
 
-    def close(self, last: State | None) -> None:
+    def close(self, last: BarState | None) -> None:
         """The work has ended; `last` stays."""
         if last is not None:
             _print_if_possible(f"nonsuch: {last.text}")
 
 
-def _place_of_call() -> _Place:
+def _choose_surface() -> _Surface:
     # Workers would draw over each other, and a forked copy of a kernel can display nothing.
     if "multiprocessing" in sys.modules and sys.modules["multiprocessing"].parent_process():
-        return _Log(_print_if_possible)
-    if (cell := _running_cell()) is not None:
-        return _Cell(next(_bars_of(cell)) < CELL_BARS_MAX)
+        return _LogBar(_print_if_possible)
+    if (cell := _running_cell_number()) is not None:
+        return _CellBar(next(_bar_counter(cell)) < CELL_BARS_MAX)
     # Not `is_terminal` alone: a kernel sets FORCE_COLOR for the programs that it starts.
     if errors.is_tty and not is_in_background(errors.file):
-        return _Terminal()
-    return _Log(_print_if_possible)
+        return _TerminalBar()
+    return _LogBar(_print_if_possible)
 
 
 def _print_if_possible(text: str) -> None:
@@ -164,7 +164,7 @@ def _print_if_possible(text: str) -> None:
             sys.stderr.flush()
 
 
-class _Log(_Place):
+class _LogBar(_Surface):
     """A file or a pipe: plain lines."""
 
     first_seconds = pause_seconds = QUIET_LINE_SECONDS
@@ -172,14 +172,14 @@ class _Log(_Place):
     def __init__(self, print_line: Callable[[str], None]) -> None:
         self._print_line = print_line
 
-    def draw(self, state: State) -> None:
+    def draw(self, state: BarState) -> None:
         self._print_line(f"nonsuch: {state.text}")
 
 
-class _Terminal(_Place):
+class _TerminalBar(_Surface):
     """A line that `rich` redraws. All bars share one display: a console can have only one."""
 
-    _states: ClassVar[dict[_Terminal, State]] = {}
+    _states: ClassVar[dict[_TerminalBar, BarState]] = {}
     _display: ClassVar[Live]
     _lock = threading.Lock()
 
@@ -190,17 +190,17 @@ class _Terminal(_Place):
 
     def open(self) -> None:
         if self._beginning:
-            self.draw(State(None, self._beginning))
+            self.draw(BarState(None, self._beginning))
 
-    def draw(self, state: State) -> None:
+    def draw(self, state: BarState) -> None:
         from rich.live import Live
 
         with self._lock:
             if not self._states:
                 # With the console of `errors`, other messages appear above the bars.
-                _Terminal._display = Live(
+                _TerminalBar._display = Live(
                     console=errors.console,
-                    get_renderable=self._lines,
+                    get_renderable=self._render_bars,
                     refresh_per_second=10,
                     transient=True,
                     redirect_stdout=output.is_tty,  # What is printed for a file must arrive there.
@@ -208,7 +208,7 @@ class _Terminal(_Place):
             self._states[self] = state
             self._display.start(refresh=True)  # Only the first call does something.
 
-    def close(self, last: State | None) -> None:
+    def close(self, last: BarState | None) -> None:
         with self._lock:
             if [*self._states] == [self]:
                 self._display.stop()
@@ -216,7 +216,7 @@ class _Terminal(_Place):
         super().close(last)
 
     @classmethod
-    def _lines(cls) -> Table:
+    def _render_bars(cls) -> Table:
         from rich.progress_bar import ProgressBar
         from rich.table import Table
         from rich.text import Text
@@ -230,7 +230,7 @@ class _Terminal(_Place):
         return lines
 
 
-class _Cell(_Place):
+class _CellBar(_Surface):
     """One output of a notebook's cell. Its id takes each new state there, from any thread."""
 
     pause_seconds = CELL_SECONDS
@@ -241,9 +241,9 @@ class _Cell(_Place):
 
     def open(self) -> None:
         if self._is_shown_at_once:  # Later, another cell may be running.
-            self.draw(State(None, "starting"))
+            self.draw(BarState(None, "starting"))
 
-    def draw(self, state: State) -> None:
+    def draw(self, state: BarState) -> None:
         from html import escape
 
         value = "" if state.part is None else f' value="{state.part:.3f}"'
@@ -254,12 +254,12 @@ class _Cell(_Place):
         display = sys.modules["IPython.display"].display
         display(forms, raw=True, display_id=self._id, update=not is_new)
 
-    def close(self, last: State | None) -> None:
+    def close(self, last: BarState | None) -> None:
         if self._id and last is not None:
             self.draw(last)
 
 
-def _running_cell() -> int | None:
+def _running_cell_number() -> int | None:
     """The number of the cell that a notebook's kernel runs; None in any other process."""
     if "IPython.display" not in sys.modules:
         return None
@@ -269,6 +269,6 @@ def _running_cell() -> int | None:
 
 
 @functools.lru_cache(maxsize=1)
-def _bars_of(_cell: int) -> Iterator[int]:
+def _bar_counter(_cell: int) -> Iterator[int]:
     """Counts the bars of the latest cell."""
     return itertools.count()

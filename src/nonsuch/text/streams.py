@@ -1,7 +1,7 @@
 """Standard output and standard error, for people.
 
 `rich` draws colours and lines that change. Importing it takes a tenth of a second, so plain text
-and tables (`rows.aligned`) are written without it.
+and tables (`tables.align_columns`) are written without it.
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ from contextlib import suppress
 from functools import cached_property
 from typing import TYPE_CHECKING, TextIO
 
-from nonsuch.system.console import needs_old_drawing
+from nonsuch.system.console import lacks_escape_codes
 
 if TYPE_CHECKING:
     from rich.console import Console
@@ -37,7 +37,7 @@ class Stream:
         from rich.console import Console
 
         # `rich` would decide that by standard output, also for standard error.
-        is_old = needs_old_drawing(sys.stderr if self._is_errors else sys.stdout)
+        is_old = lacks_escape_codes(sys.stderr if self._is_errors else sys.stdout)
         return Console(
             stderr=self._is_errors,
             soft_wrap=True,

@@ -16,7 +16,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from nonsuch.text.tables import markup
+from nonsuch.text.tables import escape_markup
 
 FONTS = "system-ui, -apple-system, Segoe UI, Roboto, Noto Sans, Helvetica, Arial, sans-serif"
 LETTER_WIDTH = 7.0
@@ -42,16 +42,16 @@ def page(width: float, height: float, title: str, description: str, body: Iterab
     head = [
         f'<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 {width:.0f} {height:.0f}"'
         f' {size} font-size="12" font-family="{FONTS}">',
-        f"<title>{markup(title)}</title>",
-        f"<desc>{markup(description)}</desc>",
-        f"<style>{_dark_style()}</style>",
+        f"<title>{escape_markup(title)}</title>",
+        f"<desc>{escape_markup(description)}</desc>",
+        f"<style>{_dark_theme_css()}</style>",
         f'<rect class="p" {size} fill="#ffffff"/>',
         label(8, 20, title, "h"),
     ]
     return "\n".join([*head, *body, "</svg>"])
 
 
-def _dark_style() -> str:
+def _dark_theme_css() -> str:
     """Colours for a dark browser. Programs that do not know the rule draw the light ones."""
     rules = [
         ".p{fill:#14161a}.t,.b,.h{fill:#e8e9ec}.q{fill:#a3a9b4}.g{stroke:#31363f}.a{stroke:#737b88}"
@@ -65,22 +65,22 @@ def label(x: float, y: float, text: str, kind: str, anchor: str = "start") -> st
     """A text with its baseline at `y`. `kind` is a key of `FILLS`."""
     return (
         f'<text class="{kind}" fill="{FILLS[kind]}" x="{x:.1f}" y="{y:.1f}"'
-        f' text-anchor="{anchor}"{_WEIGHTS.get(kind, "")}>{markup(text)}</text>'
+        f' text-anchor="{anchor}"{_WEIGHTS.get(kind, "")}>{escape_markup(text)}</text>'
     )
 
 
-def filled(number: int) -> str:
+def fill_attributes(number: int) -> str:
     """The attributes of a shape in the colour with this number. The colours repeat."""
     number %= len(LIGHT)
     return f'class="f{number}" fill="{LIGHT[number]}"'
 
 
-def on_filled(number: int) -> str:
+def label_kind_on(number: int) -> str:
     """The kind of a `label` on a shape in the colour with this number."""
     return "k" if number % len(LIGHT) in _PALE else "p"
 
 
-def dashed(number: int) -> str:
+def dash_attributes(number: int) -> str:
     """The attributes of a dashed outline in the colour with this number."""
     number %= len(LIGHT)
     dashes = 'stroke-width="1.5" stroke-dasharray="4 2"'

@@ -75,32 +75,32 @@ class Rows(list[dict[str, T]], Generic[T]):
         return part
 
     def _repr_html_(self) -> str | None:
-        table = self._shown()
+        table = self._abridged_table()
         return table and table_html(table)
 
     def _repr_pretty_(self, printer: Printer, _is_cycle: bool) -> None:
-        table = self._shown()
+        table = self._abridged_table()
         printer.text(repr(self) if table is None else table_text(table).lstrip("\n"))
 
-    def _shown(self) -> Table | None:
+    def _abridged_table(self) -> Table | None:
         """The table with a bounded number of rows; None if the list is no table."""
         if not any(self) or not all(isinstance(row, dict) for row in self):
             return None
         count = len(self)
         if count <= ROWS_SHOWN_MAX:
-            return self._table(range(count))
+            return self._table_of_rows(range(count))
         ends = [*range(END_ROWS), *range(count - END_ROWS, count)]
-        head, (titles, *lines), notes = self._table(ends)
+        head, (titles, *lines), notes = self._table_of_rows(ends)
         lines.insert(END_ROWS, [GAP] * len(titles))
         note = f"{len(ends)} of {plural(count, 'row')}; a slice such as [10:70] shows others"
         return Table(head, [titles, *lines], [note, *notes])
 
-    def _table(self, numbers: Sequence[int]) -> Table:
+    def _table_of_rows(self, numbers: Sequence[int]) -> Table:
         """A line for the rows with these numbers, and a column for each of their keys."""
         rows = [self[number] for number in numbers]
         keys = columns_of(rows)
-        lines = [[_cell(row.get(key)) for key in keys] for row in rows]
-        return Table((), [[_cell(key) for key in keys], *lines])
+        lines = [[_format_cell(row.get(key)) for key in keys] for row in rows]
+        return Table((), [[_format_cell(key) for key in keys], *lines])
 
 
 def columns_of(rows: Iterable[Mapping[str, object]]) -> list[str]:
@@ -108,7 +108,7 @@ def columns_of(rows: Iterable[Mapping[str, object]]) -> list[str]:
     return list(dict.fromkeys(key for row in rows for key in row))
 
 
-def _cell(value: object) -> str:
+def _format_cell(value: object) -> str:
     if value is None:
         return ""
     text = f"{value:.10g}" if isinstance(value, float) else str(value)
@@ -122,24 +122,23 @@ def has_words(column: Sequence[str]) -> bool:
 
 def table_text(table: Table) -> str:
     """A table for a terminal."""
-    return escape_controls("\n".join([*table.head, "", aligned(table.lines), *table.notes]))
+    return escape_controls("\n".join([*table.head, "", align_columns(table.lines), *table.notes]))
 
 
-def aligned(lines: Sequence[Sequence[str]], left: Collection[str] = ()) -> str:
+def align_columns(lines: Sequence[Sequence[str]], left: Collection[str] = ()) -> str:
     """The lines as a table, with each column as wide as it must be. A cell may have any text.
 
     Words begin at the left, and numbers end at the right. `left` has the titles of columns that
     begin at the left in any case, such as names that may look like numbers.
     """
     columns = (
-        _column(cells, is_left=cells[0] in left or has_words(cells))
+        _pad_column(cells, is_left=cells[0] in left or has_words(cells))
         for cells in zip(*lines, strict=True)
     )
     return "\n".join("  ".join(line).rstrip() for line in zip(*columns, strict=True))
 
 
-def _column(cells: Sequence[str], *, is_left: bool) -> Iterator[str]:
-    """The cells with the same width."""
+def _pad_column(cells: Sequence[str], *, is_left: bool) -> Iterator[str]:
     # `escape_controls` keeps tabs and line feeds, which would move the other cells.
     cells = [printable(escape_controls(cell)) for cell in cells]
     width = max(map(width_of, cells))
@@ -152,11 +151,11 @@ def width_of(text: str) -> int:
     """The width in a terminal: 2 for a Chinese character or an emoji, 0 for an accent (UAX #11)."""
     if text.isascii():
         return len(text)
-    spacing = (each for each in text if unicodedata.category(each) not in ("Mn", "Me"))
-    return sum(2 if unicodedata.east_asian_width(each) in ("W", "F") else 1 for each in spacing)
+    spacing = (char for char in text if unicodedata.category(char) not in ("Mn", "Me"))
+    return sum(2 if unicodedata.east_asian_width(char) in ("W", "F") else 1 for char in spacing)
 
 
-def shortened(text: str, width: int) -> str:
+def shorten_to_width(text: str, width: int) -> str:
     """The text, or its beginning and an ellipsis if it is wider than `width` in a terminal."""
     if width_of(text) <= width:
         return text
@@ -166,28 +165,28 @@ def shortened(text: str, width: int) -> str:
 
 def table_html(table: Table) -> str:
     """A table for a notebook. It has no colours of its own, so it fits each theme."""
-    return "\n".join([f'<div class="{_NO_MATH}">', *_elements(table), "</div>"])
+    return "\n".join([f'<div class="{_NO_MATH}">', *_html_lines(table), "</div>"])
 
 
-def _elements(table: Table) -> Iterator[str]:
-    sides = ["left" if has_words(each) else "right" for each in zip(*table.lines, strict=True)]
+def _html_lines(table: Table) -> Iterator[str]:
+    sides = ["left" if has_words(cells) else "right" for cells in zip(*table.lines, strict=True)]
 
     def row(tag: str, line: Sequence[str]) -> str:
         cells = (
-            f'<{tag} style="text-align:{side}">{markup(cell)}</{tag}>'
+            f'<{tag} style="text-align:{side}">{escape_markup(cell)}</{tag}>'
             for side, cell in zip(sides, line, strict=True)
         )
         return f"<tr>{''.join(cells)}</tr>"
 
-    for number, text in enumerate(table.head):
-        yield f"<div>{markup(text)}</div>" if number else f"<div><b>{markup(text)}</b></div>"
+    for number, text in enumerate(map(escape_markup, table.head)):
+        yield f"<div>{text}</div>" if number else f"<div><b>{text}</b></div>"
     yield '<table class="dataframe" style="margin:0.5em 0;white-space:nowrap">'
     yield f"<thead>{row('th', table.lines[0])}</thead><tbody>"
     yield from (row("td", line) for line in table.lines[1:])
     yield "</tbody></table>"
-    yield from (f"<div><small>{markup(text)}</small></div>" for text in table.notes)
+    yield from (f"<div><small>{escape_markup(text)}</small></div>" for text in table.notes)
 
 
-def markup(text: str) -> str:
+def escape_markup(text: str) -> str:
     """A text in HTML or XML. In XML, most control characters are invalid even as entities."""
     return escape(escape_controls(text))

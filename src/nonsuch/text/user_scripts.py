@@ -30,7 +30,7 @@ def load_script(path: Path) -> ModuleType:
         return load_file(path)
     except SystemExit as error:
         raise LocalError(
-            f"{path.name}{place_of(error)} ends the program while it is loaded:"
+            f"{path.name}{line_suffix(error)} ends the program while it is loaded:"
             ' put that under `if __name__ == "__main__":`'
         ) from None
 
@@ -50,11 +50,11 @@ def load_file(path: Path) -> ModuleType:
     try:
         loader.exec_module(module)
     except Exception as error:
-        told = f"cannot load {path.name}{place_of(error)}: {_named(error)}"
-        if "null bytes" in told:  # Windows PowerShell writes UTF-16.
-            told += ": save the file as UTF-8"
+        message = f"cannot load {path.name}{line_suffix(error)}: {_describe_error(error)}"
+        if "null bytes" in message:  # Windows PowerShell writes UTF-16.
+            message += ": save the file as UTF-8"
         del sys.modules[MODULE]
-        raise LocalError(told) from error
+        raise LocalError(message) from error
     return module
 
 
@@ -65,17 +65,19 @@ def loaded_file() -> Path | None:
 
 
 class Mistake(NamedTuple):
-    """An exception of a person's code, and its place. `str` gives both as text."""
+    """An exception of a person's code, and its location. `str` gives both as text."""
 
     text: str
     file: str = ""
     line: int = 0
 
     def __str__(self) -> str:
-        return f"{self.text} ({_title(self.file)}, line {self.line})" if self.file else self.text
+        return (
+            f"{self.text} ({_source_name(self.file)}, line {self.line})" if self.file else self.text
+        )
 
 
-def _title(file: str) -> str:
+def _source_name(file: str) -> str:
     """The name of a file, or of a cell as IPython's tracebacks have it: `Cell In[3]`."""
     shell = getattr(sys.modules.get("IPython"), "get_ipython", lambda: None)()
     name_of = getattr(getattr(shell, "compile", None), "format_code_name", lambda _file: None)
@@ -86,28 +88,28 @@ def line_of(error: BaseException) -> int | None:
     """The line of the loaded file that an error is about; None if the file had no part in it."""
     if isinstance(error, SyntaxError):
         return error.lineno
-    place = _place(error, MODULE)
-    return None if place is None else place[1]
+    location = _error_location(error, MODULE)
+    return None if location is None else location[1]
 
 
-def _place(error: BaseException, *modules: str) -> tuple[str, int] | None:
+def _error_location(error: BaseException, *modules: str) -> tuple[str, int] | None:
     """The file and the line in these modules that an error is about."""
     frames = list(traceback.walk_tb(error.__traceback__))
     for frame, line in reversed(frames):
         if frame.f_globals.get("__name__") in modules:
             return frame.f_code.co_filename, line
     # A method with the wrong parameters has not run, but the message names it.
-    named = re.search(r"(\w+)\.(\w+)\(\) ", str(error)) if isinstance(error, TypeError) else None
-    if named and frames:
+    match = re.search(r"(\w+)\.(\w+)\(\) ", str(error)) if isinstance(error, TypeError) else None
+    if match and frames:
         owners = map(type, frames[-1][0].f_locals.values())
-        for owner in (*owners, getattr(sys.modules.get(MODULE), named[1], None)):
-            method = getattr(owner, named[2], None)
+        for owner in (*owners, getattr(sys.modules.get(MODULE), match[1], None)):
+            method = getattr(owner, match[2], None)
             if inspect.isfunction(method) and method.__module__ in modules:
                 return method.__code__.co_filename, method.__code__.co_firstlineno
     return None
 
 
-def place_of(error: BaseException) -> str:
+def line_suffix(error: BaseException) -> str:
     """The line as text: ` (line 12)`."""
     line = line_of(error)
     return "" if line is None else f" (line {line})"
@@ -116,21 +118,21 @@ def place_of(error: BaseException) -> str:
 def mistake_of(error: BaseException) -> Mistake:
     """An exception with its line in the loaded file, the script or a cell, if it has one."""
     if isinstance(error, SyntaxError) and error.filename and error.lineno:
-        return Mistake(_named(error), error.filename, error.lineno)
-    if place := _place(error, MODULE, *MAIN):
-        return Mistake(_named(error), *place)
+        return Mistake(_describe_error(error), error.filename, error.lineno)
+    if location := _error_location(error, MODULE, *MAIN):
+        return Mistake(_describe_error(error), *location)
     if isinstance(error, LocalError):
         return Mistake(str(error))
     last = traceback.extract_tb(error.__traceback__)[-1]
-    return Mistake(_named(error), last.filename, last.lineno or 0)
+    return Mistake(_describe_error(error), last.filename, last.lineno or 0)
 
 
-def failure(error: BaseException) -> str:
+def describe_mistake(error: BaseException) -> str:
     """The same as text."""
     return str(mistake_of(error))
 
 
-def _named(error: BaseException) -> str:
+def _describe_error(error: BaseException) -> str:
     if isinstance(error, LocalError):
         return str(error)
     text = error.msg if isinstance(error, SyntaxError) else str(error)

@@ -21,7 +21,7 @@ from typing import TYPE_CHECKING, cast
 from nonsuch import LocalError
 from nonsuch.cli import EXIT_BAD_INPUT, EXIT_SIGNAL, importing
 from nonsuch.cli.fast_parser import direct_call
-from nonsuch.cli.parameter_types import completed
+from nonsuch.cli.parameter_types import fill_optional_values
 from nonsuch.cli.terminal import errors, escape_unwritable, output, printable
 from nonsuch.system.console import prepare_streams
 from nonsuch.text.program_name import as_typed, command_names, pass_program_on
@@ -39,14 +39,14 @@ def app() -> typer.Typer:
     return application.app()
 
 
-class _Notices(logging.Handler):
+class _StderrLogHandler(logging.Handler):
     """Writes each record of the package's log as a dim line on standard error."""
 
     def emit(self, record: logging.LogRecord) -> None:
-        errors.print(f"nonsuch: {_shown(record.getMessage())}", dim=True)
+        errors.print(f"nonsuch: {_format_message(record.getMessage())}", dim=True)
 
 
-def _shown(message: str) -> str:
+def _format_message(message: str) -> str:
     """A message may name any command, also if `solve` has started without their list."""
     from nonsuch.cli.commands.command_list import own_networks
 
@@ -60,13 +60,13 @@ def run(arguments: Sequence[str] | None = None) -> int:
     escape_unwritable()
     pass_program_on()
     if not _log.handlers:
-        _log.addHandler(_Notices())
+        _log.addHandler(_StderrLogHandler())
         _log.setLevel(logging.INFO)
-    given = list(sys.argv[1:] if arguments is None else arguments)
-    return _run(completed(given) or ["--help"])
+    words = list(sys.argv[1:] if arguments is None else arguments)
+    return _run_to_exit_code(fill_optional_values(words) or ["--help"])
 
 
-def _result(arguments: list[str]) -> object:
+def _dispatch_command(arguments: list[str]) -> object:
     """Scripts call `solve` in loops, so it starts without Typer if it can."""
     if arguments[0] == "solve":
         with importing():
@@ -78,9 +78,9 @@ def _result(arguments: list[str]) -> object:
     return run_app(arguments)
 
 
-def _run(arguments: list[str]) -> int:
+def _run_to_exit_code(arguments: list[str]) -> int:
     try:
-        code = _result(arguments)
+        code = _dispatch_command(arguments)
     except KeyboardInterrupt:
         return EXIT_SIGNAL + signal.SIGINT
     except RuntimeError as error:
@@ -88,32 +88,32 @@ def _run(arguments: list[str]) -> int:
 
         if not is_thread_refusal(error):
             raise
-        return _complain(str(refusal_error()))
+        return _print_error(str(refusal_error()))
     except LocalError as error:
-        return _complain(str(error))
+        return _print_error(str(error))
     except MemoryError:  # A traceback would have the exit code of "the proof is invalid".
-        return _complain("out of memory: check that each file is the right one, or free memory")
+        return _print_error("out of memory: check that each file is the right one, or free memory")
     except OSError as error:
         if output.is_writable():
-            return _complain(_unexpected(error))
+            return _print_error(_describe_os_error(error))
         # Python flushes standard output once more at exit, and would complain again.
         os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
-        return _complain(f"cannot write the result: {error.strerror or error}")
+        return _print_error(f"cannot write the result: {error.strerror or error}")
     return code if isinstance(code, int) else 0
 
 
-def _unexpected(error: OSError) -> str:
+def _describe_os_error(error: OSError) -> str:
     """Describe an error that no command has explained, with the last of our functions before it."""
-    places = [
+    functions = [
         f"{frame.f_globals.get('__name__')}.{frame.f_code.co_qualname}"
         for frame, _line in traceback.walk_tb(error.__traceback__)
     ]
-    ours = [place for place in places if place.startswith("nonsuch.")]
+    ours = [name for name in functions if name.startswith("nonsuch.")]
     file = "" if error.filename is None else f"{error.filename}: "
     return f"error of the operating system in {ours[-1]}: {file}{error.strerror or error}"
 
 
-def _complain(message: str) -> int:
+def _print_error(message: str) -> int:
     # The message may contain a peer's text, such as the reason why a pool refuses a miner.
-    print(f"nonsuch: {_shown(' '.join(message.split()))}", file=sys.stderr)
+    print(f"nonsuch: {_format_message(' '.join(message.split()))}", file=sys.stderr)
     return EXIT_BAD_INPUT

@@ -13,7 +13,7 @@ import typer
 from nonsuch import LocalError, __version__, registry
 from nonsuch.cli import importing
 from nonsuch.cli.commands.command_list import own_networks
-from nonsuch.cli.typer_commands import Group, Reading, command_of, group_of, typer_of
+from nonsuch.cli.typer_commands import BaseCommand, Group, command_of, group_of, typer_of
 from nonsuch.registry import Command, Network
 from nonsuch.system.programs import with_local_examples
 from nonsuch.text.program_name import as_typed, command_names, program
@@ -21,7 +21,7 @@ from nonsuch.text.program_name import as_typed, command_names, program
 _log = logging.getLogger("nonsuch")
 
 
-class _Commands(UserDict[str, "Reading | tuple[Network, Command]"]):
+class _LazyCommands(UserDict[str, "BaseCommand | tuple[Network, Command]"]):
     """Commands by name, and their `sections` in the help. Each is imported at its first use."""
 
     def __init__(self, *networks: Network) -> None:
@@ -43,21 +43,21 @@ class _Commands(UserDict[str, "Reading | tuple[Network, Command]"]):
             self.data[name] = network, command
             self.sections.setdefault(network.section, {})[name] = command.summary
 
-    def __getitem__(self, name: str) -> Reading:
+    def __getitem__(self, name: str) -> BaseCommand:
         command = super().__getitem__(name)
         if isinstance(command, tuple):
-            command = self.data[name] = _imported(name, *command)
+            command = self.data[name] = _import_command(name, *command)
         return command
 
 
-class _Program(Group):
+class _RootCli(Group):
     """`nonsuch`. Looking for plug-ins takes time, so its own commands run without it."""
 
-    commands: _Commands
+    commands: _LazyCommands
 
     def __init__(self, **attributes: object) -> None:
         super().__init__(**attributes)  # type: ignore[arg-type]
-        self.commands = _Commands(*own_networks())
+        self.commands = _LazyCommands(*own_networks())
         command_names.update(self.commands)
 
     def prepare(self, arguments: Sequence[str]) -> None:
@@ -70,9 +70,9 @@ class _Program(Group):
 
 def app() -> typer.Typer:
     """The command line."""
-    commands = typer_of("nonsuch", "Distributed proof of work: find the nonce such that…", _Program)
+    commands = typer_of("nonsuch", "Distributed proof of work: find the nonce such that…", _RootCli)
     commands.info.epilog = f"Each command has an example in its help: {program()} up --help"
-    commands.callback()(_options)
+    commands.callback()(_global_options)
     return commands
 
 
@@ -84,13 +84,12 @@ def run_app(arguments: Sequence[str]) -> object:
         raise LocalError(error.format_message()) from None
 
 
-def _imported(name: str, network: Network, command: Command) -> Reading:
-    """Import the function of a command, and make the command of it."""
+def _import_command(name: str, network: Network, command: Command) -> BaseCommand:
     with importing():
         function = network.load(command.place, FunctionType)
     text = as_typed(f"{command.summary}.\n\n{with_local_examples(inspect.getdoc(function) or '')}")
     if command.commands:
-        below = _Commands(Network(network.package, command.commands, "Commands"))
+        below = _LazyCommands(Network(network.package, command.commands, "Commands"))
         return group_of(name, text, function, below)
     ending = network.load(command.epilog, FunctionType) if command.epilog else None
     return command_of(name, text, function, ending, takes_unknown=command.takes_unknown)
@@ -102,7 +101,7 @@ def _show_version(wanted: bool) -> None:
         raise typer.Exit
 
 
-def _options(
+def _global_options(
     _version: bool = typer.Option(
         False, "--version", callback=_show_version, is_eager=True, help="Show the version and exit."
     ),

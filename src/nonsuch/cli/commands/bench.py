@@ -11,7 +11,7 @@ from nonsuch.cli.options import option
 from nonsuch.cli.terminal import live_line, output, print_result
 from nonsuch.search.measure import CASES, Case, Comparison, compare
 from nonsuch.text.formatting import format_rate
-from nonsuch.text.tables import aligned
+from nonsuch.text.tables import align_columns
 
 SECONDS_MAX = 3600.0
 ROUNDS_MAX = 1000
@@ -49,30 +49,30 @@ def bench(
         raise LocalError(f"--seconds must be above 0 and at most {SECONDS_MAX:.0f}, not {seconds}")
     measured: dict[str, Comparison] = {}
     with live_line() as show:
-        for name, case in _cases(preset, function).items():
+        for name, case in _select_cases(preset, function).items():
             show(f"measuring {name}")
             measured[name] = compare(case, seconds=seconds, rounds=rounds, threads=threads)
-    print_result(measured, lambda: output.print(_table(measured)), json=json)
+    print_result(measured, lambda: output.print(_format_results(measured)), json=json)
     return 0
 
 
-def _cases(preset: str | None, function: str | None) -> dict[str, Case]:
+def _select_cases(preset: str | None, function: str | None) -> dict[str, Case]:
     if function is None:
         return {preset: CASES[preset]} if preset else dict(CASES)
     preset = preset or "plain"
     return {preset: CASES[preset].with_hash(function)}
 
 
-def _table(measured: dict[str, Comparison]) -> str:
+def _format_results(measured: dict[str, Comparison]) -> str:
     (library,) = {result.library for result in measured.values()}
     lines = [["preset", "search", library, "ratio", "copied midstate", "ratio", "serial", "code"]]
     for name, result in measured.items():
-        plain = _cells(result.hashlib, result.ratio)
-        midstate = _cells(result.midstate, result.ratio_to_midstate)
+        plain = _rate_and_ratio_cells(result.hashlib, result.ratio)
+        midstate = _rate_and_ratio_cells(result.midstate, result.ratio_to_midstate)
         serial = "-" if math.isnan(result.serial) else f"{100 * result.serial:.2f} %"
         lines.append([name, format_rate(result.search), *plain, *midstate, serial, result.code])
-    return aligned(lines)
+    return align_columns(lines)
 
 
-def _cells(rate: float, ratio: float) -> tuple[str, str]:
+def _rate_and_ratio_cells(rate: float, ratio: float) -> tuple[str, str]:
     return ("-", "-") if math.isnan(rate) else (format_rate(rate), f"{ratio:.1f}×")

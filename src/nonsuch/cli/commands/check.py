@@ -17,10 +17,10 @@ from nonsuch.checking import Role
 from nonsuch.checking.grader_reports import gradescope_of, junit_of
 from nonsuch.checking.histories import FIRST_SEED
 from nonsuch.checking.html_report import page_of
-from nonsuch.checking.program import swept
+from nonsuch.checking.program import sweeping_on_exit
 from nonsuch.checking.resource_limits import FILES_MIB, MEMORY_MIB
-from nonsuch.checking.results import VERDICT_WIDTH, Report, Result, Verdict, details, summary
-from nonsuch.checking.runner import SECONDS_MAX, Order
+from nonsuch.checking.results import VERDICT_WIDTH, CheckReport, Result, Verdict, details, summary
+from nonsuch.checking.runner import SECONDS_MAX, CheckOrder
 from nonsuch.checking.runner import check as checked
 from nonsuch.class_lists.columns import Chosen
 from nonsuch.cli import EXIT_NO, EXIT_SIGNAL, options
@@ -28,15 +28,15 @@ from nonsuch.cli.commands.submissions import check_class
 from nonsuch.cli.inputs import chosen_target
 from nonsuch.cli.options import argument, option, refuse_useless
 from nonsuch.cli.terminal import output, print_result, printable
-from nonsuch.errors import os_errors_told
+from nonsuch.errors import as_local_error
 from nonsuch.live.run import run_until_signal
 from nonsuch.system import programs, quoting
 from nonsuch.system.durable_files import write_result
 from nonsuch.text.program_name import program
 from nonsuch.text.quantities import check_bounds, parse_decimal
 
-EXIT_CANNOT_TELL = 3
-EXIT_CODES = {Verdict.RIGHT: 0, Verdict.WRONG: EXIT_NO, Verdict.CANNOT_TELL: EXIT_CANNOT_TELL}
+EXIT_UNDECIDED = 3
+EXIT_CODES = {Verdict.RIGHT: 0, Verdict.WRONG: EXIT_NO, Verdict.CANNOT_TELL: EXIT_UNDECIDED}
 
 WEIGHT_MAX = 10_000
 LIMIT_MIB_MAX = 2**24
@@ -49,16 +49,16 @@ def role_named(name: str) -> type[Role]:
     for _, network in registry.networks():
         if name in network.roles:
             return network.load_class(network.roles[name], Role)
-    raise LocalError(f"there is no role {name[:80]!r}; choose from {_all()}")
+    raise LocalError(f"there is no role {name[:80]!r}; choose from {_role_names()}")
 
 
-def _all() -> str:
+def _role_names() -> str:
     return ", ".join(name for _, network in registry.networks() for name in network.roles)
 
 
 def names(_words: Sequence[str]) -> str:
     """The end of the help."""
-    return f"Roles: {_all()}"
+    return f"Roles: {_role_names()}"
 
 
 def check(
@@ -123,23 +123,23 @@ def check(
 
     Example: nonsuch check gossip -- python3 miner.py
     """
-    refuse_useless(context, _useless(submissions, students, out))
-    kept = {
+    refuse_useless(context, _useless_options(submissions, students, out))
+    repeated = {
         "--target": target,
         "--port": port,
         "--patience": patience != 1 and patience,
         "--memory-limit": memory_limit != MEMORY_MIB and memory_limit,
         "--file-limit": file_limit != FILES_MIB and file_limit,
     }
-    typed = [word for name, value in kept.items() if value for word in (name, str(value))]
-    order = Order(
+    typed = [word for name, value in repeated.items() if value for word in (name, str(value))]
+    order = CheckOrder(
         role,
         role_named(role),
         tuple(command or ()),
         target=chosen_target(target),
         port=port,
-        only=tuple(_items(only)),
-        weights=dict(map(_weight, _items(weights))),
+        only=tuple(_split_commas(only)),
+        weights=dict(map(_parse_weight, _split_commas(weights))),
         patience=patience,
         seconds_max=time_limit,
         seed=seed,
@@ -151,9 +151,9 @@ def check(
         if submissions is not None:
             example = f"-- {programs.PYTHON} miner.py"
             raise LocalError(f"--submissions needs a command: add one, such as {example}")
-        _list(order)
+        _print_steps(order)
         return 0
-    _check_program(command[0], is_class=submissions is not None)
+    _validate_program(command[0], is_class=submissions is not None)
     if submissions is not None:
         chosen = Chosen(tuple(name_column or ()), id_column, mail_column)
         verdict, stopped_by = check_class(
@@ -169,26 +169,29 @@ def check(
         return EXIT_SIGNAL + stopped_by if stopped_by else EXIT_CODES[verdict]
     forms = ((html, page_of), (gradescope, gradescope_of), (junit, junit_of))
     files = [(path, form) for path, form in forms if path is not None]
-    for path, _ in files:  # A check takes a minute, so a typo is told first.
+    for path, _ in files:  # A check takes a minute, so a typo is reported first.
         if path.is_dir() or not path.parent.is_dir():
             raise LocalError(f"cannot write {path}: name a file in a folder that exists")
-    reports: list[Report] = []
+    reports: list[CheckReport] = []
 
     async def work() -> None:
-        reports.append(await checked(order, (lambda _: None) if json else partial(_tell, order)))
+        on_result = (lambda _: None) if json else partial(_print_step, order)
+        reports.append(await checked(order, on_result))
 
-    with swept():
+    with sweeping_on_exit():
         if stopped_by := run_until_signal(work):
             return EXIT_SIGNAL + stopped_by
     (report,) = reports
-    print_result(report, partial(_summarise, report), json=json)
+    print_result(report, partial(_print_summary, report), json=json)
     for path, form in files:
-        with os_errors_told(f"cannot write {path}"):
+        with as_local_error(f"cannot write {path}"):
             write_result(path, form(report).encode(errors="replace"))
     return EXIT_CODES[report.verdict]
 
 
-def _useless(submissions: Path | None, students: Path | None, out: Path | None) -> dict[str, str]:
+def _useless_options(
+    submissions: Path | None, students: Path | None, out: Path | None
+) -> dict[str, str]:
     columns = () if students else ("name_column", "id_column", "mail_column")
     useless = dict.fromkeys(columns, "it needs a list; add --students")
     if not (students and out):
@@ -198,7 +201,7 @@ def _useless(submissions: Path | None, students: Path | None, out: Path | None) 
     return useless | dict.fromkeys(("html", "gradescope", "junit"), "a class needs --out FOLDER")
 
 
-def _check_program(word: str, *, is_class: bool) -> None:
+def _validate_program(word: str, *, is_class: bool) -> None:
     """For a class, a path such as `./miner` is sought later, in each submission."""
     if is_class and programs.has_folder(word) and not Path(word).is_absolute():
         if ".." in Path(word).parts:
@@ -207,11 +210,11 @@ def _check_program(word: str, *, is_class: bool) -> None:
         raise LocalError(f"cannot find the program '{word[:80]}', or it is not executable")
 
 
-def _items(text: str | None) -> list[str]:
-    return [each.strip() for each in (text or "").split(",") if each.strip()]
+def _split_commas(text: str | None) -> list[str]:
+    return [item.strip() for item in (text or "").split(",") if item.strip()]
 
 
-def _weight(item: str) -> tuple[str, float]:
+def _parse_weight(item: str) -> tuple[str, float]:
     name, equals, number = item.partition("=")
     if not equals:
         raise LocalError(f"--weights needs steps and points, as in work=3,links=1.5, not {item!r}")
@@ -220,8 +223,8 @@ def _weight(item: str) -> tuple[str, float]:
     return name.strip(), points
 
 
-def _list(order: Order) -> None:
-    width = max(len(each.name) for each in order.steps) + 2
+def _print_steps(order: CheckOrder) -> None:
+    width = max(len(step.name) for step in order.steps) + 2
     for step in order.steps:
         points = (
             f"{order.weights.get(step.name, step.weight):g}" if order.requires(step) else "advice"
@@ -232,22 +235,22 @@ def _list(order: Order) -> None:
     output.print(f"\n`{order.typed} -- COMMAND` starts: {words}")
 
 
-def _tell(order: Order, result: Result) -> None:
+def _print_step(order: CheckOrder, result: Result) -> None:
     if result.verdict is not Verdict.SKIPPED:
-        step = f"{result.step:{max(len(each.name) for each in order.steps) + 2}}"
-        _print(result.verdict, step, result.text or result.claim, details(result))
+        step = f"{result.step:{max(len(known.name) for known in order.steps) + 2}}"
+        _print_verdict(result.verdict, step, result.text or result.claim, details(result))
 
 
-def _summarise(report: Report) -> None:
+def _print_summary(report: CheckReport) -> None:
     """Steps that are skipped for the same cause share a line."""
-    skipped = [each for each in report.steps if each.verdict is Verdict.SKIPPED]
-    for cause in dict.fromkeys(each.text for each in skipped):
-        steps = ", ".join(each.step for each in skipped if each.text == cause)
-        _print(Verdict.SKIPPED, "", f"{steps}. {cause}")
+    skipped = [result for result in report.steps if result.verdict is Verdict.SKIPPED]
+    for cause in dict.fromkeys(result.text for result in skipped):
+        steps = ", ".join(result.step for result in skipped if result.text == cause)
+        _print_verdict(Verdict.SKIPPED, "", f"{steps}. {cause}")
     output.print(f"\n{summary(report)}")
 
 
-def _print(verdict: Verdict, step: str, text: str, more: Sequence[str] = ()) -> None:
+def _print_verdict(verdict: Verdict, step: str, text: str, more: Sequence[str] = ()) -> None:
     indent = " " * (VERDICT_WIDTH + len(step))
     columns = shutil.get_terminal_size().columns if output.is_terminal else sys.maxsize
     width = max(columns - len(indent), 40)

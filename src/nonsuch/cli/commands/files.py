@@ -12,11 +12,11 @@ from typing import Annotated, NamedTuple
 from nonsuch import LocalError
 from nonsuch.cli.options import argument, flag, option
 from nonsuch.cli.terminal import output, printable
-from nonsuch.errors import os_errors_told
+from nonsuch.errors import as_local_error
 from nonsuch.system import programs, quoting
 from nonsuch.system.durable_files import has_content, write_common
 from nonsuch.text.program_name import program
-from nonsuch.text.tables import aligned
+from nonsuch.text.tables import align_columns
 
 
 class Sample(NamedTuple):
@@ -69,39 +69,40 @@ def files(
     Example: nonsuch files form.py
     """
     if name is None:
-        _list()
+        _print_samples()
         return 0
-    sample, path = _sample(name), to / name
-    first_line = programs.first_line() if sample.is_program else b""
-    _write(path, first_line + (resources.files("nonsuch") / "samples" / name).read_bytes(), force)
-    told = f"wrote {path}"
+    sample, path = _find_sample(name), to / name
+    first_line = programs.shebang_line() if sample.is_program else b""
+    content = (resources.files("nonsuch") / "samples" / name).read_bytes()
+    _save_sample(path, first_line + content, force)
+    message = f"wrote {path}"
     if sample.is_program:
-        is_executable = bool(first_line) and programs.made_executable(path)
+        is_executable = bool(first_line) and programs.try_make_executable(path)
         python = programs.short_name(sys.executable)
         start = [os.path.join(os.curdir, path)] if is_executable else [python, str(path)]  # noqa: PTH118
-        told += f"; to run it: {quoting.join_command(start)}"
-    output.print(printable(told))
+        message += f"; to run it: {quoting.join_command(start)}"
+    output.print(printable(message))
     return 0
 
 
-def _list() -> None:
-    output.print(aligned([(name, each.summary) for name, each in SAMPLES.items()]))
+def _print_samples() -> None:
+    output.print(align_columns([(name, sample.summary) for name, sample in SAMPLES.items()]))
     output.print(f"\n`{program()} files NAME` writes one into this folder.")
 
 
-def _sample(name: str) -> Sample:
+def _find_sample(name: str) -> Sample:
     if name in SAMPLES:
         return SAMPLES[name]
-    stems = {Path(each).stem: each for each in reversed(SAMPLES)}  # The first one of a stem counts.
+    stems = {Path(file).stem: file for file in reversed(SAMPLES)}  # The first one of a stem counts.
     similar = difflib.get_close_matches(Path(name).stem, stems, n=1, cutoff=SIMILARITY_MIN)
-    cased = [each for each in SAMPLES if each.lower() == name.lower()]
-    meant = cased or [stems[each] for each in similar]
+    cased = [file for file in SAMPLES if file.lower() == name.lower()]
+    meant = cased or [stems[stem] for stem in similar]
     guess = f" (did you mean {meant[0]}?)" if meant else ""
     raise LocalError(f"unknown file {name!r}{guess}; nonsuch files lists all names")
 
 
-def _write(path: Path, data: bytes, force: bool) -> None:
-    with os_errors_told(f"cannot write {path}"):
+def _save_sample(path: Path, data: bytes, force: bool) -> None:
+    with as_local_error(f"cannot write {path}"):
         if not path.parent.is_dir():
             raise LocalError(f"--to needs a folder that exists, not '{path.parent}'")
         # People edit these files.

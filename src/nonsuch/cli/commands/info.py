@@ -15,7 +15,7 @@ from nonsuch.search.cache import cache_folder
 from nonsuch.search.generators import jit
 from nonsuch.search.generators.hashes import algorithm_of
 from nonsuch.search.gpu.webgpu import Adapter
-from nonsuch.search.gpus import NO_ADAPTER, found_adapters, gpus_of, gpus_serve
+from nonsuch.search.gpus import NO_ADAPTER, gpus_of, gpus_serve, list_adapters
 from nonsuch.search.machine import default_threads
 from nonsuch.search.measure import CASES, Case, Comparison, compare, search_rate
 from nonsuch.system import processors
@@ -86,10 +86,10 @@ def info(
     Example: nonsuch info --hash sha512
     """
     if function is None:
-        facts = _gather([CASES["plain"], CASES["bitcoin"]])
+        facts = _gather_info([CASES["plain"], CASES["bitcoin"]])
     else:
         case = CASES["plain"].with_hash(function)
-        facts = _gather([case], compare(case, seconds=SEARCH_SECONDS, rounds=SEARCH_ROUNDS))
+        facts = _gather_info([case], compare(case, seconds=SEARCH_SECONDS, rounds=SEARCH_ROUNDS))
     if json:
         print_json(msgspec.json.encode(facts).decode())
         return 0
@@ -98,11 +98,11 @@ def info(
     _print_gpus(facts)
     output.print(f"hashes     {', '.join(facts.hashes)}")
     _print_kernels(facts)
-    if found := facts.search:
-        search, loop = format_rate(found.search), format_rate(found.hashlib)
-        output.print(f"search     {found.hash}: {search} a thread, with {found.code}")
+    if speeds := facts.search:
+        search, loop = format_rate(speeds.search), format_rate(speeds.hashlib)
+        output.print(f"search     {speeds.hash}: {search} a thread, with {speeds.code}")
         output.print(
-            f"loop       {loop} with {found.library}; the search is {found.ratio:.1f}× as fast"
+            f"loop       {loop} with {speeds.library}; the search is {speeds.ratio:.1f}× as fast"
         )
     return 0
 
@@ -130,7 +130,7 @@ def _print_gpus(facts: _Info) -> None:
         output.print(f"gpu        {number}: {gpu.name}, {gpu.driver}: {state}")
 
 
-def _gather(cases: list[Case], search: Comparison | None = None) -> _Info:
+def _gather_info(cases: list[Case], search: Comparison | None = None) -> _Info:
     folder = cache_folder()
     facts = _Info(
         nonsuch=__version__,
@@ -147,14 +147,14 @@ def _gather(cases: list[Case], search: Comparison | None = None) -> _Info:
         facts.compiler = jit.compiler_version()
         facts.features = list(feature_groups())
         for case in cases:
-            kind, measured = case.puzzle.function.name, _calibration(case.puzzle, search)
+            kind, measured = case.puzzle.function.name, _calibrate_kernels(case.puzzle, search)
             facts.kernels[kind] = measured.best
             facts.rates[kind] = measured.rates
     except KernelUnavailable as reason:
         facts.fallback = str(reason)
     try:
         facts.gpus = [
-            _measured(number, each, cases) for number, each in enumerate(found_adapters(), 1)
+            _measure_gpu(number, gpu, cases) for number, gpu in enumerate(list_adapters(), 1)
         ]
         facts.no_gpu = None if facts.gpus else NO_ADAPTER
     except KernelUnavailable as reason:
@@ -162,7 +162,7 @@ def _gather(cases: list[Case], search: Comparison | None = None) -> _Info:
     return facts
 
 
-def _calibration(puzzle: Puzzle, search: Comparison | None) -> Calibration:
+def _calibrate_kernels(puzzle: Puzzle, search: Comparison | None) -> Calibration:
     """Raises `KernelUnavailable` if the puzzle's function has no generated code."""
     if algorithm := algorithm_of(puzzle):
         return calibration(puzzle.hash in TWICE, algorithm)
@@ -173,7 +173,7 @@ def _calibration(puzzle: Puzzle, search: Comparison | None) -> Calibration:
     raise KernelUnavailable(f"Nonsuch generates no code for {puzzle.function.name}")
 
 
-def _measured(number: int, adapter: Adapter, cases: list[Case]) -> _Gpu:
+def _measure_gpu(number: int, adapter: Adapter, cases: list[Case]) -> _Gpu:
     gpu = _Gpu(adapter.name, adapter.driver, adapter.is_software)
     if not gpu.software:
         try:

@@ -37,65 +37,57 @@ def back_up_journal(
 
     Example: nonsuch journal backup ~/.local/state/nonsuch/pool-7270.journal pool.backup
     """
-    contents = back_up(source, copy)
-    _print(f"{copy}: a copy of {source}, {_described(contents)}")
+    _print_outcome(f"{copy}: a copy of {source}", back_up(source, copy))
     return 0
 
 
 def restore_journal(
     copy: Annotated[Path, argument("COPY", "Copy that `backup` made; it is not changed")],
-    place: Journal,
+    target: Journal,
 ) -> int:
     """Stop the node first. The journal that is replaced is kept under another name.
 
     Example: nonsuch journal restore pool.backup ~/.local/state/nonsuch/pool-7270.journal
     """
-    contents, before = restore(copy, place)
-    _print(f"{place}: restored from {copy}, {_described(contents)}")
-    _tell_kept(before)
+    _print_outcome(f"{target}: restored from {copy}", *restore(copy, target))
     return 0
 
 
-def mend_journal(place: Journal) -> int:
+def mend_journal(target: Journal) -> int:
     """Stop the node first. The records before the damage stay, those after it are lost.
 
     The damaged journal is kept under another name.
 
     Example: nonsuch journal mend ~/.local/state/nonsuch/pool-7270.journal
     """
-    contents, before = mend(place)
-    _print(f"{place}: repaired up to the damage, {_described(contents)}")
-    _tell_kept(before)
+    _print_outcome(f"{target}: repaired up to the damage", *mend(target))
     return 0
 
 
-def _tell_kept(before: Path | None) -> None:
+def _print_outcome(action: str, contents: Contents, before: Path | None = None) -> None:
+    output.print(printable(f"{action}, {_describe_contents(contents)}"))
     if before is not None:
-        _print(f"{before}: the previous journal")
+        output.print(printable(f"{before}: the previous journal"))
 
 
-def _print(text: str) -> None:
-    output.print(printable(text))
-
-
-def _described(contents: Contents) -> str:
+def _describe_contents(contents: Contents) -> str:
     """The kind of node that writes the journal, if that is known, and the number of records."""
     owner, records = contents
-    owner = owner or _guessed(records)
+    owner = owner or _guess_owner(records)
     whose = f"the journal of a {owner}, " if owner else ""
     return f"{whose}{plural(len(records), 'record')}"
 
 
-def _guessed(records: Sequence[bytes]) -> str:
+def _guess_owner(records: Sequence[bytes]) -> str:
     """The kind of node whose records these can be: a journal of format 1 does not name it."""
     for network in registry.built_in().values():
-        for name, place in network.records.items():
-            if records and _reads(network.load(place, ModuleType).decode_record, records):
+        for name, module in network.records.items():
+            if records and _can_decode(network.load(module, ModuleType).decode_record, records):
                 return name
     return ""
 
 
-def _reads(decode: Callable[[bytes], object], records: Sequence[bytes]) -> bool:
+def _can_decode(decode: Callable[[bytes], object], records: Sequence[bytes]) -> bool:
     try:
         for record in records[:RECORDS_TRIED]:
             decode(record)

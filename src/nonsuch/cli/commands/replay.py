@@ -16,11 +16,11 @@ from nonsuch.cli.dashboards import (
     HEADLESS_USELESS,
     Aliases,
     DashboardPort,
-    Dashboards,
+    DashboardServer,
     Headless,
     Host,
-    Say,
-    observed,
+    Printer,
+    observation_printer,
 )
 from nonsuch.cli.options import argument, option
 from nonsuch.live.run import run_until_signal
@@ -55,7 +55,7 @@ def replay(
 
     if not SPEED_MIN <= speed <= SPEED_MAX:
         raise LocalError(f"--speed must be between {SPEED_MIN:g} and {SPEED_MAX:g}, not {speed:g}")
-    say = Say(json=json)
+    say = Printer(json=json)
     recording = read_recording(file)
     duration = format_duration(recording.end - recording.begin)
     count = format_count(len(recording))
@@ -65,17 +65,16 @@ def replay(
         say(recording.damage)
     if headless:
         options.refuse_useless(context, HEADLESS_USELESS)
-        run_until_signal(lambda: _play(recording, speed, json=json))
+        run_until_signal(lambda: _print_in_real_time(recording, speed, json=json))
     else:
         access = Access(host, tuple(alias or ()), read_token(token_file))
-        dashboards = Dashboards(access, port, say)
-        run_until_signal(lambda: _show(recording, speed, dashboards, say))
+        dashboards = DashboardServer(access, port, say)
+        run_until_signal(lambda: _serve_replay(recording, speed, dashboards, say))
     return 0
 
 
-async def _play(recording: Recording, speed: float, *, json: bool) -> None:
-    """Print each observation at its time."""
-    hear = observed(recording.header.network, json=json)
+async def _print_in_real_time(recording: Recording, speed: float, *, json: bool) -> None:
+    print_event = observation_printer(recording.header.network, json=json)
     clock = asyncio.get_running_loop().time
     begin = clock()
     for number in range(len(recording)):
@@ -83,21 +82,26 @@ async def _play(recording: Recording, speed: float, *, json: bool) -> None:
         wait = due - clock()
         if wait > 0:
             await asyncio.sleep(wait)
-        hear(recording[number])
+        print_event(recording[number])
 
 
-async def _show(recording: Recording, speed: float, dashboards: Dashboards, say: Say) -> None:
+async def _serve_replay(
+    recording: Recording, speed: float, server: DashboardServer, say: Printer
+) -> None:
     from nonsuch.web.replay import Replay
 
     player = Replay(recording, speed=speed)
-    await _serve(dashboards, player.feed, player, say, player.run)
+    await _serve_page(server, player.feed, player, say, player.run)
 
 
-async def _serve(
-    dashboards: Dashboards, feed: Feed, fleet: Fleet, say: Say, run: Callable[[], Awaitable[object]]
+async def _serve_page(
+    server: DashboardServer,
+    feed: Feed,
+    fleet: Fleet,
+    say: Printer,
+    run: Callable[[], Awaitable[object]],
 ) -> None:
-    """Serve a dashboard until `run` ends."""
-    served = await dashboards.serve(feed, fleet)
+    served = await server.serve(feed, fleet)
     say("Ctrl-C stops it")
     try:
         await run()
@@ -121,11 +125,11 @@ def learn(
     """
     token = read_token(token_file)
     access = Access(host, tuple(alias or ()), token, is_open=not token)
-    run_until_signal(lambda: _teach(access, port, Say(json=False)))
+    run_until_signal(lambda: _serve_lesson(access, port, Printer(json=False)))
     return 0
 
 
-async def _teach(access: Access, port: int | None, say: Say) -> None:
+async def _serve_lesson(access: Access, port: int | None, say: Printer) -> None:
     from nonsuch.web.feed import Feed  # These import much.
     from nonsuch.web.fleet import Fleet
     from nonsuch.web.picture import Picture
@@ -133,5 +137,5 @@ async def _teach(access: Access, port: int | None, say: Say) -> None:
     from nonsuch.web.static import LESSON
 
     nothing = About(registry.USUAL, title="The first lesson")
-    dashboards = Dashboards(access, port, say, name="lesson", first=LESSON)
-    await _serve(dashboards, Feed(Picture(nothing)), Fleet(nothing), say, asyncio.Event().wait)
+    server = DashboardServer(access, port, say, name="lesson", first=LESSON)
+    await _serve_page(server, Feed(Picture(nothing)), Fleet(nothing), say, asyncio.Event().wait)

@@ -31,11 +31,11 @@ SEEDS_HERE_MAX = 20
 SEEDS_AHEAD = 100
 """Seeds for each process that are given out before the oldest one is waited for."""
 
-Kind = type[Scenario[BaseStory]]
-Played = tuple[int, BaseStory | str]
+ScenarioClass = type[Scenario[BaseStory]]
+SeedResult = tuple[int, BaseStory | str]
 
 
-def scenario(name: str) -> Kind:
+def scenario(name: str) -> ScenarioClass:
     """The scenario of this name. Raises `LocalError` if it is unknown or broken."""
     for _, network in registry.networks():
         if name in network.scenarios:
@@ -43,16 +43,16 @@ def scenario(name: str) -> Kind:
             if getattr(kind, "network", "") != name:  # A failure names the command that repeats it.
                 raise LocalError(f"{network.scenarios[name]} needs the line network = {name!r}")
             return kind
-    raise LocalError(f"there is no network {name[:80]!r}; choose from {_all()}")
+    raise LocalError(f"there is no network {name[:80]!r}; choose from {_scenario_names()}")
 
 
-def _all() -> str:
+def _scenario_names() -> str:
     return ", ".join(name for _, network in registry.networks() for name in network.scenarios)
 
 
 def names(_words: Sequence[str]) -> str:
     """The end of the help."""
-    return f"Scenarios: {_all()}"
+    return f"Scenarios: {_scenario_names()}"
 
 
 def simulate(
@@ -83,7 +83,7 @@ def simulate(
         console=errors.console, transient=True, disable=not errors.console.is_terminal
     ) as progress:
         bar = progress.add_task("seeds", total=seeds)
-        for seed, result in _played(kind, range(first, first + seeds), workers):
+        for seed, result in _run_seeds(kind, range(first, first + seeds), workers):
             progress.advance(bar)
             if isinstance(result, str):
                 broken[seed] = result
@@ -102,14 +102,14 @@ def simulate(
     return EXIT_BROKEN if broken else 0
 
 
-def _played(kind: Kind, seeds: range, workers: int) -> Iterator[Played]:
+def _run_seeds(kind: ScenarioClass, seeds: range, workers: int) -> Iterator[SeedResult]:
     if workers == 1 or len(seeds) <= SEEDS_HERE_MAX:
         yield from ((seed, play_seed(kind, seed)) for seed in seeds)
         return
     prepare = partial(id, kind)  # A worker imports the scenario when it reads this call.
     with contextlib.closing(WorkerPool(min(workers, len(seeds)), prepare)) as pool:
         futures = (pool.submit(play_seed, kind, seed) for seed in seeds)
-        given = deque(itertools.islice(futures, SEEDS_AHEAD * workers))
+        pending = deque(itertools.islice(futures, SEEDS_AHEAD * workers))
         for seed in seeds:
-            yield seed, result_of_seed(given.popleft(), seed)
-            given.extend(itertools.islice(futures, 1))
+            yield seed, result_of_seed(pending.popleft(), seed)
+            pending.extend(itertools.islice(futures, 1))

@@ -12,15 +12,15 @@ from typing import Annotated, NamedTuple
 
 from nonsuch import Halt, LocalError, Progress, Proof
 from nonsuch.cli import EXIT_SIGNAL, options
-from nonsuch.cli.answer_output import Answer, Source
+from nonsuch.cli.answer_output import AnswerPrinter, Source
 from nonsuch.cli.options import option
-from nonsuch.cli.puzzle_options import Task, Typed, Wanted, read_subject
+from nonsuch.cli.puzzle_options import PuzzleTask, TargetOptions, TypedQuestion, read_subject
 from nonsuch.cli.terminal import errors, output, printable
-from nonsuch.search.checkpointing import Saver, Store
+from nonsuch.search.checkpointing import Checkpointer, Store
 from nonsuch.search.progress import describe_search
 from nonsuch.search.proof_series import Series
 from nonsuch.search.solver import Solver, opened_workers
-from nonsuch.system.signals import endings_noted, hangups_noted
+from nonsuch.system.signals import catch_end_signals, catch_hangups
 from nonsuch.text.formatting import plural
 from nonsuch.text.progress_bars import command_bar
 
@@ -31,7 +31,7 @@ ECHO_SECONDS = 0.1
 
 _QUESTION = (
     *("message", "template", "file", "preset", "function", "hexadecimal", "binary"),
-    *("start", "upto", "count", *Wanted._fields),
+    *("start", "upto", "count", *TargetOptions._fields),
 )
 """The parameters that say what is asked. Without them, `--resume` reads that from the file."""
 
@@ -111,8 +111,10 @@ def solve(
         subject = read_subject(
             message, template, preset, file, function, hexadecimal=hexadecimal, binary=binary
         )
-        wanted = Wanted(zeros, zero_bits, bits, target, difficulty, begins, least, equals, ends)
-        typed = Typed(subject, wanted, start, upto, count)
+        wanted = TargetOptions(
+            zeros, zero_bits, bits, target, difficulty, begins, least, equals, ends
+        )
+        typed = TypedQuestion(subject, wanted, start, upto, count)
     if pool is not None and typed is not None:
         from nonsuch import registry
         from nonsuch.cli.access import Access
@@ -121,17 +123,17 @@ def solve(
         access = Access.found(pool, token_file, key=key, tls=tls, authority=tls_ca, what="--pool")
         network = registry.find(registry.USUAL)
         return int(network.load(network.solver, FunctionType)(task, access, json=json))
-    how = _How(engine, threads, device, insecure, json)
+    settings = _RunOptions(engine, threads, device, insecure, json)
     if resume is None and typed is not None and checkpoint in (None, OFF):
-        return _Run(typed, typed.task(), None, how).run(saves=checkpoint is None)
-    from nonsuch.cli import checkpoint_options
+        return _SolveRun(typed, typed.task(), None, settings).run(saves=checkpoint is None)
+    from nonsuch.cli.checkpoint_options import open_search, resume_search
 
     if checkpoint is not None and typed is not None:
-        return _Run(*checkpoint_options.opened(Path(checkpoint), typed, typed.task()), how).run()
-    return _Run(*checkpoint_options.resumed(Path(resume) if resume else None, typed), how).run()
+        return _SolveRun(*open_search(Path(checkpoint), typed, typed.task()), settings).run()
+    return _SolveRun(*resume_search(Path(resume) if resume else None, typed), settings).run()
 
 
-class _How(NamedTuple):
+class _RunOptions(NamedTuple):
     """The options that a saved search does not keep, because they do not change its answer."""
 
     engine: str | None
@@ -152,45 +154,46 @@ class _How(NamedTuple):
 
 
 @dataclass(eq=False, repr=False)
-class _Run:
+class _SolveRun:
     """Searches for a task, prints the answer, and saves the search if it does not get that far."""
 
-    typed: Typed
-    task: Task
+    typed: TypedQuestion
+    task: PuzzleTask
     store: Store | None
-    how: _How
+    settings: _RunOptions
 
     def run(self, *, saves: bool = True) -> int:
         """Returns the exit code."""
         series, halt = Series(self.task.question, self.task.proofs or 1), Halt()
-        saver = Saver(series, self.store or self._new_store) if saves else None
-        engine, threads, device, insecure, json = self.how
+        saver = Checkpointer(series, self.store or self._new_checkpoint) if saves else None
+        engine, threads, device, insecure, json = self.settings
         with ExitStack() as stack:
-            hangups = stack.enter_context(hangups_noted(halt.set))
+            hangups = stack.enter_context(catch_hangups(halt.set))
             if saver is not None:
-                stack.callback(self._after_saving, saver, series)
+                stack.callback(self._print_resume_hint, saver, series)
                 stack.enter_context(saver)
             workers = stack.enter_context(
                 opened_workers(engine, threads, device, insecure=insecure)
             )
             # A signal before the search ends the command: there is no result to print yet.
-            endings = stack.enter_context(endings_noted(halt.set, echo_seconds=ECHO_SECONDS))
+            endings = stack.enter_context(catch_end_signals(halt.set, echo_seconds=ECHO_SECONDS))
             solver = Solver(series, workers, halt, saver=saver, rehashes=True)
-            proofs = stack.enter_context(closing(self._proofs(solver)))
-            code = Answer(self.task, series, proofs, partial(self._source, solver)).print(json=json)
+            proofs = stack.enter_context(closing(self._proofs_with_bar(solver)))
+            source = partial(self._describe_source, solver)
+            code = AnswerPrinter(self.task, series, proofs, source).print(json=json)
             if saver is not None:
                 saver.is_delivered = not (series.stopped or hangups)
         number = next(iter(endings + hangups), signal.SIGINT)
         return EXIT_SIGNAL + number if series.stopped or hangups else code
 
-    def _proofs(self, solver: Solver) -> Generator[Proof, None, None]:
+    def _proofs_with_bar(self, solver: Solver) -> Generator[Proof, None, None]:
         """The bar must not stand in the lines of a proof, nor in the unfinished line of JSON."""
         series, is_document = solver.series, self.task.question.subject.preset.document is not None
         bar, is_tty = command_bar(partial(describe_search, series.expected_work)), output.is_tty
 
-        def show(now: Progress) -> None:
-            if not (is_tty and self.how.json and series.found):
-                bar(now)
+        def show(progress: Progress) -> None:
+            if not (is_tty and self.settings.json and series.found):
+                bar(progress)
 
         with bar:
             for proof in solver.proofs(show):
@@ -200,8 +203,8 @@ class _Run:
         if series.stopped and solver.saver is not None:
             solver.saver.save_if_long()  # To close an engine takes seconds, and a kill may follow.
 
-    def _source(self, solver: Solver) -> Source:
-        engine, function = self.how.engine or "threads", self.task.puzzle.function
+    def _describe_source(self, solver: Solver) -> Source:
+        engine, function = self.settings.engine or "threads", self.task.puzzle.function
         threads = [plural(solver.slots, "thread")] if solver.slots else []
         words = " and ".join([*threads, *solver.gpu_names]) or "no new search"
         if solver.workers.engine is not None:
@@ -210,21 +213,21 @@ class _Run:
         checked = f"{function.library}'s {function.name} gives the same hash" if has_nonce else ""
         return Source(engine, words, solver.slots, solver.gpu_names, checked=checked)
 
-    def _new_store(self) -> Store:
+    def _new_checkpoint(self) -> Store:
         from nonsuch.cli.checkpoint_options import new_checkpoint
 
         return new_checkpoint(self.typed, self.task)
 
-    def _after_saving(self, saver: Saver, series: Series) -> None:
+    def _print_resume_hint(self, saver: Checkpointer, series: Series) -> None:
         """Say how to go on, if there is still a terminal."""
         if saver.store is not None and saver.is_needed:
             from nonsuch.cli.checkpoint_options import resume_command
 
-            _say(f"to continue: {resume_command(saver.store.path, self.how.words())}")
+            _print_notice(f"to continue: {resume_command(saver.store.path, self.settings.words())}")
         elif series.stopped and not saver.failure:
-            _say("this search was too short to be saved; the same command begins it again")
+            _print_notice("this search was too short to be saved; the same command begins it again")
 
 
-def _say(text: str) -> None:
+def _print_notice(text: str) -> None:
     with suppress(OSError):
         errors.print(f"nonsuch: {printable(text)}")

@@ -15,21 +15,21 @@ import msgspec
 
 from nonsuch import LocalError
 from nonsuch.checking.html_report import page_of
-from nonsuch.checking.marking.download import opened
+from nonsuch.checking.marking.download import open_download
 from nonsuch.checking.marking.marks import MISSING, Mark, Marking
 from nonsuch.checking.marking.safe_copy import safe_name
 from nonsuch.checking.marking.submissions import Submission, submissions_in
 from nonsuch.checking.marking.workspace import Workspace
-from nonsuch.checking.program import swept
+from nonsuch.checking.program import sweeping_on_exit
 from nonsuch.checking.results import VERDICT_WIDTH, Ending, Verdict
-from nonsuch.checking.runner import Order
+from nonsuch.checking.runner import CheckOrder
 from nonsuch.checking.shared_resources import STEP_FILES
 from nonsuch.class_lists.cells import is_mark
 from nonsuch.class_lists.class_list import read_list
 from nonsuch.class_lists.columns import Chosen
 from nonsuch.class_lists.gradebook import GRADEBOOK, Gradebook
 from nonsuch.cli.terminal import errors, output, print_result, printable
-from nonsuch.errors import os_errors_told
+from nonsuch.errors import as_local_error
 from nonsuch.live.data_folders import temporary_folder
 from nonsuch.live.run import run_until_signal
 from nonsuch.search.machine import default_threads
@@ -38,7 +38,7 @@ from nonsuch.system.files import MOMENT_SECONDS, InUse, is_in_use
 from nonsuch.system.open_files import count_with_files, files_advice
 from nonsuch.text.csv_files import table_bytes
 from nonsuch.text.formatting import plural
-from nonsuch.text.tables import aligned
+from nonsuch.text.tables import align_columns
 
 TABLE = "marks.csv"
 REPORTS = "reports"
@@ -56,7 +56,7 @@ _ENDINGS = {
 
 
 def check_class(
-    order: Order,
+    order: CheckOrder,
     path: Path,
     students: Path | None,
     chosen: Chosen,
@@ -74,24 +74,29 @@ def check_class(
     title, points_max = assignment or f"Homework {order.name}", sum(map(order.weight, order.steps))
     gradebook = Gradebook(listed, title, points_max) if listed else None
     with temporary_folder() as work:
-        download = opened(path, work)
-        found = submissions_in(download, order.command, ours, listed)
-        marking = Marking(order, download.root, found, listed)
-        files = None if out is None else _Files(marking, out, students, gradebook)
+        download = open_download(path, work)
+        submissions = submissions_in(download, order.command, ours, listed)
+        marking = Marking(order, download.root, submissions, listed)
+        files = None if out is None else _OutputFolder(marking, out, students, gradebook)
         try:
-            with closing(Workspace(download, found, order.command, ours)) as workspace:
-                stopped_by = _run(marking, workspace, files, jobs, json=json)
+            with closing(Workspace(download, submissions, order.command, ours)) as workspace:
+                stopped_by = _check_submissions(marking, workspace, files, jobs, json=json)
         finally:
             table = None if files is None else files.finish()
     marks = marking.marks
     print_result(
-        marks, lambda: _summarise(marking, table, files.advice() if files else ""), json=json
+        marks, lambda: _print_summary(marking, table, files.advice() if files else ""), json=json
     )
     return marks.verdict, stopped_by
 
 
-def _run(
-    marking: Marking, workspace: Workspace, files: _Files | None, jobs: int | None, *, json: bool
+def _check_submissions(
+    marking: Marking,
+    workspace: Workspace,
+    files: _OutputFolder | None,
+    jobs: int | None,
+    *,
+    json: bool,
 ) -> int:
     order = marking.order
     wanted = min(1 if order.fixed_ports else jobs or default_threads(), len(marking.ready))
@@ -103,17 +108,17 @@ def _run(
     for line in (*remarks, f"checking {plural(len(marking.ready), 'submission')}, {pace}"):
         errors.print(f"nonsuch: {printable(line)}")
 
-    def tell(submission: Submission) -> None:
+    def on_checked(submission: Submission) -> None:
         if files is not None:
-            files.keep(submission)
+            files.save_reports(submission)
         if not json:
-            output.print(printable(_line(marking, submission)))
+            output.print(printable(_progress_line(marking, submission)))
 
-    with swept():
-        return run_until_signal(lambda: marking.run(workspace, jobs, tell))
+    with sweeping_on_exit():
+        return run_until_signal(lambda: marking.run(workspace, jobs, on_checked))
 
 
-class _Files:
+class _OutputFolder:
     """The folder of `--out`. It is written after each submission, so any end keeps the results."""
 
     def __init__(
@@ -121,17 +126,17 @@ class _Files:
     ) -> None:
         self._marking, self._table, self._reports = marking, out / TABLE, out / REPORTS
         self._gradebook, self._grades = gradebook, out / GRADEBOOK
-        self._stems = dict(zip(marking.ready, _stems(marking.ready), strict=True))
+        self._stems = dict(zip(marking.ready, _unique_file_stems(marking.ready), strict=True))
         self._waiting: dict[Path, bytes] = {}
         """What could not be written, because its file is open in another program."""
-        with os_errors_told(f"cannot write to {out}"):
+        with as_local_error(f"cannot write to {out}"):
             if students and self._grades.exists() and self._grades.samefile(students):
                 self._grades = out / NEW_GRADEBOOK
             if students and self._table.exists() and self._table.samefile(students):
                 raise LocalError(f"--out {out} would overwrite {students}: name another folder")
             self._reports.mkdir(parents=True, exist_ok=True)
 
-    def keep(self, submission: Submission) -> None:
+    def save_reports(self, submission: Submission) -> None:
         """Write the reports of a submission, and the tables."""
         marking, stem = self._marking, self._stems[submission]
         report = marking.reports[submission]
@@ -144,7 +149,7 @@ class _Files:
             contents[self._grades] = self._gradebook.file(marking.grades)
         for path, data in contents.items():
             self._waiting.pop(path, None)
-            with os_errors_told(f"cannot write {path}"):
+            with as_local_error(f"cannot write {path}"):
                 try:
                     if is_in_use(path):  # Waiting would hold up the other checks.
                         raise InUse(path)
@@ -154,12 +159,12 @@ class _Files:
 
     def finish(self) -> Path:
         """Write what has waited. Returns the file that has the table."""
-        places = {}
+        written = {}
         for path, data in self._waiting.items():
-            with os_errors_told(f"cannot write {path}"):
-                places[path] = write_result(path, data)
-        self._grades = places.get(self._grades, self._grades)
-        return places.get(self._table, self._table)
+            with as_local_error(f"cannot write {path}"):
+                written[path] = write_result(path, data)
+        self._grades = written.get(self._grades, self._grades)
+        return written.get(self._table, self._table)
 
     def advice(self) -> str:
         """What to import into the course system, if there is a list."""
@@ -169,11 +174,11 @@ class _Files:
         return " ".join([f"To hand back {marks}, import {self._grades}.", *self._gradebook.remarks])
 
 
-def _stems(submissions: Iterable[Submission]) -> Iterable[str]:
+def _unique_file_stems(submissions: Iterable[Submission]) -> Iterable[str]:
     """A name for the files of each, which is safe in a shell and differs in more than capitals."""
     taken: set[str] = set()
-    for each in submissions:
-        name = unicodedata.normalize("NFC", each.name)
+    for submission in submissions:
+        name = unicodedata.normalize("NFC", submission.name)
         marks = "".join(filter(is_mark, name))
         safe = re.sub(rf"[^\w{marks}.@-]+", "_", name).strip("._-") or "submission"
         safe = safe_name(safe).encode()[:STEM_BYTES_MAX].decode(errors="ignore")
@@ -183,9 +188,9 @@ def _stems(submissions: Iterable[Submission]) -> Iterable[str]:
         yield os.fsdecode(stem.encode())  # The locale may know only ASCII.
 
 
-def _line(marking: Marking, submission: Submission) -> str:
+def _progress_line(marking: Marking, submission: Submission) -> str:
     report, total = marking.reports[submission], str(len(marking.ready))
-    steps = [each.step for each in report.steps if each.is_required and each.is_finding]
+    steps = [step.step for step in report.steps if step.is_required and step.is_finding]
     about = ", ".join(filter(None, (report.file, report.late or submission.label.sortable_time)))
     return (
         f"{len(marking.reports):{len(total)}}/{total}  {report.verdict:{VERDICT_WIDTH}}"
@@ -193,17 +198,17 @@ def _line(marking: Marking, submission: Submission) -> str:
     ) + (f"; see {', '.join(steps)}" if steps else "")
 
 
-def _to_look_at(rows: Sequence[Mark]) -> Iterable[str]:
+def _review_notes(rows: Sequence[Mark]) -> Iterable[str]:
     kinds = {
         "Handed in, but without a mark": [
-            e for e in rows if e.points is None and e.verdict != MISSING
+            row for row in rows if row.points is None and row.verdict != MISSING
         ],
-        "In no student's row": [each for each in rows if not (each.student or any(each.cells))],
-        "Late, with no points taken off": [each for each in rows if each.late],
+        "In no student's row": [row for row in rows if not (row.student or any(row.cells))],
+        "Late, with no points taken off": [row for row in rows if row.late],
     }
-    for what, found in kinds.items():
-        if found:
-            yield f"{what}: {'; '.join(each.student or each.submission for each in found)}."
+    for what, matching in kinds.items():
+        if matching:
+            yield f"{what}: {'; '.join(row.student or row.submission for row in matching)}."
     steps = [(row, step) for row in rows if (step := row.report and row.report.first_ending)]
     for ending, title in _ENDINGS.items():
         lines = [
@@ -214,15 +219,15 @@ def _to_look_at(rows: Sequence[Mark]) -> Iterable[str]:
         yield from [title, *lines] if lines else ()
 
 
-def _summarise(marking: Marking, table: Path | None, advice: str) -> None:
+def _print_summary(marking: Marking, table: Path | None, advice: str) -> None:
     if table is None:
         rows = marking.table()
-        output.print(f"\n{aligned([row[: rows[0].index('note')] for row in rows])}")
+        output.print(f"\n{align_columns([row[: rows[0].index('note')] for row in rows])}")
     marks = marking.marks
-    counts = Counter(each.verdict for each in marks.rows)
-    told = ", ".join(f"{count} {verdict}" for verdict, count in counts.most_common())
-    output.print(f"\n{plural(len(marks.rows), 'row')}: {told}.")
-    for line in _to_look_at(marks.rows):
+    counts = Counter(row.verdict for row in marks.rows)
+    tally = ", ".join(f"{count} {verdict}" for verdict, count in counts.most_common())
+    output.print(f"\n{plural(len(marks.rows), 'row')}: {tally}.")
+    for line in _review_notes(marks.rows):
         output.print(printable(line))
     if marks.remarks:
         output.print(f"Read the {plural(len(marks.remarks), 'remark')} at the beginning.")

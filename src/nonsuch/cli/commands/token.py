@@ -9,7 +9,7 @@ from typing import Annotated
 from nonsuch.cli.access import read_token
 from nonsuch.cli.options import argument
 from nonsuch.cli.terminal import output, printable
-from nonsuch.errors import os_errors_told
+from nonsuch.errors import as_local_error
 from nonsuch.system.durable_files import write_private_once
 
 TOKEN_BYTES = 16
@@ -20,7 +20,7 @@ def token(file: Annotated[Path, argument("FILE", "File for the token")]) -> int:
 
     Example: nonsuch token pool.token
     """
-    with os_errors_told(f"cannot write {file}"):
+    with as_local_error(f"cannot write {file}"):
         is_new = write_private_once(file, f"{secrets.token_hex(TOKEN_BYTES)}\n".encode())
     read_token(file)  # An existing file may be empty, or open to other users.
     output.print(printable(f"wrote {file}" if is_new else f"{file} exists, and stays as it is"))

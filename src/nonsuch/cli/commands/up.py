@@ -23,15 +23,15 @@ from nonsuch.cli.dashboards import (
     HEADLESS_USELESS,
     Aliases,
     DashboardPort,
-    Dashboards,
+    DashboardServer,
     Headless,
     Host,
-    Say,
+    Printer,
     new_token,
-    observed,
+    observation_printer,
 )
 from nonsuch.cli.options import flag, option
-from nonsuch.fleets.base import Controlled
+from nonsuch.fleets.base import ControlledFleet
 from nonsuch.fleets.localhost import LocalHost
 from nonsuch.fleets.processes import NODES_MAX, Demonstrated, ProcessFleet
 from nonsuch.fleets.simulated import SimulatedFleet
@@ -47,9 +47,9 @@ from nonsuch.web.fleet import ProcessEnded
 from nonsuch.web.observations import Observation, event_name
 
 if TYPE_CHECKING:
-    from nonsuch.web.server import Serving
+    from nonsuch.web.server import RunningDashboard
 
-    Hear = Callable[[Observation], None] | None
+    Observer = Callable[[Observation], None] | None
 
 
 SIMULATED_NODES = 50
@@ -146,23 +146,23 @@ def up(
     if demo:
         options.refuse_useless(context, DEMO_USELESS)
         nodes, headless = DEMO_NODES, True
-    kind = _fleet(network, sim=sim, demo=demo)
+    kind = _load_fleet_class(network, sim=sim, demo=demo)
     token = read_token(token_file)
-    options.refuse_useless(context, _useless(kind, headless=headless))
-    say = Say(json=json)
+    options.refuse_useless(context, _useless_options(kind, headless=headless))
+    say = Printer(json=json)
     block_seconds = kind.plan.block.virtual if sim else kind.plan.block.real
-    hear = _deaths(say)
+    observer = _exit_printer(say)
     if headless or json:
-        hear = observed(network, json=json, block_seconds=block_seconds, virtual=sim)
-    hear = _steps(say) if demo and not json else hear
+        observer = observation_printer(network, json=json, block_seconds=block_seconds, virtual=sim)
+    observer = _demo_step_printer(say) if demo and not json else observer
     dashboards = None
     if not headless:
         access = Access(host, tuple(alias or ()), token or new_token(host), control)
-        dashboards = Dashboards(access, port, say, makes_token=not token)
+        dashboards = DashboardServer(access, port, say, makes_token=not token)
     # Recordings from the dashboard never go to the temporary folder.
     recordings = Path.cwd() if data is None else data
 
-    def simulation() -> Controlled:
+    def simulation() -> ControlledFleet:
         assert issubclass(kind, SimulatedFleet)
         fleet = kind(
             SIMULATED_NODES if nodes is None else nodes,
@@ -171,7 +171,7 @@ def up(
             recordings=recordings,
             control=control,
             traffic=traffic,
-            hear=hear,
+            hear=observer,
         )
         if own_node is not None:
             fleet.use_own(own_node)
@@ -180,13 +180,13 @@ def up(
             fleet.keep_history()
         return fleet
 
-    def processes(folder: Path) -> Controlled:
+    def processes(folder: Path) -> ControlledFleet:
         assert issubclass(kind, ProcessFleet)
         count, node_threads = nodes or kind.plan.nodes, threads
         if not count:
             typed_threads = threads if options.is_typed(context, "threads") else None
-            count, node_threads = _usual_size(typed_threads)
-        _check_nodes(count, device)
+            count, node_threads = _default_nodes_and_threads(typed_threads)
+        _validate_nodes(count, device)
         local = LocalHost(
             folder,
             kind.plan.port,
@@ -198,45 +198,44 @@ def up(
             token=token,
             name_callers=kind.names_callers,
         )
-        return kind(count, local, recordings=recordings, traffic=traffic, hear=hear)
+        return kind(count, local, recordings=recordings, traffic=traffic, hear=observer)
 
     if demo:
-        return _demonstrate(processes)
+        return _run_demo(processes)
     with (
-        contextlib.nullcontext(recordings) if sim else _folder(data, say) as folder,
+        contextlib.nullcontext(recordings) if sim else _open_data_folder(data, say) as folder,
         # Before any node starts, because the port can be in use.
         contextlib.nullcontext() if dashboards is None else dashboards.port_taken(),
     ):
         make = simulation if sim else partial(processes, folder)
-        run_until_signal(lambda: _watch(make, record, dashboards, say, token))
+        run_until_signal(lambda: _run_fleet(make, record, dashboards, say, token))
     return 0
 
 
 def names(_words: Sequence[str]) -> str:
     """The end of the help."""
-    known = (name for name, each in registry.networks() if each.processes or each.simulated)
-    return f"Networks: {', '.join(known)}"
+    usable = (name for name, kind in registry.networks() if kind.processes or kind.simulated)
+    return f"Networks: {', '.join(usable)}"
 
 
-def _fleet(name: str, *, sim: bool, demo: bool) -> type[Controlled]:
+def _load_fleet_class(name: str, *, sim: bool, demo: bool) -> type[ControlledFleet]:
     """The class of a network's fleet. Raises `LocalError` if it has none."""
     network = registry.find(name)
-    place, base = (network.simulated, SimulatedFleet) if sim else (network.processes, ProcessFleet)
-    if demo and not (place := network.demo):
+    path, base = (network.simulated, SimulatedFleet) if sim else (network.processes, ProcessFleet)
+    if demo and not (path := network.demo):
         raise LocalError(f"the network {name!r} has no demonstration: remove --demo or --network")
-    if not place:
+    if not path:
         what = "simulation" if sim else "real processes"
         raise LocalError(f"the network {name!r} has no {what}: see nonsuch up --help")
     with importing():
-        kind = network.load_class(place, base)
+        kind = network.load_class(path, base)
     plan = network.load(network.plan, Plan) if network.plan else None
     if plan is None or plan.network != name or getattr(kind, "plan", None) != plan:
-        raise LocalError(f"{place} and its declaration need the same plan, with network={name!r}")
+        raise LocalError(f"{path} and its declaration need the same plan, with network={name!r}")
     return kind
 
 
-def _useless(kind: type[Controlled], *, headless: bool) -> dict[str, str]:
-    """Options without effect for this fleet, and the reasons."""
+def _useless_options(kind: type[ControlledFleet], *, headless: bool) -> dict[str, str]:
     useless = dict(HEADLESS_USELESS if headless else {})
     if not issubclass(kind, ProcessFleet):
         return useless | SIMULATED
@@ -245,29 +244,28 @@ def _useless(kind: type[Controlled], *, headless: bool) -> dict[str, str]:
     return {name: why for name, why in useless.items() if name not in kind.uses}
 
 
-def _deaths(say: Say) -> Hear:
+def _exit_printer(say: Printer) -> Observer:
     """A function that prints which processes ended by themselves; the dashboard shows the rest."""
     ended = event_name(ProcessEnded)
 
-    def tell(observation: Observation) -> None:
+    def print_exit(observation: Observation) -> None:
         if observation.fact == ended:
             fact = msgspec.convert(observation.values, ProcessEnded)
             say(f"{fact.name} exited unexpectedly: {fact.why}")
 
-    return tell
+    return print_exit
 
 
-def _steps(say: Say) -> Hear:
-    """A function that prints the steps of a demonstration."""
+def _demo_step_printer(say: Printer) -> Observer:
 
-    def tell(observation: Observation) -> None:
+    def print_step(observation: Observation) -> None:
         if observation.fact == event_name(Demonstrated):
             say(msgspec.convert(observation.values, Demonstrated).text)
 
-    return tell
+    return print_step
 
 
-def _demonstrate(make: Callable[[Path], Controlled]) -> int:
+def _run_demo(make: Callable[[Path], ControlledFleet]) -> int:
     """Run a fleet that ends by itself. Returns the exit code."""
     from nonsuch.live.data_folders import temporary_folder
 
@@ -284,7 +282,7 @@ def _demonstrate(make: Callable[[Path], Controlled]) -> int:
     return EXIT_SIGNAL + signal if signal else 0
 
 
-def _usual_size(threads: int | None) -> tuple[int, int]:
+def _default_nodes_and_threads(threads: int | None) -> tuple[int, int]:
     """How many nodes use the processors of this machine, and the threads of each."""
     processors = default_threads()
     if threads is not None:
@@ -293,8 +291,7 @@ def _usual_size(threads: int | None) -> tuple[int, int]:
     return math.ceil(processors / threads), threads
 
 
-def _check_nodes(nodes: int, device: str | None) -> None:
-    """Raise `LocalError` if this machine cannot run these processes."""
+def _validate_nodes(nodes: int, device: str | None) -> None:
     if nodes > NODES_MAX:
         raise LocalError(
             f"{nodes} processes are too many for one machine: use at most {NODES_MAX}, or --sim"
@@ -304,8 +301,7 @@ def _check_nodes(nodes: int, device: str | None) -> None:
 
 
 @contextlib.contextmanager
-def _folder(data: Path | None, say: Say) -> Iterator[Path]:
-    """The folder for journals and ledgers."""
+def _open_data_folder(data: Path | None, say: Printer) -> Iterator[Path]:
     from nonsuch.live.data_folders import kept_folder, temporary_folder
 
     with temporary_folder() if data is None else kept_folder(data) as folder:
@@ -314,17 +310,17 @@ def _folder(data: Path | None, say: Say) -> Iterator[Path]:
         yield folder
 
 
-async def _watch(
-    make: Callable[[], Controlled],
+async def _run_fleet(
+    make: Callable[[], ControlledFleet],
     record: Path | None,
-    dashboards: Dashboards | None,
-    say: Say,
+    dashboards: DashboardServer | None,
+    say: Printer,
     token: str,
 ) -> None:
     """Run a fleet and its dashboard until this is cancelled; then stop both."""
     with importing():
         fleet = make()
-    served: Serving | None = None
+    served: RunningDashboard | None = None
 
     async def open_dashboard() -> None:
         nonlocal served
@@ -338,9 +334,9 @@ async def _watch(
             fleet.recordings.begin(record)
         say(fleet.about().title)
         await fleet.start(open_dashboard)  # This can take seconds.
-        _tell_nodes(fleet, say)
+        _print_nodes(fleet, say)
         if dashboards is not None and served is not None:
-            dashboards.tell(served, *([] if fleet.about().control else [READ_ONLY]))
+            dashboards.announce(served, *([] if fleet.about().control else [READ_ONLY]))
         say("Ctrl-C stops it")
         await fleet.run()
     finally:
@@ -350,8 +346,7 @@ async def _watch(
             say(f"recorded   {path}: {program()} replay {quoting.quote(str(path))}")
 
 
-def _tell_nodes(fleet: Controlled, say: Say) -> None:
-    """Print the nodes and their addresses."""
+def _print_nodes(fleet: ControlledFleet, say: Printer) -> None:
     width = max(len(member.name) for member in fleet.members)
     for member in fleet.members[:NODES_SHOWN]:
         rate = format_rate(member.rate) if member.rate else ""

@@ -11,11 +11,11 @@ import msgspec
 from nonsuch import LocalError, Puzzle, Raw
 from nonsuch.cli import EXIT_NO, options
 from nonsuch.cli.inputs import parse_nonce, read_message
-from nonsuch.cli.nonce_option import as_written, doubt, readings, within_message
+from nonsuch.cli.nonce_option import ambiguity_warning, as_written, possible_proofs, within_message
 from nonsuch.cli.options import option
-from nonsuch.cli.puzzle_options import Task, Wanted, read_subject
+from nonsuch.cli.puzzle_options import PuzzleTask, TargetOptions, read_subject
 from nonsuch.cli.terminal import output, print_result, warn
-from nonsuch.cli.verify_output import NOTHING_CHECKED, Report, StampReport, Verdict
+from nonsuch.cli.verify_output import NOTHING_CHECKED, ProofVerdict, StampReport, VerifyReport
 from nonsuch.work import bitcoin_header, hashcash_mail
 from nonsuch.work.hashcash import Stamp
 from nonsuch.work.hashes import hash_function
@@ -75,75 +75,75 @@ def verify(
             "add --nonce N: the nonce to check, and leave it out of the message; for a block or a"
             " mail that has its own, add --preset bitcoin or --preset hashcash"
         )
-    function, claimed = _function_and_claim(hashes or [])
-    wanted = Wanted(zeros, zero_bits, bits, target, difficulty, begins, least, equals, ends)
+    function, claimed = _split_hash_option(hashes or [])
+    wanted = TargetOptions(zeros, zero_bits, bits, target, difficulty, begins, least, equals, ends)
     if template is None:
         mail = preset == "hashcash"
-        given = read_message(message, file, hexadecimal=hexadecimal, binary=binary, mail=mail)
+        raw = read_message(message, file, hexadecimal=hexadecimal, binary=binary, mail=mail)
         if chosen.takes_blocks:
-            given, remark = bitcoin_header.chosen(given, claimed)
+            raw, remark = bitcoin_header.select_block(raw, claimed)
             if remark:
                 warn(remark)
-        verdicts = _of_message(Subject.of(given, preset, function), given, nonce, claimed, wanted)
+        verdicts = _verify_message(Subject.of(raw, preset, function), raw, nonce, claimed, wanted)
     else:
         subject = read_subject(
             message, template, preset, file, function, hexadecimal=hexadecimal, binary=binary
         )
-        verdicts = [_of_subject(subject, nonce, claimed, wanted)]
-    print_result(_as_json(verdicts), lambda: _print(verdicts), json=json)
+        verdicts = [_verify_subject(subject, nonce, claimed, wanted)]
+    print_result(_json_report(verdicts), lambda: _print_verdicts(verdicts), json=json)
     if json and verdicts[0].note == NOTHING_CHECKED:
         warn(NOTHING_CHECKED)
-    return 0 if _best(verdicts).report.valid else EXIT_NO
+    return 0 if _first_valid_verdict(verdicts).report.valid else EXIT_NO
 
 
-def _function_and_claim(values: list[str]) -> tuple[str | None, str | None]:
+def _split_hash_option(values: list[str]) -> tuple[str | None, str | None]:
     """The last name and the last hash among the values of --hash."""
-    last = {re.fullmatch(_CLAIM, each.strip()) is not None: each for each in values}
+    last = {re.fullmatch(_CLAIM, value.strip()) is not None: value for value in values}
     # An invalid name is refused before the command waits for standard input.
     return hash_function(last[False]).name if False in last else None, last.get(True)
 
 
-def _best(verdicts: list[Verdict]) -> Verdict:
-    """The first valid one, or else the first one."""
-    return next((each for each in verdicts if each.report.valid), verdicts[0])
+def _first_valid_verdict(verdicts: list[ProofVerdict]) -> ProofVerdict:
+    return next((verdict for verdict in verdicts if verdict.report.valid), verdicts[0])
 
 
-def _of_message(
-    subject: Subject, given: bytes, nonce: str | None, claimed: str | None, wanted: Wanted
-) -> list[Verdict]:
-    """The verdict on a message as it was `given`; for a mail, one for each stamp."""
+def _verify_message(
+    subject: Subject, raw: bytes, nonce: str | None, claimed: str | None, wanted: TargetOptions
+) -> list[ProofVerdict]:
+    """The verdict on a message as it was read; for a mail, one for each stamp."""
     if subject.preset.takes_blocks:
-        return [_of_block(subject, given, nonce, claimed, wanted)]
-    if not (subject.is_stamp and hashcash_mail.is_mail(given)):
-        return [_of_subject(subject, nonce, claimed, wanted)]
+        return [_verify_block(subject, raw, nonce, claimed, wanted)]
+    if not (subject.is_stamp and hashcash_mail.is_mail(raw)):
+        return [_verify_subject(subject, nonce, claimed, wanted)]
     verdicts, errors = [], []
-    for stamp in hashcash_mail.stamps_of(given):
+    for text in hashcash_mail.stamps_of(raw):
         try:
-            verdicts.append(_of_subject(subject._replace(message=stamp), nonce, claimed, wanted))
+            verdicts.append(_verify_subject(subject._replace(message=text), nonce, claimed, wanted))
         except LocalError as error:
             errors.append(error)
     if not verdicts:
         raise errors[0]
-    for each in errors:
-        warn(f"a stamp of the mail is left out: {each}")
+    for failure in errors:
+        warn(f"a stamp of the mail is left out: {failure}")
     return verdicts
 
 
-def _of_subject(
-    subject: Subject, nonce: str | None, claimed: str | None, wanted: Wanted
-) -> Verdict:
+def _verify_subject(
+    subject: Subject, nonce: str | None, claimed: str | None, wanted: TargetOptions
+) -> ProofVerdict:
     document = subject.preset.document
     own = None if document is None else document.claim(subject.message)
     if own is None or nonce not in (None, own[0]):
-        return _of_nonce(Task.to_verify(subject, wanted), _nonce(subject, nonce), claimed)
+        task = PuzzleTask.to_verify(subject, wanted)
+        return _verify_nonce(task, _chosen_nonce(subject, nonce), claimed)
     if subject.is_stamp:
-        return _of_stamp(subject, claimed, wanted)
+        return _verify_stamp(subject, claimed, wanted)
     # A finished text is checked as it is, with the target that it names.
-    task = Task.to_verify(subject, wanted, commits=False)
-    return Verdict.of(task, as_written(own[0], task.puzzle), claimed or own[1] or None)
+    task = PuzzleTask.to_verify(subject, wanted, commits=False)
+    return ProofVerdict.of(task, as_written(own[0], task.puzzle), claimed or own[1] or None)
 
 
-def _nonce(subject: Subject, typed: str | None) -> str:
+def _chosen_nonce(subject: Subject, typed: str | None) -> str:
     if typed is not None:
         return typed
     nonce_of = subject.preset.nonce_of
@@ -153,47 +153,48 @@ def _nonce(subject: Subject, typed: str | None) -> str:
     return str(own)
 
 
-def _of_nonce(task: Task, typed: str, claimed: str | None) -> Verdict:
-    proofs = readings(typed, task.question)
-    verdict = _best([Verdict.of(task, each, claimed) for each in proofs])
+def _verify_nonce(task: PuzzleTask, typed: str, claimed: str | None) -> ProofVerdict:
+    proofs = possible_proofs(typed, task.question)
+    verdict = _first_valid_verdict([ProofVerdict.of(task, reading, claimed) for reading in proofs])
     proof, report = verdict.proof, verdict.report
     if task.question.subject.preset.document is None or report.valid:
         report.text = task.question.text(proof)
     if report.text is None and proof is not proofs[0]:
         report.text = proof.puzzle.preimage(proof.nonce).decode(errors="replace")
-    if warning := doubt(typed, proof, proofs, is_valid=report.valid):
+    if warning := ambiguity_warning(typed, proof, proofs, is_valid=report.valid):
         warn(warning)
     whole = None if report.valid else within_message(typed, task.question)
-    if whole is not None and Verdict.of(task, whole, claimed).report.valid:
+    if whole is not None and ProofVerdict.of(task, whole, claimed).report.valid:
         warn(_HAS_NONCE)
     return verdict
 
 
-def _of_block(
-    subject: Subject, given: bytes, nonce: str | None, claimed: str | None, wanted: Wanted
-) -> Verdict:
+def _verify_block(
+    subject: Subject, raw: bytes, nonce: str | None, claimed: str | None, wanted: TargetOptions
+) -> ProofVerdict:
     puzzle = subject.puzzle
-    number = parse_nonce(_nonce(subject, nonce), "--nonce", puzzle.nonce.count)
+    number = parse_nonce(_chosen_nonce(subject, nonce), "--nonce", puzzle.nonce.count)
     # The id in the JSON says nothing about another nonce or function.
     is_usual = puzzle == subject.preset.build(subject.message)
     if claimed is None and is_usual and puzzle.preimage(number).startswith(subject.message):
-        claimed = bitcoin_header.claim_of(given)
+        claimed = bitcoin_header.claimed_id(raw)
     try:
-        task = Task.to_verify(subject, wanted)
+        task = PuzzleTask.to_verify(subject, wanted)
     except LocalError:
-        if wanted != Wanted():
+        if wanted != TargetOptions():
             raise
         # The bits are invalid. That is an error, unless a wrong byte order explains it.
-        task = Task.to_verify(subject._replace(preset=replace(subject.preset, target=None)), wanted)
-        verdict = Verdict.of(task, task.puzzle.prove(number), claimed)
+        preset = replace(subject.preset, target=None)
+        task = PuzzleTask.to_verify(subject._replace(preset=preset), wanted)
+        verdict = ProofVerdict.of(task, task.puzzle.prove(number), claimed)
         verdict.refuse()
         if verdict.report.cause is None:
             raise
         return verdict
-    return Verdict.of(task, task.puzzle.prove(number), claimed)
+    return ProofVerdict.of(task, task.puzzle.prove(number), claimed)
 
 
-def _of_stamp(subject: Subject, claimed: str | None, wanted: Wanted) -> Verdict:
+def _verify_stamp(subject: Subject, claimed: str | None, wanted: TargetOptions) -> ProofVerdict:
     """Check a finished stamp as `hashcash -c -b BITS` checks its work."""
     stamp = Stamp.read(subject.message)
     if not stamp.date:
@@ -202,8 +203,8 @@ def _of_stamp(subject: Subject, claimed: str | None, wanted: Wanted) -> Verdict:
     text = str(stamp).encode()
     puzzle = Puzzle(text[:-1], Raw(1, "big"), hash="sha1")
     preset = replace(subject.preset, build=lambda _: puzzle)
-    task = Task.to_verify(subject._replace(preset=preset), wanted, commits=False)
-    verdict = Verdict.of(task, task.puzzle.prove(text[-1]), claimed)
+    task = PuzzleTask.to_verify(subject._replace(preset=preset), wanted, commits=False)
+    verdict = ProofVerdict.of(task, task.puzzle.prove(text[-1]), claimed)
     report, target = verdict.report, task.question.target
     named, zero_bits = int(stamp.bits), verdict.proof.zero_bits
     asked = 0 if wanted.words(task.puzzle) or target is None else target.zero_bits
@@ -215,15 +216,15 @@ def _of_stamp(subject: Subject, claimed: str | None, wanted: Wanted) -> Verdict:
     return verdict
 
 
-def _as_json(verdicts: list[Verdict]) -> Report:
-    stamps = [each.report for each in verdicts] if len(verdicts) > 1 else None
-    return msgspec.structs.replace(_best(verdicts).report, stamps=stamps)
+def _json_report(verdicts: list[ProofVerdict]) -> VerifyReport:
+    stamps = [verdict.report for verdict in verdicts] if len(verdicts) > 1 else None
+    return msgspec.structs.replace(_first_valid_verdict(verdicts).report, stamps=stamps)
 
 
-def _print(verdicts: list[Verdict]) -> None:
-    lines = ["\n\n".join("\n".join(each.lines()) for each in verdicts)]
+def _print_verdicts(verdicts: list[ProofVerdict]) -> None:
+    lines = ["\n\n".join("\n".join(verdict.lines()) for verdict in verdicts)]
     if len(verdicts) > 1:
-        valid = sum(each.report.valid for each in verdicts)
+        valid = sum(verdict.report.valid for verdict in verdicts)
         lines += ["", f"stamps   {valid} of {len(verdicts)} valid"]
     if note := verdicts[0].note:
         lines.append(f"note     {note}")

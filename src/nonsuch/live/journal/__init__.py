@@ -21,13 +21,20 @@ from typing import BinaryIO
 
 from nonsuch.errors import LocalError
 from nonsuch.live.journal import sqlite_format
-from nonsuch.live.journal.file import JournalChanged, JournalFile, replacing, why_not, write
-from nonsuch.live.journal.lines import Damaged, Entry, Reader, Unreadable, is_begun, quoted
-from nonsuch.live.sqlite_files import free_name, log_of, put_aside
+from nonsuch.live.journal.file import JournalChanged, JournalFile, fault_text, replacing, write_new
+from nonsuch.live.journal.lines import (
+    Damaged,
+    JournalEntry,
+    Reader,
+    Unreadable,
+    has_header,
+    json_string,
+)
+from nonsuch.live.sqlite_files import free_name, put_aside, wal_path
 from nonsuch.node import Persist
 from nonsuch.system.files import remove, replace, sync_folder
-from nonsuch.system.locks import NO_LOCKS, claimed, locked
-from nonsuch.system.permissions import private_folder
+from nonsuch.system.locks import NO_LOCKS, claimed, open_locked
+from nonsuch.system.permissions import ensure_private_folder
 from nonsuch.system.quoting import quote
 
 CHECK_SECONDS = 0.25
@@ -39,7 +46,7 @@ DECODING_ERRORS = (ValueError, TypeError, RecursionError)
 _log = logging.getLogger("nonsuch")
 
 
-class JournalUsed(LocalError):
+class JournalInUse(LocalError):
     """Another process has the journal open."""
 
 
@@ -64,7 +71,7 @@ class Journal:
     `encode` and `decode` turn a record into bytes and back. `owner` names the kind of node that
     writes the journal; without it, the journal of any node opens. Raises `LocalError` if the file
     cannot be opened, is damaged, is not a journal or belongs to another kind of node, and
-    `JournalUsed` if another process uses it.
+    `JournalInUse` if another process uses it.
     """
 
     def __init__(
@@ -77,16 +84,16 @@ class Journal:
         self.path = path
         self._encode = encode
         self._decode = decode
-        self._place = Path(os.path.realpath(path))
+        self._real_path = Path(os.path.realpath(path))
         self._was_cut = False
-        with self._refusals(), contextlib.ExitStack() as stack:
-            private_folder(self._place.parent)
-            self._check_place()
-            stack.enter_context(claimed(self._place))
-            file = stack.enter_context(self._converted(owner) or locked(self._place))
-            self.owner = self._begin(file, owner)
+        with self._explain_open_errors(), contextlib.ExitStack() as stack:
+            ensure_private_folder(self._real_path.parent)
+            self._validate_path()
+            stack.enter_context(claimed(self._real_path))
+            file = stack.enter_context(self._convert_sqlite(owner) or open_locked(self._real_path))
+            self.owner = self._read_or_write_header(file, owner)
             self._file = JournalFile(path, file, self.owner)
-            self._held = stack.pop_all()
+            self._resources = stack.pop_all()
 
     @property
     def was_cut(self) -> bool:
@@ -94,109 +101,108 @@ class Journal:
         return self._was_cut or self._file.was_cut
 
     @contextlib.contextmanager
-    def _refusals(self) -> Iterator[None]:
-        """Say which journal cannot be opened, why, and what to do."""
+    def _explain_open_errors(self) -> Iterator[None]:
         cannot = f"cannot use the journal {self.path}"
         try:
             yield
         except sqlite_format.LogDamaged as error:
-            raise self._damaged(f"{cannot}: {error}, and later commits are lost") from None
+            raise self._mendable_damage(f"{cannot}: {error}, and later commits are lost") from None
         except Damaged as error:
             raise JournalDamaged(f"{cannot}: {error}", self.path) from None
         except Unreadable as error:
             raise LocalError(f"{cannot}: {error}") from None
         except BlockingIOError:
             why = "another process uses it; stop that one, or name another file"
-            raise JournalUsed(f"{cannot}: {why}") from None
+            raise JournalInUse(f"{cannot}: {why}") from None
         except OSError as error:
             kind = JournalWithoutLocks if error.strerror == NO_LOCKS else LocalError
-            raise kind(f"{cannot}: {why_not(error)}") from None
+            raise kind(f"{cannot}: {fault_text(error)}") from None
 
-    def _damaged(self, why: str) -> JournalDamaged:
+    def _mendable_damage(self, why: str) -> JournalDamaged:
         mend = f"nonsuch journal mend {quote(str(self.path))}"
         return JournalDamaged(why, self.path, f"keep the commits before the damage ({mend})")
 
-    def _check_place(self) -> None:
-        if not self._place.exists():
+    def _validate_path(self) -> None:
+        if not self._real_path.exists():
             return
-        if not self._place.is_file():
-            kind = "a folder" if self._place.is_dir() else "not a regular file"
+        if not self._real_path.is_file():
+            kind = "a folder" if self._real_path.is_dir() else "not a regular file"
             raise LocalError(f"cannot use the journal {self.path}: it is {kind}")
-        if not all(os.access(place, os.W_OK) for place in (self._place, self._place.parent)):
+        if not all(os.access(path, os.W_OK) for path in (self._real_path, self._real_path.parent)):
             raise PermissionError
-        if not self._place.stat().st_size:
-            self._tell_empty("was an empty file")
+        if not self._real_path.stat().st_size:
+            self._warn_empty("was an empty file")
 
-    def _tell_empty(self, why: str) -> None:
+    def _warn_empty(self, why: str) -> None:
         _log.warning(
             f"the journal {self.path} {why}, and this node starts without records. If it had some,"
             " stop the node and restore a copy"
             f" (nonsuch journal restore COPY {quote(str(self.path))})"
         )
 
-    def _converted(self, owner: str) -> BinaryIO | None:
+    def _convert_sqlite(self, owner: str) -> BinaryIO | None:
         """Write a journal of an earlier release in today's format, and return it locked."""
-        if not sqlite_format.is_earlier(self._place):
+        if not sqlite_format.is_sqlite(self._real_path):
             return None
-        folder = self._place.parent
+        folder = self._real_path.parent
         with (
-            sqlite_format.unused(self._place) as old,
-            sqlite_format.merged(self._place, old, folder) as (copy, found),
+            sqlite_format.lock_unused(self._real_path) as old,
+            sqlite_format.merged_copy(self._real_path, old, folder) as (copy, contents),
         ):
-            self._check_owner(found.owner, owner)
+            self._validate_owner(contents.owner, owner)
+            owner = contents.owner or owner
             entries = [
-                Entry(entry.subject, self._renewed(entry, number, found.owner or owner))
-                for number, entry in enumerate(found.entries, 1)
+                JournalEntry(entry.subject, self._reencode_record(entry, number, owner))
+                for number, entry in enumerate(contents.entries, 1)
             ]
-            kept = free_name(self._place)
-            replace(copy, kept)
+            backup = free_name(self._real_path)
+            replace(copy, backup)
             sync_folder(folder)
-            with replacing(self._place, old) as file:
-                write(file, found.owner or owner, entries)
+            with replacing(self._real_path, old) as file:
+                write_new(file, owner, entries)
             try:
                 sync_folder(folder)
-                remove(log_of(self._place))  # The copy contains it.
+                remove(wal_path(self._real_path))  # The copy contains it.
             except BaseException:
                 file.close()
                 raise
         _log.warning(
             f"the journal {self.path} was converted to this release's format; earlier releases can"
-            f" open the copy {kept.name} beside it"
+            f" open the copy {backup.name} beside it"
         )
         return file
 
-    def _renewed(self, entry: Entry, number: int, owner: str) -> bytes:
-        """The record as this release encodes it."""
+    def _reencode_record(self, entry: JournalEntry, number: int, owner: str) -> bytes:
         try:
             return self._encode(self._decode(entry.record or b""))
         except DECODING_ERRORS as error:
-            raise self._misread(error, f"record {number}", owner) from None
+            raise self._decode_error(error, f"record {number}", owner) from None
 
-    def _check_owner(self, found: str, owner: str) -> None:
-        if owner and found not in ("", owner):
+    def _validate_owner(self, recorded: str, owner: str) -> None:
+        if owner and recorded not in ("", owner):
             raise LocalError(
-                f"{self.path} is the journal of a {found}, and this node is a {owner}:"
+                f"{self.path} is the journal of a {recorded}, and this node is a {owner}:"
                 " name another file"
             )
 
-    def _begin(self, file: BinaryIO, owner: str) -> str:
+    def _read_or_write_header(self, file: BinaryIO, owner: str) -> str:
         """Read the first line, or write it in a new file. Returns the kind of node in it."""
         is_empty = not os.fstat(file.fileno()).st_size
-        self._keep_log_apart(is_empty=is_empty)
-        if not is_begun(file):
+        self._move_old_log_aside(is_empty=is_empty)
+        if not has_header(file):
             if not is_empty:
                 self._was_cut = True
-                self._tell_empty("ended in its first line")
+                self._warn_empty("ended in its first line")
             file.truncate(0)
-            write(file, owner, ())
-            sync_folder(self._place.parent)
-        found = Reader(file).owner
-        self._check_owner(found, owner)
-        return found
+            write_new(file, owner, ())
+            sync_folder(self._real_path.parent)
+        recorded = Reader(file).owner
+        self._validate_owner(recorded, owner)
+        return recorded
 
-    def _keep_log_apart(self, *, is_empty: bool) -> None:
+    def _move_old_log_aside(self, *, is_empty: bool) -> None:
         """Rename the log of an earlier release's journal, which was here before this file."""
-        log = log_of(self._place)
+        log = wal_path(self._real_path)
         if not log.exists():
             return
         if is_empty and log.stat().st_size:
@@ -206,7 +212,7 @@ class Journal:
                 self.path,
                 f"move {log} away to start with an empty one",
             )
-        aside = put_aside(self._place, log.name.removeprefix(self._place.name))
+        aside = put_aside(self._real_path, log.name.removeprefix(self._real_path.name))
         _log.warning(f"{log} belongs to an earlier journal, and was renamed to {aside}")
 
     def read(self) -> tuple[object, ...]:
@@ -214,18 +220,18 @@ class Journal:
 
         Raises `LocalError` if one cannot be read: a pool must not forget a job.
         """
-        with self._failures("read"):
-            decode, kept = self._decode, self._file.read()
+        with self._explain_io_errors("read"):
+            decode, lines = self._decode, self._file.read()
         records: list[object] = []
         try:
-            for _, _, record in kept:
+            for _, _, record in lines:
                 records.append(decode(record))
         except DECODING_ERRORS as error:
-            raise self._misread(error, f"line {kept[len(records)][0]}", self.owner) from None
+            raise self._decode_error(error, f"line {lines[len(records)][0]}", self.owner) from None
         return tuple(records)
 
-    def _misread(self, error: Exception, place: str, owner: str) -> LocalError:
-        why = f"the journal {self.path} is damaged in {place}: {error}"
+    def _decode_error(self, error: Exception, position: str, owner: str) -> LocalError:
+        why = f"the journal {self.path} is damaged in {position}: {error}"
         why += f", or it is not the journal of a {owner}" if owner else ""
         return JournalDamaged(why, self.path)
 
@@ -237,18 +243,18 @@ class Journal:
         """
         encode = self._encode
         entries = [
-            Entry(
-                quoted(effect.subject),
+            JournalEntry(
+                json_string(effect.subject),
                 None if effect.record is None else encode(effect.record),
                 effect.replaces,
             )
             for effect in effects
             if effect.replaces or effect.record is not None
         ]
-        try:  # Not `_failures`: a context manager is slow, and many commits have one record.
+        try:  # Not `_explain_io_errors`: that is slow, and many commits have one record.
             self._file.append(entries)
         except (OSError, ValueError) as error:
-            raise self._failure("write", error) from None
+            raise self._io_error("write", error) from None
 
     def check(self) -> None:
         """Write the journal at its path again, if another program has moved or replaced it.
@@ -256,25 +262,24 @@ class Journal:
         Call it every `CHECK_SECONDS`: until then, a kill loses a file that was deleted, and a
         second node can start. Raises `JournalChanged` if the node must stop.
         """
-        with self._failures("write"):
+        with self._explain_io_errors("write"):
             self._file.check()
 
     def close(self) -> None:
         """Close and unlock the file, after a last `check`."""
-        with self._failures("write"), self._held:
+        with self._explain_io_errors("write"), self._resources:
             self._file.close()
 
     @contextlib.contextmanager
-    def _failures(self, verb: str) -> Iterator[None]:
+    def _explain_io_errors(self, verb: str) -> Iterator[None]:
         try:
             yield
         except (OSError, ValueError) as error:
-            raise self._failure(verb, error) from None
+            raise self._io_error(verb, error) from None
 
-    def _failure(self, verb: str, error: Exception) -> LocalError:
-        """The error for people, with the name of the journal."""
+    def _io_error(self, verb: str, error: Exception) -> LocalError:
         if isinstance(error, Damaged):
-            return self._damaged(f"the journal {self.path} is damaged: {error}")
+            return self._mendable_damage(f"the journal {self.path} is damaged: {error}")
         if isinstance(error, JournalChanged):
             return error
-        return LocalError(f"cannot {verb} the journal {self.path}: {why_not(error)}")
+        return LocalError(f"cannot {verb} the journal {self.path}: {fault_text(error)}")

@@ -1,4 +1,4 @@
-"""Copies of journals: made, also while a node runs, and put back in a journal's place.
+"""Copies of journals: made, also while a node runs, and restored.
 
 A plain copy of a journal is whole too. These functions also check it, leave out replaced records,
 and read the journals of earlier releases.
@@ -12,15 +12,15 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import BinaryIO, NamedTuple
 
-from nonsuch.errors import LocalError, os_errors_told
+from nonsuch.errors import LocalError, as_local_error
 from nonsuch.live.data_folders import temporary_folder
 from nonsuch.live.journal import sqlite_format
-from nonsuch.live.journal.file import entries_of, replacing, write
-from nonsuch.live.journal.lines import Damaged, Entry, Reader, Unreadable
-from nonsuch.live.sqlite_files import alone, put_aside, remove_logs
-from nonsuch.system.files import patiently, sync_folder
-from nonsuch.system.locks import claimed, locked
-from nonsuch.system.permissions import private_folder
+from nonsuch.live.journal.file import entries_of, replacing, write_new
+from nonsuch.live.journal.lines import Damaged, JournalEntry, Reader, Unreadable
+from nonsuch.live.sqlite_files import lock_if_unused, put_aside, remove_logs
+from nonsuch.system.files import retry_while_in_use, sync_folder
+from nonsuch.system.locks import claimed, open_locked
+from nonsuch.system.permissions import ensure_private_folder
 
 
 class Contents(NamedTuple):
@@ -37,20 +37,20 @@ def back_up(journal: Path, copy: Path) -> Contents:
     """
     if copy.exists():
         raise LocalError(f"{copy} already exists: name another file")
-    with _told(journal, copy):
-        private_folder(copy.parent)
-        contents, _ = _put(copy, *_read(journal, copy.parent))
+    with _explain_copy_errors(journal, copy):
+        ensure_private_folder(copy.parent)
+        contents, _ = _write_journal(copy, *_read_entries(journal, copy.parent))
         return contents
 
 
 def records_of(journal: Path) -> tuple[bytes, ...]:
     """The records of a journal, which a node may be using. Raises `LocalError`."""
-    with os_errors_told(f"cannot read {journal}"), temporary_folder() as folder:
-        return tuple(entry.record or b"" for entry in _read(journal, folder)[1])
+    with as_local_error(f"cannot read {journal}"), temporary_folder() as folder:
+        return tuple(entry.record or b"" for entry in _read_entries(journal, folder)[1])
 
 
 def restore(copy: Path, journal: Path) -> tuple[Contents, Path | None]:
-    """Put a copy in the place of a journal that no node uses. The copy itself stays unchanged.
+    """Replace a journal that no node uses by a copy. The copy itself stays unchanged.
 
     Returns the contents of the copy, and the new name of the old journal if there was one. Raises
     `LocalError`; then nothing has changed.
@@ -58,7 +58,7 @@ def restore(copy: Path, journal: Path) -> tuple[Contents, Path | None]:
     journal = Path(os.path.realpath(journal))
     if journal.exists() and copy.exists() and copy.samefile(journal):
         raise LocalError(f"{copy} is the journal itself: name a copy of it")
-    return _replace(journal, copy)
+    return _replace_journal(journal, copy)
 
 
 def mend(journal: Path) -> tuple[Contents, Path | None]:
@@ -67,36 +67,40 @@ def mend(journal: Path) -> tuple[Contents, Path | None]:
     Returns and raises the same as `restore`.
     """
     journal = Path(os.path.realpath(journal))
-    return _replace(journal, journal, mends=True)
+    return _replace_journal(journal, journal, mends=True)
 
 
-def _replace(journal: Path, copy: Path, *, mends: bool = False) -> tuple[Contents, Path | None]:
-    with _told(copy, journal):
-        private_folder(journal.parent)
-        owner, entries = _read(copy, journal.parent, mends=mends)
-        with _unused(journal) as old:
-            return _put(journal, owner, entries, old)
+def _replace_journal(
+    journal: Path, copy: Path, *, mends: bool = False
+) -> tuple[Contents, Path | None]:
+    with _explain_copy_errors(copy, journal):
+        ensure_private_folder(journal.parent)
+        owner, entries = _read_entries(copy, journal.parent, mends=mends)
+        with _lock_journal(journal) as old:
+            return _write_journal(journal, owner, entries, old)
 
 
 @contextlib.contextmanager
-def _told(source: Path, place: Path) -> Iterator[None]:
+def _explain_copy_errors(source: Path, target: Path) -> Iterator[None]:
     try:
         yield
     except OSError as error:
-        named = error.filename or place
-        raise LocalError(f"cannot copy {source} to {place}: {named}: {error.strerror}") from None
+        path = error.filename or target
+        raise LocalError(f"cannot copy {source} to {target}: {path}: {error.strerror}") from None
 
 
-def _read(source: Path, folder: Path, *, mends: bool = False) -> tuple[str, list[Entry]]:
+def _read_entries(
+    source: Path, folder: Path, *, mends: bool = False
+) -> tuple[str, list[JournalEntry]]:
     """The owner and the entries of a journal that a node may be writing."""
     if source.is_dir():  # Windows would say that a right is missing.
         raise LocalError(f"cannot use {source}: it is a folder")
-    with patiently(lambda: source.open("rb"), source) as file:
+    with retry_while_in_use(lambda: source.open("rb"), source) as file:
         try:
-            if sqlite_format.is_earlier(source):
-                place = Path(os.path.realpath(source))
-                with sqlite_format.merged(place, file, folder, mends=mends) as (_, found):
-                    return found
+            if sqlite_format.is_sqlite(source):
+                path = Path(os.path.realpath(source))
+                with sqlite_format.merged_copy(path, file, folder, mends=mends) as (_, old):
+                    return old
             if not os.fstat(file.fileno()).st_size:
                 raise Unreadable("it is empty")
             reader = Reader(file)
@@ -110,28 +114,29 @@ def _read(source: Path, folder: Path, *, mends: bool = False) -> tuple[str, list
     return reader.owner, entries_of(reader.kept())
 
 
-def _put(
-    place: Path, owner: str, entries: list[Entry], old: BinaryIO | None = None
+def _write_journal(
+    path: Path, owner: str, entries: list[JournalEntry], old: BinaryIO | None = None
 ) -> tuple[Contents, Path | None]:
-    """Write a new journal. An old one in its place gets another name, which is returned too."""
-    with replacing(place, old) as file:
-        write(file, owner, entries)
-        aside = put_aside(place, stays=True)
+    """Write a new journal. An old one at its path gets another name, which is returned too."""
+    with replacing(path, old) as file:
+        write_new(file, owner, entries)
+        aside = put_aside(path, stays=True)
     file.close()
-    sync_folder(place.parent)
-    remove_logs(place)
+    sync_folder(path.parent)
+    remove_logs(path)
     return Contents(owner, tuple(entry.record or b"" for entry in entries)), aside
 
 
 @contextlib.contextmanager
-def _unused(journal: Path) -> Iterator[BinaryIO | None]:
+def _lock_journal(journal: Path) -> Iterator[BinaryIO | None]:
     """Lock a journal, and give its open file if it exists."""
     try:
         with claimed(journal):
             if not journal.exists():
                 yield None
                 return
-            with alone(journal) if sqlite_format.is_earlier(journal) else locked(journal) as file:
+            lock = lock_if_unused if sqlite_format.is_sqlite(journal) else open_locked
+            with lock(journal) as file:
                 if file is None:
                     raise BlockingIOError
                 yield file

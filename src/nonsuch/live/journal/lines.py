@@ -44,14 +44,14 @@ LINE_BYTES_MAX = 2**28
 FIRST_LINE_BYTES_MAX = 2**16
 """The first line names only the kind of node. So another kind of file is refused at once."""
 
-_FIRST = re.compile(rb'nonsuch journal (\d+) ("(?:[^"\\]|\\.)*") ([0-9a-f]{8})\n')
+_FIRST_LINE = re.compile(rb'nonsuch journal (\d+) ("(?:[^"\\]|\\.)*") ([0-9a-f]{8})\n')
 _ENDING = re.compile(rb"[0-9a-f]{8}\.\t.*\n", re.DOTALL)
 """The last line of a commit."""
 _SUM_CHARACTERS = 8
 _MARK_BYTES_MAX = 4
 _FULL_STOP, _LINE_FEED = b".\n"
 
-quoted = msgspec.json.encode
+json_string = msgspec.json.encode
 """A text as a JSON string."""
 
 
@@ -63,30 +63,30 @@ class Unreadable(LocalError):
     """A file that this release cannot read as a journal, although it is undamaged."""
 
 
-class Entry(msgspec.Struct, frozen=True):
+class JournalEntry(msgspec.Struct, frozen=True):
     """A line: a record of a subject. Without a record, the subject's records are removed."""
 
     subject: bytes
-    """The subject as a JSON string, see `quoted`."""
+    """The subject as a JSON string, see `json_string`."""
 
     record: bytes | None
     replaces: bool = False
 
 
-def first_line(owner: str) -> tuple[bytes, int]:
+def header_line(owner: str) -> tuple[bytes, int]:
     """The first line of a journal, and its checksum."""
-    text = b"%s%d %s " % (BEGINNING, FORMAT, quoted(owner))
+    text = b"%s%d %s " % (BEGINNING, FORMAT, json_string(owner))
     checksum = crc32(text)
     return b"%s%08x\n" % (text, checksum), checksum
 
 
-def is_begun(file: BinaryIO) -> bool:
+def has_header(file: BinaryIO) -> bool:
     """Whether a file has more than a part of the first line, which a crash may have left."""
-    first = _text_of(file).readline(FIRST_LINE_BYTES_MAX).encode()
+    first = _open_as_text(file).readline(FIRST_LINE_BYTES_MAX).encode()
     return first.endswith(b"\n") or not BEGINNING.startswith(first[: len(BEGINNING)])
 
 
-def _text_of(file: BinaryIO) -> TextIO:
+def _open_as_text(file: BinaryIO) -> TextIO:
     """The text of an open file from its beginning. Each line ends with a line feed alone."""
     handle = file.fileno()
     os.lseek(handle, 0, os.SEEK_SET)
@@ -95,14 +95,14 @@ def _text_of(file: BinaryIO) -> TextIO:
     return open(handle, buffering=2**20, encoding=encoding, errors="replace", closefd=False)
 
 
-def written(entries: Sequence[Entry], checksum: int) -> tuple[list[bytes], int]:
+def commit_lines(entries: Sequence[JournalEntry], checksum: int) -> tuple[list[bytes], int]:
     """The lines of a commit after the line with this checksum, and the last checksum.
 
     Raises `LocalError` if a record is too long.
     """
     lines = []
     for left, entry in zip(range(len(entries) - 1, -1, -1), entries, strict=True):
-        rest = (b",\t" if left else b".\t") + _body(entry) + b"\n"
+        rest = (b",\t" if left else b".\t") + _encode_entry(entry) + b"\n"
         if len(rest) + _SUM_CHARACTERS > LINE_BYTES_MAX:
             raise LocalError(
                 f"a record is too long ({len(rest):,} bytes, limit {LINE_BYTES_MAX:,})"
@@ -112,24 +112,24 @@ def written(entries: Sequence[Entry], checksum: int) -> tuple[list[bytes], int]:
     return lines, checksum
 
 
-def _body(entry: Entry) -> bytes:
+def _encode_entry(entry: JournalEntry) -> bytes:
     record = entry.record
     if record is None:
         return b"remove\t" + entry.subject
     begin = (b"replace\t" if entry.replaces else b"add\t") + entry.subject
-    if _is_text(record):
+    if _is_printable(record):
         return begin + b"\t" + record
     return begin + b"\tbase64\t" + b2a_base64(record, newline=False)
 
 
-def _is_text(record: bytes) -> bool:
+def _is_printable(record: bytes) -> bool:
     try:
         return record.decode().isprintable()
     except UnicodeDecodeError:
         return False
 
 
-Kept = tuple[int, bytes, bytes]
+KeptLine = tuple[int, bytes, bytes]
 """A line's number, subject and record. A plain tuple, because a long journal has a million."""
 
 
@@ -137,28 +137,28 @@ class Reader:
     """Reads a journal from its beginning. Raises `Damaged` if it is damaged.
 
     `checksum` is that of the last whole commit, and `unfinished` the number of bytes behind it.
-    `end` is the place behind that commit, unless the file `is_edited`. `lengths` has the length of
+    `end` is the offset behind that commit, unless the file `is_edited`. `lengths` has the length of
     each subject's lines that are still needed.
     """
 
     def __init__(self, file: BinaryIO) -> None:
-        self._text = _text_of(file)
+        self._text = _open_as_text(file)
         self._lines = map(str.encode, iter(partial(self._text.readline, LINE_BYTES_MAX), ""))
         self._has_empty_lines = False
         first = self._text.readline(FIRST_LINE_BYTES_MAX).encode()
-        found = _FIRST.fullmatch(first)
-        if found is None or int(found[3], 16) != crc32(first[: found.start(3)]):
+        match = _FIRST_LINE.fullmatch(first)
+        if match is None or int(match[3], 16) != crc32(first[: match.start(3)]):
             is_ours = first.startswith(BEGINNING)
             raise Damaged("line 1 has changed" if is_ours else "it is not a journal")
-        if int(found[1]) != FORMAT:
+        if int(match[1]) != FORMAT:
             raise Unreadable("a newer nonsuch made it: update this one")
-        self.owner: str = msgspec.json.decode(found[2], type=str)
-        self.checksum = int(found[3], 16)
+        self.owner: str = msgspec.json.decode(match[2], type=str)
+        self.checksum = int(match[3], 16)
         self.end = len(first)
         self.unfinished = 0
         self.lacks_line_feed = False
         self.lengths: dict[bytes, int] = {}
-        self._kept: dict[bytes, list[Kept]] = {}
+        self._kept: dict[bytes, list[KeptLine]] = {}
 
     @property
     def is_edited(self) -> bool:
@@ -170,30 +170,30 @@ class Reader:
         """Read all commits, or those before the damage, which is returned then."""
         commit: list[bytes] = []
         checksum, number = self.checksum, 1
-        for found in self._lines:
-            if found.isspace():
+        for raw_line in self._lines:
+            if raw_line.isspace():
                 self._has_empty_lines = True
                 number += 1
                 continue
-            line = found if found[-1] == _LINE_FEED else found + b"\n"
+            line = raw_line if raw_line[-1] == _LINE_FEED else raw_line + b"\n"
             checksum = crc32(line[_SUM_CHARACTERS:], checksum)
             if line[:_SUM_CHARACTERS] != b"%08x" % checksum:
                 self.unfinished = sum(map(len, commit))
-                damage = self._damage(found, number + len(commit) + 1)
+                damage = self._diagnose_bad_line(raw_line, number + len(commit) + 1)
                 if damage is not None and not stops_at_damage:
                     raise damage
                 return damage
-            self.lacks_line_feed = line is not found
+            self.lacks_line_feed = line is not raw_line
             commit.append(line)
             if line[_SUM_CHARACTERS] == _FULL_STOP:
-                self._take(commit, number + 1)
+                self._apply_commit(commit, number + 1)
                 number += len(commit)
                 self.checksum = checksum
                 commit.clear()
         self.unfinished = sum(map(len, commit))
         return None
 
-    def _take(self, commit: list[bytes], first: int) -> None:
+    def _apply_commit(self, commit: list[bytes], first: int) -> None:
         """Take the lines of a commit; `first` is the number of its first line."""
         kept, lengths = self._kept, self.lengths
         for number, line in enumerate(commit, first):
@@ -207,11 +207,11 @@ class Reader:
                 lengths[subject] = lengths.get(subject, 0) + len(line)
         self.end += sum(map(len, commit))
 
-    def kept(self) -> list[Kept]:
+    def kept(self) -> list[KeptLine]:
         """What was read and not replaced, in its order."""
         return sorted(itertools.chain.from_iterable(self._kept.values()))
 
-    def _damage(self, line: bytes, number: int) -> Damaged | None:
+    def _diagnose_bad_line(self, line: bytes, number: int) -> Damaged | None:
         """Why this line does not fit; None if a crash has interrupted its commit.
 
         A crash interrupts only the last commit, so nothing follows the line that ends it.

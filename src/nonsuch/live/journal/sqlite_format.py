@@ -6,8 +6,8 @@ with its log, and SQLite merges the two copies into one file, which people can k
 
 SQLite applies a log up to the first frame whose checksums do not fit, and silently drops the rest.
 That is right for a commit that was interrupted, and wrong if a byte has changed on the disk. So a
-log is damaged if a commit ends behind the frames that SQLite has used, if frames are not in their
-places, or if its head has changed.
+log is damaged if a commit ends behind the frames that SQLite has used, if frames are not at their
+offsets, or if its head has changed.
 
 Consecutive records of one subject share a row, each after its length. Format 1 had only the table
 `records`. Format 2 has a checksum for each row, and a table `journal`: the kind of node, how many
@@ -28,18 +28,18 @@ from zlib import crc32
 
 from nonsuch.errors import LocalError
 from nonsuch.live.data_folders import temporary_folder
-from nonsuch.live.journal.lines import Damaged, Entry, Unreadable, quoted
+from nonsuch.live.journal.lines import Damaged, JournalEntry, Unreadable, json_string
 from nonsuch.live.sqlite_files import (
-    alone,
-    frames,
     has_damaged_log,
     has_moved_frames,
-    keep_apart,
-    log_beginning,
-    log_of,
+    lock_if_unused,
     put_stray_log_aside,
+    read_wal_header,
+    wal_frames,
+    wal_path,
+    warn_of_stray_log,
 )
-from nonsuch.system.files import open_file, patiently, remove, sync
+from nonsuch.system.files import open_file, remove, retry_while_in_use, sync
 from nonsuch.system.permissions import create_private
 
 BEGINNING = b"SQLite format 3\0"
@@ -57,26 +57,26 @@ class LogDamaged(LocalError):
     """A log has changed on the disk, and SQLite would silently leave out commits."""
 
 
-class Found(NamedTuple):
+class OldJournal(NamedTuple):
     """What a journal has, and which kind of node wrote it; empty if it does not say."""
 
     owner: str
-    entries: list[Entry]
+    entries: list[JournalEntry]
 
 
-def is_earlier(journal: Path) -> bool:
+def is_sqlite(journal: Path) -> bool:
     """Whether an earlier release, or another program, has made this file with SQLite."""
     if not journal.is_file():
         return False
-    with patiently(lambda: journal.open("rb"), journal) as file:
+    with retry_while_in_use(lambda: journal.open("rb"), journal) as file:
         return file.read(len(BEGINNING)) == BEGINNING
 
 
 @contextlib.contextmanager
-def unused(journal: Path) -> Iterator[BinaryIO]:
+def lock_unused(journal: Path) -> Iterator[BinaryIO]:
     """Lock a journal while it is converted. Raises `BlockingIOError` if a node uses it."""
-    keep_apart(journal, APPLICATION_ID)
-    with alone(journal) as file:
+    warn_of_stray_log(journal, APPLICATION_ID)
+    with lock_if_unused(journal) as file:
         # Another process may have converted it meanwhile.
         if file is None or not os.path.samestat(os.fstat(file.fileno()), journal.stat()):
             raise BlockingIOError
@@ -84,9 +84,9 @@ def unused(journal: Path) -> Iterator[BinaryIO]:
 
 
 @contextlib.contextmanager
-def merged(
+def merged_copy(
     journal: Path, file: BinaryIO, folder: Path, *, mends: bool = False
-) -> Iterator[tuple[Path, Found]]:
+) -> Iterator[tuple[Path, OldJournal]]:
     """A journal and its log as one new file in `folder`, and what it has.
 
     `file` is the open journal. With `mends`, a log may be damaged: SQLite uses it up to the damage.
@@ -94,19 +94,19 @@ def merged(
     with temporary_folder(folder) as temporary:
         new = temporary / "journal"
         try:
-            is_whole = _copy(file, log_of(journal), new)
+            is_whole = _copy_with_log(file, wal_path(journal), new)
             if not is_whole and not mends:
                 raise LogDamaged("the log beside it has changed")
             with contextlib.closing(sqlite3.connect(new)) as database:
-                found = _read(database)
+                contents = _read_database(database)
             if is_whole and mends:
                 raise LocalError(
                     f"the journal {journal} is not damaged: there is nothing to repair"
                 )
-            if not found.entries and not log_of(journal).exists():
+            if not contents.entries and not wal_path(journal).exists():
                 _log.warning(
                     f"the journal {journal} has no records. If it had some, they are in"
-                    f" {log_of(journal).name}, which is missing beside it: copy both files again"
+                    f" {wal_path(journal).name}, which is missing beside it: copy both files again"
                 )
         except (sqlite3.Error, ValueError, TypeError) as error:
             if isinstance(error, LocalError):
@@ -114,10 +114,10 @@ def merged(
             raise Damaged(f"its pages are damaged: {error}") from None
         with os.fdopen(open_file(new, 0), "r+b") as whole:
             sync(whole.fileno())
-        yield new, found
+        yield new, contents
 
 
-def _copy(file: BinaryIO, log: Path, new: Path) -> bool:
+def _copy_with_log(file: BinaryIO, log: Path, new: Path) -> bool:
     """Copy a journal with its log, as they were at one moment. Returns whether the log is whole.
 
     A log can also look damaged because a node wrote while it was copied. Another try shows which it
@@ -125,17 +125,17 @@ def _copy(file: BinaryIO, log: Path, new: Path) -> bool:
     """
     is_damaged = False
     for _ in range(TRIES):
-        before = _beginning(log)
-        for each in (new, log_of(new)):
-            remove(each)
+        before = _read_log_header(log)
+        for path in (new, wal_path(new)):
+            remove(path)
         file.seek(0)
         with create_private(new) as copy:
             shutil.copyfileobj(file, copy)
         with contextlib.suppress(FileNotFoundError):  # A journal whose node has stopped has none.
-            shutil.copyfile(log, log_of(new))
-        if _beginning(log) == before:
+            shutil.copyfile(log, wal_path(new))
+        if _read_log_header(log) == before:
             put_stray_log_aside(new, APPLICATION_ID)
-            is_damaged = _loses_commits(new)
+            is_damaged = _merge_loses_commits(new)
             if not is_damaged:
                 return True
     if not is_damaged:
@@ -143,14 +143,14 @@ def _copy(file: BinaryIO, log: Path, new: Path) -> bool:
     return False
 
 
-def _loses_commits(journal: Path) -> bool:
+def _merge_loses_commits(journal: Path) -> bool:
     """Have SQLite merge the log. Returns whether it has left out commits."""
-    if not log_of(journal).exists():
+    if not wal_path(journal).exists():
         return False
     if has_damaged_log(journal):
         return True
-    with log_of(journal).open("rb") as log:
-        numbered = enumerate(frames(log), 1)
+    with wal_path(journal).open("rb") as log:
+        numbered = enumerate(wal_frames(log), 1)
         ends = [number for number, frame in numbered if frame is not None and frame.is_end]
         if ends and has_moved_frames(log):
             return True
@@ -159,44 +159,44 @@ def _loses_commits(journal: Path) -> bool:
     return bool(ends) and ends[-1] > used
 
 
-def _beginning(log: Path) -> bytes:
+def _read_log_header(log: Path) -> bytes:
     with contextlib.suppress(FileNotFoundError), log.open("rb") as file:
-        return log_beginning(file)
+        return read_wal_header(file)
     return b""
 
 
-def _read(database: sqlite3.Connection) -> Found:
+def _read_database(database: sqlite3.Connection) -> OldJournal:
     tables = {name for (name,) in database.execute("SELECT name FROM sqlite_master")}
-    if tables and _number(database, "PRAGMA application_id") != APPLICATION_ID:
+    if tables and _query_int(database, "PRAGMA application_id") != APPLICATION_ID:
         raise Unreadable("this database was not made by nonsuch")
     views = "SELECT count(*) FROM sqlite_master WHERE type = 'view' AND lower(name) IN"
-    if _number(database, f"{views} ('journal', 'records')"):  # A view can have endless rows.
+    if _query_int(database, f"{views} ('journal', 'records')"):  # A view can have endless rows.
         raise Unreadable("this database was not made by nonsuch")
-    version = _number(database, "PRAGMA user_version")
+    version = _query_int(database, "PRAGMA user_version")
     if (version == FORMAT_MAX) != ("journal" in tables):
         raise Damaged("its first page has changed")
     if database.execute("PRAGMA quick_check(1)").fetchone() != ("ok",):
         raise Damaged("its pages contradict each other")
     if "records" not in tables:
-        return Found("", [])
-    owner = _owner(database) if version == FORMAT_MAX else ""
-    return Found(owner, list(_entries(database, has_seals=version == FORMAT_MAX)))
+        return OldJournal("", [])
+    owner = _read_owner(database) if version == FORMAT_MAX else ""
+    return OldJournal(owner, list(_read_entries(database, has_seals=version == FORMAT_MAX)))
 
 
-def _number(database: sqlite3.Connection, query: str) -> int:
+def _query_int(database: sqlite3.Connection, query: str) -> int:
     (number,) = database.execute(query).fetchone()
     assert isinstance(number, int)
     return number
 
 
-def _owner(database: sqlite3.Connection) -> str:
+def _read_owner(database: sqlite3.Connection) -> str:
     for owner, seal in database.execute("SELECT owner, seal FROM journal"):
         if isinstance(owner, str) and crc32(owner.encode()) == seal:
             return owner
     raise Damaged("the name of its owner has changed")
 
 
-def _entries(database: sqlite3.Connection, *, has_seals: bool) -> Iterator[Entry]:
+def _read_entries(database: sqlite3.Connection, *, has_seals: bool) -> Iterator[JournalEntry]:
     count = total = 0
     seal_column = "seal" if has_seals else "0"
     rows = f"SELECT sequence, subject, body, {seal_column} FROM records ORDER BY sequence"
@@ -204,15 +204,15 @@ def _entries(database: sqlite3.Connection, *, has_seals: bool) -> Iterator[Entry
         if has_seals and crc32(body, crc32(f"{sequence} {subject}".encode())) != seal:
             raise Damaged(f"row {sequence} has changed")
         count, total = count + 1, total + sequence
-        for record in _unpacked(body):
-            yield Entry(quoted(subject), record)
+        for record in _records_in_row(body):
+            yield JournalEntry(json_string(subject), record)
     if has_seals:
         expected = database.execute("SELECT count, total FROM journal").fetchone()
         if expected != (count, total):
             raise Damaged(f"it should have {expected[0]} rows, and has {count}")
 
 
-def _unpacked(row: bytes) -> Iterator[bytes]:
+def _records_in_row(row: bytes) -> Iterator[bytes]:
     position, end = 0, len(row)
     while position < end:
         begin = position + LENGTH_BYTES

@@ -1,1 +1,1 @@
-"""What TCP and UDP need of the system: ports, addresses, calls, connections and relays."""
+"""What TCP and UDP need of the system: ports, addresses, calls, connections and proxies."""

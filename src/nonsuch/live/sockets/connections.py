@@ -16,8 +16,8 @@ from typing import NamedTuple, Protocol, cast
 
 from nonsuch.node import Wire
 from nonsuch.protocols import service_detection
-from nonsuch.system.sockets import fault_of, keep_alive, reason
-from nonsuch.text.addresses import unmapped
+from nonsuch.system.sockets import keep_alive, pending_error, reason
+from nonsuch.text.addresses import unmap_ipv4
 
 WRITE_BYTES_MAX = 2**20
 """Bytes that a peer may leave unread, unless a listener sets another limit: 10,000 leases."""
@@ -32,7 +32,7 @@ ends after twice this time."""
 SERVER_KEEP_ALIVE_SECONDS = 4
 """The same for a server that this node has connected to. If this machine gets another address,
 nothing comes any more, and many protocols have no message by which a miner could notice. It would
-search for nothing. A pool's miner waits as long for an answer (`networks.pool.silence`)."""
+search for nothing. A pool's miner waits as long for an answer (`networks.pool.heartbeats`)."""
 
 _NO_TLS = ("HTTP_REQUEST", "RECORD_LAYER_FAILURE", "WRONG_VERSION_NUMBER")
 """OpenSSL's names for first bytes that are not TLS."""
@@ -42,7 +42,7 @@ Read = Callable[[], list[object]]
 """A call that decodes the next bytes of a peer, and returns the messages."""
 
 
-class Waiting(NamedTuple):
+class Unhandled(NamedTuple):
     """What a peer has sent and the core has not handled: messages, then calls that decode more."""
 
     messages: deque[object]
@@ -81,11 +81,11 @@ class Connection(asyncio.Protocol):
     transport: asyncio.Transport | None = field(default=None, init=False)
     out: list[bytes] = field(default_factory=list, init=False)
     unsent: int = field(default=0, init=False)
-    waiting: Waiting | None = field(default=None, init=False)
+    waiting: Unhandled | None = field(default=None, init=False)
     lost: str = field(default="", init=False)
     is_heard: bool = field(default=False, init=False)
     why: str = field(default="", init=False)
-    _is_read: bool = field(default=True, init=False)
+    _is_readable: bool = field(default=True, init=False)
 
     @property
     def service(self) -> service_detection.Service | None:
@@ -105,7 +105,7 @@ class Connection(asyncio.Protocol):
     def take_fault(self) -> str:
         """The socket's error since the last call; empty if it has none."""
         raw = self._socket
-        return "" if raw is None else fault_of(raw)
+        return "" if raw is None else pending_error(raw)
 
     # What asyncio calls.
 
@@ -118,7 +118,7 @@ class Connection(asyncio.Protocol):
             # While reading is held, asyncio still reads the socket up to this limit. At the end of
             # the socket's input it would drop all that is written later.
             self.transport.set_read_buffer_limits(high=1)  # type: ignore[attr-defined]
-        self.address = _peer_name(self.transport)
+        self.address = _peer_address(self.transport)
         if (raw := self._socket) is not None:
             is_caller = self.dialled is not None
             keep_alive(raw, SERVER_KEEP_ALIVE_SECONDS if is_caller else KEEP_ALIVE_SECONDS)
@@ -130,7 +130,7 @@ class Connection(asyncio.Protocol):
 
     def eof_received(self) -> bool:
         """The peer will send no more. Returns whether the connection stays open to answer it."""
-        self._is_read = False  # Or its end would be read again.
+        self._is_readable = False  # Or its end would be read again.
         return self._handler.ended(self)
 
     def pause_writing(self) -> None:
@@ -144,7 +144,7 @@ class Connection(asyncio.Protocol):
         self.transport = None
 
     def guard(self) -> None:
-        """Nothing is left to do: `tls_probe.py` protects the token. Earlier programs may call it."""
+        """Does nothing: `tls_probe.py` protects the token. Earlier programs may call it."""
 
     def write(self, data: bytes) -> None:
         """Give these bytes to the system to send."""
@@ -153,12 +153,12 @@ class Connection(asyncio.Protocol):
 
     def hold(self) -> None:
         """Stop reading until `go_on`."""
-        if self._is_read and self.transport is not None and not self.transport.is_closing():
+        if self._is_readable and self.transport is not None and not self.transport.is_closing():
             self.transport.pause_reading()
 
     def go_on(self) -> None:
         """Read again."""
-        if self._is_read and self.transport is not None and not self.transport.is_closing():
+        if self._is_readable and self.transport is not None and not self.transport.is_closing():
             self.transport.resume_reading()
 
     def cut(self, why: str) -> None:
@@ -168,12 +168,12 @@ class Connection(asyncio.Protocol):
             self.transport.abort()
 
 
-def _peer_name(transport: asyncio.Transport) -> str:
+def _peer_address(transport: asyncio.Transport) -> str:
     name = transport.get_extra_info("peername")
-    return f"{unmapped(name[0])}:{name[1]}" if isinstance(name, tuple) else str(name)
+    return f"{unmap_ipv4(name[0])}:{name[1]}" if isinstance(name, tuple) else str(name)
 
 
-def is_plain(error: BaseException) -> bool:
+def is_plaintext_peer(error: BaseException) -> bool:
     """Whether a handshake failed because the peer does not speak TLS."""
     return isinstance(error, ssl.SSLError) and error.reason in _NO_TLS
 

@@ -46,37 +46,37 @@ Resolve = Callable[[str], Sequence[str]]
 SockAddress = tuple[str, int] | tuple[str, int, int, int] | tuple[int, bytes]
 
 
-class Own(NamedTuple):
+class OwnIp(NamedTuple):
     """An address of this machine, and the interface that has it, if it is known."""
 
     address: str
     interface: str = ""
 
 
-def own_addresses(host: str = "0.0.0.0") -> list[Own]:
+def own_addresses(host: str = "0.0.0.0") -> list[OwnIp]:
     """The addresses at which other machines may reach what listens on `host`, the likeliest first.
 
     `host` is 0.0.0.0 or ::. An IPv6 address is only given if there is no IPv4 address.
     """
-    found = ranked(map(Own._make, interfaces()), _towards_others(socket.AF_INET))
-    if found or host == "0.0.0.0":
-        return found
-    return ranked((), _towards_others(socket.AF_INET6))
+    addresses = rank_ips(map(OwnIp._make, interfaces()), _outbound_ip(socket.AF_INET))
+    if addresses or host == "0.0.0.0":
+        return addresses
+    return rank_ips((), _outbound_ip(socket.AF_INET6))
 
 
-def ranked(found: Iterable[Own], main: str) -> list[Own]:
+def rank_ips(addresses: Iterable[OwnIp], main: str) -> list[OwnIp]:
     """Put `main` first, from which this machine sends to other networks, and link-local ones last.
 
     Without loopback addresses, and without bridges to this machine's own containers.
     """
-    known = {each.address: each for each in found}
-    first = [known.pop(main, Own(main))] if main else []
-    outer = (each for each in known.values() if not _INTERNAL.match(each.interface))
-    others = (each for each in outer if not is_loopback(each.address))
-    return [*first, *sorted(others, key=lambda each: ip_address(each.address).is_link_local)]
+    by_ip = {own.address: own for own in addresses}
+    first = [by_ip.pop(main, OwnIp(main))] if main else []
+    outer = (own for own in by_ip.values() if not _INTERNAL.match(own.interface))
+    others = (own for own in outer if not is_loopback(own.address))
+    return [*first, *sorted(others, key=lambda own: ip_address(own.address).is_link_local)]
 
 
-def _towards_others(family: socket.AddressFamily) -> str:
+def _outbound_ip(family: socket.AddressFamily) -> str:
     """The address that this machine uses towards others; empty if it has no route to them.
 
     Connecting a UDP socket only asks the system for the route; nothing is sent.
@@ -95,16 +95,16 @@ def in_container() -> bool:
 # Names.
 
 
-def resolved(host: str) -> Sequence[str]:
+def host_ips(host: str) -> Sequence[str]:
     """The addresses of a host name; none if no name service knows it."""
     try:
-        found = socket.getaddrinfo(host, None, type=socket.SOCK_STREAM)
+        infos = socket.getaddrinfo(host, None, type=socket.SOCK_STREAM)
     except (OSError, UnicodeError):
         return ()
-    return [str(address[0]) for *_, address in found]
+    return [str(address[0]) for *_, address in infos]
 
 
-def own_name_advice(host: str, resolve: Resolve = resolved) -> str:
+def own_name_advice(host: str, resolve: Resolve = host_ips) -> str:
     """What to type in place of a name at which only this machine can reach what listens there.
 
     Empty for every other name, for an address, and for `localhost`.
@@ -114,7 +114,7 @@ def own_name_advice(host: str, resolve: Resolve = resolved) -> str:
     addresses = resolve(host)
     if not addresses or not all(map(is_loopback, addresses)):
         return ""
-    better = " or ".join([*(each.address for each in own_addresses()[:1]), "0.0.0.0"])
+    better = " or ".join([*(own.address for own in own_addresses()[:1]), "0.0.0.0"])
     return (
         f"{host} is {addresses[0]} on this machine, and other machines cannot reach that: type"
         f" {better} in place of {host}"
@@ -132,13 +132,13 @@ async def look_up(host: str, port: int, family: int) -> list[SockAddress]:
         if not answer.done():
             answer.set_result(addresses)
 
-    def ask() -> None:
+    def query() -> None:
         try:
-            found = socket.getaddrinfo(host, port, family, socket.SOCK_DGRAM)
+            infos = socket.getaddrinfo(host, port, family, socket.SOCK_DGRAM)
         except (OSError, ValueError):
-            found = []
+            infos = []
         with contextlib.suppress(RuntimeError):  # The loop is closed: the answer comes too late.
-            loop.call_soon_threadsafe(settle, [address for *_, address in found])
+            loop.call_soon_threadsafe(settle, [address for *_, address in infos])
 
-    threading.Thread(target=ask, name="nonsuch-names", daemon=True).start()
+    threading.Thread(target=query, name="nonsuch-names", daemon=True).start()
     return await answer

@@ -28,22 +28,22 @@ from nonsuch.live.sockets.connections import (
     WRITE_BYTES_MAX,
     Connection,
     ConnectionHandler,
-    is_plain,
+    is_plaintext_peer,
     reason_of,
 )
-from nonsuch.live.sockets.outgoing import checked_port
+from nonsuch.live.sockets.outgoing import validate_port
 from nonsuch.node import Wire
 from nonsuch.protocols import service_detection
 from nonsuch.system.sockets import (
     REUSE,
-    bound,
+    bound_socket,
     check_unshared,
+    closed_socket_flags,
     denied_as_taken,
     error_text,
-    have_ended,
-    taken_advice,
+    port_taken_advice,
 )
-from nonsuch.text.addresses import Place, is_loopback, unmapped
+from nonsuch.text.addresses import HostPort, is_loopback, unmap_ipv4
 
 BACKLOG = 4096
 """Connections that the system keeps until they are accepted: thousands may come at once."""
@@ -55,9 +55,9 @@ closed if it has lasted for `HANDSHAKE_SECONDS`; otherwise the new client is dis
 try again."""
 
 HANDSHAKE_SECONDS = 1.0
-"""How long a handshake may last while other clients wait for its place."""
+"""How long a handshake may last while other clients wait for room."""
 
-HOSTS_TOLD_MAX = 100
+HOSTS_LOGGED_MAX = 100
 """How many hosts that connect without TLS are named in the log."""
 
 T = TypeVar("T")
@@ -68,7 +68,7 @@ KEPT_SECONDS = 60.0
 WAITED_SECONDS = KEPT_SECONDS + 10.0
 """How long to wait for the port: the other side may close its end later than the program."""
 
-LOOK_SECONDS = 0.25
+POLL_SECONDS = 0.25
 
 _log = logging.getLogger("nonsuch")
 
@@ -89,7 +89,7 @@ class Listener:
     write_bytes_max: int = WRITE_BYTES_MAX
 
 
-class Newcomer(asyncio.Protocol):
+class PendingTls(asyncio.Protocol):
     """A connection to a listener with TLS, before its handshake begins or it is refused."""
 
     def __init__(self, listeners: Listeners, listener: Listener) -> None:
@@ -98,7 +98,7 @@ class Newcomer(asyncio.Protocol):
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         """Begin the handshake: no bytes were read yet."""
-        self._listeners.shake_hands(transport.get_extra_info("socket"), self._listener)
+        self._listeners.start_handshake(transport.get_extra_info("socket"), self._listener)
         # A handshake uses a duplicate of the socket. Without one, this closes the connection.
         cast(asyncio.Transport, transport).abort()
 
@@ -131,7 +131,7 @@ class Listeners:
         self._changing: asyncio.Task[None] | None = None
         self._handshakes: dict[asyncio.Task[None], _Handshake] = {}
         self._ending: set[asyncio.Task[None]] = set()
-        self._hosts_told: set[str] = set()
+        self._hosts_logged: set[str] = set()
         self._closing = False
 
     @property
@@ -145,7 +145,7 @@ class Listeners:
         ends = [connection.transport.get_extra_info(name) for name in ("sockname", "peername")]
         if None in ends:  # The connection has ended already.
             return False
-        here, there = (unmapped(end[0]) for end in ends)
+        here, there = (unmap_ipv4(end[0]) for end in ends)
         hosts = {there}
         if there == here or is_loopback(there):
             hosts |= {"::"} if ":" in there else {"::", "0.0.0.0"}
@@ -167,9 +167,9 @@ class Listeners:
         loop stops accepting, and gets a turn to finish, before the servers close."""
         servers = list(self._servers)
         for server in servers:
-            for each in server.sockets:
+            for raw in server.sockets:
                 with suppress(NotImplementedError):  # Python's usual loop for Windows
-                    asyncio.get_running_loop().remove_reader(each)
+                    asyncio.get_running_loop().remove_reader(raw)
         await asyncio.sleep(0)
         for server in servers:
             server.close()
@@ -179,52 +179,54 @@ class Listeners:
         """Begin to close all ports, or to open them again."""
         self._is_open = is_open
         if not self._closing and (self._changing is None or self._changing.done()):
-            self._changing = asyncio.create_task(self._change())
+            self._changing = asyncio.create_task(self._open_or_close_ports())
 
-    async def _change(self) -> None:
+    async def _open_or_close_ports(self) -> None:
         """Open or close ports until all are as the last `set_open` wants them."""
         try:
             while self._closed if self._is_open else self._servers:
-                await (self._open(self._closed.pop()) if self._is_open else self._close_ports())
+                await (
+                    self._open_port(self._closed.pop()) if self._is_open else self._close_ports()
+                )
         except LocalError as error:
             self._fail(error)
 
     async def listen(self, listener: Listener) -> None:
         """Let peers in. Raises `LocalError` if the port is not available."""
-        await self._open(listener)
+        await self._open_port(listener)
         if not self._is_open:
             self.set_open(is_open=False)
 
-    async def _open(self, listener: Listener) -> None:
-        coming: Callable[[], asyncio.Protocol] = (
-            functools.partial(Newcomer, self, listener)
+    async def _open_port(self, listener: Listener) -> None:
+        factory: Callable[[], asyncio.Protocol] = (
+            functools.partial(PendingTls, self, listener)
             if listener.tls
-            else functools.partial(_coming, self._handler, listener)
+            else functools.partial(_new_connection, self._handler, listener)
         )
         try:
-            server = await opened(coming, listener.host, checked_port(listener.port))
+            server = await open_server(factory, listener.host, validate_port(listener.port))
         except (OSError, OverflowError, UnicodeError) as error:
-            where = Place(listener.host, listener.port)
-            why = reason_of(error) + _hint(error, listener.port)
-            raise LocalError(f"cannot listen on {where}: {why}") from None
+            address = HostPort(listener.host, listener.port)
+            why = reason_of(error) + _port_advice(error, listener.port)
+            raise LocalError(f"cannot listen on {address}: {why}") from None
         names = [raw.getsockname()[:2] for raw in server.sockets]
         self._addresses |= dict.fromkeys(names)
         self._servers[server] = replace(listener, port=names[0][1])  # Port 0 gets the same again.
 
-    def shake_hands(self, raw: socket.socket, listener: Listener) -> None:
+    def start_handshake(self, raw: socket.socket, listener: Listener) -> None:
         """Begin the handshake on a duplicate of this socket, if there is room for one more."""
         if self._closing:
             return
         with suppress(OSError):  # This process has too many open files.
             own = socket.fromfd(raw.fileno(), raw.family, raw.type)
-            if not self._make_room():
+            if not self._make_handshake_room():
                 own.close()
                 return
-            task = asyncio.create_task(self._shake_hands(own, listener))
+            task = asyncio.create_task(self._run_handshake(own, listener))
             self._handshakes[task] = _Handshake(own, asyncio.get_running_loop().time())
-            task.add_done_callback(self._shaken)
+            task.add_done_callback(self._on_handshake_done)
 
-    def _make_room(self) -> bool:
+    def _make_handshake_room(self) -> bool:
         """Whether one more handshake may begin. The oldest may be closed for it."""
         if len(self._handshakes) < HANDSHAKES_MAX:
             return True
@@ -236,11 +238,11 @@ class Listeners:
         oldest.end()
         return True
 
-    def _shaken(self, task: asyncio.Task[None]) -> None:
+    def _on_handshake_done(self, task: asyncio.Task[None]) -> None:
         self._handshakes.pop(task, None)
         self._ending.discard(task)
 
-    async def _shake_hands(self, own: socket.socket, listener: Listener) -> None:
+    async def _run_handshake(self, own: socket.socket, listener: Listener) -> None:
         try:
             again = own.dup()  # For the alert below: the loop closes `own`.
         except OSError:
@@ -249,25 +251,27 @@ class Listeners:
         with again, suppress(OSError):  # The core has not heard of this caller yet.
             try:
                 await asyncio.get_running_loop().connect_accepted_socket(
-                    functools.partial(_coming, self._handler, listener),
+                    functools.partial(_new_connection, self._handler, listener),
                     own,
                     ssl=listener.tls,
                     ssl_handshake_timeout=DIAL_SECONDS,
                 )
             except ssl.SSLError as error:
-                if is_plain(error):
+                if is_plaintext_peer(error):
                     again.send(service_detection.TLS_ALERT)
-                    self._tell_plain(unmapped(again.getpeername()[0]))
+                    self._log_missing_tls(unmap_ipv4(again.getpeername()[0]))
 
-    def _tell_plain(self, host: str) -> None:
+    def _log_missing_tls(self, host: str) -> None:
         """Log that this host calls without TLS, once for each host."""
-        if host not in self._hosts_told and len(self._hosts_told) < HOSTS_TOLD_MAX:
-            self._hosts_told.add(host)
+        if host not in self._hosts_logged and len(self._hosts_logged) < HOSTS_LOGGED_MAX:
+            self._hosts_logged.add(host)
             advice = "switch TLS on there (--tls or --tls-ca)"
             _log.warning(f"refused {host}, which connects without TLS: {advice}")
 
 
-async def opened(coming: Callable[[], asyncio.Protocol], host: str, port: int) -> asyncio.Server:
+async def open_server(
+    factory: Callable[[], asyncio.Protocol], host: str, port: int
+) -> asyncio.Server:
     """Listen at this address. Raises `OSError` if the port is not available.
 
     Waits for a port that the system keeps after its program has ended.
@@ -276,59 +280,58 @@ async def opened(coming: Callable[[], asyncio.Protocol], host: str, port: int) -
 
     async def listen() -> asyncio.Server:
         if host in ("::", "0.0.0.0"):
-            return await loop.create_server(coming, sock=on_all(host, port), backlog=BACKLOG)
+            return await loop.create_server(factory, sock=bind_to_all(host, port), backlog=BACKLOG)
         check_unshared(host, port, socket.SOCK_STREAM)
         with denied_as_taken():
-            server = await loop.create_server(coming, host, port, backlog=BACKLOG)
+            server = await loop.create_server(factory, host, port, backlog=BACKLOG)
         if not server.sockets:  # Event loops skip an address whose socket the system refuses.
             server.close()
             raise OSError(errno.EAFNOSUPPORT, error_text(errno.EAFNOSUPPORT))
         return server
 
-    return await when_free(port, listen)
+    return await retry_until_free(port, listen)
 
 
-def on_all(host: str, port: int) -> socket.socket:
+def bind_to_all(host: str, port: int) -> socket.socket:
     """A socket on 0.0.0.0 or ::. The second takes IPv4 calls too, unlike one of an event loop."""
     if host != "::":
-        return bound(socket.AF_INET, socket.SOCK_STREAM, (host, port), *REUSE)
+        return bound_socket(socket.AF_INET, socket.SOCK_STREAM, (host, port), *REUSE)
     both = (socket.IPPROTO_IPV6, socket.IPV6_V6ONLY, 0)
-    return bound(socket.AF_INET6, socket.SOCK_STREAM, ("::", port), *REUSE, both)
+    return bound_socket(socket.AF_INET6, socket.SOCK_STREAM, ("::", port), *REUSE, both)
 
 
-def _coming(handler: ConnectionHandler, listener: Listener) -> Connection:
+def _new_connection(handler: ConnectionHandler, listener: Listener) -> Connection:
     return Connection(handler, listener.wire(), write_bytes_max=listener.write_bytes_max)
 
 
-def _hint(error: BaseException, port: int) -> str:
-    """What to do about a port that is not available."""
+def _port_advice(error: BaseException, port: int) -> str:
     is_taken = isinstance(error, OSError) and error.errno == errno.EADDRINUSE
-    return taken_advice(port) if is_taken else ""
+    return port_taken_advice(port) if is_taken else ""
 
 
-async def when_free(port: int, listen: Callable[[], Awaitable[T]]) -> T:
+async def retry_until_free(port: int, listen: Callable[[], Awaitable[T]]) -> T:
     """The result of `listen`, which is called again while only ended connections keep the port.
 
     Raises the error of `listen` if a program uses the port, or if it does not get free in time.
     """
     clock = asyncio.get_running_loop().time
     began = clock()
-    told = was_unused = False
+    has_warned = was_unused = False
     while True:
         try:
             return await listen()
         except OSError as error:
-            ended = list(have_ended(port))
+            ended = list(closed_socket_flags(port))
             waits = clock() < began + WAITED_SECONDS and all(ended)
             if error.errno != errno.EADDRINUSE or not waits or (was_unused and not ended):
                 raise
         was_unused = not ended
         if was_unused:  # It got free just now, or a program has it and does not listen.
             continue
-        if not told:
-            told = True
+        if not has_warned:
+            has_warned = True
             _log.warning(
                 f"port {port}: the process that used it has exited, and the system frees the port"
                 " within a minute; waiting"
             )
-        await asyncio.sleep(LOOK_SECONDS)
+        await asyncio.sleep(POLL_SECONDS)

@@ -19,13 +19,13 @@ from dataclasses import dataclass
 from itertools import zip_longest
 
 from nonsuch.node import Wire
-from nonsuch.protocols.service_detection import QUESTION, Service, service_of
-from nonsuch.text.addresses import PORT_MAX, Place, is_number, own_host
+from nonsuch.protocols.service_detection import HTTP_PROBE, Service, service_of
+from nonsuch.text.addresses import PORT_MAX, HostPort, is_number, own_host
 
 ATTEMPT_SECONDS = 0.25
 """How long one address may take before the next one is tried as well: RFC 8305, section 5."""
 
-AGAIN_SECONDS = 1.0
+RETRY_SECONDS = 1.0
 """How long all addresses may be silent before they are tried again."""
 
 ATTEMPTS_MAX = 32
@@ -33,12 +33,12 @@ ATTEMPTS_MAX = 32
 (`connections.DIAL_SECONDS`)."""
 
 ANSWER_BYTES = 2**16
-"""How much to read of a server's answer to `services.QUESTION`, or to a probe."""
+"""How much to read of a server's answer to `service_detection.HTTP_PROBE`, or to a probe."""
 
-Found = tuple[int, int, int, str, tuple[str | int, ...] | tuple[int, bytes]]
+AddressInfo = tuple[int, int, int, str, tuple[str | int, ...] | tuple[int, bytes]]
 """One result of `getaddrinfo`: family, type, protocol, name, address."""
 
-Resolve = Callable[[str, int], Awaitable[Iterable[Found]]]
+Resolve = Callable[[str, int], Awaitable[Iterable[AddressInfo]]]
 
 
 @dataclass(frozen=True, slots=True)
@@ -56,7 +56,7 @@ class Address:
     has_token: bool = True
 
     def __str__(self) -> str:
-        return str(Place(self.host, self.port))
+        return str(HostPort(self.host, self.port))
 
     @property
     def service(self) -> Service | None:
@@ -76,7 +76,7 @@ async def transport_of(
     return transport
 
 
-def checked_port(port: int) -> int:
+def validate_port(port: int) -> int:
     """Raise `OverflowError` for an invalid port: uvloop would use its low 16 bits."""
     if not 0 <= port <= PORT_MAX:
         raise OverflowError(f"{port} is not a port: ports are 0 to {PORT_MAX}")
@@ -86,7 +86,7 @@ def checked_port(port: int) -> int:
 # One of a name's addresses.
 
 
-async def resolved(host: str, port: int) -> Iterable[Found]:
+async def resolve_tcp(host: str, port: int) -> Iterable[AddressInfo]:
     """All addresses of a host, as the system orders them. Raises `OSError` if it has no address."""
     if is_number(host):
         raise OSError(f"{host} is a number, not a host")
@@ -97,11 +97,11 @@ async def resolved(host: str, port: int) -> Iterable[Found]:
         raise OSError(str(error)) from None
 
 
-async def connected(host: str, port: int, resolve: Resolve) -> socket.socket:
+async def connect_host(host: str, port: int, resolve: Resolve) -> socket.socket:
     """A connection to the first address that answers. Raises the last `OSError` if none does."""
     # Linux takes a call to 0.0.0.0 for one to this machine, and Windows refuses it.
-    found = _interleaved(list(await resolve(own_host(host), checked_port(port))))
-    waiting = list(found)
+    infos = _interleave_families(list(await resolve(own_host(host), validate_port(port))))
+    waiting = list(infos)
     attempts: list[asyncio.Task[socket.socket]] = []
     error: BaseException = OSError(f"{host} has no address")
     refusals = 0
@@ -109,35 +109,35 @@ async def connected(host: str, port: int, resolve: Resolve) -> socket.socket:
         while waiting or attempts:
             if waiting:
                 attempts.append(asyncio.create_task(connect_to(waiting.pop(0))))
-            patience = ATTEMPT_SECONDS if waiting else AGAIN_SECONDS
+            patience = ATTEMPT_SECONDS if waiting else RETRY_SECONDS
             done, _ = await asyncio.wait(
                 attempts, timeout=patience, return_when=asyncio.FIRST_COMPLETED
             )
-            if not done and not waiting and len(attempts) + len(found) <= ATTEMPTS_MAX:
-                waiting = list(found)
-            for attempt in [each for each in attempts if each.done()]:
+            if not done and not waiting and len(attempts) + len(infos) <= ATTEMPTS_MAX:
+                waiting = list(infos)
+            for attempt in [task for task in attempts if task.done()]:
                 attempts.remove(attempt)
                 if (failed := attempt.exception()) is None:
                     return attempt.result()
                 error = failed
                 refusals += isinstance(failed, ConnectionRefusedError)
-            if refusals >= len(found):  # Windows needs 2 s for a refusal; more attempts wait then.
+            if refusals >= len(infos):  # Windows needs 2 s for a refusal; more attempts wait then.
                 break
         raise error
     finally:
-        await _end(attempts)
+        await _cancel_attempts(attempts)
 
 
-def _interleaved(found: Sequence[Found]) -> list[Found]:
+def _interleave_families(infos: Sequence[AddressInfo]) -> list[AddressInfo]:
     """IPv6 and IPv4 in turn, beginning with the system's first choice: RFC 8305, section 4."""
-    first = [each for each in found if each[0] == found[0][0]]
-    others = [each for each in found if each[0] != found[0][0]]
-    return [each for pair in zip_longest(first, others) for each in pair if each is not None]
+    preferred = [info for info in infos if info[0] == infos[0][0]]
+    others = [info for info in infos if info[0] != infos[0][0]]
+    return [info for pair in zip_longest(preferred, others) for info in pair if info is not None]
 
 
-async def connect_to(found: Found) -> socket.socket:
+async def connect_to(info: AddressInfo) -> socket.socket:
     """A connection to this one address."""
-    family, kind, protocol, _name, address = found
+    family, kind, protocol, _name, address = info
     raw = socket.socket(family, kind, protocol)
     try:
         raw.setblocking(False)
@@ -148,7 +148,7 @@ async def connect_to(found: Found) -> socket.socket:
     return raw
 
 
-async def _end(attempts: Sequence[asyncio.Task[socket.socket]]) -> None:
+async def _cancel_attempts(attempts: Sequence[asyncio.Task[socket.socket]]) -> None:
     """End the attempts that are no longer needed, and close what they have opened."""
     for attempt in attempts:
         attempt.cancel()
@@ -160,17 +160,17 @@ async def _end(attempts: Sequence[asyncio.Task[socket.socket]]) -> None:
 # What does a server say that waits for another protocol?
 
 
-async def first_words(address: Address, seconds: float, resolve: Resolve) -> bytes:
+async def probe_http(address: Address, seconds: float, resolve: Resolve) -> bytes:
     """The first bytes that a server answers to an HTTP request; empty if it does not answer."""
     reader = asyncio.StreamReader()
     transport: asyncio.Transport | None = None
     try:
         async with asyncio.timeout(seconds):
-            raw = await connected(address.host, address.port, resolve)
+            raw = await connect_host(address.host, address.port, resolve)
             transport = await transport_of(
                 raw, address, lambda: asyncio.StreamReaderProtocol(reader)
             )
-            transport.write(QUESTION)
+            transport.write(HTTP_PROBE)
             return await reader.read(ANSWER_BYTES)
     except (OSError, TimeoutError):
         return b""

@@ -1,14 +1,14 @@
 """Links between nodes of one machine that can be cut and repaired, and can lose datagrams.
 
-Each node is told the address of a relay instead of its neighbour's, and the relay passes everything
+Each node gets the address of a proxy instead of its neighbour's, and the proxy passes everything
 on. So a partition needs no special rights, and the nodes are the usual programs.
 
 A cut link behaves like a pulled cable: connections stay open, but nothing arrives. When the link is
 mended, TCP data that was sent meanwhile arrives; datagrams are lost. `loss` is for datagrams only,
 since TCP repeats what is lost.
 
-A node must not believe that it has reached a neighbour that is not running. So a relay refuses TCP
-connections until it is told that the neighbour is running (`open`), and again after `shut`. It also
+A node must not believe that it has reached a neighbour that is not running. So a proxy refuses TCP
+connections until it learns that the neighbour is running (`open`), and again after `shut`. It also
 connects to the neighbour before it passes anything on, and if that fails it resets the caller's
 connection.
 
@@ -28,10 +28,10 @@ from nonsuch.live.tcp import reason_of
 from nonsuch.system.sockets import held_port, listener_beside, reset_at_close
 
 HOST = "127.0.0.1"
-"""Relays are for one machine."""
+"""Proxies are for one machine."""
 
 READ_BYTES = 2**16
-"""Bytes that a relay holds for each direction of a connection while its link is cut."""
+"""Bytes that a proxy holds for each direction of a connection while its link is cut."""
 
 CONNECTIONS_MAX = 1024
 """Connections of one link at once; more are refused."""
@@ -39,7 +39,7 @@ CONNECTIONS_MAX = 1024
 BACKLOG = 128
 """Connections of one port that wait to be accepted."""
 
-REST_SECONDS = 1.0
+RETRY_SECONDS = 1.0
 """When to listen again after the system had no descriptor left."""
 
 
@@ -52,70 +52,69 @@ class _Link:
         self.connections: set[asyncio.Task[None]] = set()
 
 
-class _RelayPort:
+class _TcpProxy:
     """The port at which `caller` reaches `listener`, which listens at `port`, over a link.
 
     A second socket, which does not listen, reserves the port. So it stays the same when the
     neighbour restarts, and meanwhile the system refuses connections to it. Raises `OSError`.
     """
 
-    def __init__(self, relays: Relays, link: _Link, caller: str, listener: str, port: int) -> None:
-        self._relays = relays
+    def __init__(
+        self, proxies: Proxies, link: _Link, caller: str, listener: str, port: int
+    ) -> None:
+        self._proxies = proxies
         self._link = link
         self.caller = caller
         self._listener = listener
         self._port = port
-        self._held = held_port(HOST)
-        self.number: int = self._held.getsockname()[1]
+        self._reservation = held_port(HOST)
+        self.number: int = self._reservation.getsockname()[1]
         self._listening: socket.socket | None = None
         self._wanted = False
 
     def open(self) -> None:
-        """Take connections."""
         self._wanted = True
-        self._listen()
+        self._start_listening()
 
-    def _listen(self) -> None:
+    def _start_listening(self) -> None:
         if not self._wanted or self._listening is not None:
             return
         try:
             listening = listener_beside(HOST, self.number)
         except OSError:
-            self._rest()
+            self._listen_later()
             return
         listening.listen(BACKLOG)
         self._listening = listening
-        asyncio.get_running_loop().add_reader(listening, self._accept)
+        asyncio.get_running_loop().add_reader(listening, self._accept_connection)
 
-    def _rest(self) -> None:
-        """Try again after a while."""
-        asyncio.get_running_loop().call_later(REST_SECONDS, self._listen)
+    def _listen_later(self) -> None:
+        asyncio.get_running_loop().call_later(RETRY_SECONDS, self._start_listening)
 
-    def _accept(self) -> None:
+    def _accept_connection(self) -> None:
         assert self._listening is not None, "the socket listens"
         try:
             near, _ = self._listening.accept()
         except (BlockingIOError, ConnectionAbortedError):
             return  # The caller has hung up already.
         except OSError:
-            self._stop()
-            self._rest()
+            self._stop_listening()
+            self._listen_later()
             return
         near.setblocking(False)
         connections = self._link.connections
         if len(connections) >= CONNECTIONS_MAX:
-            _reset(near)
+            _reset_connection(near)
             return
-        task = asyncio.ensure_future(self._relay(near))
+        task = asyncio.ensure_future(self._proxy_connection(near))
         connections.add(task)
         task.add_done_callback(connections.discard)
 
     def shut(self) -> None:
-        """Refuse connections."""
         self._wanted = False
-        self._stop()
+        self._stop_listening()
 
-    def _stop(self) -> None:
+    def _stop_listening(self) -> None:
         if self._listening is not None:
             asyncio.get_running_loop().remove_reader(self._listening)
             self._listening.close()
@@ -124,30 +123,29 @@ class _RelayPort:
     def close(self) -> None:
         """Free the port."""
         self.shut()
-        self._held.close()
+        self._reservation.close()
 
     # Connections.
 
-    async def _relay(self, near: socket.socket) -> None:
-        """Relay one connection from its beginning to its end."""
+    async def _proxy_connection(self, near: socket.socket) -> None:
         with near, socket.socket() as far:
             await self._link.mended.wait()
             try:
-                await self._dial(far)
+                await self._connect_to_neighbour(far)
             except OSError:
-                _reset(near)
+                _reset_connection(near)
                 return
-            await self._pass_both_on(near, far)
+            await self._forward_both_ways(near, far)
 
-    async def _dial(self, far: socket.socket) -> None:
+    async def _connect_to_neighbour(self, far: socket.socket) -> None:
         far.setblocking(False)
         far.bind((HOST, 0))
         host, number = far.getsockname()
         # Before connecting, because the neighbour reports the connection at once.
-        self._relays.calls(self.caller, f"{host}:{number}")
+        self._proxies.calls(self.caller, f"{host}:{number}")
         await asyncio.get_running_loop().sock_connect(far, (HOST, self._port))
 
-    async def _pass_both_on(self, near: socket.socket, far: socket.socket) -> None:
+    async def _forward_both_ways(self, near: socket.socket, far: socket.socket) -> None:
         """Pass both directions on, until both have ended or one of the two nodes is gone."""
         there, back = (self.caller, self._listener), (self._listener, self.caller)
         with contextlib.ExitStack() as opened:  # The link may close while the second one opens.
@@ -157,18 +155,18 @@ class _RelayPort:
             opened.callback(far_writer.transport.abort)
             try:
                 async with asyncio.TaskGroup() as both:
-                    both.create_task(self._pass_on(near_reader, far_writer, there))
-                    both.create_task(self._pass_on(far_reader, near_writer, back))
+                    both.create_task(self._forward_stream(near_reader, far_writer, there))
+                    both.create_task(self._forward_stream(far_reader, near_writer, back))
             except* OSError:
-                pass  # Closing its connection tells the other node.
+                pass  # Closing its connection notifies the other node.
 
-    async def _pass_on(
+    async def _forward_stream(
         self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter, way: tuple[str, str]
     ) -> None:
         """Pass one direction on, from its sender to its receiver, and its end too."""
         while data := await reader.read(READ_BYTES):
             await self._link.mended.wait()
-            self._relays.passes(*way)
+            self._proxies.passes(*way)
             writer.write(data)
             await writer.drain()
         await self._link.mended.wait()
@@ -176,11 +174,11 @@ class _RelayPort:
             writer.write_eof()
 
 
-class Relays:
+class Proxies:
     """All links of a network. Make it in the event loop; `close` ends every link.
 
-    `calls` is told before a node connects to a neighbour through a link: the node's name, and the
-    address that the neighbour will see. `passes` is told the names of sender and receiver for each
+    `calls` is called before a node connects to a neighbour through a link, with the node's name and
+    the address that the neighbour will see. `passes` gets the names of sender and receiver for each
     datagram, and for each piece of a TCP stream, which usually is a message.
     """
 
@@ -195,59 +193,59 @@ class Relays:
         self.passes = passes
         self._rng = rng
         self._links: dict[frozenset[str], _Link] = {}
-        self._ports: dict[str, list[_RelayPort]] = {}
+        self._ports: dict[str, list[_TcpProxy]] = {}
         self._running: set[str] = set()
         self._transports: list[asyncio.DatagramTransport] = []
 
     # The ports that nodes are given.
 
-    async def connect(self, one: str, another: str, port: int) -> int:
-        """The port at which `one` reaches `another`, which listens on TCP port `port`.
+    async def connect(self, caller: str, callee: str, port: int) -> int:
+        """The port at which `caller` reaches `callee`, which listens on TCP port `port`.
 
         Raises `LocalError` if no port is free.
         """
         try:
-            relay_port = _RelayPort(self, self._link(one, another), one, another, port)
+            proxy = _TcpProxy(self, self._link_between(caller, callee), caller, callee, port)
         except OSError as error:
             raise LocalError(f"cannot make a link: {reason_of(error)}") from None
-        self._ports.setdefault(another, []).append(relay_port)
-        if another in self._running:
-            relay_port.open()
-        return relay_port.number
+        self._ports.setdefault(callee, []).append(proxy)
+        if callee in self._running:
+            proxy.open()
+        return proxy.number
 
     def open(self, name: str) -> None:
         """Accept connections to this node: it is running."""
         self._running.add(name)
-        for relay_port in self._ports.get(name, ()):
-            relay_port.open()
+        for proxy in self._ports.get(name, ()):
+            proxy.open()
 
     def shut(self, name: str) -> None:
         """Refuse connections to this node: it has ended."""
         self._running.discard(name)
-        for relay_port in self._ports.get(name, ()):
-            relay_port.shut()
+        for proxy in self._ports.get(name, ()):
+            proxy.shut()
 
     def forget(self, caller: str) -> None:
         """Free the TCP ports at which a dead node has called others, and end its links."""
         for ports in self._ports.values():
-            for relay_port in [port for port in ports if port.caller == caller]:
-                relay_port.close()
-                ports.remove(relay_port)
+            for proxy in [port for port in ports if port.caller == caller]:
+                proxy.close()
+                ports.remove(proxy)
         for pair in [pair for pair in self._links if caller in pair]:
             for connection in self._links.pop(pair).connections:
                 connection.cancel()
 
-    async def join(self, one: str, one_port: int, another: str, another_port: int) -> list[int]:
-        """The UDP ports at which `one` reaches `another`, and `another` reaches `one`.
+    async def join(self, first: str, first_port: int, second: str, second_port: int) -> list[int]:
+        """The UDP ports at which `first` reaches `second`, and `second` reaches `first`.
 
         Raises `LocalError` if no port is free.
         """
-        link = self._link(one, another)
-        ends = [_End(self, link, one, one_port), _End(self, link, another, another_port)]
+        link = self._link_between(first, second)
+        ends = [_UdpProxy(self, link, *end) for end in ((first, first_port), (second, second_port))]
         ends[0].other, ends[1].other = ends[1], ends[0]
-        return [await self._open(end) for end in ends]
+        return [await self._open_udp_port(end) for end in ends]
 
-    async def _open(self, end: _End) -> int:
+    async def _open_udp_port(self, end: _UdpProxy) -> int:
         loop = asyncio.get_running_loop()
         try:
             transport, _ = await loop.create_datagram_endpoint(lambda: end, (HOST, 0))
@@ -274,8 +272,8 @@ class Relays:
     async def close(self) -> None:
         """End all links and their connections."""
         for ports in self._ports.values():
-            for relay_port in ports:
-                relay_port.close()
+            for proxy in ports:
+                proxy.close()
         for transport in self._transports:
             transport.close()
         tasks = [task for link in self._links.values() for task in link.connections]
@@ -283,40 +281,38 @@ class Relays:
             task.cancel()
         await asyncio.gather(*tasks, return_exceptions=True)
 
-    def _link(self, one: str, another: str) -> _Link:
-        return self._links.setdefault(frozenset((one, another)), _Link())
+    def _link_between(self, first: str, second: str) -> _Link:
+        return self._links.setdefault(frozenset((first, second)), _Link())
 
 
-def _reset(near: socket.socket) -> None:
+def _reset_connection(near: socket.socket) -> None:
     """Reset a connection, so that the caller knows that it did not reach the neighbour."""
     reset_at_close(near)
     near.close()
 
 
-class _End(asyncio.DatagramProtocol):
+class _UdpProxy(asyncio.DatagramProtocol):
     """The UDP port that the node `name` uses to reach the other."""
 
-    def __init__(self, relays: Relays, link: _Link, name: str, port: int) -> None:
+    def __init__(self, proxies: Proxies, link: _Link, name: str, port: int) -> None:
         self.name = name
-        self._relays = relays
+        self._proxies = proxies
         self._link = link
         self._node = (HOST, port)
         self._transport: asyncio.DatagramTransport | None = None
-        self.other: _End | None = None
+        self.other: _UdpProxy | None = None
 
     def connection_made(self, transport: asyncio.DatagramTransport) -> None:  # type: ignore[override]
-        """Keep the transport."""
         self._transport = transport
 
     def datagram_received(self, data: bytes, address: tuple[str, int]) -> None:
         """Pass a datagram of this end's node on; drop those from other addresses."""
-        if address == self._node and self._link.mended.is_set() and not self._relays.drops():
+        if address == self._node and self._link.mended.is_set() and not self._proxies.drops():
             assert self.other is not None, "`join` sets the other end first"
-            self._relays.passes(self.name, self.other.name)
-            self.other.hand_over(data)
+            self._proxies.passes(self.name, self.other.name)
+            self.other.send_to_node(data)
 
-    def hand_over(self, data: bytes) -> None:
-        """Send a datagram to this end's node."""
+    def send_to_node(self, data: bytes) -> None:
         if self._transport is not None:
             self._transport.sendto(data, self._node)
 

@@ -1,8 +1,8 @@
 """Connections to other services, and the check that the right service answers.
 
-The first bytes of a server show which service it is (`protocols/service_detection.py`). If another service
-answers at the first contact, a node that needs the right one ends with an error; any other node
-gets the error as the reason of a `Disconnected`. If a server accepts the connection and sends
+The first bytes of a server show which service it is (`protocols/service_detection.py`). If another
+service answers at the first contact, a node that needs the right one ends with an error; any other
+node gets the error as the reason of a `Disconnected`. If a server accepts the connection and sends
 nothing, the node sends it an HTTP request on a second connection, to find out what it is.
 """
 
@@ -19,11 +19,11 @@ from nonsuch.live.sockets.connections import (
     DIAL_SECONDS,
     Connection,
     ConnectionHandler,
-    is_plain,
+    is_plaintext_peer,
     reason_of,
 )
-from nonsuch.live.sockets.outgoing import Address, Resolve, connected, first_words, transport_of
-from nonsuch.live.sockets.tls_probe import Unconfirmed, needs_probe, probed
+from nonsuch.live.sockets.outgoing import Address, Resolve, connect_host, probe_http, transport_of
+from nonsuch.live.sockets.tls_probe import Unconfirmed, confirm_plaintext, needs_probe
 from nonsuch.node import Disconnected, Event
 from nonsuch.protocols import service_detection
 from nonsuch.system.timers import timeout
@@ -47,7 +47,7 @@ class OtherService(LocalError):
         self.found = found
 
 
-class _Failed(Exception):
+class _DialFailed(Exception):
     """A call has failed. If that `is_final`, the next call will fail too."""
 
     def __init__(
@@ -58,7 +58,7 @@ class _Failed(Exception):
         self.found = found
 
 
-class Calls:
+class Dialer:
     """The calls of a node to the addresses of its `book`, by their names.
 
     `handler` gets the connections, `deliver` the calls that fail, and `fail` an error if another
@@ -92,88 +92,89 @@ class Calls:
         return set(self._tasks)
 
     def dial(self, name: str) -> None:
-        """Call the address of this name. An event tells the core how the call ended."""
+        """Call the address of this name. The core gets the result as an event."""
         address = self._book.get(name)
         assert address is not None, f"the core dials {name!r}, which has no address"
         if name not in self._dialling and not self._closing:
             self._dialling.add(name)
-            self._begin(self._dial(name, address))
+            self._start_task(self._connect_or_report(name, address))
 
-    def _begin(self, call: Coroutine[None, None, None]) -> None:
+    def _start_task(self, call: Coroutine[None, None, None]) -> None:
         task = asyncio.create_task(call)
         self._tasks.add(task)
         task.add_done_callback(self._tasks.discard)
 
-    async def _dial(self, name: str, address: Address) -> None:
+    async def _connect_or_report(self, name: str, address: Address) -> None:
         try:
             await self._connect(name, address)
-        except _Failed as failure:
+        except _DialFailed as failure:
             self._dialling.discard(name)
             why = str(failure)
-            if not (failure.is_final and self._ends_with(name, why, failure.found)):
+            if not (failure.is_final and self._fail_if_needed(name, why, failure.found)):
                 self._deliver((Disconnected(0, why, name),))
 
     async def _connect(self, name: str, address: Address) -> None:
-        """Make the connection, or raise `_Failed`."""
-        silence = f"no answer from {address}: {_advice(TimeoutError(), address)}"
+        """Make the connection, or raise `_DialFailed`."""
+        silence = f"no answer from {address}: {_connect_advice(TimeoutError(), address)}"
         try:
             async with timeout(DIAL_SECONDS):
-                raw = await connected(address.host, address.port, self._resolve)
+                raw = await connect_host(address.host, address.port, self._resolve)
             if needs_probe(address):
                 silence = service_detection.unanswered_probe(str(address), "it is silent")
                 async with timeout(PROBE_SECONDS):
-                    raw = await probed(raw, address.wire())
+                    raw = await confirm_plaintext(raw, address.wire())
             silence = f"cannot reach {address}: it does not finish the TLS handshake"
             async with timeout(DIAL_SECONDS):
                 await transport_of(
                     raw, address, lambda: Connection(self._handler, address.wire(), name)
                 )
         except TimeoutError:
-            raise _Failed(silence) from None
+            raise _DialFailed(silence) from None
         except Unconfirmed as error:
-            raise _unconfirmed(error.answer, address) from None
+            raise _probe_failure(error.answer, address) from None
         except (OSError, OverflowError) as error:
-            wrong = _wrong_tls(error, address)
-            raise _Failed(wrong or _unreached(error, address), is_final=bool(wrong)) from None
+            advice = _tls_advice(error, address)
+            why = advice or _describe_unreachable(error, address)
+            raise _DialFailed(why, is_final=bool(advice)) from None
 
     # Is it the right service?
 
-    def stood(self, name: str) -> None:
+    def on_connected(self, name: str) -> None:
         """A connection to this address was made: it may be called again."""
         self._dialling.discard(name)
 
-    def greet(self, connection: Connection, name: str) -> None:
+    def await_greeting(self, connection: Connection, name: str) -> None:
         """See that the server answers, if it is one that greets its callers."""
         service = connection.service
         if service is not None and service.greets and name not in self._reached:
-            self._begin(self._ask(connection, self._book[name]))
+            self._start_task(self._probe_if_silent(connection, self._book[name]))
 
-    async def _ask(self, connection: Connection, address: Address) -> None:
+    async def _probe_if_silent(self, connection: Connection, address: Address) -> None:
         """If the server stays silent, ask what it is: perhaps it waits for another protocol."""
         await asyncio.sleep(SILENT_SECONDS)
         if connection.is_heard or connection.transport is None:
             return
-        beginning = await first_words(address, ANSWER_SECONDS, self._resolve)
+        beginning = await probe_http(address, ANSWER_SECONDS, self._resolve)
         if not connection.is_heard:
-            self.is_other(connection, beginning)
+            self.rejects_service(connection, beginning)
 
-    def is_other(self, connection: Connection, beginning: bytes) -> bool:
+    def rejects_service(self, connection: Connection, beginning: bytes) -> bool:
         """Whether these bytes are of another service than the wanted one; then hang up."""
         name, wanted, found = connection.dialled, connection.service, None
         if name is not None and wanted is not None:
-            found = service_detection.recognised(beginning)
+            found = service_detection.detect_service(beginning)
         if name is None or wanted is None or found in (None, wanted):
             return False
         why = service_detection.wrong_service(str(self._book[name]), found, wanted)
-        if not self._ends_with(name, why, found):
+        if not self._fail_if_needed(name, why, found):
             self._handler.hang_up(connection.number, why)
         return True
 
-    def understood(self, name: str) -> None:
+    def on_valid_message(self, name: str) -> None:
         """The right service has answered at this address."""
         self._reached.add(name)
 
-    def _ends_with(
+    def _fail_if_needed(
         self, name: str, why: str, found: service_detection.Service | None = None
     ) -> bool:
         """Whether the node ends because this address is not what it needs.
@@ -186,23 +187,22 @@ class Calls:
         return ends
 
 
-def _unconfirmed(answer: bytes, address: Address) -> _Failed:
+def _probe_failure(answer: bytes, address: Address) -> _DialFailed:
     """The failure of a call whose probe got this answer, which is no message."""
-    found, wanted = service_detection.recognised(answer), address.service
+    found, wanted = service_detection.detect_service(answer), address.service
     if wanted is not None and found not in (None, wanted):
         why = service_detection.wrong_service(str(address), found, wanted)
-        return _Failed(f"{why}; the token was not sent", is_final=True, found=found)
+        return _DialFailed(f"{why}; the token was not sent", is_final=True, found=found)
     fault = "its answer is invalid" if answer else "it hung up"
-    return _Failed(service_detection.unanswered_probe(str(address), fault))
+    return _DialFailed(service_detection.unanswered_probe(str(address), fault))
 
 
-def _unreached(error: BaseException, address: Address) -> str:
-    """Why a call failed, and what a person can check."""
-    advice = _advice(error, address)
+def _describe_unreachable(error: BaseException, address: Address) -> str:
+    advice = _connect_advice(error, address)
     return f"cannot reach {address}: {reason_of(error)}{advice and f'; {advice}'}"
 
 
-def _advice(error: BaseException, address: Address) -> str:
+def _connect_advice(error: BaseException, address: Address) -> str:
     """What to check after an error of the system; empty if nothing is known."""
     no_firewall = f"that no firewall there blocks port {address.port}"
     match error:
@@ -222,10 +222,10 @@ def _advice(error: BaseException, address: Address) -> str:
             return ""
 
 
-def _wrong_tls(error: BaseException, address: Address) -> str:
+def _tls_advice(error: BaseException, address: Address) -> str:
     """What to do about a handshake that will always fail; empty for other errors."""
     if isinstance(error, ssl.SSLCertVerificationError):
         return service_detection.wrong_certificate(
             str(address), error.verify_message, error.verify_code
         )
-    return service_detection.wrong_tls(str(address)) if is_plain(error) else ""
+    return service_detection.wrong_tls(str(address)) if is_plaintext_peer(error) else ""

@@ -36,7 +36,7 @@ def needs_probe(address: Address) -> bool:
     return is_exposed and address.service in (POOL, KEEPER)
 
 
-async def probed(raw: socket.socket, wire: Wire) -> socket.socket:
+async def confirm_plaintext(raw: socket.socket, wire: Wire) -> socket.socket:
     """A connection for the hello, to the server at the other end of `raw`. Raises `Unconfirmed`.
 
     It is `raw` itself if the server answers `Plaintext`. In all other cases `raw` is closed.
@@ -44,13 +44,13 @@ async def probed(raw: socket.socket, wire: Wire) -> socket.socket:
     with ExitStack() as closing:
         closing.enter_context(raw)
         server = (raw.family, raw.type, raw.proto, "", raw.getpeername())
-        if await _answers(raw, wire) == [Plaintext()]:
+        if await _send_probe(raw, wire) == [Plaintext()]:
             closing.pop_all()
             return raw
     return await connect_to(server)  # Another address of the host's name may be another server.
 
 
-async def _answers(raw: socket.socket, wire: Wire) -> list[object]:
+async def _send_probe(raw: socket.socket, wire: Wire) -> list[object]:
     """The first messages of the server after a probe."""
     loop, answer = asyncio.get_running_loop(), b""
     with suppress(ConnectionError, RemoteProtocolError):
